@@ -38,7 +38,10 @@ void Membership::process_update() {
   const Instant now = transport_.now();
   for (const std::string& text : update.notes) options_.log(text);
   if (update.refusal) throw ConfigError(update.refusal->reason);
-  if (!update.gave_up.empty() && start_needs_all()) throw LostError(update.gave_up);
+  if (update.gave_up && start_needs_all()) {
+    if (update.gave_up->code == 2) throw ConfigError(update.gave_up->reason);
+    throw LostError(update.gave_up->reason);
+  }
   for (const auto& request : update.asks) donor_.add_request(request, now);
   if (update.part) fetch_.receive(*update.part, network_, now);
 }

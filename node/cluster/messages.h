@@ -100,6 +100,7 @@ struct StateBody {
 // Special values of DoneBody::status.
 inline constexpr std::string_view kFailedTogether = "failed together";  // all agreed to fail
 inline constexpr std::string_view kLeft = "left";                       // only the sender stops
+inline constexpr std::string_view kRefused = "refused";  // another process may take its place
 
 struct DoneBody {
   std::uint64_t step = 0;

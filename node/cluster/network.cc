@@ -281,6 +281,7 @@ void Network::send_state(Edge& edge) {
 
 void Network::finish(const DoneBody& done, bool abandon) {
   done_ = done;
+  if (refused_) done_->status = kRefused;
   abandon_ = abandon;
 }
 

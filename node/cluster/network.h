@@ -72,7 +72,7 @@ inline constexpr std::size_t kMostSessions = 12, kMostReports = 200;
 struct NetworkUpdate {
   std::optional<Refusal> refusal;  // this node must end: another configuration, or a duplicate id
   std::vector<std::string> notes;  // for the log
-  std::string gave_up;  // before the first view: why a neighbor has ended; empty: none has
+  std::optional<Refusal> gave_up;  // before the first view: why a neighbor has ended
   // Transfers of a model (model_transfer.h).
   struct Ask {
     NodeId from = 0;
@@ -281,6 +281,7 @@ class Network final : public TransportEvents {
   BeatBody status_;
   std::optional<DoneBody> done_;
   bool abandon_ = false;
+  bool refused_ = false;  // by enough neighbors to end this node
   std::uint64_t view_ = 0, expected_view_ = 0;
   bool has_model_ = false;
   std::optional<NodeId> repair_to_;

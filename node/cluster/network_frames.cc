@@ -181,10 +181,11 @@ void Network::on_done(Edge& edge, const DoneBody& body, const FrameHeader& heade
   // A node that fails by itself is a lost node for the others.
   note("node " + std::to_string(edge.link.peer()) + " has ended: " + body.reason);
   edge.last_error = "it has ended: " + body.reason;
-  if (!has_model_ && body.code == 4) update_.gave_up = body.reason;
+  if (!has_model_ && (body.code == 2 || body.code == 4) && body.status != kRefused)
+    update_.gave_up = Refusal{body.code, body.reason};
   if (!has_model_ && body.code == 1)
-    update_.gave_up = "lost node " + std::to_string(edge.link.peer()) + " at step " +
-                      std::to_string(body.step) + ": " + body.reason;
+    update_.gave_up = Refusal{4, "lost node " + std::to_string(edge.link.peer()) + " at step " +
+                                     std::to_string(body.step) + ": " + body.reason};
   edge.admitted_at = transport_.now() + options_.grace;  // it still answers for a moment
   // If the sender lost the cluster because of this edge, its reason says nothing new.
   const bool because_of_us = has_model_ && state_of(edge).counter != edge.initial_counter;

@@ -276,7 +276,9 @@ void Network::on_refusal(Edge& edge, const Refusal& refusal) {
   if (is_mismatch(refusal)) explain(edge, refusal.reason);
   const auto refused = std::count_if(edges_.begin(), edges_.end(),
                                      [](const auto& other) { return !other->refusal.empty(); });
-  if (refused >= std::min<std::ptrdiff_t>(2, state_.graph().nodes() - 1)) update_.refusal = refusal;
+  if (refused < std::min<std::ptrdiff_t>(2, state_.graph().nodes() - 1)) return;
+  update_.refusal = refusal;
+  refused_ = !done_;
 }
 
 // Two processes use one id, or one process restarted before its death was noticed. In the second

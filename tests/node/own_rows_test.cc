@@ -6,7 +6,9 @@
 #include <numeric>
 #include <random>
 
+#include "node/simulation/sim_cluster.h"
 #include "tests/node/temporary_folder.h"
+#include "tools/sim/simulate.h"
 
 namespace starling::tests::own_rows_test {
 namespace {
@@ -174,6 +176,29 @@ TEST(OwnRows, AHostThatJoinsLaterUsesTheScalingOfTheRun) {
   three.hosts[2]->objective();
   EXPECT_EQ(three.experiments[2].data.mean, three.experiments[0].data.mean);
   EXPECT_EQ(three.hosts[2]->scaling(), three.hosts[0]->scaling());
+}
+
+// The first host that sees all columns may end before the others have them.
+TEST(OwnRows, OtherColumnsEndEveryHostWithTheirNames) {
+  Hosts three(false);
+  const auto cluster = make_cluster(three.config);
+  three.folder_.write("rows-2.csv", "a,c,y\n1,2,0\n2,1,1\n");
+  for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+    const FaultPlan plan =
+        draw_plan(*find_fault_recipe("delays"), cluster->experiment.graph, seed, 1, 1);
+    SimCluster::Options options;
+    options.seed = seed;
+    const SimOutcome outcome =
+        SimCluster(three.config, cluster->experiment,
+                   {&cluster->objective(0), &cluster->objective(1), &cluster->objective(2)}, plan,
+                   options)
+            .run();
+    EXPECT_LT(outcome.virtual_s, 5) << "seed " << seed;
+    for (const SimEnding& end : outcome.nodes) {
+      EXPECT_EQ(end.code, 2) << "seed " << seed;
+      EXPECT_TRUE(end.reason.starts_with("columns differ")) << end.reason;
+    }
+  }
 }
 
 }  // namespace
