@@ -45,21 +45,24 @@ template class LateGradients<double>;
 
 template <class Real>
 void LateReplay<Real>::finish_job() {
+  if (!std::exchange(job_runs_, false))
+    throw ReplayError("the events end a gradient that has not begun");
   compute_(job_);
   last_.add(job_, job_step_);
 }
 
 template <class Real>
 void LateReplay<Real>::answer(GradientOperation<Real>& request, std::uint64_t step) {
-  if (next_ == decisions_.size())
-    throw std::runtime_error("the record of late gradients ends at step " + std::to_string(step));
-  const char decision = decisions_[next_++];
+  const unsigned decision = events_.next(Event::gradient);
   if (decision & LateDecision::kFinishedBefore) finish_job();
   if (decision & LateDecision::kBegan) {
     copy_request(request, job_);
     job_step_ = step;
+    job_runs_ = true;
   }
   if (decision & LateDecision::kFinished) finish_job();
+  if (last_.empty())
+    throw ReplayError("the events use a gradient before the first one is finished");
   last_.answer(request, step);
 }
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "consensus/program/context.h"
+#include "consensus/execution/events.h"
 
 namespace starling::execution {
 
@@ -45,10 +45,9 @@ class LateGradients {
 
   // Takes a finished gradient, which was requested in this step. Its vectors become unspecified.
   void add(GradientOperation<Real>& finished, std::uint64_t step);
+  bool empty() const { return last_.gradient.size() == 0; }
   // Whether the last gradient is young enough to be used in this step.
-  bool usable(std::uint64_t step) const {
-    return last_.gradient.size() > 0 && step - last_.step <= bound_;
-  }
+  bool usable(std::uint64_t step) const { return !empty() && step - last_.step <= bound_; }
   bool taken_at(const Vector<Real>& x) const {
     return last_.at.size() == x.size() &&
            std::equal(x.data(), x.data() + x.size(), last_.at.data());
@@ -106,14 +105,12 @@ class GradientPace {
   double median_ = std::numeric_limits<double>::infinity();
 };
 
-// Which gradient a node used for each request of its algorithm. With late gradients, the time
-// decides this. Lockstep repeats the decisions, and so gets the same bytes.
-//
-// One character per request: the sum of what happened since the previous answer, in this order.
+// Which gradient a node used for a request of its algorithm (Event::gradient): the sum of what
+// happened since the previous answer, in this order.
 struct LateDecision {
-  static constexpr char kFinishedBefore = 1;  // an older job, before this request
-  static constexpr char kBegan = 2;           // a job at the point of this request
-  static constexpr char kFinished = 4;        // the job, in time for this request
+  static constexpr unsigned kFinishedBefore = 1;  // an older job, before this request
+  static constexpr unsigned kBegan = 2;           // a job at the point of this request
+  static constexpr unsigned kFinished = 4;        // the job, in time for this request
 };
 
 // Answers the requests of one node in lockstep by its recorded decisions.
@@ -121,23 +118,23 @@ template <class Real>
 class LateReplay {
  public:
   using Compute = std::function<void(GradientOperation<Real>&)>;
-  LateReplay(const Settings& settings, std::string decisions, Compute compute)
+  LateReplay(const Settings& settings, EventReader& events, Compute compute)
       : last_(settings.synchrony.bound,
               uses_secants(settings.synchrony, settings.algorithm.batch > 0)),
-        decisions_(std::move(decisions)),
+        events_(events),
         compute_(std::move(compute)) {}
 
-  // Errors    std::runtime_error after the last decision.
+  // Errors    ReplayError
   void answer(GradientOperation<Real>& request, std::uint64_t step);
 
  private:
   void finish_job();
 
   LateGradients<Real> last_;
-  const std::string decisions_;
+  EventReader& events_;
   const Compute compute_;
-  std::size_t next_ = 0;
   GradientOperation<Real> job_;
+  bool job_runs_ = false;
   std::uint64_t job_step_ = 0;
 };
 

@@ -85,7 +85,14 @@ class LockstepExecutor final : public Executor<Real> {
   LockstepExecutor(Objective& objective, double scale) : objective_(objective), scale_(scale) {}
   void bind(Context<Real>& context) { context_ = &context; }
 
-  void start_mix(MixOperation<Real>& operation) override { begun_.push_back(&operation); }
+  void start_mix(MixOperation<Real>& operation) override {
+    if (parcels_) {
+      if (operation.y[0].size() > 0 && !operation.monitors) return own_.push_back(&operation);
+      operation.stream = num_common_mixes_++;
+      operation.round = 0;  // each node counts its own rounds, and the graph is static
+    }
+    begun_.push_back(&operation);
+  }
   void filled(MixOperation<Real>&, std::size_t) override {}
   void start_gradient(GradientOperation<Real>& operation) override {
     try {
@@ -100,9 +107,24 @@ class LockstepExecutor final : public Executor<Real> {
     if (!operation.monitors) gradient_use_.use(0);
     context_->finish(operation);
   }
-  void replay(const Settings& settings, const std::string& decisions) {
-    replay_.emplace(settings, decisions,
-                    [this](GradientOperation<Real>& job) { evaluate(objective_, scale_, job); });
+  void replay(const Settings& settings, NodeId self, const std::string& events,
+              ParcelReplay<Real>* parcels) {
+    events_.emplace(self, events);
+    parcels_ = parcels;
+    if (settings.synchrony.late_gradients())
+      replay_.emplace(settings, *events_,
+                      [this](GradientOperation<Real>& job) { evaluate(objective_, scale_, job); });
+  }
+  unsigned timed(unsigned value) override { return events_ ? events_->next(Event::round) : value; }
+  // Returns whether the mixes of a step have finished.
+  bool exchange_parcels(NodeId self) {
+    if (own_.empty() || !parcels_->exchange(self, *events_, own_)) return false;
+    for (MixOperation<Real>* mix : std::exchange(own_, {})) {
+      mix->result.swap(mix->y[0]);
+      context_->finish(*mix);
+      context_->release(*mix);
+    }
+    return true;
   }
   bool objective_takes_steps() const override { return objective_.has_local_steps(); }
 
@@ -116,6 +138,10 @@ class LockstepExecutor final : public Executor<Real> {
   GradientUse gradient_use_;
   Queue<MixOperation<Real>*> begun_;        // in program order
   std::optional<LateReplay<Real>> replay_;  // nothing: all gradients are in time
+  std::optional<EventReader> events_;
+  ParcelReplay<Real>* parcels_ = nullptr;  // null: mixes wait for all neighbors
+  std::vector<MixOperation<Real>*> own_;   // the mixes of this step that travel as parcels
+  std::uint32_t num_common_mixes_ = 0;
 };
 
 template <class Real>
@@ -139,6 +165,7 @@ struct Lockstep<Real>::Node {
   Context<Real> context;
   Runner<Real> runner;
   CostShares frames, frame_bytes;
+  std::optional<Vector<Real>> kept_model;
 };
 
 template <class Real>
@@ -151,6 +178,7 @@ Lockstep<Real>::Lockstep(const Settings& settings, RunParameters parameters,
       piggybacks_before_(objectives.size()) {
   for (NodeId i = 0; i < objectives.size(); ++i) {
     const auto before_step = [this, i](std::uint64_t step) {
+      if (kept_step_ == step) nodes_[i]->kept_model = context(i).state("x");
       if (observe_) observe_(i, step);
     };
     nodes_.push_back(std::make_unique<Node>(settings_, parameters_, i, *objectives[i], pool_,
@@ -174,10 +202,17 @@ void Lockstep<Real>::plan_switches(
 }
 
 template <class Real>
-void Lockstep<Real>::replay(const std::vector<std::string>& decisions) {
-  for (NodeId i = 0; i < nodes_.size(); ++i) nodes_[i]->executor.replay(settings_, decisions[i]);
+void Lockstep<Real>::replay(const std::vector<std::string>& events) {
+  if (settings_.synchrony.parcels())
+    parcels_ = std::make_unique<ParcelReplay<Real>>(parameters_.matrix.graph);
+  for (NodeId i = 0; i < nodes_.size(); ++i)
+    nodes_[i]->executor.replay(settings_, i, events[i], parcels_.get());
 }
 
+template <class Real>
+const Vector<Real>& Lockstep<Real>::model(NodeId i) {
+  return nodes_[i]->kept_model ? *nodes_[i]->kept_model : context(i).state("x");
+}
 template <class Real>
 Runner<Real>& Lockstep<Real>::runner(NodeId i) {
   return nodes_[i]->runner;
@@ -197,6 +232,10 @@ template <class Real>
 RunStatus Lockstep<Real>::run() {
   for (;;) {
     for (auto& node : nodes_) node->runner.advance();
+    bool exchanged = false;
+    for (NodeId i = 0; parcels_ && i < nodes_.size(); ++i)
+      exchanged |= nodes_[i]->executor.exchange_parcels(i);
+    if (exchanged) continue;
     bool all_ended = true, all_begun = true;
     for (auto& node : nodes_) {
       all_ended = all_ended && node->runner.ended();
@@ -293,6 +332,7 @@ void Lockstep<Real>::count_frames(std::uint32_t k) {
 
 template <class Real>
 void Lockstep<Real>::throw_stalled() const {
+  if (parcels_) throw ReplayError("the events take a parcel that no node has sent");
   std::string waiting;
   for (NodeId i = 0; i < nodes_.size(); ++i) {
     auto& node = *nodes_[i];

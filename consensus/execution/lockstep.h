@@ -30,6 +30,8 @@ template <class Real>
 class LockstepExecutor;
 template <class Real>
 class RobustLockstep;
+template <class Real>
+class ParcelReplay;
 
 // Runs all nodes in one thread and makes every mix for all of them at once. This is the reference
 // for the other executors. It allocates nothing after the first steps.
@@ -64,8 +66,14 @@ class Lockstep {
   // A defect for tests: node i weighs its neighbor j by `factor` times the agreed weight.
   void misweigh(NodeId i, NodeId j, double factor) { gossip_.misweigh(i, j, factor); }
 
-  // Uses the late gradients of a recorded run. decisions: of each node (late_gradients.h).
-  void replay(const std::vector<std::string>& decisions);
+  // Repeats the late gradients and the parcels of a recorded run. events: of each node (events.h).
+  // run() may then throw ReplayError.
+  void replay(const std::vector<std::string>& events);
+  const ParcelReplay<Real>* parcels() const {
+    return parcels_.get();
+  }  // null without such a replay
+  // model() returns x as it was at the start of this step, although the run continues.
+  void keep_models_of(std::uint64_t step) { kept_step_ = step; }
 
   // Changes graph or weights at the ends of agreement rounds, in this order.
   void plan_switches(const std::vector<std::shared_ptr<const PlannedSwitch>>& switches);
@@ -73,7 +81,7 @@ class Lockstep {
   const RunParameters& parameters() const { return parameters_; }  // at the start
   Runner<Real>& runner(NodeId i);
   Context<Real>& context(NodeId i);
-  const Vector<Real>& model(NodeId i) { return context(i).state("x"); }
+  const Vector<Real>& model(NodeId i);
   NodeCosts costs(NodeId i) const;
 
  private:
@@ -92,6 +100,8 @@ class Lockstep {
   std::vector<std::unique_ptr<Node>> nodes_;
   std::uint32_t next_stream_ = 0;
   std::unique_ptr<RobustLockstep<Real>> robust_;  // null: plain gossip
+  std::unique_ptr<ParcelReplay<Real>> parcels_;
+  std::optional<std::uint64_t> kept_step_;
   std::vector<MixOperation<Real>*> mixes_;
   std::vector<const Real*> values_;  // of one node's sources, with their weights
   std::vector<Real> weights_;

@@ -38,7 +38,7 @@ Program Runner<Real>::run_own_steps() {
     co_await Parked{*this};
     progress_.step = step_;
     const bool steps_left = step_ < settings_.stop.steps;
-    while (!spreading || spreading->await_ready() || !steps_left || certify_) {
+    while (!spreading || !steps_left || certify_ || context_.timed(spreading->await_ready())) {
       if (spreading) {
         auto& open = *spreading;
         co_await open;
@@ -50,6 +50,7 @@ Program Runner<Real>::run_own_steps() {
       checked_ = settings_.stop.gradient_norm > 0;
       if (exact_) paused_x = x;
       if (checked_) report_ = co_await measure_gradient();
+      requests_ = context_.timed(requests_);
       begin_agreement_round();
       agreement_round_steps_ = 0;  // this node votes on its present x
       if (steps_left) piggyback_.requests |= Piggyback::kStepsLeft;
@@ -69,7 +70,8 @@ Task<MonitorReport> Runner<Real>::measure_gradient() {
   MonitorReport report;
   if (!exact_) {
     auto& tracked = context_.state(algorithm_->tracks_gradient);
-    const double weight = context_.state("z", x.size() + 1)[x.size()];
+    const Vector<Real>* z = context_.find_state("z");  // (u, w) of push-sum
+    const double weight = z ? (*z)[x.size()] : 1;
     report.gradient_bound = std::sqrt(context_.dot(tracked, tracked)) / weight;
     co_return report;
   }

@@ -41,9 +41,15 @@ Context<Real>::Context(const RunParameters& parameters, std::uint64_t dimension,
       step_size_(parameters.step_size) {}
 
 template <class Real>
-Vector<Real>& Context<Real>::state(std::string_view name, Eigen::Index size) {
+Vector<Real>* Context<Real>::find_state(std::string_view name) {
   for (StateVector& state : states_)
-    if (state.name == name) return state.value;
+    if (state.name == name) return &state.value;
+  return nullptr;
+}
+
+template <class Real>
+Vector<Real>& Context<Real>::state(std::string_view name, Eigen::Index size) {
+  if (Vector<Real>* const found = find_state(name)) return *found;
   states_.push_back({std::string(name), Vector<Real>(pool_, size)});
   states_.back().value.setZero();
   return states_.back().value;

@@ -115,6 +115,7 @@ class Context {
   std::uint64_t dimension() const { return dimension_; }
   const RunParameters& parameters() const { return *parameters_; }
   Pool& pool() { return pool_; }
+  unsigned timed(unsigned value) { return executor_.timed(value); }
   // Mixes an empty vector over `steps` gossip steps, so that only the piggyback travels. plan: how
   // its probe is mixed; null: the probe does not change.
   Pending<Real> mix_scalars(int steps, Piggyback& piggyback, const MixPlan* plan = nullptr);
@@ -166,6 +167,7 @@ class Context {
     Vector<Real> value;
   };
   std::deque<StateVector>& states() { return states_; }
+  Vector<Real>* find_state(std::string_view name);  // null: the algorithm has not used it
   ContractionRecorder& recorder() { return recorder_; }
   // |v - mix(v)|^2 of the first vector that the latest step mixed.
   double drift() const { return drift_meter_.latest(); }

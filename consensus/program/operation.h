@@ -102,6 +102,8 @@ class Executor {
   virtual void start_gradient(GradientOperation<Real>& operation) = 0;
   // Whether this node's objective takes the local steps itself.
   virtual bool objective_takes_steps() const { return false; }
+  // A value below 64 that depends on the time. A node records it; a replay returns the recorded one.
+  virtual unsigned timed(unsigned value) { return value; }
 };
 
 // An operation in flight. Await it when the value is needed. The value lives as long as the

@@ -45,6 +45,8 @@ struct ParticipantOptions {
   std::function<std::string()> switch_request;
   std::function<void(const std::string&)> log = [](const std::string&) {};
   std::function<void(const ViewStart&)> on_view_start = [](const ViewStart&) {};
+  // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
+  std::function<void(std::string_view)> store_events;
   std::shared_ptr<Adoption> adoption;  // null: the run continues without data of lost nodes
   std::shared_ptr<OwnRows> own_rows;   // null: all nodes read the same data
   std::shared_ptr<const ClassPresence> classes;  // null: no view has to leave out a class, or see

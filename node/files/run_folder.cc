@@ -161,6 +161,7 @@ NodeFolder::NodeFolder(const std::string& run_path, std::uint32_t node, Metrics 
       metrics_path_(joined(path_, "metrics.jsonl")) {
   create_folder(path_);
   lock_.emplace(path_);
+  unlink(file("events").c_str());
   open_metrics(metrics == Metrics::replace);
 }
 
@@ -190,6 +191,15 @@ void NodeFolder::thin_metrics() {
   write_file_atomically(metrics_path_, kept);
   close(metrics_);
   open_metrics(false);
+}
+
+void NodeFolder::append_events(std::string_view events) const {
+  const std::string path = file("events");
+  int descriptor = open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+  if (descriptor < 0) throw_write_error(path, errno);
+  const std::unique_ptr<int, void (*)(int*)> closer(&descriptor, [](int* d) { close(*d); });
+  if (lseek(descriptor, 0, SEEK_END) < kMostEvents)
+    write_all(descriptor, std::as_bytes(std::span(events)), path);
 }
 
 void NodeFolder::write_samples(std::span<const std::uint64_t> rows) const {

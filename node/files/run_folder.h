@@ -67,6 +67,9 @@ class NodeFolder {
   // `kMostMetrics` bytes, every second line is removed.
   void append_metrics(std::string_view json);
   static constexpr std::uint64_t kMostMetrics = 4 << 20;
+  // Adds to the file `events`, until it has `kMostEvents` bytes. A longer run cannot be replayed.
+  void append_events(std::string_view events) const;
+  static constexpr std::int64_t kMostEvents = 64 << 20;
   // The indices of the rows of this node, one per line.
   void write_samples(std::span<const std::uint64_t> rows) const;
   void write_summary(std::string_view json) const;

@@ -134,6 +134,7 @@ struct Run {  // the parts of a running node
           folder.file("checkpoints"), digest_of(config, options.id), config.shared.precision,
           [&log](const std::string& text) { log.warn("{}", text); });
     p.signal = options.signal;
+    p.store_events = [&folder](std::string_view events) { folder.append_events(events); };
     participant.emplace(std::move(p), state, network, driver, transport, pool);
   }
 
@@ -238,7 +239,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
                                   {x.data(), static_cast<std::size_t>(x.size())}, now.progress,
                                   now.views.back().members);
         write_contraction(folder.file("contraction.safetensors"), context.recorder().records());
-        write_file_atomically(folder.file("events"), now.late_decisions);
+        folder.append_events(now.events);
       });
   if (knows_no_value) result.progress.objective = kUnknown;
   const auto& mixing = result.mixing;

@@ -27,7 +27,7 @@ NetworkExecutor<Real>::NetworkExecutor(const Settings& settings, const RunParame
             [&objective](const Real* x) { return objective.gradient<Real>(x, nullptr); }),
       send_override_(make_send_override<Real>(settings, self)) {
   if (settings.synchrony.late_gradients())
-    patience_.emplace(settings.synchrony, settings.algorithm.batch > 0, gradient_use_);
+    patience_.emplace(settings.synchrony, settings.algorithm.batch > 0, gradient_use_, events_);
 }
 
 template <class Real>
@@ -57,7 +57,8 @@ void NetworkExecutor<Real>::adopt(const RunParameters& parameters) {
   }
   setup_ = std::make_shared<const MixSetup<Real>>(MixSetup<Real>{
       rank_, gossip_, std::move(ranks), std::move(links), pool_, chunk_bytes_, hash_payload_});
-  if (synchrony_.parcels()) parcels_ = std::make_unique<ParcelStream<Real>>(setup_, synchrony_);
+  if (synchrony_.parcels())
+    parcels_ = std::make_unique<ParcelStream<Real>>(setup_, synchrony_, events_);
   spare_.clear();
   spare_robust_.clear();
 }

@@ -34,6 +34,10 @@ class NetworkExecutor final : public Executor<Real> {
   void filled(MixOperation<Real>& operation, std::size_t count) override;
   void start_gradient(GradientOperation<Real>& operation) override;
   bool objective_takes_steps() const override { return objective_.has_local_steps(); }
+  unsigned timed(unsigned value) override {
+    record_event(events_, Event::round, value);
+    return value;
+  }
 
   // At the start of a step, before its first mix, which carries the piggyback.
   void begin_step(Piggyback& piggyback) {
@@ -47,8 +51,8 @@ class NetworkExecutor final : public Executor<Real> {
   const Link* waiting_for() const;
   // The same for mixes that cannot continue without it. Parcels can.
   const Link* needs_frame_of() const;
-  // Which gradients this view has used (late_gradients.h); empty: none may be late.
-  std::string late_decisions() const { return patience_ ? patience_->decisions() : std::string(); }
+  // What the time has decided in this view (events.h). The caller may take the events away.
+  std::string& events() { return events_; }
   // Whether a gradient or a robust rule is being computed.
   bool computing() const { return gradient_ || computed_stream_; }
   // The number of mixes that all nodes begin together. Parcels do not count.
@@ -93,6 +97,7 @@ class NetworkExecutor final : public Executor<Real> {
 
   const SynchronySettings synchrony_;
   const std::uint64_t num_steps_;
+  std::string events_;
   std::unique_ptr<ParcelStream<Real>> parcels_;  // null: mixes wait for all neighbors
   std::uint32_t num_common_mixes_ = 0;
 

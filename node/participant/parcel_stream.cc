@@ -7,10 +7,11 @@ namespace starling::participant {
 
 template <class Real>
 ParcelStream<Real>::ParcelStream(std::shared_ptr<const MixSetup<Real>> setup,
-                                 const SynchronySettings& settings)
+                                 const SynchronySettings& settings, std::string& events)
     : setup_(std::move(setup)),
       patience_(settings.patience),
       trigger_(settings.trigger),
+      events_(events),
       neighbors_(setup_->links.size()) {
   for (std::size_t slot = 0; slot < neighbors_.size(); ++slot) {
     neighbors_[slot].link = setup_->links[slot];
@@ -32,11 +33,14 @@ bool ParcelStream<Real>::advance(Instant now) {
   const bool complete = !waiting_for();
   if (!complete && !(deadline() && now >= *deadline())) return false;
   learn(now);
-  for (Neighbor& neighbor : neighbors_)
+  for (Neighbor& neighbor : neighbors_) {
     while (neighbor.ready) {
+      if (!neighbor.next_is_empty) neighbor.event += 2;
       take(neighbor);
       if (!complete) receive(neighbor, now);  // after a timeout, take all that have arrived
     }
+    record_event(events_, Event::parcels, std::exchange(neighbor.event, 0u));
+  }
   for (MixOperation<Real>* mix : mixes_) mix->result.swap(mix->y[0]);
   last_mix_ = now;
   given_.reset();
@@ -78,6 +82,7 @@ void ParcelStream<Real>::give(Instant now) {
   for (Neighbor* neighbor : receivers) {
     neighbor->sent.push_back(parcel);
     neighbor->last_full = parcel;
+    neighbor->event = 1;
     ++neighbor->num_sent;
   }
   latest_ = parcel;

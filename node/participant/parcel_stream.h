@@ -5,7 +5,7 @@
 #include <optional>
 #include <vector>
 
-#include "consensus/mixing/parcels.h"
+#include "consensus/execution/events.h"
 #include "node/participant/mix_stream.h"
 
 namespace starling::participant {
@@ -25,7 +25,8 @@ namespace starling::participant {
 template <class Real>
 class ParcelStream final : public StreamSource {
  public:
-  ParcelStream(std::shared_ptr<const MixSetup<Real>> setup, const SynchronySettings& settings);
+  ParcelStream(std::shared_ptr<const MixSetup<Real>> setup, const SynchronySettings& settings,
+               std::string& events);
   ~ParcelStream() override;
 
   void begin(MixOperation<Real>& operation) { mixes_.push_back(&operation); }
@@ -59,6 +60,7 @@ class ParcelStream final : public StreamSource {
     bool next_is_empty = false;
     std::optional<Instant> ready;  // since when it is complete
     bool ended = false;            // it sends no more parcels
+    unsigned event = 0;            // Event::parcels of this step
   };
   void give(Instant now);
   bool is_quiet(const Neighbor& neighbor) const;
@@ -69,6 +71,7 @@ class ParcelStream final : public StreamSource {
   const std::shared_ptr<const MixSetup<Real>> setup_;
   ParcelPatience patience_;
   const double trigger_;
+  std::string& events_;
   std::vector<MixOperation<Real>*> mixes_;  // of this step
   std::optional<Instant> given_;            // when their parcel was made
   Chunks chunks_{0, 1};                     // of every parcel; dimension 0: not known yet

@@ -122,7 +122,7 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   result.gossip_steps = totals.gossip_steps;
   result.gossip_steps += view->context().gossip_steps();
   result.gradient_use += view->executor().gradient_use();
-  result.late_decisions = view->executor().late_decisions();
+  result.events = view->executor().events();
   result.progress = view->runner().progress();
   result.mixing = view->runner().mixing();
   deliver(view->context(), result);

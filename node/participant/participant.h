@@ -41,7 +41,7 @@ struct ParticipantResult {
   std::vector<StartedView> views;
   Progress progress;
   GradientUse gradient_use;
-  std::string late_decisions;  // of the last view (late_gradients.h)
+  std::string events;  // of the last view (events.h), without those passed to store_events
   MixingReport mixing;
   std::string reason;              // of a failure
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended

@@ -57,7 +57,7 @@ Instant Patience<Real>::time_left(Instant now, Instant most) const {
 // An error of the job reaches the algorithm with its next request.
 template <class Real>
 GradientOperation<Real>* Patience<Real>::answer() {
-  decisions_ += std::exchange(decision_, char{0});
+  record_event(events_, Event::gradient, std::exchange(decision_, 0u));
   if (job_.error) {
     request_->error = std::exchange(job_.error, nullptr);
   } else {

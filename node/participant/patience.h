@@ -23,12 +23,14 @@ namespace starling::participant {
 template <class Real>
 class Patience {
  public:
-  // use: counts the ages of the answers.
-  Patience(const SynchronySettings& settings, bool mini_batches, GradientUse& use)
+  // use: counts the ages of the answers. events: receives the decisions.
+  Patience(const SynchronySettings& settings, bool mini_batches, GradientUse& use,
+           std::string& events)
       : patience_(settings.patience),
         mini_batches_(mini_batches),
         last_(settings.bound, uses_secants(settings, mini_batches)),
-        use_(use) {}
+        use_(use),
+        events_(events) {}
 
   void ask(GradientOperation<Real>& request, std::uint64_t step, Instant now);
   // Whether the request needs a job. begin_job() returns the gradient to compute.
@@ -44,7 +46,6 @@ class Patience {
 
   bool is_job(const GradientOperation<Real>& gradient) const { return &gradient == &job_; }
   GradientPace& pace() { return pace_; }
-  const std::string& decisions() const { return decisions_; }  // late_gradients.h
 
  private:
   GradientOperation<Real>* answer();
@@ -54,8 +55,8 @@ class Patience {
   LateGradients<Real> last_;
   GradientUse& use_;
   GradientPace pace_;
-  std::string decisions_;
-  char decision_ = 0;
+  std::string& events_;
+  unsigned decision_ = 0;
   GradientOperation<Real> job_;
   bool job_runs_ = false;
   GradientOperation<Real>* request_ = nullptr;

@@ -126,6 +126,8 @@ void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
         {step, std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))),
          context_.gossip_steps()});
   }
+  if (std::string& events = executor_.events(); options.store_events && events.size() > 4096)
+    options.store_events(std::exchange(events, {}));
   ModelDonor& donor = node_.membership_.donor();
   if (donor.needs_copy()) donor.keep(local_state().model, step, now);
   executor_.begin_step(runner_.piggyback());

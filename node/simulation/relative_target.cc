@@ -66,6 +66,7 @@ void RelativeTarget::conclude(std::vector<SimEnding>& nodes) const {
     result.progress.relative_error = reached_->relative_error;
     result.gossip_steps = reached_->nodes.gossip_steps;
     result.wall_seconds = reached_->at_s;
+    if (settings_.synchrony.parcels()) continue;  // this step may contain parcels of later ones
     Settings settings = *end.views.back().settings;
     settings.stop.steps = reached_->step;
     end.views.back().settings = std::make_shared<const Settings>(std::move(settings));

@@ -117,6 +117,9 @@ void SimNode::take_part(Participant& participant) {
         const auto bytes =
             std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size())));
         ending_.model.assign(bytes.begin(), bytes.end());
+        if (config_.shared.synchrony.parcels())
+          for (const auto& [name, value] : context.states())
+            ending_.states[name].assign(value.data(), value.data() + value.size());
         ending_.mixes = std::move(context.recorder().records());
       });
   ending_.code = exit_code(exit_code_of_status(to_string(ending_.result.status)));

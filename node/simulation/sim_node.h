@@ -101,6 +101,7 @@ struct SimEnding {
   std::string reason;       // the error message
   ParticipantResult result;
   std::vector<std::byte> model;
+  std::map<std::string, std::vector<double>> states;  // of the algorithm, with parcels
   std::vector<ContractionRecorder::Record> mixes;
   DropCounts drops;
   std::vector<SimView> views;       // all that this node began

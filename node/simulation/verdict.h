@@ -56,8 +56,9 @@ struct SimVerdict {
 //                  began, and gets the same bytes. So no value of another view or round was mixed.
 //   optimum        after convergence, the gradient norm of the members' objective is below the
 //                  target.
+//   sums           with parcels, no weight and no share of a gradient is lost or counted twice.
 //
-// If neighbors may be late, there are no equal bytes, and `bits` and `rounds` do not apply.
+// If gradients or neighbors may be late, `bits` does not apply, and `rounds` follows the events.
 SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimReference& reference,
                  const Config& config, const ObjectivesOf& objectives_of);
 

@@ -1,10 +1,11 @@
-// The rules for views: start, agreement, parts, rounds and optimum.
+// The rules for views: start, agreement, parts, rounds, sums and optimum.
 
 #include <algorithm>
 #include <cmath>
 #include <cstring>
 #include <map>
 
+#include "consensus/execution/events.h"
 #include "consensus/execution/lockstep.h"
 #include "node/cli/error.h"
 #include "node/simulation/verdict.h"
@@ -84,20 +85,29 @@ void judge_optimum(Lockstep<Real>& lockstep, std::span<Objective* const> members
                                  std::to_string(norm));
 }
 
-// Without common steps, lockstep cannot repeat a view. Only the result counts.
+// The nodes and the parcels on their way have all weights w of push-sum, and their trackers y have
+// the sum of the gradients g in use. ended: all members.
 template <class Real>
-void judge_parcels(const SimView& view, const std::vector<const SimEnding*>& ended,
-                   const ObjectivesOf& objectives_of, SimVerdict& verdict) {
-  const std::vector<Objective*> members = objectives_of(view);
-  Lockstep<Real> lockstep(*view.settings, *view.parameters, members, nullptr, view.step);
-  NodeId converged = 0;
-  for (const SimEnding* end : ended)
-    if (end->result.status == RunStatus::converged && !end->result.ended_by_neighbor)
-      std::memcpy(lockstep.context(converged++).state("x").data(), end->model.data(),
-                  end->model.size());
-  if (converged < members.size() || view.settings->stop.gradient_norm <= 0) return;
-  verdict.compared += converged;
-  judge_optimum(lockstep, members, view.settings->stop, verdict);
+void judge_sums(const ParcelReplay<Real>& parcels, const std::vector<const SimEnding*>& ended,
+                SimVerdict& verdict) {
+  const double tolerance = sizeof(Real) == sizeof(double) ? 1e-9 : 1e-3;
+  const auto& states = ended[0]->states;
+  const std::size_t d = states.at("x").size();
+  const auto sum = [&](const char* name, std::size_t k) {
+    double total = 0;
+    for (const SimEnding* end : ended) total += end->states.at(name)[k];
+    return total;
+  };
+  const auto differ = [&](const char* what, double found, double expected) {
+    if (std::abs(found - expected) <= tolerance) return false;
+    verdict.violations.push_back(std::string("sums: the ") + what + " add up to " +
+                                 std::to_string(found) + ", not " + std::to_string(expected));
+    return true;
+  };
+  if (states.contains("z"))
+    differ("weights", sum("z", d) + parcels.in_transit(0, d), static_cast<double>(ended.size()));
+  for (std::size_t k = 0; k < d && states.contains("y"); ++k)
+    if (differ("trackers", sum("y", k) + parcels.in_transit(1, k), sum("g", k))) return;
 }
 
 // The switches that this node made in its last view.
@@ -116,18 +126,20 @@ std::vector<std::shared_ptr<const PlannedSwitch>> switches_in(const SimView& vie
 // Whether a node has ended at the end of an agreement round, at the same step as all others.
 bool ended_with_all(const SimEnding& end) {
   const RunStatus status = end.result.status;
-  return !end.result.ended_by_neighbor && status != RunStatus::left && status != RunStatus::stopped;
+  const Settings& settings = *end.views.back().settings;
+  // Lockstep knows of a request to stop only from the events of a run with parcels.
+  const bool on_request = status == RunStatus::stopped && end.result.steps < settings.stop.steps &&
+                          !settings.synchrony.parcels();
+  return !end.result.ended_by_neighbor && status != RunStatus::left && !on_request;
 }
 
 // Repeats a view in lockstep and compares the models of the nodes that ended in it.
 // Requires  a record of the view from each member.
 template <class Real>
 void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>& ended,
-                 const ObjectivesOf& objectives_of, SimVerdict& verdict) {
+                 const ObjectivesOf& objectives_of, SimVerdict& verdict) try {
   const SimView& first = *view.first;
   const Settings& settings = *first.settings;
-  if (settings.synchrony.parcels())
-    return judge_parcels<Real>(first, ended, objectives_of, verdict);
   const std::vector<Objective*> members = objectives_of(first);
   Lockstep<Real> lockstep(settings, *first.parameters, members, nullptr, first.step);
   NodeId rank = 0;
@@ -137,15 +149,18 @@ void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>
     ++rank;
   }
   lockstep.plan_switches(switches_in(first, *ended[0]));
-  if (settings.synchrony.late_gradients()) {
-    std::vector<std::string> decisions(members.size());
+  if (settings.synchrony.late_gradients() || settings.synchrony.parcels()) {
+    std::vector<std::string> events(members.size());
     for (const SimEnding* end : ended)
-      if (ended_with_all(*end)) decisions[view.rank(end->node)] = end->result.late_decisions;
-    // Lockstep needs the decisions of all nodes.
-    if (std::count(decisions.begin(), decisions.end(), "") > 0) return;
-    lockstep.replay(decisions);
+      if (ended_with_all(*end)) events[view.rank(end->node)] = end->result.events;
+    // Lockstep needs the events of all nodes.
+    if (std::count(events.begin(), events.end(), "") > 0) return;
+    lockstep.replay(events);
   }
+  const bool watched = lockstep.parcels() && ended[0]->result.progress.relative_error >= 0;
+  if (watched) lockstep.keep_models_of(ended[0]->result.steps);
   const RunStatus expected = lockstep.run();
+  if (lockstep.parcels()) judge_sums(*lockstep.parcels(), ended, verdict);
   for (const SimEnding* end : ended) {
     if (!ended_with_all(*end)) continue;
     ++verdict.compared;
@@ -153,13 +168,15 @@ void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>
     const auto& x = lockstep.model(rank);
     // Without a target in its settings, the simulator has tested the target (RelativeTarget).
     const bool same = end->result.status == expected || !settings.stop.has_target();
-    if (!same || end->result.steps != lockstep.runner(rank).progress().step ||
+    if (!same || (!watched && end->result.steps != lockstep.runner(rank).progress().step) ||
         std::memcmp(x.data(), end->model.data(), end->model.size()))
       verdict.violations.push_back("rounds: " + describe(*end, first.id) +
                                    ": the model differs from lockstep with the same start");
   }
   if (expected != RunStatus::converged) return;
   judge_optimum(lockstep, members, settings.stop, verdict);
+} catch (const ReplayError& error) {
+  verdict.violations.push_back(std::string("rounds: ") + error.what());
 }
 
 }  // namespace

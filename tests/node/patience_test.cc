@@ -43,7 +43,8 @@ class OneNode : public ::testing::Test {
 
   Pool pool_;
   GradientUse use_;
-  Patience<double> patience_{{.mode = "ssp", .patience = 1.2, .bound = 5}, false, use_};
+  std::string events_;
+  Patience<double> patience_{{.mode = "ssp", .patience = 1.2, .bound = 5}, false, use_, events_};
   Piggyback piggyback_;
   Gradient request_;
   Gradient* job_ = nullptr;

@@ -45,7 +45,8 @@ steps = 20000
 )";
 
 Json run(const char* toml, const std::string& mode, const std::string& target,
-         std::vector<std::string> set = {}, const char* speeds = "constant") {
+         std::vector<std::string> set = {}, const char* speeds = "constant",
+         const char* slow = "3:10") {
   set.insert(set.end(), {"shared.synchrony.mode=" + mode, "shared.stop." + target});
   SeedsOptions options;
   options.configure = [=](NodeId) {
@@ -57,7 +58,7 @@ Json run(const char* toml, const std::string& mode, const std::string& target,
   options.nodes = {8, 8};
   options.recipe = find_fault_recipe("none");
   options.speeds = speeds;
-  if (speeds == std::string("constant")) options.slow = {"3:10"};
+  if (speeds == std::string("constant")) options.slow = {slow};
   const Json summary = run_seed(options, std::nullopt);
   EXPECT_EQ(summary["status"], "converged") << mode << " " << target;
   EXPECT_FALSE(summary.contains("violations")) << summary["violations"];
@@ -80,16 +81,37 @@ TEST(SlowNodes, CostLittleTimeInAnAcceleratedRun) {
   EXPECT_GE(gain(kCancer, "gradient_norm=1e-6"), 4);
 }
 
+const std::vector<std::string> kPush = {"shared.algorithm.kind=push_diging",
+                                        "shared.algorithm.step_size=1"};
+
+double gain_of_parcels(const std::string& graph, const char* slow) {
+  auto set = kPush;
+  set.push_back("shared.topology.kind=" + graph);
+  const auto seconds = [&](const char* mode) {
+    return run(kQuadratic, mode, "relative_error=1e-6", set, "constant", slow)["virtual_seconds"]
+        .get<double>();
+  };
+  return seconds("bsp") / seconds("async");
+}
+
+TEST(SlowNodes, CostLittleTimeWithParcels) { EXPECT_GE(gain_of_parcels("ring", "3:10"), 6); }
+
+TEST(SlowLinks, CostLittleTimeWithParcels) {
+  EXPECT_GE(gain_of_parcels("exponential", "3-4:50"), 3);
+}
+
 // A run that left out the data of the slow node would converge somewhere else.
 TEST(SlowNodes, ContributeTheirDataWithFewGradients) {
-  const Json summary = run(kQuadratic, "ssp", "relative_error=1e-10");
-  const auto gradients = [&](int i) {
-    return summary["nodes_detail"][i]["gradients"].get<std::uint64_t>();
-  };
-  for (const int i : {0, 1, 2, 4, 5, 6, 7}) EXPECT_GE(gradients(i), 6 * gradients(3)) << i;
-  const Json& age = summary["nodes_detail"][3]["gradient_age"];
-  EXPECT_GT(age["mean"], 5);
-  EXPECT_LE(age["max"], 20);  // shared.synchrony.bound
+  for (const Json& summary : {run(kQuadratic, "ssp", "relative_error=1e-10"),
+                              run(kQuadratic, "async", "relative_error=1e-10", kPush)}) {
+    const auto gradients = [&](int i) {
+      return summary["nodes_detail"][i]["gradients"].get<std::uint64_t>();
+    };
+    for (const int i : {0, 1, 2, 4, 5, 6, 7}) EXPECT_GE(gradients(i), 6 * gradients(3)) << i;
+    const Json& age = summary["nodes_detail"][3]["gradient_age"];
+    EXPECT_GT(age["mean"], 5);
+    EXPECT_LE(age["max"], 20);  // shared.synchrony.bound
+  }
 }
 
 // The estimate of the bound uses late gradients, the test itself does not.
@@ -119,7 +141,8 @@ TEST(SlowNodes, BeginWithANewGradientAfterACheckpoint) {
   for (const SimEnding& end : outcome.nodes) {
     EXPECT_EQ(end.result.status, RunStatus::converged) << end.node << ": " << end.reason;
     ASSERT_TRUE(end.views.size() == 1 && end.views[0].resumed) << end.node;
-    EXPECT_EQ(end.result.late_decisions[0], LateDecision::kBegan + LateDecision::kFinished);
+    EXPECT_EQ(static_cast<unsigned>(end.result.events[0]),
+              LateDecision::kBegan + LateDecision::kFinished);
   }
   EXPECT_GT(outcome.nodes[3].result.gradient_use.largest_age, 5u);
 }

@@ -109,6 +109,16 @@ BUGS = {
         "piggyback_.vote && !exact_ && (late || own_steps())",
         "false",
     ),
+    "parcel_taken_twice": (  # after a timeout
+        "node/participant/parcel_stream.cc",
+        "take(neighbor);",
+        "take(neighbor); if (!complete) mixes_[0]->y[0] += neighbor.next.head(17);",
+    ),
+    "parcel_not_subtracted": (  # if a link is busy
+        "node/participant/parcel_stream.cc",
+        "receivers.size()",
+        "receivers.size() / neighbors_.size() * neighbors_.size()",
+    ),
     "states_not_restored": (
         "consensus/execution/runner.cc",
         "if (resumed_) restore();",

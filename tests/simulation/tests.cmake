@@ -30,9 +30,10 @@ simulation_seeds(late_gradients mixed 1..300 SET --set shared.synchrony.mode=ssp
 simulation_seeds(checkpoints_of_late_gradients outages 1..40 SET --set shared.synchrony.mode=ssp)
 simulation_seeds(biased mixed 1..60 SET --set shared.algorithm.kind=dgd_atc
   --set shared.stop.steps=1000)
-simulation_seeds(parcels mixed 1..100 SET --set shared.synchrony.mode=async
-  --set shared.algorithm.kind=push_diging --set shared.mixing.steps=1
-  --set shared.stop.check_every=auto --set shared.membership.checkpoint_every=0)
+set(async --set shared.synchrony.mode=async --set shared.algorithm.kind=push_diging
+  --set shared.mixing.steps=1 --set shared.stop.check_every=auto
+  --set shared.membership.checkpoint_every=0)
+simulation_seeds(parcels mixed 1..100 SET ${async})
 simulation_seeds(quick_restart ${simulation}/quick_restart.faults 1..40)
 simulation_seeds(power_back ${simulation}/power_back.faults 1..200 NODES 5..5)
 simulation_seeds(missing_node ${simulation}/missing_node.faults 1..20 NODES 5..9
@@ -43,6 +44,7 @@ simulation_seeds(left_before_the_start mixed 3691..3691)
 simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..40)
 simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..60 NODES 10..10)
 simulation_seeds(many mixed 1..10000 LABELS slow)
+simulation_seeds(many_parcels mixed 1..10000 LABELS slow SET ${async})
 simulation_seeds(many_late_gradients mixed 1..10000 LABELS slow
   SET --set shared.synchrony.mode=ssp)
 
@@ -105,3 +107,8 @@ simulation_bug(a_third_is_enough mixed 3..8 1..500)
 simulation_bug(both_halves_run ${simulation}/two_halves.faults 6..6 1..100)
 simulation_bug(late_gradients_trusted none 3..10 1..500 --slow 0:100
   --set shared.synchrony.mode=ssp --set shared.synchrony.bound=1000)
+foreach(bug parcel_taken_twice parcel_not_subtracted)
+  simulation_bug(${bug} cuts 3..10 1..500 ${async}
+    --set shared.stop.gradient_norm=0 --set shared.stop.steps=50)
+  set_property(TEST simulation.finds_${bug} PROPERTY PASS_REGULAR_EXPRESSION "sums: ")
+endforeach()

@@ -6,6 +6,7 @@
 #include <fstream>
 
 #include "consensus/algorithms/registry.h"
+#include "consensus/execution/events.h"
 #include "node/cli/error.h"
 #include "node/files/safetensors.h"
 #include "tools/sim/seeds.h"
@@ -354,6 +355,23 @@ TEST_F(RunFolders, OfRunsWithLateGradientsCanBeRepeated) {
                   fs::copy_options::overwrite_existing);
     EXPECT_EQ(replay_folder(folder.string()).size(), 6u) << "as if node 3 had been fast";
   }
+}
+
+TEST_F(RunFolders, OfRunsWithParcelsCanBeRepeated) {
+  for (const std::string algorithm : {"push_diging", "push_pull"})
+    for (const std::string target : {"relative_error=1e-2", "gradient_norm=1e-2", "steps=200"}) {
+      const Config config =
+          config_of(kQuadratic, {"shared.synchrony.mode=async", "shared.stop.relative_error=0",
+                                 "shared.stop.steps=9000", "shared.stop." + target,
+                                 "shared.algorithm.kind=" + algorithm});
+      const fs::path folder = path_ / (algorithm + target);
+      const Json summary = run_seed(one_seed(config, {"3:10", "0-1:30"}), folder.string());
+      EXPECT_FALSE(summary.contains("violations")) << summary["violations"];
+      EXPECT_NE(summary["status"], "budget") << folder;
+      EXPECT_EQ(replay_folder(folder.string()), std::vector<std::uint32_t>{}) << folder;
+      fs::resize_file(folder / "node-3" / "events", 100);
+      EXPECT_THROW(replay_folder(folder.string()), ReplayError);
+    }
 }
 
 // On a complete graph, a mix is the mean. With local steps, the models drift apart between two.

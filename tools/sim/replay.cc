@@ -22,29 +22,35 @@ Json read_summary(const fs::path& folder) {
   return summary;
 }
 
-// Ends the run at the same step, even if time or a signal ended the original.
-void stop_as(StopSettings& stop, const Json& run) {
+// Ends the run at the same step, even if time or a signal ended the original. With parcels, the
+// events contain the end. Returns the step at which the simulator took the models, if it did.
+std::optional<std::uint64_t> stop_as(Settings& settings, const Json& run) {
+  StopSettings& stop = settings.stop;
   const std::string status = run.at("status");
   const std::uint64_t steps = run.at("steps");
-  if (status == "stopped" || status == "budget") stop.steps = steps;
-  stop.seconds = 0;
   // The nodes of a simulation do not test the relative error themselves.
-  if (!run.contains("virtual_seconds") || stop.relative_error <= 0) return;
-  stop.steps = steps;
+  const bool watched = run.contains("virtual_seconds") && stop.relative_error > 0;
+  if (!settings.synchrony.parcels() && (watched || status == "stopped" || status == "budget"))
+    stop.steps = steps;
+  stop.seconds = 0;
+  if (!watched) return std::nullopt;
   stop.relative_error = 0;
+  return steps;
 }
 
 template <class Real>
-std::vector<std::uint32_t> replay(Cluster& cluster, const fs::path& folder) {
+std::vector<std::uint32_t> replay(Cluster& cluster, const fs::path& folder,
+                                  std::optional<std::uint64_t> step) {
   std::vector<Objective*> objectives;
-  std::vector<std::string> decisions;
+  std::vector<std::string> events;
   const auto node = [&](std::uint32_t i) { return folder / ("node-" + std::to_string(i)); };
   for (std::uint32_t i = 0; i < cluster.nodes(); ++i) {
     objectives.push_back(&cluster.objective(i));
-    decisions.push_back(read_text_file((node(i) / "events").string(), "replay", 1ull << 32));
+    events.push_back(read_text_file((node(i) / "events").string(), "replay", 1ull << 32));
   }
   Lockstep<Real> lockstep(cluster.config.shared, cluster.parameters, objectives);
-  if (cluster.config.shared.synchrony.late_gradients()) lockstep.replay(decisions);
+  lockstep.replay(events);
+  if (step) lockstep.keep_models_of(*step);
   lockstep.run();
   std::vector<std::uint32_t> different;
   for (std::uint32_t i = 0; i < cluster.nodes(); ++i) {
@@ -69,10 +75,10 @@ std::vector<std::uint32_t> replay_folder(const std::string& folder) {
   ConfigSources sources;
   sources.file = (fs::path(folder) / "config.toml").string();
   Config config = load_config(sources);
-  stop_as(config.shared.stop, run);
+  const auto step = stop_as(config.shared, run);
   const auto cluster = make_cluster(config);
-  return config.shared.precision == Precision::float32 ? replay<float>(*cluster, folder)
-                                                       : replay<double>(*cluster, folder);
+  return config.shared.precision == Precision::float32 ? replay<float>(*cluster, folder, step)
+                                                       : replay<double>(*cluster, folder, step);
 }
 
 }  // namespace starling::tools

@@ -52,7 +52,7 @@ void SimulatedRun::write(const SimEnding& end, const Json& summary) {
   folder.write_samples(rows_of(end));
   folder.write_summary(summary.dump(2) + "\n");
   write_contraction(folder.file("contraction.safetensors"), end.mixes);
-  write_file_atomically(folder.file("events"), end.result.late_decisions);
+  folder.append_events(end.result.events);
   if (end.model.empty()) return;
   write_trained_model<Real>(folder.file("model.safetensors"), cluster_.config, cluster_.experiment,
                             *cluster_.objectives[end.node], values_of<Real>(end),
