@@ -34,7 +34,7 @@ Program acc_gt(Context<Real>& self) {
     auto mixing_x = self.mix(x);
     const auto previous = g;
     g = co_await self.gradient(y);
-    s = (co_await mixing_s) + g - previous;
+    track(self, s, co_await mixing_s, g, previous);
     z = co_await mixing_z;
     z = (z - stride * s) / (1 + q);
     x = co_await mixing_x;

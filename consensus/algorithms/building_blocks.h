@@ -27,6 +27,25 @@ Task<Vector<Real>> local_steps(Context<Real>& self, const Vector<Real>& x,
 template <class Real>
 void proximal_step(const Context<Real>& self, Vector<Real>& x);
 
+// The update of a tracker:  y = mixed + now - before.
+//
+// A tracker never forgets a rounding error, and the limit of the run moves with their sum. So in
+// float32, the state "lost" carries what the rounding of y has dropped into the next step (Kahan).
+template <class Real>
+void track(Context<Real>& self, Vector<Real>& y, const Vector<Real>& mixed, const Vector<Real>& now,
+           const Vector<Real>& before) {
+  if constexpr (sizeof(Real) == sizeof(double)) {
+    y = mixed + now - before;
+  } else {
+    Vector<Real>& lost = self.state("lost");
+    for (Eigen::Index k = 0; k < y.size(); ++k) {
+      const double sum = (double{now[k]} - before[k]) + mixed[k] + lost[k];
+      y[k] = static_cast<Real>(sum);
+      lost[k] = static_cast<Real>(sum - y[k]);
+    }
+  }
+}
+
 // The automatic step size of gradient tracking, on undirected and on directed graphs.
 double tracking_step_size(const RunParameters& parameters);
 double push_step_size(const RunParameters& parameters);

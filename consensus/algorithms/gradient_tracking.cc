@@ -30,7 +30,7 @@ Program gradient_tracking(Context<Real>& self) {
     x = co_await mixing_x;
     const auto previous = g;
     g = co_await self.gradient(x);
-    y = (co_await mixing_y) + g - previous;
+    track(self, y, co_await mixing_y, g, previous);
   }
 }
 

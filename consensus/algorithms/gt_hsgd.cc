@@ -35,7 +35,7 @@ Program gt_hsgd(Context<Real>& self) {
     const auto& g = co_await gradient;
     auto gradient_before = self.gradient_of_same_rows(x_previous);
     v = g + b * (v_previous - (co_await gradient_before));
-    y = (co_await mixing_y) + v - v_previous;
+    track(self, y, co_await mixing_y, v, v_previous);
   }
 }
 

@@ -1,7 +1,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "consensus/algorithms/registry.h"
+#include "consensus/algorithms/building_blocks.h"
 
 namespace starling::algorithms {
 
@@ -57,7 +57,7 @@ Program network_giant(Context<Real>& self) {
     x = co_await mixing_x;
     const auto previous = g;
     g = co_await self.full_gradient(x);
-    y = (co_await mixing_y) + g - previous;
+    track(self, y, co_await mixing_y, g, previous);
   }
 }
 

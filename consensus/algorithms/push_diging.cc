@@ -35,7 +35,7 @@ Program push_diging(Context<Real>& self) {
     x = z.head(d) / z[d];
     const auto previous = g;
     g = co_await self.gradient(x);
-    y = (co_await mixing_y) + g - previous;
+    track(self, y, co_await mixing_y, g, previous);
   }
 }
 

@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include <cstdio>
 #include "consensus/execution/derive_parameters.h"
 #include "tests/consensus/scenario.h"
 
@@ -173,6 +174,39 @@ TEST_P(EveryExactAlgorithm, ReachesFloatPrecisionInFloat) {
   Scenario<double> exact(settings_of(entry.name), graph_of("ring", 8), kQuadratic);
   EXPECT_LT((x.rowwise() - exact.quadratic_optimum().transpose()).rowwise().norm().maxCoeff(),
             1e-4);  // eps / mu = 1e-5, and trackers accumulate rounding
+}
+
+Program tracking_with_plain_sums(Context<float>& self) {
+  auto& x = self.state("x");
+  auto& y = self.state("y");
+  auto& g = self.state("g");
+  g = co_await self.gradient(x);
+  y = g;
+  while (co_await self.next_step()) {
+    auto mixing_x = self.mix(x - self.step_size() * y);
+    auto mixing_y = self.mix(y);
+    x = co_await mixing_x;
+    const auto previous = g;
+    g = co_await self.gradient(x);
+    y = (co_await mixing_y) + g - previous;
+  }
+}
+
+TEST(TrackersInFloat, KeepTheMeanGradientForAMillionSteps) {
+  Settings settings = settings_of("gradient_tracking", 1e-3, "none", 1);
+  settings.stop.steps = 1'000'000;
+  Scenario<float> scenario(settings, graph_of("ring", 4), kQuadratic);
+  const auto error = [&](const AlgorithmEntry* algorithm) {
+    const auto executor = scenario.start(algorithm);
+    executor->run();
+    return pi_mean(scenario, state_of(*executor, 4, "y") - state_of(*executor, 4, "g")).norm();
+  };
+  AlgorithmEntry plain = *find_algorithm("gradient_tracking");
+  plain.make_float = tracking_with_plain_sums;
+  const double with = error(nullptr), without = error(&plain);
+  std::printf("|mean y - mean g|: %.1e with compensation, %.1e without\n", with, without);
+  EXPECT_LT(with, 1e-6);
+  EXPECT_GT(without, 10 * with);
 }
 
 TEST_P(EveryAlgorithm, GivesTheSameBitsTwice) {
