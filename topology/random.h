@@ -24,7 +24,9 @@ enum class Purpose : std::uint32_t {
   initial,
   dropout,
   local_steps,
-  codec
+  codec,
+  participation,
+  privacy
 };
 
 // A counter-based random stream (Philox4x32-10). (seed, purpose, node, step) names a stream;

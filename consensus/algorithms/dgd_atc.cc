@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/optimizers/optimizer.h"
 
 namespace starling::algorithms {
 
@@ -7,6 +8,9 @@ namespace starling::algorithms {
 //
 //   z_0 = x_t,  z_{e+1} = z_e - eta grad f_i(z_e),      e = 0 .. E - 1
 //   x_{t+1} = W z_E
+//
+// With shared.outer, x_t - W z_E is the gradient of an outer optimizer (DiLoCo, FedAdam). With
+// participation p < 1, a node works with probability p, and its change of x counts 1 / p times.
 //
 // Invariant  mean of x_{t+1} = mean of z_E; for E = 1, mean of x_t - eta mean of grad f_i(x_t).
 // Limit      biased: for E = 1, x = W (x - eta grad f(x)), at a distance of
@@ -18,9 +22,16 @@ namespace starling::algorithms {
 template <class Real>
 Program dgd_atc(Context<Real>& self) {
   auto& x = self.state("x");
+  const double p = self.parameters().participation;
   while (co_await self.next_step()) {
-    const auto z = co_await local_steps(self, x);
-    x = co_await self.mix(z);
+    Vector<Real> z;
+    if (p == 1 || self.random(Purpose::participation).uniform() < p)
+      z = co_await local_steps(self, x);
+    else
+      z = x;
+    if (p < 1) z = x + (z - x) / static_cast<Real>(p);
+    auto mixing = self.mix(z);
+    outer_step(self, x, co_await mixing);
   }
 }
 
@@ -32,12 +43,15 @@ extern const AlgorithmEntry dgd_atc_entry = {
     .make_double = dgd_atc,
     // A quarter of the stable range: the bias grows with the E steps together.
     .step_size =
-        [](const RunParameters& a) { return 0.5 / a.local_steps / a.constants.smoothness; },
+        [](const RunParameters& a) {
+          return 0.5 * a.participation / a.local_steps / a.constants.smoothness;
+        },
     .needs = GraphNeed::doubly_stochastic,
     .exact = false,
     .mixes_models = true,
     .codecs = true,
     .local_steps = true,
+    .federated = true,
     .optimizers = AlgorithmEntry::TakesOptimizers::any};
 
 }  // namespace starling::algorithms

@@ -48,6 +48,7 @@ extern const AlgorithmEntry gt_hsgd_entry = {
     .step_size = tracking_step_size,
     .needs = GraphNeed::doubly_stochastic,
     .codecs = true,
+    .reads_all_rows = true,
     .gradients = 2,
     .mixes_in_flight = 2,
     .keeps = 3,

@@ -12,6 +12,7 @@ namespace starling::algorithms {
   LIST(acc_gt)                    \
   LIST(average)                   \
   LIST(d_admm)                    \
+  LIST(d_amsgrad)                 \
   LIST(dgd_atc)                   \
   LIST(dgd_cta)                   \
   LIST(exact_diffusion)           \
@@ -19,6 +20,7 @@ namespace starling::algorithms {
   LIST(gradient_push)             \
   LIST(gradient_tracking)         \
   LIST(gt_hsgd)                   \
+  LIST(gt_saga)                   \
   LIST(k_gt)                      \
   LIST(mudag)                     \
   LIST(network_giant)             \

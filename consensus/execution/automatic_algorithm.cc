@@ -52,6 +52,11 @@ AlgorithmChoice automatic_algorithm(const Settings& settings, const Mixing& mixi
     return {"opapc", "strongly convex, full gradients, compressed vectors"};
   if (obstacle.empty() && runs("acc_gt", settings, mixing))
     return {"acc_gt", "strongly convex, full gradients; graph: " + graph};
+  // With mini-batches, other algorithms end in the noise around the optimum.
+  if (settings.algorithm.batch > 0 && settings.stop.has_target() &&
+      settings.step_schedule.constant() && strongly_convex(settings.objective) &&
+      runs("gt_saga", settings, mixing))
+    return {"gt_saga", "strongly convex, mini-batches and a target"};
   const std::string work = obstacle.empty() ? "" : obstacle + "; ";
   for (const char* kind : {"exact_diffusion", "gradient_tracking", "k_gt", "push_diging"})
     if (runs(kind, settings, mixing)) return {kind, work + "graph: " + graph};

@@ -9,7 +9,8 @@ LocalWork local_work(const Settings& settings, NodeId nodes) {
   const AlgorithmSettings& algorithm = settings.algorithm;
   LocalWork work{algorithm.local_steps, {algorithm.batch, settings.seed},
                  settings.optimizer,    settings.step_schedule,
-                 algorithm.pull,        {}};
+                 algorithm.pull,        {},
+                 settings.outer,        algorithm.participation};
   const ObjectiveSettings& objective = settings.objective;
   work.nonsmooth.l1 = objective.l1;
   work.nonsmooth.lower = objective.lower.value_or(work.nonsmooth.lower);
@@ -89,7 +90,8 @@ void require_nonsmooth(const Settings& settings, const AlgorithmEntry& algorithm
 
 void require_local_work(const Settings& settings, const AlgorithmEntry& algorithm) {
   const LocalWork work = local_work(settings, settings.topology.nodes);
-  const auto& [local_steps, sampling, optimizer, schedule, pull, nonsmooth] = work;
+  const auto& [local_steps, sampling, optimizer, schedule, pull, nonsmooth, outer, participation] =
+      work;
   const auto takes_local_steps = [](const AlgorithmEntry& entry) { return entry.local_steps; };
   if (local_steps > 1)
     require(takes_local_steps, algorithm,
@@ -98,6 +100,13 @@ void require_local_work(const Settings& settings, const AlgorithmEntry& algorith
   if (pull > 0)
     require(takes_local_steps, algorithm, setting("algorithm.pull", std::to_string(pull)),
             "takes one gradient step between two mixes");
+  const auto federated = [](const AlgorithmEntry& entry) { return entry.federated; };
+  if (outer.kind != "none")
+    require(federated, algorithm, setting("outer.kind", in_quotes(outer.kind)),
+            "takes no outer steps");
+  if (participation < 1)
+    require(federated, algorithm, setting("algorithm.participation", std::to_string(participation)),
+            "needs the work of every node in every step");
   require_optimizer(optimizer, algorithm);
   require_nonsmooth(settings, algorithm);
   if (!find_step_schedule(schedule.kind))

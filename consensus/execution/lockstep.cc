@@ -127,6 +127,7 @@ class LockstepExecutor final : public Executor<Real> {
     return true;
   }
   bool objective_takes_steps() const override { return objective_.has_local_steps(); }
+  std::uint64_t rows() const override { return objective_.rows(); }
 
   Queue<MixOperation<Real>*>& begun() { return begun_; }
   const GradientUse& gradient_use() const { return gradient_use_; }

@@ -62,6 +62,7 @@ Runner<Real>::Runner(const Settings& settings, const RunParameters& parameters, 
     piggyback_.table.assign(parameters.matrix.graph.nodes(), -1);
   }
   context_.state("x");
+  context_.set_rank(self);
   context_.begin_at(first_step);
   main_loop_ = own_steps() ? run_own_steps() : run_main_loop();
   context_.ready().push_back(main_loop_.handle());

@@ -43,6 +43,7 @@ Objective::Objective(const starling_objective_vtable& vtable,
     : vtable_(checked_copy(vtable)),
       instance_(create(vtable_, request), vtable_.destroy),
       dimension_(vtable_.dimension(instance_.get())),
+      rows_(request.data ? request.data->rows : 0),
       precision_(request.precision) {
   if (dimension_ == 0) throw ObjectiveError("the objective has dimension 0");
   check(vtable_.constants(instance_.get(), &smoothness_, &strong_convexity_));

@@ -22,8 +22,7 @@ class ObjectiveError : public std::runtime_error {
 // The objective f_i of one node, behind the C interface of starling_objective.h.
 //
 // Requires  `vtable` and the data in the request outlive this object. `Real` is the precision in
-// the
-//           request.
+//           the request.
 // Errors    ObjectiveError with the text of the instance; also if the table has another version or
 //           lacks a required function.
 // Threads   One at a time.
@@ -32,6 +31,7 @@ class Objective {
   Objective(const starling_objective_vtable& vtable, const starling_objective_request& request);
 
   std::uint64_t dimension() const { return dimension_; }
+  std::uint64_t rows() const { return rows_; }
   starling_precision precision() const { return precision_; }
   double smoothness() const { return smoothness_; }              // L_i
   double strong_convexity() const { return strong_convexity_; }  // mu_i
@@ -68,7 +68,7 @@ class Objective {
 
   starling_objective_vtable vtable_{};  // a copy; entries that an older table lacks are null
   std::unique_ptr<starling_objective, void (*)(starling_objective*)> instance_;
-  std::uint64_t dimension_ = 0;
+  std::uint64_t dimension_ = 0, rows_ = 0;
   starling_precision precision_;
   double smoothness_ = 0, strong_convexity_ = 0;
   bool has_optimum_ = false, has_local_steps_ = false;

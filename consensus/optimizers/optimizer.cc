@@ -79,13 +79,18 @@ double clipping(const Context<Real>& self, const Vector<Real>& g, double most) {
   return norm > most ? most / norm : 1;
 }
 
+// The states of an optimizer; the last one counts its updates.
+using StateNames = const char* const[4];
+constexpr StateNames kInner = {"optimizer.0", "optimizer.1", "optimizer.2", "optimizer.t"};
+constexpr StateNames kOuter = {"outer.0", "outer.1", "outer.2", "outer.t"};
+
 // Finds the vectors that the optimizer keeps, and returns the number of updates after `count` more.
 template <class Real>
-double states_after(Context<Real>& self, const OptimizerEntry& entry, int count, Real* states[3]) {
-  static constexpr const char* kNames[] = {"optimizer.0", "optimizer.1", "optimizer.2"};
+double states_after(Context<Real>& self, const OptimizerEntry& entry, int count, Real* states[3],
+                    StateNames& names = kInner) {
   if (entry.states == 0) return 0;
-  for (int s = 0; s < entry.states; ++s) states[s] = self.state(kNames[s]).data();
-  return static_cast<double>(self.state("optimizer.t", 1)[0] += static_cast<Real>(count));
+  for (int s = 0; s < entry.states; ++s) states[s] = self.state(names[s]).data();
+  return static_cast<double>(self.state(names[3], 1)[0] += static_cast<Real>(count));
 }
 
 // The L-BFGS direction. Clipping and weight decay act on the gradient before L-BFGS sees it, so
@@ -101,17 +106,15 @@ Vector<Real> quasi_newton(Context<Real>& self, const Vector<Real>& from, const V
   return lbfgs(self, from, whole, self.parameters().optimizer.history);
 }
 
-}  // namespace
-
 template <class Real>
-Vector<Real> descend(Context<Real>& self, const Vector<Real>& from, const Vector<Real>& g,
-                     const Vector<Real>* shift, Real share) {
-  const OptimizerSettings& o = self.parameters().optimizer;
+Vector<Real> step_of(Context<Real>& self, const OptimizerSettings& o, StateNames& names,
+                     Real step_size, const Vector<Real>& from, const Vector<Real>& g,
+                     const Vector<Real>* shift = nullptr, Real share = 0) {
   const OptimizerEntry& entry = *find_optimizer(o.kind);
   Vector<Real> to(self.pool(), from.size());
   VectorUpdate<Real> update{};
-  set_numbers(update, o, states_after(self, entry, 1, update.states));
-  update.factors.step_size = self.step_size();
+  set_numbers(update, o, states_after(self, entry, 1, update.states, names));
+  update.factors.step_size = step_size;
   update.from = from.data();
   update.gradient = g.data();
   update.shift = shift ? shift->data() : nullptr;
@@ -129,6 +132,25 @@ Vector<Real> descend(Context<Real>& self, const Vector<Real>& from, const Vector
   else
     entry.update_double(update);
   return to;
+}
+
+}  // namespace
+
+template <class Real>
+Vector<Real> descend(Context<Real>& self, const Vector<Real>& from, const Vector<Real>& g,
+                     const Vector<Real>* shift, Real share) {
+  return step_of(self, self.parameters().optimizer, kInner, self.step_size(), from, g, shift,
+                 share);
+}
+
+template <class Real>
+void outer_step(Context<Real>& self, Vector<Real>& x, Vector<Real>&& reached) {
+  const auto& [kind, step_size, momentum] = self.parameters().outer;
+  if (kind == "none") return x.swap(reached);
+  const OptimizerSettings o{
+      .kind = kind, .momentum = momentum, .beta_1 = momentum, .beta_2 = 0.99, .epsilon = 1e-3};
+  const double eta = step_size > 0 ? step_size : find_optimizer(kind)->linear ? 0.7 : 0.01;
+  x = step_of(self, o, kOuter, static_cast<Real>(eta), x, self.evaluate(x - reached));
 }
 
 template <class Real>
@@ -154,6 +176,8 @@ starling_local_steps updates(Context<Real>& self, int count, const Vector<Real>*
   return steps;
 }
 
+template void outer_step(Context<float>&, Vector<float>&, Vector<float>&&);
+template void outer_step(Context<double>&, Vector<double>&, Vector<double>&&);
 template starling_local_steps updates(Context<float>&, int, const Vector<float>*, float);
 template starling_local_steps updates(Context<double>&, int, const Vector<double>*, double);
 template Vector<float> descend(Context<float>&, const Vector<float>&, const Vector<float>&,

@@ -37,6 +37,14 @@ template <class Real>
 Vector<Real> descend(Context<Real>& self, const Vector<Real>& from, const Vector<Real>& g,
                      const Vector<Real>* shift = nullptr, Real share = 0);
 
+// One step of the outer optimizer from x, with x - reached as its gradient; without one, `reached`.
+//
+// Keeps     "outer.0", "outer.1" and "outer.t", as descend() does.
+// Source    [DouillardEtAl2023] with nesterov; [ReddiEtAl2021] with adam and adagrad, also for
+//           beta_2 = 0.99 and epsilon = 1e-3. Departure: adam corrects the bias of its moments.
+template <class Real>
+void outer_step(Context<Real>& self, Vector<Real>& x, Vector<Real>&& reached);
+
 // Describes the next `count` steps of descend() for an objective that takes them itself.
 //
 // Errors    SettingsError for L-BFGS, which does not update coordinate by coordinate.

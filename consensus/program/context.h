@@ -50,6 +50,10 @@ class Context {
   }
   int local_steps() const { return parameters_->local_steps; }
   const Constants& constants() const { return parameters_->constants; }
+  // Random numbers of this node and step, the same in every executor.
+  RandomStream random(Purpose purpose) const {
+    return {parameters_->sampling.seed, purpose, rank_, static_cast<std::uint32_t>(step_)};
+  }
 
   // The average of v over the graph, by the configured mixer.
   template <class Expression>
@@ -72,6 +76,14 @@ class Context {
     if (parameters_->sampling.batch > 0) --draws_;
     return gradient(v);
   }
+  // The same of batch number k in a fixed division of the rows. Only the last batch may be smaller.
+  // It is never late.
+  template <class Expression>
+  Pending<Real> gradient_of_batch(const Eigen::MatrixBase<Expression>& v, std::uint64_t k) {
+    draws_ = k;  // the first epoch
+    return gradient(v, parameters_->sampling);
+  }
+  std::uint64_t rows() const { return executor_.rows(); }  // 0: the objective has no data
   // grad f_i(v) over all rows. It is never late.
   template <class Expression>
   Pending<Real> full_gradient(const Eigen::MatrixBase<Expression>& v) {
@@ -121,6 +133,7 @@ class Context {
   Pending<Real> mix_scalars(int steps, Piggyback& piggyback, const MixPlan* plan = nullptr);
   // Sets the number of the first step, so that no mini-batch is drawn twice in two views.
   void begin_at(std::uint64_t step);
+  void set_rank(NodeId rank) { rank_ = rank; }
   // How vectors are mixed from now on: by the run parameters, or by the latest tuning.
   const MixPlan& plan() const { return tuning_ ? tuning_->mix : parameters_->mix; }
   // Requires  all nodes call this at the same step, without a mix in flight, and restart the
@@ -206,6 +219,7 @@ class Context {
   const RunParameters* parameters_;
   std::uint64_t dimension_;
   std::size_t chunk_;
+  NodeId rank_ = 0;
   Pool& pool_;
   Executor<Real>& executor_;
   double step_size_;

@@ -102,6 +102,7 @@ class Executor {
   virtual void start_gradient(GradientOperation<Real>& operation) = 0;
   // Whether this node's objective takes the local steps itself.
   virtual bool objective_takes_steps() const { return false; }
+  virtual std::uint64_t rows() const { return 0; }  // of this objective
   // A value below 64 that depends on the time. A node records it; a replay returns the recorded one.
   virtual unsigned timed(unsigned value) { return value; }
 };

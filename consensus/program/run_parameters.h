@@ -48,6 +48,8 @@ struct LocalWork {
   StepScheduleSettings step_schedule;
   double pull = 0;  // toward the start of the local steps
   Nonsmooth nonsmooth;
+  OuterSettings outer;
+  double participation = 1;
 };
 
 // Everything that all nodes of a run agree on.

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "consensus/mixing/codec.h"
+#include "consensus/program/step_schedule.h"
 #include "topology/graph.h"
 
 namespace starling::program {
@@ -142,8 +143,7 @@ struct MixingSettings {
     constexpr double kBelowOne = 1 - 1e-9;
     key("acceleration", acceleration,
         "none: plain gossip; relay: the exact mean along a spanning tree; auto: chebyshev where "
-        "the "
-        "graph allows it")
+        "the graph allows it")
         .one_of("none chebyshev relay")
         .or_auto();
     key("steps", steps, "gossip steps K of one mix; auto: the fewest with a contraction <= 0.05")
@@ -175,7 +175,7 @@ struct AlgorithmSettings {
   double step_size = 0;       // 0: auto
   int local_steps = 1;
   std::uint64_t batch = 0;
-  double pull = 0;
+  double pull = 0, participation = 1;
 
   template <class Keys>
   void list_keys(Keys& key) {
@@ -191,6 +191,8 @@ struct AlgorithmSettings {
     key("pull", pull,
         "adds this multiple of the distance to the latest mix to each gradient, against drift "
         "(FedProx)");
+    key("participation", participation, "for dgd_atc: probability that a node works in a step")
+        .above(0, 1);
   }
 };
 
@@ -223,28 +225,17 @@ struct OptimizerSettings {
   }
 };
 
-// How the step size changes during the run (consensus/program/step_schedule.h).
-struct StepScheduleSettings {
-  std::string kind = "constant";
-  std::uint64_t warm_up = 0, every = 1000;
-  double factor = 0.1;
-  std::uint64_t total = 0;
-  double least = 0;
-  std::uint64_t reference_batch = 0;
-  double scale = 1;  // no key: derived from reference_batch
-
-  bool constant() const { return kind == "constant" && warm_up == 0; }
+// An optimizer around local steps and mix: their change of x is its negative gradient.
+struct OuterSettings {
+  std::string kind = "none";
+  double step_size = 0, momentum = 0.9;  // 0: auto
 
   template <class Keys>
   void list_keys(Keys& key) {
-    key("kind", kind, "step-size schedule").one_of("{step_schedules}");
-    key("warm_up", warm_up, "steps of linear growth before the schedule starts");
-    key("every", every, "period in steps, for step and exponential").from(1);
-    key("factor", factor, "factor per period, for step and exponential").above(0, 1);
-    key("total", total, "last step of cosine; 0: shared.stop.steps");
-    key("least", least, "end value of cosine, relative to its start").from(0, 1);
-    key("reference_batch", reference_batch,
-        "scales the step size by nodes x batch / this number; 0: no scaling");
+    key("kind", kind, "for dgd_atc: optimizer of whole steps; nesterov is DiLoCo, adam is FedAdam")
+        .one_of("none sgd momentum nesterov adam adagrad");
+    key("step_size", step_size, "auto: 0.7, and 0.01 for adam and adagrad").above(0).or_auto();
+    key("momentum", momentum, "for momentum, nesterov and adam").from(0, 0.9999);
   }
 };
 
@@ -359,6 +350,7 @@ struct Settings {
   CompressionSettings compression;
   AlgorithmSettings algorithm;
   OptimizerSettings optimizer;
+  OuterSettings outer;
   StepScheduleSettings step_schedule;
   StopSettings stop;
   SynchronySettings synchrony;
@@ -389,6 +381,7 @@ struct Settings {
     key.section("compression", compression);
     key.section("algorithm", algorithm);
     key.section("optimizer", optimizer);
+    key.section("outer", outer);
     key.section("step_schedule", step_schedule);
     key.section("stop", stop);
     key.section("synchrony", synchrony);

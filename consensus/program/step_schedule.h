@@ -4,9 +4,35 @@
 #include <span>
 #include <string_view>
 
-#include "consensus/program/settings.h"
+#include <string>
+#include "modules.h"
 
 namespace starling::program {
+
+// The section [shared.step_schedule] (settings.h).
+struct StepScheduleSettings {
+  std::string kind = "constant";
+  std::uint64_t warm_up = 0, every = 1000;
+  double factor = 0.1;
+  std::uint64_t total = 0;
+  double least = 0;
+  std::uint64_t reference_batch = 0;
+  double scale = 1;  // no key: derived from reference_batch
+
+  bool constant() const { return kind == "constant" && warm_up == 0; }
+
+  template <class Keys>
+  void list_keys(Keys& key) {
+    key("kind", kind, "step-size schedule").one_of("{step_schedules}");
+    key("warm_up", warm_up, "steps of linear growth before the schedule starts");
+    key("every", every, "period in steps, for step and exponential").from(1);
+    key("factor", factor, "factor per period, for step and exponential").above(0, 1);
+    key("total", total, "last step of cosine; 0: shared.stop.steps");
+    key("least", least, "end value of cosine, relative to its start").from(0, 1);
+    key("reference_batch", reference_batch,
+        "scales the step size by nodes x batch / this number; 0: no scaling");
+  }
+};
 
 // A step-size schedule.
 struct StepScheduleEntry {

@@ -27,6 +27,10 @@ INSTANTIATE_TEST_SUITE_P(Registry, EveryExactAlgorithm, algorithms([](const Algo
                            return entry.exact && !entry.needs_inputs;
                          }),
                          name_of);
+class EveryLinearAlgorithm : public ::testing::TestWithParam<AlgorithmEntry> {};
+INSTANTIATE_TEST_SUITE_P(Registry, EveryLinearAlgorithm,
+                         algorithms([](const AlgorithmEntry& entry) { return !entry.adaptive; }),
+                         name_of);
 class EveryPlainStep : public ::testing::TestWithParam<AlgorithmEntry> {};
 INSTANTIATE_TEST_SUITE_P(Registry, EveryPlainStep, algorithms([](const AlgorithmEntry& entry) {
                            return entry.needs_inputs || !entry.gradient_at.empty();
@@ -56,7 +60,7 @@ TEST_P(EveryPlainStep, MovesTheWeightedMeanAsPromised) {
 
 // If all f_i have the same Hessian, the mean over the nodes moves as if every node had the mean of
 // all f_i. So each algorithm is a centralized method on the mean, with its momentum.
-TEST_P(EveryAlgorithm, MovesTheMeanAsIfAllNodesHadTheMeanObjective) {
+TEST_P(EveryLinearAlgorithm, MovesTheMeanAsIfAllNodesHadTheMeanObjective) {
   for (const auto& [name, graph] : spread_of_graphs()) {
     const std::vector<double> samples = uneven_samples(graph.nodes());
     Rows own(graph.nodes(), 3);
@@ -139,7 +143,7 @@ TEST(SpecialCases, AreTheAlgorithmsThatTheyAreSaidToBe) {
   const std::pair<const char*, const char*> pairs[] = {
       {"k_gt", "gradient_tracking"},        {"gt_hsgd", "gradient_tracking"},
       {"push_diging", "gradient_tracking"}, {"push_pull", "gradient_tracking"},
-      {"gradient_push", "dgd_atc"},
+      {"gradient_push", "dgd_atc"},         {"gt_saga", "gradient_tracking"},
   };
   for (const auto& [special, general] : pairs)
     for (const auto& [name, graph] : spread_of_graphs()) {
@@ -276,7 +280,9 @@ Rows biased_point(Scenario<double>& scenario, const Rows& p, bool adapt_first) {
 
 class EveryBiasedAlgorithm : public ::testing::TestWithParam<AlgorithmEntry> {};
 INSTANTIATE_TEST_SUITE_P(Registry, EveryBiasedAlgorithm,
-                         algorithms([](const AlgorithmEntry& entry) { return !entry.exact; }),
+                         algorithms([](const AlgorithmEntry& entry) {
+                           return !entry.exact && !entry.adaptive;
+                         }),
                          name_of);
 
 // All but dgd_cta end where dgd_atc ends, whatever their momentum.

@@ -62,6 +62,13 @@ TEST(AutomaticAlgorithm, FollowsTheLocalWork) {
   expect("dgd_atc", settings, ring());
 }
 
+TEST(AutomaticAlgorithm, RemovesTheNoiseOfMiniBatchesForATarget) {
+  Settings settings = linear();
+  settings.algorithm.batch = 8;
+  settings.stop.gradient_norm = 1e-6;
+  expect("gt_saga", settings, ring());
+}
+
 TEST(AutomaticAlgorithm, FollowsTheCodec) {
   Settings settings = linear();
   settings.compression.codec = "dither";

@@ -36,6 +36,8 @@ TEST(Requirements, LetAlgorithmsRunWhereTheirTheoryHolds) {
                                                                    {"extra", symmetric},
                                                                    {"k_gt", doubly},
                                                                    {"gt_hsgd", doubly},
+                                                                   {"gt_saga", doubly},
+                                                                   {"d_amsgrad", doubly},
                                                                    {"mudag", symmetric},
                                                                    {"network_giant", doubly},
                                                                    {"opapc", symmetric},

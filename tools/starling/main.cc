@@ -33,7 +33,8 @@ constexpr Subcommand kSubcommands[] = {
     {"graph", "starling-topology", "", "generate, inspect, convert and draw graphs; plan a run"},
     {"predict", "starling-model", "predict", "apply a trained model to the rows of a file"},
     {"evaluate", "starling-model", "evaluate", "compare the predictions of a model with labels"},
-    {"sim", "starling-sim", "", "simulate a cluster in one process; list algorithms"},
+    {"list", "starling-sim", "list", "describe the algorithms, codecs, objectives and more"},
+    {"sim", "starling-sim", "", "simulate a cluster in one process"},
 };
 
 void print_help(std::FILE* out) {
