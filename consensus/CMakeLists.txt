@@ -13,6 +13,10 @@ starling_module(execution USES algorithms robust monitoring)
 # g++ 12 vectorizes the optimizers' loops only with -O3.
 set_source_files_properties(optimizers/optimizer.cc PROPERTIES COMPILE_OPTIONS -O3)
 
+# The same holds for the codecs. Nobody reads floating-point flags, so min and max need no branch.
+set_source_files_properties(mixing/codec.cc PROPERTIES COMPILE_OPTIONS "-O3;-fno-trapping-math"
+  SKIP_PRECOMPILE_HEADERS ON)
+
 # The inner loops, once per instruction set. g++ 12 vectorizes them only with -O3.
 set(simd kernels/mix_simd.cc kernels/product_simd.cc kernels/row_blocks_simd.cc)
 set_source_files_properties(${simd} PROPERTIES COMPILE_OPTIONS -O3)

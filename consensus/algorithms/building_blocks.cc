@@ -55,6 +55,9 @@ template void proximal_step(const Context<double>&, Vector<double>&);
 double tracking_step_size(const RunParameters& a) {
   double step = std::min(1.0, 5 * (1 - a.mix.high));
   if (a.mix.low < 0) step = std::min(step, 0.9 * (1 - a.mix.low * a.mix.low) / -a.mix.low);
+  // Coarse vectors mix as if the spectral gap were gamma times smaller, and their copies lag.
+  if (a.codec && !a.codec.entry->precise)
+    step = std::min(step, a.codec.gamma * std::min(0.5, 1 - a.mix.high));
   return step / a.constants.smoothness;
 }
 

@@ -9,6 +9,8 @@ namespace starling::algorithms {
 //   x_{t+1} = W (x_t - eta y_t)      with an optimizer: W (its step from x_t along y_t)
 //   y_{t+1} = W y_t + grad f(x_{t+1}) - grad f(x_t),      y_0 = grad f(x_0)
 //
+// With a codec, this is BEER [ZhaoEtAl2022], except that the step precedes the mix.
+//
 // Invariant  mean over nodes of y_t = mean over nodes of grad f_i(x_t), in every step (pi-means if
 //            W is pi-reversible).
 // Mixes      2 vectors of d per step, both at once.
@@ -43,6 +45,7 @@ extern const AlgorithmEntry gradient_tracking_entry = {
     .step_size = tracking_step_size,
     .needs = GraphNeed::doubly_stochastic,
     .codecs = true,
+    .coarse_codecs = true,
     .optimizers = AlgorithmEntry::TakesOptimizers::any,
     .mixes_in_flight = 2,
     .keeps = 3,

@@ -252,7 +252,7 @@ Refusal compression_refusal(const Settings& settings, const AlgorithmEntry& algo
   const std::string with = " with " + key;
   if (!codec) return key + "no such codec";
   const auto accepts = [&](const AlgorithmEntry& one) {
-    return one.codecs && (codec->precise || one.mixes_models);
+    return one.codecs && (codec->precise || one.mixes_models || one.coarse_codecs);
   };
   if (!accepts(algorithm)) {
     std::string allowed;

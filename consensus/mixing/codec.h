@@ -24,8 +24,9 @@ struct CompressionSettings {
   template <class Keys>
   void list_keys(Keys& key) {
     key("codec", codec, "sends fewer bytes for each vector").one_of("none {codecs}");
-    key("bits", bits, "for dither and qsgd: 2^bits + 1 levels").from(1, 8);
-    key("keep", keep, "for top_k and random_k: the share of the values that is sent").above(0, 1);
+    key("bits", bits, "for dither, qsgd and truncate: 2^bits + 1 levels").from(1, 8);
+    key("keep", keep, "for top_k, random_k, projection and low_rank: numbers sent per value")
+        .above(0, 1);
     key("gamma", gamma,
         "how far a mix moves toward the mean; auto: as far as the error of the codec allows")
         .above(0, 1)
@@ -40,7 +41,7 @@ struct Codec;
 //   E |C(v) - v|^2 <= (1 - delta) |v|^2                      for every v
 //   E C(v) = v,  E |C(v) - v|^2 <= (1 / delta - 1) |v|^2     if the codec is unbiased
 //
-// To add a codec, write its functions and its entry in codec.cc.
+// To add a codec, write its format in codec_formats.h and its entry in codec.cc.
 struct CodecEntry {
   std::string_view name;
   std::string_view summary;

@@ -76,7 +76,7 @@ TEST(AutomaticAlgorithm, FollowsTheCodec) {
   settings.objective.kind = "mlp";
   expect("exact_diffusion", settings, ring());
   settings.compression.codec = "top_k";
-  expect("dgd_atc", settings, ring());
+  expect("gradient_tracking", settings, ring());
 }
 
 TEST(AutomaticAlgorithm, FollowsTheTermsWithoutAGradient) {

@@ -53,8 +53,9 @@ TEST_P(EveryCodec, ContractsSkewedVectorsAsDeclared) {
           }
           lost += error / whole / kRounds;
         }
-        // Only random_k loses as much as it declares, so its mean of 300 rounds may be above.
-        const double noise = codec.entry->name == "random_k" ? 5 * 0.3 / std::sqrt(kRounds) : 0;
+        // These lose as much as they declare, so their mean of 300 rounds may be above.
+        const bool tight = codec.entry->name == "random_k" || codec.entry->name == "projection";
+        const double noise = tight ? 5 * 0.3 / std::sqrt(kRounds) : 0;
         EXPECT_LE(lost, 1 - codec.entry->delta(codec) + noise)
             << "skew " << skew << ", bits " << bits << ", size " << size;
       }
@@ -187,6 +188,40 @@ TEST(ExactDiffusionWithACodec, NeedsTheStepsOfTheReference) {
     EXPECT_EQ(executor->run(), RunStatus::converged);
     EXPECT_NEAR(static_cast<double>(executor->runner(0).progress().step), steps, 3);
   }
+}
+
+// BEER, with the automatic step size and gamma.
+TEST_P(EveryCodec, LetsGradientTrackingReachTheOptimum) {
+  for (const char* kind : {"ring", "star", "complete"}) {
+    Settings settings = with_codec(settings_of("gradient_tracking"), GetParam().name, 0, 5);
+    settings.stop.relative_error = 1e-9;
+    settings.stop.steps = 100'000;
+    Scenario<double> scenario(settings, graph_of(kind, 6), kEasyQuadratic);
+    EXPECT_EQ(scenario.start()->run(), RunStatus::converged) << kind;
+  }
+}
+
+// The reference mixes before its step, so the counts are close, but not equal.
+TEST(Beer, NeedsAboutTheStepsOfTheReference) {
+  for (const auto& [keep, eta, gamma, steps] :
+       {std::tuple(.25, .05, .2, 2280), std::tuple(.1, .02, .1, 5711)}) {
+    Settings settings = with_codec(settings_of("gradient_tracking", eta), "top_k", gamma);
+    settings.compression.keep = keep;
+    settings.stop.relative_error = 1e-6;
+    Scenario<double> scenario(settings, graph_of("ring", 8), kEasyQuadratic);
+    EXPECT_NEAR(static_cast<double>(scenario.after(9000)->runner(0).progress().step), steps,
+                0.01 * steps);
+  }
+}
+
+TEST(LowRank, KeepsAMatrixOfLowRank) {
+  RandomStream draw(7, Purpose::test);
+  const std::vector<double> a = skewed(160, 0, draw);
+  std::vector<double> v;
+  for (std::size_t k = 0; k < 1600; ++k)
+    v.push_back(a[k / 40] * a[40 + k % 40] + a[80 + k / 40] * a[120 + k % 40]);
+  const std::vector<double> c = sent({find_codec("low_rank")}, v, 1);  // rank 2
+  for (std::size_t k = 0; k < v.size(); ++k) EXPECT_NEAR(c[k], v[k], 0.1);
 }
 
 // CHOCO-SGD ends where dgd_atc ends with I + gamma (W - I).
