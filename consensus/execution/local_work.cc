@@ -107,6 +107,13 @@ void require_local_work(const Settings& settings, const AlgorithmEntry& algorith
   if (participation < 1)
     require(federated, algorithm, setting("algorithm.participation", std::to_string(participation)),
             "needs the work of every node in every step");
+  if (settings.privacy.on())
+    require(
+        [](const AlgorithmEntry& a) {
+          return a.mini_batches && !a.reads_all_rows && !a.needs_inputs;
+        },
+        algorithm, setting("privacy.noise", std::to_string(settings.privacy.noise)),
+        "needs gradients without noise");
   require_optimizer(optimizer, algorithm);
   require_nonsmooth(settings, algorithm);
   if (!find_step_schedule(schedule.kind))

@@ -315,7 +315,7 @@ void Runner<Real>::make_switch() {
 // At the end of an agreement round all nodes hold the same values. Returns whether the run ends.
 template <class Real>
 bool Runner<Real>::decide() {
-  if (entered_any_value_) progress_.objective = piggyback_.objective;
+  if (entered_any_value_ && !settings_.privacy.on()) progress_.objective = piggyback_.objective;
   // A tracked mean that falls fast may be below 0 for a moment, which says nothing.
   if (checks_.any() && piggyback_.disagreement > 0)
     progress_.consensus_error = std::sqrt(piggyback_.disagreement);

@@ -103,6 +103,13 @@ void Objective::initial(Real* x) {
   if (vtable_.initial) check(vtable_.initial(instance_.get(), x));
 }
 
+void Objective::make_private(PrivateGradients gradients) {
+  private_ = std::move(gradients);
+  smoothness_ = INFINITY;
+  strong_convexity_ = 0;
+  has_local_steps_ = false;
+}
+
 std::vector<double> Objective::optimum() {
   if (!has_optimum_) throw ObjectiveError("the optimum is unknown");
   std::vector<double> x(dimension_);

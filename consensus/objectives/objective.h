@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "consensus/objectives/privacy.h"
 #include "consensus/objectives/starling_objective.h"
 #include "modules.h"
 
@@ -50,6 +51,10 @@ class Objective {
   // Makes all local steps in place. Returns f_i at the last gradient.
   template <class Real>
   double local_steps(const starling_local_steps& steps, Real* x);
+  // From now on, algorithms receive only these gradients (evaluate() in operation.h). L and mu
+  // depend on the rows, so they become unknown.
+  void make_private(PrivateGradients gradients);
+  const std::optional<PrivateGradients>& private_gradients() const { return private_; }
   // The start point, equal on all nodes: start_at(), else that of the objective.
   template <class Real>
   void initial(Real* x);
@@ -73,6 +78,7 @@ class Objective {
   double smoothness_ = 0, strong_convexity_ = 0;
   bool has_optimum_ = false, has_local_steps_ = false;
   std::vector<double> start_;  // empty: that of the objective
+  std::optional<PrivateGradients> private_;
 };
 
 // Which data [shared.objective] must name.

@@ -78,10 +78,17 @@ void evaluate(Function& objective, double scale, GradientOperation<Real>& operat
     operation.value = scale * objective.local_steps(*operation.steps, operation.result.data());
     return;
   }
-  operation.value = batch == 0
-                        ? objective.gradient(operation.at.data(), operation.result.data())
-                        : objective.stochastic_gradient(operation.at.data(), seed, operation.draw,
-                                                        batch, operation.result.data());
+  const Real* const x = operation.at.data();
+  Real* const gradient = operation.result.data();
+  if (const auto& noisy = objective.private_gradients()) {
+    noisy->compute(objective, x, operation.draw, batch, gradient);
+    operation.value =
+        0 * static_cast<double>(operation.at.sum());  // tells only whether x is finite
+  } else {
+    operation.value = batch == 0
+                          ? objective.gradient(x, gradient)
+                          : objective.stochastic_gradient(x, seed, operation.draw, batch, gradient);
+  }
   if (scale == 1) return;
   operation.value *= scale;
   operation.result *= static_cast<Real>(scale);

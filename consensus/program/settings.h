@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "consensus/mixing/codec.h"
+#include "consensus/objectives/privacy.h"
 #include "consensus/program/step_schedule.h"
 #include "topology/graph.h"
 
@@ -351,6 +352,7 @@ struct Settings {
   AlgorithmSettings algorithm;
   OptimizerSettings optimizer;
   OuterSettings outer;
+  PrivacySettings privacy;
   StepScheduleSettings step_schedule;
   StopSettings stop;
   SynchronySettings synchrony;
@@ -382,6 +384,7 @@ struct Settings {
     key.section("algorithm", algorithm);
     key.section("optimizer", optimizer);
     key.section("outer", outer);
+    key.section("privacy", privacy);
     key.section("step_schedule", step_schedule);
     key.section("stop", stop);
     key.section("synchrony", synchrony);

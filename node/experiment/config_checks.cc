@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <limits>
 
+#include <cstdlib>
 #include "consensus/algorithms/registry.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/objectives/objective.h"
@@ -205,6 +206,48 @@ void check_solver(const Config& config) {
   require(s.optimizer.clip_value == 0, "shared.optimizer.clip_value", "0");
 }
 
+// Nothing that follows from the rows may leave a node without noise.
+void check_privacy(const Config& config) {
+  const Settings& s = config.shared;
+  if (!s.privacy.on()) {
+    for (const auto& [key, given] :
+         {std::pair("clip", s.privacy.clip != PrivacySettings().clip),
+          std::pair("delta", s.privacy.delta != PrivacySettings().delta)})
+      if (given)
+        throw ConfigError(shown(config, std::string("shared.privacy.") + key) +
+                          "has no effect without shared.privacy.noise");
+    return;
+  }
+  const auto refuse_if = [&](bool conflict, const std::string& key, const std::string& why) {
+    if (conflict) throw ConfigError(shown(config, key) + "with shared.privacy.noise, " + why);
+  };
+  const ObjectiveSettings& o = s.objective;
+  const std::string means = "the means of the columns would reveal rows; ";
+  const std::string checks = "the checks would reveal exact gradients; use shared.stop.steps";
+  const AggregatorEntry* const rule = find_aggregator(s.mixing.aggregator);
+  const auto dropout = config.values.find("shared.objective.dropout");
+  refuse_if(find_objective(o.kind)->data != DataUse::rows, "shared.objective.kind",
+            "use a built-in objective that reads rows");
+  refuse_if(has_intercept(o), "shared.objective.intercept",
+            means + "use false, and add a column of ones");
+  refuse_if(o.scale == "standardize", "shared.objective.scale",
+            means + "use \"unit_rows\" or \"max:V\"");
+  refuse_if(o.missing == "mean", "shared.objective.missing", means + "use \"drop\"");
+  refuse_if(dropout != config.values.end() && std::atof(dropout->second.text.c_str()) > 0,
+            "shared.objective.dropout", "a row would always lose the same units; use 0");
+  refuse_if(s.algorithm.batch == 0, "shared.algorithm.batch",
+            "set the mean number of rows in a gradient");
+  refuse_if(s.algorithm.step_size == 0, "shared.algorithm.step_size",
+            "the smoothness would reveal rows; set a number");
+  refuse_if(s.stop.gradient_norm > 0, "shared.stop.gradient_norm", checks);
+  refuse_if(s.stop.check_every > 0, "shared.stop.check_every", checks);
+  refuse_if(rule && rule->reads_loss, "shared.mixing.aggregator",
+            "the loss would reveal rows; use another rule");
+  refuse_if(s.membership.on_death == "adopt", "shared.membership.on_death",
+            "each row must stay on one node; use \"drop\" or \"wait\"");
+  refuse_if(config.local.solver != "gradient", "local.solver", "use \"gradient\"");
+}
+
 void check_device(const Config& config) {
   const LocalSettings& l = config.local;
   const Settings& s = config.shared;
@@ -262,6 +305,7 @@ void complete_settings(Config& config) {
   check_program(config);
   check_solver(config);
   check_balance(config);
+  check_privacy(config);
   if (find_algorithm(s.algorithm.kind)->needs_inputs && s.objective.kind != "vectors")
     throw ConfigError(shown(config, "shared.algorithm.kind") +
                       "averages given vectors; use shared.objective.kind = \"vectors\", not \"" +

@@ -13,6 +13,7 @@
 #include "node/experiment/objective_library.h"
 #include "node/experiment/options.h"
 #include "node/experiment/trained_model.h"
+#include "node/transport/curve.h"
 
 namespace starling::experiment {
 namespace {
@@ -220,6 +221,7 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   experiment.objective = find_objective(settings.objective.kind);
   experiment.table = program.table ? program.table : &table_of(config, *experiment.objective);
   experiment.program = program.program;
+  experiment.simulated = !self;
   const DataUse use = experiment.objective->data;
   const bool own = !config.local.data.empty();
   experiment.by_rows = use == DataUse::rows ||
@@ -254,6 +256,18 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   return experiment;
 }
 
+// Every member knows the seed, so only a simulation may take its noise from it.
+NoiseSource noise_source(const Experiment& experiment, std::uint64_t seed, std::uint32_t node) {
+  if (!experiment.simulated)
+    return [](std::uint64_t, std::span<std::uint64_t> words) {
+      secret_random(std::as_writable_bytes(words));
+    };
+  return [=](std::uint64_t draw, std::span<std::uint64_t> words) {
+    RandomStream stream(seed, Purpose::privacy, node, static_cast<std::uint32_t>(draw));
+    for (std::uint64_t& word : words) word = stream.bits();
+  };
+}
+
 std::unique_ptr<LocalObjective> objective_over(const Config& config, const Experiment& experiment,
                                                std::uint32_t node,
                                                std::span<const std::uint64_t> rows) {
@@ -286,6 +300,8 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
     throw ConfigError(with_full_keys(error.what()));
   }
   set_start(config, experiment, *local->objective);
+  if (const Settings& s = config.shared; s.privacy.on())
+    local->objective->make_private({s.privacy, noise_source(experiment, s.seed, node)});
   if (config.shared.stop.relative_error > 0 && !local->objective->has_optimum())
     throw ConfigError("shared.stop.relative_error = " +
                       config.values.at("shared.stop.relative_error").toml + ": the optimum of " +

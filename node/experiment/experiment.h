@@ -33,6 +33,7 @@ struct Experiment {
   const ObjectiveEntry* objective = nullptr;
   const starling_objective_vtable* table = nullptr;  // the functions of the objective
   void* program = nullptr;                           // of ProgramRequest
+  bool simulated = false;                            // one process runs all nodes
   bool by_rows = false;                              // each node gets its own rows of the data
   Dataset data;                                      // all rows, scaled
   std::vector<std::vector<std::uint64_t>> rows;      // of each node, ascending

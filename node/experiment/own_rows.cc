@@ -135,7 +135,9 @@ OwnRows::Statement OwnRows::parse(const std::string& text, std::uint32_t node) {
 OwnRows::OwnRows(const Config& config, Experiment& experiment, NodeId self,
                  const std::optional<KeyBook>& keys, const std::string& instance)
     : config_(config), experiment_(experiment), self_(self), keys_(keys), raw_(experiment.data) {
-  Json profile = json_of(data::profile_of(raw_));
+  data::Profile own = data::profile_of(raw_);
+  if (config.shared.privacy.on()) std::ranges::fill(own.exponents, 0);  // one row may decide them
+  Json profile = json_of(own);
   if (keys_) profile["key"] = keys_->own.public_key;
   profile["instance"] = instance;
   statement_ = Json{{"profile", profile}}.dump(-1, ' ', true, Json::error_handler_t::replace);

@@ -151,6 +151,7 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
                {"dropped_frames", drops}};
   summary["samples_used"] = samples.configured > 0 ? Json(samples.used) : Json(nullptr);
   summary["samples_configured"] = samples.configured > 0 ? Json(samples.configured) : Json(nullptr);
+  if (result.epsilon) summary["epsilon"] = *result.epsilon;
   summary["switches"] = Json::array();
   for (const auto& s : result.switches)
     summary["switches"].push_back(

@@ -123,6 +123,13 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   result.gossip_steps += view->context().gossip_steps();
   result.gradient_use += view->executor().gradient_use();
   result.events = view->executor().events();
+  if (settings_.privacy.on()) {
+    // An earlier process of this node may have worked in all steps before the first view.
+    const std::uint64_t earlier =
+        result.views[0].step * static_cast<std::uint64_t>(settings_.algorithm.local_steps);
+    result.epsilon = privacy_epsilon(settings_.privacy, settings_.algorithm.batch, options_.samples,
+                                     earlier + result.gradient_use.computed);
+  }
   result.progress = view->runner().progress();
   result.mixing = view->runner().mixing();
   deliver(view->context(), result);

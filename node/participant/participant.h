@@ -41,6 +41,7 @@ struct ParticipantResult {
   std::vector<StartedView> views;
   Progress progress;
   GradientUse gradient_use;
+  std::optional<double> epsilon;  // of differential privacy
   std::string events;  // of the last view (events.h), without those passed to store_events
   MixingReport mixing;
   std::string reason;              // of a failure

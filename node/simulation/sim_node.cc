@@ -40,6 +40,7 @@ void SimNode::live() {
     Experiment own;
     if (!config_.local.data.empty()) {
       own = make_experiment(config_, options_.self);
+      own.simulated = true;
       participant_setup.own_rows =
           std::make_shared<OwnRows>(config_, own, options_.self, std::nullopt, options_.instance);
     }

@@ -78,6 +78,13 @@ std::string public_key_of(const std::string& secret_key) {
   return public_key.data();
 }
 
+void secret_random(std::span<std::byte> bytes) {
+  if (sodium_init() < 0) throw std::runtime_error("cannot initialize libsodium");
+  unsigned char key[randombytes_SEEDBYTES];
+  randombytes_buf(key, sizeof key);
+  randombytes_buf_deterministic(bytes.data(), bytes.size(), key);
+}
+
 std::vector<std::byte> shared_random(const std::string& secret_key, const std::string& public_key,
                                      std::uint64_t nonce, std::size_t size) {
   std::array<std::uint8_t, crypto_box_SECRETKEYBYTES> own{}, other{}, key{};

@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include <span>
 #include "modules.h"
 
 namespace starling::transport {
@@ -31,6 +32,10 @@ std::string public_key_of(const std::string& secret_key);
 // Source    crypto_box_beforenm and crypto_stream of libsodium.
 std::vector<std::byte> shared_random(const std::string& secret_key, const std::string& public_key,
                                      std::uint64_t nonce, std::size_t size);
+
+// Fills the bytes with random ones that nobody can predict.
+// Source    ChaCha20 of libsodium, with a new key from the system for each call.
+void secret_random(std::span<std::byte> bytes);
 
 // Signs a text with the key pair of a node, so a node needs no second pair. The result names the
 // public key, and is text, too.

@@ -132,6 +132,9 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
     for key, name in (("r2", "R2"), ("rmse", "RMSE")):  # of a regression
         if key in summary:
             table.append((name, number(get(key), 6)))
+    if privacy := get("privacy"):
+        spent = f"epsilon {number(privacy['epsilon'])} at delta {privacy['delta']:g}"
+        table.append(("privacy of each row", spent))
     used, configured = get("samples_used"), get("samples_configured")
     if used != configured:
         table.append(("samples", f"{count(used)} of {count(configured)}: nodes are missing"))

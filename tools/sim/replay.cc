@@ -75,6 +75,9 @@ std::vector<std::uint32_t> replay_folder(const std::string& folder) {
   ConfigSources sources;
   sources.file = (fs::path(folder) / "config.toml").string();
   Config config = load_config(sources);
+  if (config.shared.privacy.on() && !run.contains("virtual_seconds"))
+    throw RunError(
+        folder + ": nodes keep the noise of shared.privacy secret, so nobody can repeat this run");
   const auto step = stop_as(config.shared, run);
   const auto cluster = make_cluster(config);
   return config.shared.precision == Precision::float32 ? replay<float>(*cluster, folder, step)

@@ -176,6 +176,9 @@ class Simulation {
     Json summary = figures(i, elapsed_);
     summary.erase("elapsed");
     summary["gradients"] = executor_.costs(i).gradients.computed;
+    if (const Settings& s = cluster_.config.shared; s.privacy.on())
+      summary["epsilon"] = privacy_epsilon(s.privacy, s.algorithm.batch,
+                                           cluster_.objective(i).rows(), summary["gradients"]);
     summary["switches"] = switches(i);
     const MixingReport mixing = executor_.runner(i).mixing();
     summary["mixing"] = mixing_json(mixing);

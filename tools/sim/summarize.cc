@@ -341,6 +341,8 @@ Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
   if (used) summary["mixing"].erase("aggregation");  // counts of one node; see nodes_detail
   if (Json robust = aggregation(nodes); !robust.is_null())
     summary["aggregation"] = std::move(robust);
+  if (const double epsilon = most<double>(nodes, "epsilon"); epsilon > 0)
+    summary["privacy"] = {{"epsilon", epsilon}, {"delta", cluster.config.shared.privacy.delta}};
   if (const AttackSettings& attack = cluster.config.shared.attack; attack.kind != "none")
     summary["attack"] = {{"kind", attack.kind}, {"nodes", attack.nodes}};
   const WeightNote& note = cluster.parameters.matrix.note;
