@@ -169,6 +169,7 @@ class Collectives(unittest.TestCase):
             "all_reduce_ring": (2 * (n - 1), 2 * n * (n - 1), 2 * (n - 1), 2 * (n - 1) / n),
             "all_reduce_tree": (2 * log, 2 * (n - 1), 2 * (n - 1), 2 * log),
             "all_reduce_butterfly": (log, n * log, n * log, log),
+            "all_reduce_hierarchy": (3, 3 * (n - 4), 3 * (n - 4), 3 * (4 - 1)),
             "parameter_server": (2, 2 * n, 2 * n, 2 * n),
         }
         for name, (rounds, messages, sent, busiest) in expected.items():

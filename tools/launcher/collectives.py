@@ -5,6 +5,7 @@ nodes begin with n pieces of a vector, and end with the sum over all nodes.
 """
 
 import collections
+import math
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
@@ -50,6 +51,17 @@ def butterfly(n: int) -> Rounds:
         yield [Message(i - size, i, whole, False) for i in range(size, n)]
 
 
+def hierarchy(n: int) -> Rounds:
+    """Groups of about sqrt(n) nodes add up at their first node. These nodes exchange the sums."""
+    whole, size = tuple(range(n)), math.isqrt(n)
+    firsts, others = range(0, n, size), [i for i in range(n) if i % size]
+    yield from filter(None, (
+        [Message(i, i - i % size, whole, True) for i in others],
+        [Message(i, j, whole, True) for i in firsts for j in firsts if i != j],
+        [Message(i - i % size, i, whole, False) for i in others],
+    ))
+
+
 def server(n: int) -> Rounds:
     """Node n is a server without data: it receives all vectors and returns the sum."""
     whole = tuple(range(n))
@@ -61,6 +73,7 @@ COLLECTIVES: dict[str, Callable[[int], Rounds]] = {
     "all_reduce_ring": ring,
     "all_reduce_tree": tree,
     "all_reduce_butterfly": butterfly,
+    "all_reduce_hierarchy": hierarchy,
     "parameter_server": server,
 }
 
