@@ -2,6 +2,7 @@
 
 #include "tests/consensus/scenario.h"
 #include "topology/schedules/schedules.h"
+#include <cstdio>
 
 namespace starling::tests::reference_counts_test {
 namespace {
@@ -22,6 +23,14 @@ struct Count {
 };
 void PrintTo(const Count& c, std::ostream* out) {
   *out << c.algorithm << " " << c.step_size << " E=" << c.local_steps << " to " << c.target;
+}
+
+// Compares, and prints a row of the table in docs/benchmarks/methods.md.
+void expect_steps(const std::string& what, Lockstep<double>& executor, int reference) {
+  EXPECT_EQ(executor.run(), RunStatus::converged) << what;
+  const auto steps = static_cast<int>(executor.runner(0).progress().step);
+  std::printf("| %s | %d | %d |\n", what.c_str(), steps, reference);
+  EXPECT_NEAR(steps, reference, 1) << what;
 }
 
 class StepsOnARing : public ::testing::TestWithParam<Count> {};
@@ -81,9 +90,7 @@ TEST_P(StepsOnARing, AreThoseOfTheReference) {
   settings.stop.steps = 5000;
   settings.stop.relative_error = c.target;
   Scenario<double> scenario(settings, graph_of("ring", 8), kQuadratic);
-  const auto executor = scenario.start();
-  EXPECT_EQ(executor->run(), RunStatus::converged);
-  EXPECT_NEAR(static_cast<double>(executor->runner(0).progress().step), c.steps, 1);
+  expect_steps(::testing::PrintToString(c), *scenario.start(), c.steps);
 }
 
 // The same problem on other graphs.
@@ -116,6 +123,20 @@ const GraphCount kGraphCounts[] = {
     {"path", 16, "mudag", 0, "auto", 0, 107},
     {"torus", 16, "mudag", 0, "auto", 0, 106},
     {"star", 8, "mudag", 0, "auto", 0, 98},
+    {"complete", 8, "gradient_tracking", 0, "none", 1, 674},
+    {"ring", 8, "gradient_tracking", 0, "none", 1, 744},
+    {"ring", 16, "gradient_tracking", 0, "none", 1, 2835},
+    {"ring", 32, "gradient_tracking", 0, "none", 1, 11189},
+    {"path", 16, "gradient_tracking", 0, "none", 1, 11711},
+    {"torus", 16, "gradient_tracking", 0, "none", 1, 738},
+    {"hypercube", 16, "gradient_tracking", 0, "none", 1, 740},
+    {"star", 8, "gradient_tracking", 0, "none", 1, 1231},
+    {"ring", 32, "gradient_tracking", 1, "chebyshev", 19, 722},
+    {"torus", 16, "gradient_tracking", 1, "chebyshev", 4, 743},
+    {"hypercube", 16, "gradient_tracking", 1, "chebyshev", 4, 743},
+    {"star", 8, "gradient_tracking", 1, "chebyshev", 5, 675},
+    {"complete", 8, "mudag", 0, "chebyshev", 1, 96},
+    {"hypercube", 16, "mudag", 0, "chebyshev", 4, 106},
     {"complete", 8, "opapc", 1, "none", 1, 234},
     {"ring", 16, "opapc", 1, "chebyshev", 5, 248},
     {"ring", 32, "opapc", 1, "chebyshev", 10, 244},
@@ -129,12 +150,34 @@ INSTANTIATE_TEST_SUITE_P(Reference, StepsOnOtherGraphs, ::testing::ValuesIn(kGra
 TEST_P(StepsOnOtherGraphs, AreThoseOfTheReference) {
   const GraphCount& c = GetParam();
   Settings settings = settings_of(c.algorithm, c.step_size, c.acceleration, c.mixing_steps);
-  settings.stop.steps = 5000;
+  settings.stop.steps = 20000;
   settings.stop.relative_error = 1e-6;
   Scenario<double> scenario(settings, graph_of(c.graph, c.nodes), kQuadratic);
-  const auto executor = scenario.start();
-  EXPECT_EQ(executor->run(), RunStatus::converged);
-  EXPECT_NEAR(static_cast<double>(executor->runner(0).progress().step), c.steps, 1);
+  expect_steps(::testing::PrintToString(c), *scenario.start(), c.steps);
+}
+
+// The second problem, reference_logistic. A step size is a multiple of 1 / L.
+TEST(StepsOfLogisticRegression, AreThoseOfTheReference) {
+  const double lazy_gap = (1 - std::sqrt(0.5)) / 3;
+  const std::pair<Count, int> cases[] = {
+      {{"exact_diffusion", 1, "none", 1, 1e-6, 62}, 111},
+      {{"extra", 1.0 / 3, "none", 1, 1e-6, 180}, 303},
+      {{"mudag", 0, "chebyshev", 5, 1e-6, 30}, 48},
+      {{"opapc", 1, "chebyshev", 2, 1e-6, 68}, 114},
+      {{"network_giant", .5, "none", 1, 1e-6, 225}, 409},  // a multiple of Newton's step
+      {{"gradient_tracking", 3 * lazy_gap, "none", 1, 1e-6, 472, 1, "lazy_metropolis"}, 856}};
+  for (const auto& [c, to_ten_digits] : cases) {
+    Settings settings = settings_of(c.algorithm, c.step_size, c.acceleration, c.mixing_steps);
+    settings.topology.weights = c.weights;
+    Scenario<double> scenario(settings, graph_of("ring", 8), kLogistic);
+    if (c.step_size > 0 && settings.algorithm.kind != "network_giant")
+      scenario.parameters.step_size /= scenario.parameters.constants.smoothness;
+    const std::string what = std::string("logistic, ") + c.algorithm;
+    scenario.settings.stop.relative_error = c.target;
+    expect_steps(what + " to 1e-06", *scenario.start(), c.steps);
+    scenario.settings.stop.relative_error = 1e-10;
+    expect_steps(what + " to 1e-10", *scenario.start(), to_ten_digits);
+  }
 }
 
 // Graphs that change, with one gossip step per mix.
@@ -169,9 +212,7 @@ TEST(StepsOnChangingGraphs, AreThoseOfTheReference) {
     const std::vector<NodeRecord> records(8,
                                           propose(settings, mixing, scenario.parameters.constants));
     Lockstep<double> executor(settings, agree(settings, mixing, records), scenario.pointers);
-    EXPECT_EQ(executor.run(), RunStatus::converged) << c.algorithm;
-    EXPECT_NEAR(static_cast<double>(executor.runner(0).progress().step), c.steps, 1)
-        << c.algorithm << " " << c.step_size;
+    expect_steps(std::string("changing graph, ") + c.algorithm, executor, c.steps);
   }
 }
 
