@@ -175,13 +175,15 @@ TEST(DirectedTracking, NeedsTheReferenceStepsOnTheReferenceDigraph) {
 
 TEST(DirectedTracking, NeedsTheReferenceStepsOfLogisticRegression) {
   Scenario<double> scenario(settings_of("gradient_tracking"), graph_of("ring", 8), kLogistic);
-  DirectedCluster<double> cluster(columns_of(d8()), *find_algorithm("push_diging"), scenario.pointers,
+  DirectedCluster<double> cluster(columns_of(d8()), *find_algorithm("push_diging"),
+                                  scenario.pointers,
                                   0.3 / scenario.parameters.constants.smoothness);
   const std::vector<double> x = scenario.objectives[0]->optimum();
   const Rows optimum = Eigen::RowVectorXd::Map(x.data(), std::ssize(x)).replicate(8, 1);
   int steps = 0;
   for (const auto& [target, expected] : {std::pair(1e-6, 201), std::pair(1e-10, 339)}) {
-    for (; steps < 999 && (cluster.state() - optimum).norm() > target * optimum.norm(); ++steps) cluster.step();
+    for (; steps < 999 && (cluster.state() - optimum).norm() > target * optimum.norm(); ++steps)
+      cluster.step();
     EXPECT_NEAR(steps, expected, 1);
   }
 }

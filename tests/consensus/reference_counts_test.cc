@@ -1,8 +1,8 @@
 #include <gtest/gtest.h>
 
+#include <cstdio>
 #include "tests/consensus/scenario.h"
 #include "topology/schedules/schedules.h"
-#include <cstdio>
 
 namespace starling::tests::reference_counts_test {
 namespace {

@@ -14,14 +14,17 @@ namespace {
 
 Config logistic(const std::string& data, const std::vector<std::string>& set) {
   ConfigSources sources;
-  sources.set = {"shared.objective.data=" + data, "shared.objective.l2=1e-3", "shared.objective.intercept=false", "shared.topology.nodes=8"};
+  sources.set = {"shared.objective.data=" + data, "shared.objective.l2=1e-3",
+                 "shared.objective.intercept=false", "shared.topology.nodes=8"};
   sources.set.insert(sources.set.end(), set.begin(), set.end());
   return load_config(sources);
 }
 
 // The simulator repeats the last view in lockstep, and reports other bytes as a violation.
 Json on_a_network(const std::vector<std::string>& set, SeedsOptions options) {
-  options.configure = [&](NodeId) { return logistic(STARLING_SOURCE_DIR "/data/heart_scale.libsvm", set); };
+  options.configure = [&](NodeId) {
+    return logistic(STARLING_SOURCE_DIR "/data/heart_scale.libsvm", set);
+  };
   options.nodes = {8, 8};
   options.recipe = find_fault_recipe("none");
   options.speeds = "constant";
@@ -39,7 +42,9 @@ TEST(EveryMethod, ContinuesAfterADeathAndAReturn) {
   for (const AlgorithmEntry& entry : all_algorithms()) {
     if (entry.needs_inputs) continue;
     SCOPED_TRACE(entry.name);
-    const Json summary = on_a_network({"shared.algorithm.kind=" + std::string(entry.name), "shared.stop.steps=200", "shared.objective.l2=0.1"}, options);
+    const Json summary = on_a_network({"shared.algorithm.kind=" + std::string(entry.name),
+                                       "shared.stop.steps=200", "shared.objective.l2=0.1"},
+                                      options);
     EXPECT_GE(summary["views"].size(), 3u);
     EXPECT_EQ(summary["members"].size(), 8u);
   }
@@ -65,7 +70,8 @@ TEST(Spambase, AcceleratedMethodsNeedAsFewGradientsAsTheirTheorySays) {
   const std::string data = STARLING_DATA_DIR "/spambase.train.libsvm.gz";
   if (!std::filesystem::exists(data)) GTEST_SKIP() << "there is no " << data;
   const std::string scale = "shared.objective.scale=standardize";
-  const auto pooled = make_cluster(logistic(data, {scale, "shared.topology.nodes=1", "shared.topology.kind=complete"}));
+  const auto pooled = make_cluster(
+      logistic(data, {scale, "shared.topology.nodes=1", "shared.topology.kind=complete"}));
   Objective& f = pooled->objective(0);
   const auto reached = [&](const Eigen::VectorXd& x) {
     return f.gradient<double>(x.data(), nullptr) - 0.23431123873823534 <= 1e-9;  // Newton's method
@@ -86,8 +92,11 @@ TEST(Spambase, AcceleratedMethodsNeedAsFewGradientsAsTheirTheorySays) {
   nesterov(f.smoothness());
   for (const AlgorithmEntry& entry : all_algorithms()) {
     const bool tested = entry.name == "mudag" || entry.name == "opapc";
-    if (!entry.exact || entry.needs_inputs || !(tested || std::getenv("STARLING_ALL_METHODS"))) continue;
-    const auto cluster = make_cluster(logistic(data, {scale, "shared.algorithm.kind=" + std::string(entry.name), "shared.stop.steps=1000000"}));
+    if (!entry.exact || entry.needs_inputs || !(tested || std::getenv("STARLING_ALL_METHODS")))
+      continue;
+    const auto cluster =
+        make_cluster(logistic(data, {scale, "shared.algorithm.kind=" + std::string(entry.name),
+                                     "shared.stop.steps=1000000"}));
     const RunParameters& p = cluster->parameters;
     std::vector<Objective*> objectives;
     for (NodeId i = 0; i < 8; ++i) objectives.push_back(&cluster->objective(i));
@@ -97,7 +106,10 @@ TEST(Spambase, AcceleratedMethodsNeedAsFewGradientsAsTheirTheorySays) {
     bool done = false;
     run.on_every_step([&](NodeId i, std::uint64_t) {
       if (done) return;
-      if (i == 0) {mean.setZero(); gradients = bytes = 0;}
+      if (i == 0) {
+        mean.setZero();
+        gradients = bytes = 0;
+      }
       mean += p.matrix.stationary[i] * run.model(i);
       gradients += static_cast<double>(run.costs(i).gradients.computed) / 8;
       bytes += static_cast<double>(sent_bytes(run.costs(i)).algorithm);
@@ -105,8 +117,11 @@ TEST(Spambase, AcceleratedMethodsNeedAsFewGradientsAsTheirTheorySays) {
       if (done || gradients > 200'000) run.runner(0).request(Piggyback::kStop);
     });
     run.run();
-    std::printf("| `%s` | %s%.0f | %.1f |\n", entry.name.data(), done ? "" : "not within ", gradients, bytes / 1e6);
-    if (entry.name == "mudag") { EXPECT_NEAR(gradients / nesterov(p.constants.global_smoothness), 1, 0.03); }
+    std::printf("| `%s` | %s%.0f | %.1f |\n", entry.name.data(), done ? "" : "not within ",
+                gradients, bytes / 1e6);
+    if (entry.name == "mudag") {
+      EXPECT_NEAR(gradients / nesterov(p.constants.global_smoothness), 1, 0.03);
+    }
     if (entry.name != "opapc") continue;
     // [KovalevSalimRichtarik2020]: the error shrinks by 1 + 1 / (4 sqrt(kappa chi)) in each step.
     const double chi = (1 - p.mix.low) / (1 - p.mix.high);

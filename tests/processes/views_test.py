@@ -233,17 +233,17 @@ class Views(unittest.TestCase):
         print(f"stopped: gap {figures['gap']:.1e}, views {len(cluster.summary(0)['views'])}")
 
     # The proxy cuts both connections between the halves of a ring and refuses all others between
-    # them. The delay makes the run so slow that neither half ends during the partition.
+    # them. At step 100, the half that continues waits for the other one, however fast it is.
     def test_after_a_partition_both_halves_of_a_ring_run_together_again(self):
         data = problem(self, "heart_scale")
         cluster = Cluster(self, configuration(data, "ring", 8, "mudag", **CONTINUE))
         bridges = {(3, 4), (0, 7)}
         others = {(i, j) for i in range(4) for j in range(4, 8)} - bridges
-        faults = ["all delay 1ms"]
-        faults += [f"edge {i}-{j} refuse 600" for i, j in sorted(others)]
+        faults = [f"edge {i}-{j} refuse 600" for i, j in sorted(others)]
         faults += [f"after 60kB edge {i}-{j} cut 4" for i, j in sorted(bridges)]
         cluster.disturb("; ".join(faults))
-        cluster.start().finish(120)
+        awaited = [word for j in range(4, 8) for word in ("--await", f"{j}@100")]
+        cluster.start(options=dict.fromkeys(range(8), awaited)).finish(120)
         sizes = {i: [len(v["members"]) for v in cluster.summary(i)["views"]] for i in range(8)}
         for i in range(8):
             self.assertEqual((sizes[i][0], sizes[i][-1]), (8, 8), sizes)
