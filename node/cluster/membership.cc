@@ -82,6 +82,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
       prepare(lock, settings, own, local, view, mixing);
       prepared = next;
       prepared_at_ = transport_.now();
+      if (generation != state_.generation()) continue;  // the background thread has news
     }
     const auto records = records_of(view);
     if (records.empty() && local.has_model) expel_undecided(view);

@@ -321,7 +321,8 @@ std::vector<std::byte> control_frame(FrameHeader header, std::string_view body) 
   return frame;
 }
 
-std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t known) {
+std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t known,
+                                   std::uint64_t started) {
   // These limits leave room for two records with kMaxSnapshots snapshots per node. A proposal has
   // up to 64 KiB of text, so it gets a body of its own. Edges come before nodes: the receiver of a
   // record must know the counters behind it.
@@ -338,12 +339,14 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
   };
   for (std::size_t e = 0; e < state.edges().size(); ++e) {
     const Edge& edge = state.edges()[e];
-    if (state.edge_version(e) > known)
-      with_room().edges.push_back(
-          {edge, state.edge(e), state.is_repair_edge(edge.u, edge.v), {}, {}});
+    const bool repair = state.is_repair_edge(edge.u, edge.v);
+    if (state.edge_version(e) > known &&
+        (repair || (state.edge_version(e) > started && state.edge(e) != EdgeState{})))
+      with_room().edges.push_back({edge, state.edge(e), repair, {}, {}});
   }
   for (NodeId i = 0; i < state.graph().nodes(); ++i)
-    if (state.node_version(i) > known && state.samples(i) > 0)
+    if (state.node_version(i) > known && state.samples(i) > 0 &&
+        (state.node_version(i) > started || state.next(i) || state.pace(i).revision > 0))
       with_room().nodes.push_back(
           {i, state.samples(i), state.prepared(i), state.next(i), state.pace(i)});
   for (NodeId i = 0; i <= state.graph().nodes(); ++i) {  // one body for each part

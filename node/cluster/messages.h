@@ -146,8 +146,10 @@ std::optional<PartBody> decode_part(std::span<const std::byte> bytes);  // refer
 std::vector<std::byte> control_frame(FrameHeader header, std::string_view body);
 
 // All entries with a version above `known` (0: all entries), in bodies that fit into control
-// frames.
-std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t known);
+// frames. started: the version with which the first view began, if the receiver has begun it, too.
+// It then knows the edges and the records of that view.
+std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t known,
+                                   std::uint64_t started = 0);
 
 // Shows that the sender knows the secret of the cluster (signatures.cc). The proof holds only for
 // this greeting, its receiver, and the call with this nonce (0: the greeting is the call).

@@ -250,6 +250,7 @@ bool Network::all_ended() const {
 }
 
 void Network::broadcast_state() {
+  news_at_ = transport_.now();
   for (auto& edge : edges_) edge->state_due = true;
 }
 
@@ -257,7 +258,7 @@ void Network::flush() {
   for (auto& edge : edges_) {
     if (!edge->session) continue;
     // The state goes first: later frames may depend on it.
-    if (std::exchange(edge->state_due, false)) send_state(*edge);
+    if (edge->state_due && !holds_state_back(*edge)) send_state(*edge);
     if (!edge->session) continue;
     if (!edge->link.send(transport_, edge->connection, edge->session)) {
       drop_session(*edge, "connection closed");
@@ -271,8 +272,9 @@ void Network::flush() {
 
 // A session loses nothing and keeps the order, so the peer will know everything that we send in it.
 void Network::send_state(Edge& edge) {
+  edge.state_due = false;
   const std::uint64_t known = std::exchange(edge.known_version, state_.version());
-  for (StateBody& body : state_since(state_, known)) {
+  for (StateBody& body : state_since(state_, known, edge.start_version)) {
     if (!edge.session) return;
     signatures_.attach(body);
     send(edge, FrameType::STATE, encode(body));

@@ -203,6 +203,8 @@ class Network final : public TransportEvents {
     std::uint32_t initial_counter = 0;  // when the current view or graph began
     bool state_due = false;
     std::uint64_t known_version = 0;  // of our cluster state, at the peer
+    bool spared = false;              // the first start does not need this edge for the state
+    std::uint64_t start_version = 0;  // of the first view, once the peer has begun it, too
 
     bool retired = false;          // not in the current graph any more
     std::uint32_t retired_at = 0;  // ... since this stream
@@ -262,6 +264,8 @@ class Network final : public TransportEvents {
   void on_done(Edge& edge, const DoneBody& body, const FrameHeader& header);
 
   // network_graphs.cc
+  bool holds_state_back(const Edge& edge) const;
+  bool in_start_tree(NodeId peer) const;
   bool may_dial(const Edge& edge) const;
   bool peer_is_late(const Edge& edge) const;
   void close_retired_edges();
@@ -284,6 +288,8 @@ class Network final : public TransportEvents {
   bool refused_ = false;  // by enough neighbors to end this node
   std::uint64_t view_ = 0, expected_view_ = 0;
   bool has_model_ = false;
+  std::uint64_t start_version_ = 0, start_generation_ = 0;  // of the state, at the first view
+  Instant news_at_{0};                                      // when the state last changed
   std::optional<NodeId> repair_to_;
   std::set<NodeId> blocked_;
   bool started_ = false;

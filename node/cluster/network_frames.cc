@@ -98,7 +98,11 @@ void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
     return count_drop("a DATA frame of another view");
   }
   if (const char* error = edge.link.receive(frame, std::move(head), std::move(payload)))
-    end_session(edge.link.peer(), error);
+    return end_session(edge.link.peer(), error);
+  if (edge.spared && has_model_) {  // the peer has begun this view, so it knows all about it
+    edge.spared = false;
+    if (state_.generation() == start_generation_) edge.start_version = start_version_;
+  }
 }
 
 // The other end has begun a session. This news may be faster than its WELCOME.

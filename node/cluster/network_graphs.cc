@@ -25,6 +25,30 @@ void Network::finish_streams(std::uint32_t finished) {
   for (auto& edge : edges_) edge->link.finish_streams(finished);
 }
 
+// --- the first start
+
+// Whether the edge belongs to the tree of a breadth-first search. All nodes find the same one.
+bool Network::in_start_tree(NodeId peer) const {
+  const Graph& graph = state_.graph();
+  std::vector<NodeId> parent(graph.nodes(), graph.nodes()), order{0};
+  parent[0] = 0;
+  for (std::size_t next = 0; next < order.size(); ++next)
+    for (const NodeId j : graph.neighbors(order[next]))
+      if (parent[j] == graph.nodes()) {
+        parent[j] = order[next];
+        order.push_back(j);
+      }
+  return parent[peer] == options_.self || parent[options_.self] == peer;
+}
+
+// At the first start every entry of the state is new, and a tree brings it to all nodes. The other
+// edges carry the state only if the news stop, for example because a node of the tree is missing.
+bool Network::holds_state_back(const Edge& edge) const {
+  const bool undisturbed =
+      has_model_ ? state_.generation() == start_generation_ : !state_.start_overdue();
+  return edge.spared && undisturbed && !done_ && last_poll_ - news_at_ < options_.grace / 4;
+}
+
 // --- views
 
 void Network::expect_view(std::uint64_t view) {
@@ -38,6 +62,10 @@ void Network::expect_view(std::uint64_t view) {
 void Network::begin_view(std::uint64_t view) {
   if (view != expected_view_) expect_view(view);
   view_ = view;
+  if (!has_model_ && state_.complete() && state_.proposal().sequence == 0) {
+    start_version_ = state_.version();
+    start_generation_ = state_.generation();
+  }
   // All members agree on the current graph, so no node needs an edge of an earlier one.
   for (auto& edge : edges_) {
     if (!edge->retired || edge->over) continue;
