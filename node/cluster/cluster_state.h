@@ -151,7 +151,8 @@ class ClusterState {
   // --- the run
   const Proposal& proposal() const { return proposal_; }  // sequence 0: none
   const Proposal& in_force() const { return in_force_; }  // the last switch that any node made
-  bool start_overdue() const { return start_overdue_; }   // start_limit is over on some node
+  std::uint64_t last_sequence() const { return std::max(proposal_.sequence, in_force_.sequence); }
+  bool start_overdue() const { return start_overdue_; }  // start_limit is over on some node
 
   // --- merging: each function returns whether it learned something new
   bool merge_edge(std::size_t index, const EdgeState& state);

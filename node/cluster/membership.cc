@@ -1,5 +1,6 @@
 #include "node/cluster/membership.h"
 
+#include <cmath>
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
@@ -112,6 +113,9 @@ void Membership::adopt_switch(Settings& settings) {
   try {
     Settings switched = switched_settings(settings, made.text);
     topology = configured_topology(switched.topology);
+    const Mixing mixing = make_mixing(switched, topology.graph, topology.schedule, {});
+    const NodeRecord record = propose(switched, mixing, {1, 1, 1, 1}, options_.self);
+    execution::agree(switched, mixing, {&record, 1});
     settings = std::move(switched);
   } catch (const std::runtime_error& error) {
     refused_switch_ = made;
@@ -216,6 +220,8 @@ void Membership::prepare(std::unique_lock<std::mutex>& lock, const Settings& set
         rounded(propose(settings, mixing, own(view), view.rank(options_.self)), options_.rounding);
   }
   lock = driver_.lock();
+  own_record_ = record;
+  estimates_spectrum_ = settings.topology.spectrum == "gossip";
   state_.merge_prepared(options_.self,
                         {view.id, age, local.step, local.has_model, record,
                          local.has_model ? std::vector<HeldSnapshot>{} : local.snapshots, scaling(),
@@ -225,13 +231,32 @@ void Membership::prepare(std::unique_lock<std::mutex>& lock, const Settings& set
   network_.flush();
 }
 
+// The start takes the worst number of all records. So in a run, a record that would make the start
+// impossible counts as missing. Every member computes the spectrum of the same graph.
+bool Membership::agrees(NodeId member, const View& view) const {
+  const auto& prepared = state_.prepared(member);
+  if (!prepared || prepared->view != view.id || prepared->scaling != scaling()) return false;
+  if (!has_model_ || member == options_.self) return true;
+  const NodeRecord &own = own_record_, &other = prepared->record;
+  const Settings& s = options_.settings;
+  const auto convexity = find_algorithm(s.algorithm.kind)->convexity;
+  const bool needs_smoothness = s.algorithm.step_size == 0 || s.stop.gradient_norm > 0;
+  const auto smooth = [](const Constants& c) {
+    return std::isfinite(c.smoothness + c.global_smoothness);
+  };
+  return other.mixing_steps <= 2 * own.mixing_steps &&
+         (estimates_spectrum_ ||
+          (other.gap_2 >= own.gap_2 / 2 && other.lambda_n >= own.lambda_n - 0.1)) &&
+         (!needs_smoothness || smooth(other.constants) || !smooth(own.constants)) &&
+         (!convexity || other.constants.*convexity > 0 || own.constants.*convexity == 0);
+}
+
 // By rank. Empty if some member has not prepared this view yet.
 std::vector<Prepared> Membership::records_of(const View& view) const {
   std::vector<Prepared> records;
   for (const NodeId i : view.members) {
-    const auto& prepared = state_.prepared(i);
-    if (!prepared || prepared->view != view.id || prepared->scaling != scaling()) return {};
-    records.push_back(*prepared);
+    if (!agrees(i, view)) return {};
+    records.push_back(*state_.prepared(i));
   }
   return records;
 }
@@ -324,73 +349,6 @@ bool Membership::neighbors_finished(std::uint32_t streams) {
     const auto& prepared = state_.prepared(peer);
     return !edge.up() || !link->is_active() || link->finished_there() >= streams ||
            (prepared && prepared->view != started_id_);
-  });
-}
-
-// --- conditions for a view
-
-bool Membership::is_whole(const View& view) const {
-  return view.size() == num_nodes_ && state_.complete();
-}
-
-// A changing graph is generated for all nodes. And a robust rule needs the promised number of
-// neighbors at each node.
-bool Membership::needs_whole_graph() const {
-  return schedule_ || mixes_whole_vectors(options_.settings);
-}
-
-// The known optimum is that of all nodes.
-bool Membership::needs_all_nodes() const {
-  return options_.settings.membership.on_death == "wait" || needs_whole_graph() ||
-         options_.settings.stop.relative_error > 0;
-}
-
-// Whether no run has begun, and all nodes must take part in the first start.
-bool Membership::start_needs_all() const {
-  if (started_id_ != 0 || has_model_ || options_.settings.membership.min_nodes > 0) return false;
-  for (NodeId i = 0; i < num_nodes_; ++i)
-    if (state_.prepared(i) && state_.prepared(i)->has_model) return needs_all_nodes();
-  return true;
-}
-
-// At most one part of a divided cluster is large enough.
-bool Membership::large_enough(std::size_t members, bool holds_lowest) const {
-  const std::uint32_t least = options_.settings.membership.min_nodes;
-  if (least > 0) return members >= least;
-  return 2 * members > num_nodes_ || (2 * members == num_nodes_ && holds_lowest);
-}
-
-// The first start waits for all nodes and edges, so that every run begins on the configured graph.
-// Only min_nodes, or checkpoints of an earlier start, allow a smaller view (check_deadlines). One
-// node alone cannot decide that start_limit is over: this node must have waited half as long.
-bool Membership::may_prepare(const View& view) const {
-  const bool running = std::any_of(view.members.begin(), view.members.end(), [&](NodeId i) {
-    return state_.prepared(i) && state_.prepared(i)->has_model;
-  });
-  const auto& membership = options_.settings.membership;
-  const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
-  const bool smaller = (membership.min_nodes > 0 || membership.checkpoint_every > 0) &&
-                       state_.start_overdue() && waited > options_.start_limit_s / 2;
-  return running || has_model_ || smaller || is_whole(view);
-}
-
-bool Membership::may_start(const View& view, const std::vector<Prepared>& records) const {
-  if (needs_whole_graph() && !is_whole(view)) return false;
-  if (view.size() == num_nodes_) return true;
-  if (needs_all_nodes() || !large_enough(view)) return false;
-  std::uint64_t step = 0;
-  for (const Prepared& record : records) step = std::max(step, record.step);
-  return !awaits_restart(view, step);
-}
-
-bool Membership::may_leave() const {
-  return !needs_all_nodes() &&
-         large_enough(view_.size() - 1u, options_.self != 0 && view_.holds(0));
-}
-
-bool Membership::awaits_restart(const View& view, std::uint64_t step) const {
-  return std::any_of(options_.awaited.begin(), options_.awaited.end(), [&](const auto& awaited) {
-    return step >= awaited.step && !view.holds(awaited.node) && !gave_up_restarts_;
   });
 }
 

@@ -175,6 +175,7 @@ class Membership {
   std::uint64_t scaling() const;  // 0 if all nodes read the same data
   void prepare(std::unique_lock<std::mutex>& lock, const Settings& settings, const ConstantsIn& own,
                const LocalState& local, const View& view, Mixing& mixing);
+  bool agrees(NodeId member, const View& view) const;
   std::vector<Prepared> records_of(const View& view) const;
   Start start(const Settings& settings, const View& view, const std::vector<Prepared>& records,
               Mixing mixing);
@@ -182,7 +183,7 @@ class Membership {
                          const std::vector<Prepared>& records) const;
   void repair(const View& view);
 
-  // Conditions for a view.
+  // membership_waiting.cc
   bool is_whole(const View& view) const;
   bool needs_whole_graph() const;
   bool needs_all_nodes() const;
@@ -195,7 +196,6 @@ class Membership {
   bool start_needs_all() const;
   bool may_start(const View& view, const std::vector<Prepared>& records) const;
 
-  // membership_messages.cc
   [[noreturn]] void give_up_start(const View& view, bool large_enough) const;
   void report_waiting(const LocalState& local, const View& view);
   void check_deadlines(const LocalState& local, const View& view);
@@ -228,6 +228,8 @@ class Membership {
   ModelFetch fetch_;
   Proposal refused_switch_;  // it claims to be in force, but nobody can make it
   Instant prepared_at_{0};
+  NodeRecord own_record_;            // of the prepared view
+  bool estimates_spectrum_ = false;  // then each member proposes another interval
 
   // Rows of its own.
   std::pair<std::uint64_t, std::uint64_t> data_seen_{};  // version of the state, view

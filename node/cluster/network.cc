@@ -228,12 +228,12 @@ void Network::expel(NodeId peer, const std::string& reason) {
   mark_down(*edge, Cause::failed, reason);
 }
 
-void Network::count_change(Edge& edge, Changes& changes, std::size_t most) {
+void Network::count_change(Edge& edge, Changes& changes, std::size_t most, const char* reason) {
   const Instant now = transport_.now();
   if (now - changes.since > kChangesSpan) changes = {now, 0};
   if (++changes.count <= most + state_.graph().neighbors(edge.link.peer()).size()) return;
   changes = {now, 0};
-  expel(edge.link.peer(), "it changes the view too often");
+  expel(edge.link.peer(), reason);
 }
 
 std::vector<std::pair<NodeId, DoneBody>> Network::endings() const {

@@ -67,6 +67,8 @@ struct AddressUpdate {
 // about its edges, in addition to one per edge. An honest node reports what its neighbors cause, so
 // the second limit is larger.
 inline constexpr std::size_t kMostSessions = 12, kMostReports = 200;
+// The same for requests and announcements of switches, and for repeated requests of a part of x.
+inline constexpr std::size_t kMostRequests = 100;
 
 // What happened since the last call of Network::take_update().
 struct NetworkUpdate {
@@ -191,7 +193,8 @@ class Network final : public TransportEvents {
     // A neighbor that changes the view too often, or lies, has to wait.
     Instant admitted_at{0};
     int num_expulsions = 0;
-    Changes sessions, reports;
+    Changes sessions, reports, requests;
+    std::uint64_t parts_end = 0;  // of the latest part of x that the peer has received
 
     SilenceDetector silence;
     bool fell_silent = false;  // the last session ended because of silence
@@ -232,7 +235,8 @@ class Network final : public TransportEvents {
   void check_silence();
   void mark_down(Edge& edge, Cause cause, const std::string& reason = {});
   void explain(Edge& edge, const std::string& reason);
-  void count_change(Edge& edge, Changes& changes, std::size_t most);
+  void count_change(Edge& edge, Changes& changes, std::size_t most,
+                    const char* reason = "it changes the view too often");
   void note(const std::string& text) { update_.notes.push_back(text); }
   void send_state(Edge& edge);
   void send_done(Edge& edge);

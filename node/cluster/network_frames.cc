@@ -72,6 +72,8 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
       if (!edge.is_guest) return count_drop("an ASK of a node that has a model");
       std::erase_if(update_.asks, [&](const NetworkUpdate::Ask& old) { return old.from == from; });
       update_.asks.push_back({from, ask->offset});
+      if (ask->offset != edge.parts_end)
+        count_change(edge, edge.requests, kMostRequests, "it asks for the model too often");
       return;
     }
     case FrameType::PART: {
@@ -155,15 +157,24 @@ void Network::on_state(Edge& from, StateBody body) {
     else
       changed |= state_.merge_statement(s.id, s.revision, s.part, s.parts, s.text);
   }
-  if (body.proposal && body.proposal->origin < nodes)
-    changed |= state_.merge_proposal(*body.proposal);
-  if (body.in_force && body.in_force->origin < nodes)
-    changed |= state_.merge_in_force(*body.in_force);
+  bool requests = false;  // a switch of the sender
+  const auto merge = [&](const std::optional<Proposal>& p,
+                         bool (ClusterState::*into)(const Proposal&)) {
+    if (!p || p->origin >= nodes) return;
+    if (p->sequence > state_.last_sequence() + kMaxChanges)
+      return count_drop("a switch whose number jumps");
+    if (!(state_.*into)(*p)) return;
+    changed = true;
+    requests |= p->origin == sender;
+  };
+  merge(body.proposal, &ClusterState::merge_proposal);
+  merge(body.in_force, &ClusterState::merge_in_force);
   changed |= state_.merge_start_overdue(body.start_overdue);
   if (knew_all) from.known_version = state_.version();
   if (!changed) return;
   broadcast_state();
   if (reports) count_change(from, from.reports, kMostReports);
+  if (requests) count_change(from, from.requests, kMostRequests, "it requests switches too often");
   // If the other end has marked an edge as down, its session must end here, too.
   for (auto& edge : edges_)
     if (edge->session && !edge->is_guest && !edge->peer_left && !state_of(*edge).up())

@@ -172,7 +172,9 @@ void Network::ask(NodeId peer, std::uint64_t offset) {
 
 void Network::send_part(NodeId peer, const PartBody& part) {
   Edge* edge = edge_to(peer);
-  if (edge && edge->session) send(*edge, FrameType::PART, encode(part));
+  if (!edge || !edge->session) return;
+  edge->parts_end = part.offset + part.bytes.size();
+  send(*edge, FrameType::PART, encode(part));
 }
 
 // --- who dials

@@ -101,11 +101,11 @@ std::string Signatures::check(StateBody& body, const ClusterState& known) {
   std::string invalid;
   const auto valid = [&](const Entry& entry) {
     const std::uint64_t hash = XXH3_64bits(entry.text.data(), entry.text.size());
-    Kept& kept = kept_[entry.place];
-    if (kept.hash == hash) return true;
+    const auto kept = kept_.find(entry.place);
+    if (kept != kept_.end() && kept->second.hash == hash) return true;
     const KeyBook::Entry* const signer = keys_->owner_of(signer_of(entry.text, entry.signature));
     const bool right = signer && may_write(signer->node, entry);
-    if (right) kept = {hash, entry.signature};
+    if (right) kept_[entry.place] = {hash, entry.signature};
     if (!right && invalid.empty()) invalid = entry.place;
     return right;
   };

@@ -16,6 +16,7 @@ namespace starling::cluster {
 namespace {
 
 constexpr Instant kReadEvery = std::chrono::milliseconds(100);
+constexpr Instant kBetweenRequests = std::chrono::milliseconds(500);  // see kMostRequests
 constexpr std::uint64_t kMaxRequestBytes = 64 * 1024;  // must fit into one control frame
 
 std::uint64_t key_of(const Proposal& p) {
@@ -36,20 +37,21 @@ std::string request_in(const std::string& file) {
 }
 
 Switching::Switching(Options options, const RunParameters& parameters, ClusterState& state,
-                     Network& network, NetworkDriver& driver)
+                     Network& network, NetworkDriver& driver, Request& last_request)
     : options_(std::move(options)),
       stationary_(parameters.matrix.stationary),
       objective_scale_(parameters.objective_scale),
       state_(state),
       network_(network),
       driver_(driver),
+      last_request_(last_request),
       seen_(state.in_force()),
       current_(parameters.matrix.graph) {}
 
 void Switching::poll(std::unique_lock<std::mutex>& lock, Instant now) {
   if (now - polled_at_ < kReadEvery) return;
   polled_at_ = now;
-  if (options_.request) read_request();
+  if (options_.request && now >= last_request_.at + kBetweenRequests) read_request();
   try {
     has_newer_ = state_.proposal() != seen_;
     if (has_newer_ && !planned_) prepare(lock);
@@ -65,14 +67,14 @@ void Switching::read_request() {
   std::string text;
   try {
     text = options_.request();
-    if (text.empty() || text == last_request_) return;
-    last_request_ = text;
+    if (text.empty() || text == last_request_.text) return;
+    last_request_ = {text, polled_at_};
     configured_topology(switched_settings(options_.settings, text).topology);
   } catch (const std::runtime_error& error) {
     return options_.log(std::string("switch refused: ") + error.what());
   }
   if (text == state_.proposal().text) return;  // another node has read the same file
-  state_.merge_proposal({state_.proposal().sequence + 1, options_.self, text});
+  state_.merge_proposal({state_.last_sequence() + 1, options_.self, text});
   network_.broadcast_state();
 }
 

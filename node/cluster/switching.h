@@ -16,8 +16,7 @@ namespace starling::cluster {
 //
 //   proposed   The text of the request spreads. A later request replaces it.
 //   prepared   Each node computes the new graph and weights, connects to its new neighbors, and
-//   sends
-//              its record, as before a start.
+//              sends its record, as before a start.
 //   ready      The records of all nodes are here, and all new edges are up. Equal records give
 //              equal parameters on all nodes.
 //
@@ -35,9 +34,13 @@ class Switching {
     double rounding = 0;                   // ParticipantOptions::rounding
     std::function<void(const std::string&)> log = [](const std::string&) {};
   };
-  // parameters: of the start.
+  struct Request {
+    std::string text;
+    Instant at{0};
+  };
+  // parameters: of the start. last_request: outlives the view, so that no request counts twice.
   Switching(Options options, const RunParameters& parameters, ClusterState& state, Network& network,
-            NetworkDriver& driver);
+            NetworkDriver& driver, Request& last_request);
 
   // Reads the request and prepares for it. Releases the lock while it computes.
   void poll(std::unique_lock<std::mutex>& lock, Instant now);
@@ -64,7 +67,7 @@ class Switching {
   Network& network_;
   NetworkDriver& driver_;
   Instant polled_at_{0};
-  std::string last_request_;
+  Request& last_request_;
   Proposal seen_, last_made_;
   std::optional<Preparation> prepared_;
   std::shared_ptr<const PlannedSwitch> ready_;

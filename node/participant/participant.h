@@ -4,6 +4,7 @@
 #include "consensus/objectives/objective.h"
 #include "consensus/program/gradient_use.h"
 #include "node/cluster/membership.h"
+#include "node/cluster/switching.h"
 #include "node/participant/step_times.h"
 
 namespace starling::participant {
@@ -108,6 +109,7 @@ class Participant {
   Membership membership_;
   Objective* own_ = nullptr;
   LocalState local_;
+  Switching::Request last_request_;
   std::optional<Snapshot> snapshot_;  // from which the first view continues
   std::uint64_t step_ = 0;
   bool isolated_ = false;  // for a test

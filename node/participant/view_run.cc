@@ -68,7 +68,7 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
     switching_.emplace(
         Switching::Options{settings_, node.options_.self, constants_of(objective_),
                            node.options_.switch_request, node.options_.rounding, node.options_.log},
-        parameters_, node.state_, node.network_, node.driver_);
+        parameters_, node.state_, node.network_, node.driver_, node.last_request_);
     runner_.plan_switches([this](bool made) {
       auto next = switching_->next(made);
       if (made) on_switched();

@@ -80,12 +80,12 @@ BUGS = {
         "false",
     ),
     "both_halves_run": (
-        "node/cluster/membership.cc",
+        "node/cluster/membership_waiting.cc",
         "2 * members == num_nodes_ && holds_lowest",
         "2 * members == num_nodes_",
     ),
     "a_third_is_enough": (
-        "node/cluster/membership.cc",
+        "node/cluster/membership_waiting.cc",
         "2 * members > num_nodes_",
         "3 * members > num_nodes_",
     ),

@@ -1,7 +1,8 @@
-// How long a node waits for a view and for its members, and what it reports.
+// What a node waits for before a view starts, for how long, and what it reports.
 
 #include <tuple>
 
+#include "consensus/execution/requirements.h"
 #include "consensus/execution/run_status.h"
 #include "node/cli/error.h"
 #include "node/cluster/membership.h"
@@ -29,6 +30,75 @@ std::string claim(const DoneBody& done) {
 
 }  // namespace
 
+// --- conditions for a view
+
+bool Membership::is_whole(const View& view) const {
+  return view.size() == num_nodes_ && state_.complete();
+}
+
+// A changing graph is generated for all nodes. And a robust rule needs the promised number of
+// neighbors at each node.
+bool Membership::needs_whole_graph() const {
+  return schedule_ || mixes_whole_vectors(options_.settings);
+}
+
+// The known optimum is that of all nodes.
+bool Membership::needs_all_nodes() const {
+  return options_.settings.membership.on_death == "wait" || needs_whole_graph() ||
+         options_.settings.stop.relative_error > 0;
+}
+
+// Whether no run has begun, and all nodes must take part in the first start.
+bool Membership::start_needs_all() const {
+  if (started_id_ != 0 || has_model_ || options_.settings.membership.min_nodes > 0) return false;
+  for (NodeId i = 0; i < num_nodes_; ++i)
+    if (state_.prepared(i) && state_.prepared(i)->has_model) return needs_all_nodes();
+  return true;
+}
+
+// At most one part of a divided cluster is large enough.
+bool Membership::large_enough(std::size_t members, bool holds_lowest) const {
+  const std::uint32_t least = options_.settings.membership.min_nodes;
+  if (least > 0) return members >= least;
+  return 2 * members > num_nodes_ || (2 * members == num_nodes_ && holds_lowest);
+}
+
+// The first start waits for all nodes and edges, so that every run begins on the configured graph.
+// Only min_nodes, or checkpoints of an earlier start, allow a smaller view (check_deadlines). One
+// node alone cannot decide that start_limit is over: this node must have waited half as long.
+bool Membership::may_prepare(const View& view) const {
+  const bool running = std::any_of(view.members.begin(), view.members.end(), [&](NodeId i) {
+    return state_.prepared(i) && state_.prepared(i)->has_model;
+  });
+  const auto& membership = options_.settings.membership;
+  const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
+  const bool smaller = (membership.min_nodes > 0 || membership.checkpoint_every > 0) &&
+                       state_.start_overdue() && waited > options_.start_limit_s / 2;
+  return running || has_model_ || smaller || is_whole(view);
+}
+
+bool Membership::may_start(const View& view, const std::vector<Prepared>& records) const {
+  if (needs_whole_graph() && !is_whole(view)) return false;
+  if (view.size() == num_nodes_) return true;
+  if (needs_all_nodes() || !large_enough(view)) return false;
+  std::uint64_t step = 0;
+  for (const Prepared& record : records) step = std::max(step, record.step);
+  return !awaits_restart(view, step);
+}
+
+bool Membership::may_leave() const {
+  return !needs_all_nodes() &&
+         large_enough(view_.size() - 1u, options_.self != 0 && view_.holds(0));
+}
+
+bool Membership::awaits_restart(const View& view, std::uint64_t step) const {
+  return std::any_of(options_.awaited.begin(), options_.awaited.end(), [&](const auto& awaited) {
+    return step >= awaited.step && !view.holds(awaited.node) && !gave_up_restarts_;
+  });
+}
+
+// --- waiting
+
 // Between two views: a neighbor that has ended the run takes no part in the next one. If every
 // neighbor has ended, this node may have missed the request to stop. Then nobody offers it a repair
 // edge either.
@@ -55,13 +125,11 @@ void Membership::expel_undecided(const View& view) {
   const auto prepared = [&](NodeId i) {
     return state_.prepared(i) && state_.prepared(i)->view == view.id;
   };
-  const auto agrees = [&](NodeId i) {
-    return prepared(i) && state_.prepared(i)->scaling == scaling();
-  };
+  const auto agrees = [&](NodeId i) { return this->agrees(i, view); };
   if (2 * std::ranges::count_if(view.members, agrees) > view.size()) {
     for (const NodeId i : view.members)
       if (!agrees(i)) network_.expel(i, "it does not agree on the start of a view");
-  } else if (2 * std::ranges::count_if(view.members, prepared) > view.size()) {
+  } else if (options_.own_rows && 2 * std::ranges::count_if(view.members, prepared) > view.size()) {
     throw LostError(
         "another part of the cluster started by itself, with another scaling of the data; start "
         "this node again to join it");
