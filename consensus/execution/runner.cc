@@ -273,6 +273,7 @@ void Runner<Real>::begin_agreement_round() {
   piggyback_.bound = report_.gradient_bound;
   if (diverged()) requests_ |= Piggyback::kDiverged;
   piggyback_.requests = requests_ | (context_.take_late() ? Piggyback::kLate : 0);
+  piggyback_.stopper = requests_ & Piggyback::kStop ? self_ + 1 : 0;
   std::fill(piggyback_.table.begin(), piggyback_.table.end(), -1.0);
   if (relative()) piggyback_.table[self_] = squared_distance();
   const double disagreement = report_.change * report_.change;

@@ -12,9 +12,9 @@ namespace starling::kernels {
 
 #define STARLING_DECLARE_KERNELS(set)                                                             \
   namespace set {                                                                                 \
-  void mix_float(const float*, const float*, const float* const*, const float*, std::size_t,      \
+  bool mix_float(const float*, const float*, const float* const*, const float*, std::size_t,      \
                  float, std::size_t, float*);                                                     \
-  void mix_double(const double*, const double*, const double* const*, const double*, std::size_t, \
+  bool mix_double(const double*, const double*, const double* const*, const double*, std::size_t, \
                   double, std::size_t, double*);                                                  \
   void add_product(const MatrixView&, const MatrixView&, Transposed, double*);                    \
   extern const RowBlockKernels kRowBlocks;                                                        \

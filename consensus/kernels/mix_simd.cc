@@ -3,6 +3,8 @@
 
 #include <cstddef>
 
+#include <cstdint>
+#include <type_traits>
 #include "modules.h"
 
 namespace starling::kernels::STARLING_SIMD {
@@ -13,7 +15,7 @@ namespace {
 constexpr std::size_t kBlock = 512;
 
 template <class Real>
-inline void mix_block(const Real* own, const Real* previous, const Real* const* neighbors,
+inline bool mix_block(const Real* own, const Real* previous, const Real* const* neighbors,
                       const Real* weights, std::size_t degree, Real omega, std::size_t offset,
                       std::size_t count, Real* out) {
   alignas(64) Real acc[kBlock];
@@ -38,30 +40,39 @@ inline void mix_block(const Real* own, const Real* previous, const Real* const* 
   } else {
     for (std::size_t k = 0; k < count; ++k) acc[k] = own[k] + acc[k];
   }
-  for (std::size_t k = 0; k < count; ++k) out[k] = acc[k];
+  using Bits = std::conditional_t<sizeof(Real) == 4, std::uint32_t, std::uint64_t>;
+  Bits any = 0;
+  for (std::size_t k = 0; k < count; ++k) {
+    out[k] = acc[k];
+    any |= __builtin_bit_cast(Bits, acc[k] - acc[k]);  // 0, or NaN
+  }
+  return any == 0;
 }
 
 template <class Real>
-void mix_all(const Real* own, const Real* previous, const Real* const* neighbors,
+bool mix_all(const Real* own, const Real* previous, const Real* const* neighbors,
              const Real* weights, std::size_t degree, Real omega, std::size_t count, Real* out) {
   std::size_t offset = 0;
+  bool finite = true;
   for (; offset + kBlock <= count; offset += kBlock)
-    mix_block(own, previous, neighbors, weights, degree, omega, offset, kBlock, out);
+    finite &= mix_block(own, previous, neighbors, weights, degree, omega, offset, kBlock, out);
   if (offset < count)
-    mix_block(own, previous, neighbors, weights, degree, omega, offset, count - offset, out);
+    finite &=
+        mix_block(own, previous, neighbors, weights, degree, omega, offset, count - offset, out);
+  return finite;
 }
 
 }  // namespace
 
-void mix_float(const float* own, const float* previous, const float* const* neighbors,
+bool mix_float(const float* own, const float* previous, const float* const* neighbors,
                const float* weights, std::size_t degree, float omega, std::size_t count,
                float* out) {
-  mix_all(own, previous, neighbors, weights, degree, omega, count, out);
+  return mix_all(own, previous, neighbors, weights, degree, omega, count, out);
 }
-void mix_double(const double* own, const double* previous, const double* const* neighbors,
+bool mix_double(const double* own, const double* previous, const double* const* neighbors,
                 const double* weights, std::size_t degree, double omega, std::size_t count,
                 double* out) {
-  mix_all(own, previous, neighbors, weights, degree, omega, count, out);
+  return mix_all(own, previous, neighbors, weights, degree, omega, count, out);
 }
 
 }  // namespace starling::kernels::STARLING_SIMD

@@ -17,6 +17,7 @@ void merge(Piggyback& own, std::span<const Piggyback* const> neighbors,
     const Piggyback& other = *neighbors[j];
     own.vote = own.vote && other.vote;
     own.requests |= other.requests;
+    own.stopper = std::max(own.stopper, other.stopper);
     own.bound = std::max(own.bound, other.bound);
     own.probe_size = std::max(own.probe_size, other.probe_size);
     own.probe_high = std::max(own.probe_high, other.probe_high);
@@ -45,8 +46,8 @@ void merge(Piggyback& own, std::span<const Piggyback* const> neighbors,
 
 namespace {
 
-// vote u32 | requests u32 | bound, objective, disagreement, probe_size, _high, _low, probe: f64 |
-// switch_least, _most: u64 | slow, log_pace, drift: f64
+// vote u32 | requests u8 | stopper u24 | bound, objective, disagreement, probe_size, _high, _low,
+// probe: f64 | switch_least, _most: u64 | slow, log_pace, drift: f64
 constexpr std::size_t kFixed = 104;
 
 template <class T>
@@ -65,7 +66,7 @@ T get(const std::byte* at) {
 std::vector<std::byte> encode(const Piggyback& piggyback) {
   std::vector<std::byte> bytes(kFixed + 8 * piggyback.table.size());
   put<std::uint32_t>(&bytes[0], piggyback.vote ? 1 : 0);
-  put(&bytes[4], piggyback.requests);
+  put(&bytes[4], piggyback.requests | piggyback.stopper << 8);
   put(&bytes[8], piggyback.bound);
   put(&bytes[16], piggyback.objective);
   put(&bytes[24], piggyback.disagreement);
@@ -88,7 +89,8 @@ bool decode(std::span<const std::byte> bytes, std::size_t table_size, Piggyback&
   const auto vote = get<std::uint32_t>(&bytes[0]);
   if (vote > 1) return false;
   piggyback.vote = vote == 1;
-  piggyback.requests = get<std::uint32_t>(&bytes[4]);
+  piggyback.requests = get<std::uint8_t>(&bytes[4]);
+  piggyback.stopper = get<std::uint32_t>(&bytes[4]) >> 8;
   piggyback.bound = get<double>(&bytes[8]);
   piggyback.objective = get<double>(&bytes[16]);
   piggyback.disagreement = get<double>(&bytes[24]);

@@ -20,6 +20,7 @@ struct Piggyback {
   // merged
   bool vote = false;           // AND: this node has reached its target
   std::uint32_t requests = 0;  // OR: kStop, ...
+  std::uint32_t stopper = 0;   // max: 1 + the rank of a node that requests kStop; 0: none
   double bound = 0;            // max: certified bound on the gradient at the mean
   std::vector<double> table;   // max by entry: one value per node, -1 until it has arrived
 

@@ -38,6 +38,7 @@ void Membership::process_update() {
   const NetworkUpdate update = network_.take_update();
   const Instant now = transport_.now();
   for (const std::string& text : update.notes) options_.log(text);
+  for (const std::string& text : update.audit) options_.audit(text);
   if (update.refusal) throw ConfigError(update.refusal->reason);
   if (update.gave_up && start_needs_all()) {
     if (update.gave_up->code == 2) throw ConfigError(update.gave_up->reason);

@@ -44,6 +44,7 @@ struct ParticipantOptions {
   // Errors    RunError or ConfigError if it is unreadable.
   std::function<std::string()> switch_request;
   std::function<void(const std::string&)> log = [](const std::string&) {};
+  std::function<void(const std::string&)> audit = log;  // for the log file only
   std::function<void(const ViewStart&)> on_view_start = [](const ViewStart&) {};
   // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
   std::function<void(std::string_view)> store_events;

@@ -283,7 +283,14 @@ std::optional<DoneBody> decode_done(std::span<const std::byte> bytes) {
 std::string encode(const BeatBody& body) {
   Json json{{"step", body.step}, {"waiting_s", body.waiting_s}, {"computing_s", body.computing_s}};
   if (body.waiting_for) json["waiting_for"] = *body.waiting_for;
+  if (body.keys != 0) json["keys"] = body.keys;
   return json.dump();
+}
+
+std::optional<std::uint64_t> decode_keys_of_beat(std::span<const std::byte> bytes) {
+  return parse<std::uint64_t>(bytes, [](const Json& json, std::uint64_t& keys) {
+    keys = whole<std::uint64_t>(json.at("keys"));
+  });
 }
 
 std::string encode(const AskBody& body) {

@@ -114,6 +114,7 @@ struct BeatBody {
   std::uint64_t step = 0;
   std::optional<NodeId> waiting_for;
   double waiting_s = 0, computing_s = 0;
+  std::uint64_t keys = 0;  // digest of the keys in its address book; 0: none
 };
 
 // Requests a part of the receiver's model, from this byte on.
@@ -138,6 +139,7 @@ std::optional<Greeting> decode_greeting(std::span<const std::byte> bytes);
 std::optional<Refusal> decode_refusal(std::span<const std::byte> bytes);
 std::optional<ProbeBody> decode_probe(std::span<const std::byte> bytes);
 std::optional<StateBody> decode_state(std::span<const std::byte> bytes);
+std::optional<std::uint64_t> decode_keys_of_beat(std::span<const std::byte> bytes);
 std::optional<DoneBody> decode_done(std::span<const std::byte> bytes);
 std::optional<AskBody> decode_ask(std::span<const std::byte> bytes);
 std::optional<PartBody> decode_part(std::span<const std::byte> bytes);  // refers to `bytes`

@@ -32,7 +32,7 @@ Network::Network(NetworkOptions options, ClusterState& state, Transport& transpo
 
 void Network::start() {
   started_ = true;
-  last_poll_ = started_at_ = transport_.now();
+  last_poll_ = started_at_ = drops_since_ = transport_.now();
   for (auto& edge : edges_) edge->silence.restart(last_poll_);
 }
 
@@ -87,11 +87,43 @@ void Network::poll(Instant timeout) {
   dial_edges();
   if (last_poll_ >= next_beat_) {
     next_beat_ = last_poll_ + kBeat;
+    report_drops();
+    status_.keys = signatures_.digest();
     const std::string body = encode(status_);
     for (auto& edge : edges_)
       if (edge->session) send(*edge, FrameType::BEAT, body, edge->link.first_open());
   }
   flush();
+}
+
+DropCounts Network::drops() const {
+  DropCounts all = transport_.drops();
+  all.insert(drops_.begin(), drops_.end());
+  return all;
+}
+
+// An operator should learn about an attack while it lasts, in at most one line per minute.
+void Network::report_drops() {
+  constexpr Instant kMinute = std::chrono::minutes(1);
+  constexpr std::uint64_t kMany = 100;
+  if (last_poll_ < next_report_) return;
+  DropCounts now = drops();
+  now.erase("a DATA frame of another view");  // part of every change of the view
+  std::pair<std::uint64_t, std::string> most;
+  std::uint64_t total = 0;
+  for (const auto& [reason, count] : now) {
+    total += count - reported_drops_[reason];
+    most = std::max(most, {count - reported_drops_[reason], reason});
+  }
+  if (total >= kMany) {
+    note(std::to_string(total) + " frames and connections dropped within a minute; most often " +
+         most.second);
+    next_report_ = last_poll_ + kMinute;
+  } else if (last_poll_ < drops_since_ + kMinute) {
+    return;
+  }
+  reported_drops_ = std::move(now);
+  drops_since_ = last_poll_;
 }
 
 void Network::take_addresses(AddressUpdate update) {

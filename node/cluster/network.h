@@ -39,9 +39,6 @@ class Mailbox {
   std::optional<Value> value_;
 };
 
-// Dropped frames and ended sessions, by reason. They become part of summary.json.
-using DropCounts = std::map<std::string, std::uint64_t>;
-
 struct NetworkOptions {
   NodeId self = 0;
   std::string instance;                       // 32 random hex digits, new for each start
@@ -73,8 +70,8 @@ inline constexpr std::size_t kMostRequests = 100;
 // What happened since the last call of Network::take_update().
 struct NetworkUpdate {
   std::optional<Refusal> refusal;  // this node must end: another configuration, or a duplicate id
-  std::vector<std::string> notes;  // for the log
-  std::optional<Refusal> gave_up;  // before the first view: why a neighbor has ended
+  std::vector<std::string> notes, audit;  // for the log; for its file only
+  std::optional<Refusal> gave_up;         // before the first view: why a neighbor has ended
   // Transfers of a model (model_transfer.h).
   struct Ask {
     NodeId from = 0;
@@ -163,7 +160,7 @@ class Network final : public TransportEvents {
   // --- figures for the report
   std::uint64_t control_bytes() const { return control_bytes_; }
   CostShares data_bytes() const;
-  const DropCounts& drops() const { return drops_; }
+  DropCounts drops() const;  // also those of the transport
 
   // TransportEvents
   void received(ConnectionId connection, ReceivedBytes head, ReceivedBytes payload) override;
@@ -188,7 +185,8 @@ class Network final : public TransportEvents {
     std::string peer_instance;
     std::uint64_t nonce = 0, peer_nonce = 0;
     std::string last_error;
-    std::string refusal;  // why one of the two ends refuses the other
+    bool other_keys = false;  // in the address book of the peer
+    std::string refusal;      // why one of the two ends refuses the other
 
     // A neighbor that changes the view too often, or lies, has to wait.
     Instant admitted_at{0};
@@ -232,6 +230,7 @@ class Network final : public TransportEvents {
   void stop_dialing(Edge& edge);
   void take_addresses(AddressUpdate update);
   void drop_session(Edge& edge, const std::string& reason);
+  void report_drops();
   void check_silence();
   void mark_down(Edge& edge, Cause cause, const std::string& reason = {});
   void explain(Edge& edge, const std::string& reason);
@@ -263,6 +262,7 @@ class Network final : public TransportEvents {
   void on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
                         ReceivedBytes payload);
   void on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head, ReceivedBytes payload);
+  void compare_keys(Edge& edge, std::uint64_t digest);
   void await_welcome(Edge& edge);
   void on_state(Edge& edge, StateBody body);
   void on_done(Edge& edge, const DoneBody& body, const FrameHeader& header);
@@ -301,7 +301,8 @@ class Network final : public TransportEvents {
   int num_probes_ = 0;
   std::uint64_t control_bytes_ = 0;
   std::uint64_t num_nonces_ = 0;
-  DropCounts drops_;
+  DropCounts drops_, reported_drops_;
+  Instant drops_since_{0}, next_report_{0};
 };
 
 }  // namespace starling::cluster

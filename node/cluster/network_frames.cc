@@ -86,7 +86,19 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
     default:  // BEAT
       if (header.view == expected_view_) edge.link.acknowledge(header);
       if (header.flags & kFlagDoneAcknowledged) edge.done_acknowledged = true;
+      if (signatures_.digest() == 0 || frame.payload.empty()) return;
+      if (const auto digest = decode_keys_of_beat(frame.payload)) compare_keys(edge, *digest);
   }
+}
+
+// An operator who replaces a key may forget a host.
+void Network::compare_keys(Edge& edge, std::uint64_t digest) {
+  const bool other = digest != signatures_.digest();
+  if (std::exchange(edge.other_keys, other) == other) return;
+  note("the address book of node " + std::to_string(edge.link.peer()) +
+       (other ? " has other keys than this one; update the older one and send SIGHUP"
+              : " has the same keys again"));
+  count_change(edge, edge.requests, kMostRequests, "it changes its address book too often");
 }
 
 // A neighbor may begin the next view before this node does. Its frames then wait in the link,

@@ -137,7 +137,7 @@ Greeting Network::greeting(const Edge& edge) const {
 }
 
 void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
-  const auto hello = decode_greeting(frame.payload);
+  auto hello = decode_greeting(frame.payload);
   if (!hello) return count_drop("an unreadable HELLO");
   const auto refuse = [&](const Refusal& refusal, const char* drop) {
     send_without_session(connection, FrameType::REFUSE, encode(refusal));
@@ -157,6 +157,9 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
 
   Edge* edge = edge_to(hello->id);
   const NodeId nodes = state_.graph().nodes();
+  // In a run, the hosts get new keys one after the other. This must not separate them.
+  for (const auto& [key, value] : options_.shared)
+    if (has_model_ && hello->has_model && is_public_key(key)) hello->shared[key] = value;
   const auto difference = compare_shared(options_.self, options_.shared, *hello);
   if (!difference) {
     if (hello->is_repair && hello->id < nodes && hello->id != options_.self) {
@@ -240,6 +243,9 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
                                   std::max(edge.nonce, peer.nonce)};
   edge.session = static_cast<std::uint32_t>(XXH3_64bits(nonces, sizeof nonces)) | 1u;
   const bool restarted = !edge.peer_instance.empty() && edge.peer_instance != peer.instance;
+  if (edge.peer_instance != peer.instance)
+    update_.audit.push_back("node " + std::to_string(peer.id) +
+                            " has connected: " + transport_.describe(connection));
   edge.peer_instance = peer.instance;
   edge.peer_nonce = peer.nonce;
   edge.link.set_peer_window(peer.window);

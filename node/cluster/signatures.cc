@@ -67,6 +67,16 @@ struct Signatures::Entry {
   }
 };
 
+void Signatures::use(const KeyBook& keys) {
+  keys_ = keys;
+  digest_ = 0;
+  for (const KeyBook::Entry& entry : keys.nodes)
+    for (const std::string& key : entry.public_keys) {
+      owners_[key] = entry.node;
+      digest_ += XXH3_64bits_withSeed(key.data(), key.size(), entry.node);
+    }
+}
+
 bool Signatures::may_write(NodeId node, const Entry& entry) const {
   // What the first members agreed on belongs to the run, so any member may repeat it.
   return node == entry.owner || node == entry.other_owner || entry.owner >= keys_->nodes.size();
@@ -103,8 +113,8 @@ std::string Signatures::check(StateBody& body, const ClusterState& known) {
     const std::uint64_t hash = XXH3_64bits(entry.text.data(), entry.text.size());
     const auto kept = kept_.find(entry.place);
     if (kept != kept_.end() && kept->second.hash == hash) return true;
-    const KeyBook::Entry* const signer = keys_->owner_of(signer_of(entry.text, entry.signature));
-    const bool right = signer && may_write(signer->node, entry);
+    const auto signer = owners_.find(signer_of(entry.text, entry.signature));
+    const bool right = signer != owners_.end() && may_write(signer->second, entry);
     if (right) kept_[entry.place] = {hash, entry.signature};
     if (!right && invalid.empty()) invalid = entry.place;
     return right;

@@ -16,8 +16,13 @@ namespace starling::cluster {
 // Without keys, nothing is signed or checked.
 class Signatures {
  public:
-  Signatures(NodeId self, std::optional<KeyBook> keys) : self_(self), keys_(std::move(keys)) {}
-  void use(const KeyBook& keys) { keys_ = keys; }
+  Signatures(NodeId self, const std::optional<KeyBook>& keys) : self_(self) {
+    if (keys) use(*keys);
+  }
+  // A removed key opens no connection any more. Its signatures stay valid, because other hosts may
+  // still have its node as a member.
+  void use(const KeyBook& keys);
+  std::uint64_t digest() const { return digest_; }  // of the public keys; 0: none
 
   // Adds the signatures to a body that this node sends, and signs the entries of this node.
   void attach(StateBody& body);
@@ -35,6 +40,8 @@ class Signatures {
   };
   NodeId self_;
   std::optional<KeyBook> keys_;
+  std::map<std::string, NodeId> owners_;  // of all keys so far
+  std::uint64_t digest_ = 0;
   std::map<std::string, Kept> kept_;  // by place
 };
 

@@ -16,6 +16,7 @@
 #include <sstream>
 #include <system_error>
 
+#include <utility>
 #include "node/files/file.h"
 #include "node/files/safetensors.h"
 #include "topology/files/graph_file.h"
@@ -182,15 +183,21 @@ void NodeFolder::append_metrics(std::string_view json) {
   if (metrics_bytes_ > kMostMetrics) thin_metrics();
 }
 
+// Line by line, so that the memory of a node does not grow with the file.
 void NodeFolder::thin_metrics() {
-  std::istringstream all(read_text_file(metrics_path_, "metrics", 2 * kMostMetrics));
-  std::string kept;
-  std::uint64_t number = 0;
-  for (std::string line; std::getline(all, line); ++number)
-    if (number % 2 == 0) kept += line + "\n";
-  write_file_atomically(metrics_path_, kept);
-  close(metrics_);
-  open_metrics(false);
+  const std::string thinned = metrics_path_ + ".tmp";
+  const int next = open(thinned.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0640);
+  if (next < 0) throw_write_error(thinned, errno);
+  close(std::exchange(metrics_, next));
+  metrics_bytes_ = 0;
+  std::ifstream all(metrics_path_);
+  for (std::string line; std::getline(all, line); std::getline(all, line)) {
+    line += '\n';
+    write_all(metrics_, std::as_bytes(std::span(line)), thinned);
+    metrics_bytes_ += line.size();
+  }
+  if (std::rename(thinned.c_str(), metrics_path_.c_str()) != 0)
+    throw_write_error(metrics_path_, errno);
 }
 
 void NodeFolder::append_events(std::string_view events) const {

@@ -1,6 +1,6 @@
 #include "node/participant/live_node.h"
 
-#include <spdlog/sinks/basic_file_sink.h>
+#include <spdlog/sinks/rotating_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 #include <xxhash.h>
@@ -34,7 +34,9 @@ namespace {
 // to another program; on a terminal, so does what a user wants to know (level info).
 std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t id,
                                          bool on_terminal, bool owns_stderr) {
-  auto to_file = std::make_shared<spdlog::sinks::basic_file_sink_mt>(folder.file("log.txt"), true);
+  // A full log, or that of an earlier start, becomes log.1.txt.
+  auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(folder.file("log.txt"),
+                                                                        4 << 20, 1, true);
   auto to_stderr = std::make_shared<spdlog::sinks::stderr_sink_mt>();
   to_stderr->set_level(!owns_stderr  ? spdlog::level::off
                        : on_terminal ? spdlog::level::info
@@ -124,6 +126,7 @@ struct Run {  // the parts of a running node
       own_rows = p.own_rows =
           std::make_shared<OwnRows>(config, experiment, options.id, keys, random_instance());
     p.log = [&log](const std::string& text) { log.info("{}", text); };
+    p.audit = [&log](const std::string& text) { log.debug("{}", text); };
     if (p.adoption)
       p.on_view_start = [&folder, adoption = p.adoption](const ViewStart&) {
         folder.write_samples(adoption->rows());
@@ -163,21 +166,9 @@ struct Run {  // the parts of a running node
       log.warn("another process has started as this node; the others connect to that one");
   }
 
-  DropCounts drops() const {
-    DropCounts all = network.drops();
-    const ZmqCounters counted = transport.counters();
-    const auto add = [&](const char* reason, std::uint64_t times) {
-      if (times > 0) all[reason] += times;
-    };
-    add("a connection refused: unknown key", counted.unknown_keys);
-    add("a connection ended: no handshake", counted.failed_handshakes);
-    add("a connection ended: no session in time", counted.overdue_strangers);
-    add("a connection ended: it never had a session", counted.never_trusted);
-    add("a connection ended: too many strangers", counted.crowded_out);
-    add("a connection ended: an endless message", counted.endless_messages);
-    add("a malformed message", counted.malformed_messages);
-    add("a frame not sent: full queue", counted.full_queues);
-    return all;
+  DropCounts drops() {
+    const auto lock = driver.lock();
+    return network.drops();
   }
 
   Pool pool;  // must outlive the transport, because frames refer to its buffers

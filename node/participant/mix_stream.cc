@@ -159,8 +159,12 @@ bool MixStream<Real>::advance() {
       const double omega = operation_->omega(k);
       const Real* own = operation_->at(k).data() + begin;
       Real* out = operation_->at(k + 1).data() + begin;
-      mix_row<Real>(own, omega != 0 ? out : nullptr, values_, now.weights.data(),
-                    static_cast<Real>(omega), static_cast<Real>(now.excess), count, out);
+      if (!mix_row<Real>(own, omega != 0 ? out : nullptr, values_, now.weights.data(),
+                         static_cast<Real>(omega), static_cast<Real>(now.excess), count, out)) {
+        setup_.check_finite(setup_.id, own, count);
+        for (std::size_t j = 0; j < values_.size(); ++j)
+          setup_.check_finite(setup_.links[now.sources[j]]->peer(), values_[j], count);
+      }
     }
     for (const std::size_t slot : now.sources) setup_.links[slot]->consume(number());
     ++next_;

@@ -7,6 +7,9 @@
 #include <string>
 #include <vector>
 
+#include <algorithm>
+#include <cmath>
+#include <optional>
 #include "consensus/mixing/mixing.h"
 #include "consensus/program/context.h"
 #include "node/cluster/link.h"
@@ -17,12 +20,20 @@ namespace starling::participant {
 template <class Real>
 struct MixSetup {
   NodeId self = 0;
+  NodeId id = 0;              // of this node in the configuration
   Gossip& gossip;             // the rows of W
   std::vector<NodeId> ranks;  // ascending: the neighbors in any round
   std::vector<Link*> links;   // to these neighbors
   Pool& pool;                 // for additional buffers
   std::uint64_t chunk_bytes = 0;
   bool hash_payload = true;
+  std::optional<NodeId>& first_non_finite;  // the first node whose values were not finite
+
+  void check_finite(NodeId from, const Real* values, std::size_t count) const {
+    if (!first_non_finite &&
+        !std::all_of(values, values + count, [](Real v) { return std::isfinite(v); }))
+      first_non_finite = from;
+  }
 };
 
 // One mix on one node: sends the own vector and combines it with those of the neighbors.

@@ -55,8 +55,9 @@ void NetworkExecutor<Real>::adopt(const RunParameters& parameters) {
     links.push_back(link);
     ranks.push_back(view_.rank(peer));
   }
-  setup_ = std::make_shared<const MixSetup<Real>>(MixSetup<Real>{
-      rank_, gossip_, std::move(ranks), std::move(links), pool_, chunk_bytes_, hash_payload_});
+  setup_ = std::make_shared<const MixSetup<Real>>(
+      MixSetup<Real>{rank_, view_.members[rank_], gossip_, std::move(ranks), std::move(links),
+                     pool_, chunk_bytes_, hash_payload_, first_non_finite_});
   if (synchrony_.parcels())
     parcels_ = std::make_unique<ParcelStream<Real>>(setup_, synchrony_, events_);
   spare_.clear();

@@ -58,6 +58,7 @@ class NetworkExecutor final : public Executor<Real> {
   bool computing() const { return gradient_ || computed_stream_; }
   // The number of mixes that all nodes begin together. Parcels do not count.
   std::uint32_t streams() const { return parcels_ ? num_common_mixes_ : context_->streams(); }
+  std::optional<NodeId> first_non_finite() const { return first_non_finite_; }  // MixSetup
   // Of this view.
   const GradientUse& gradient_use() const { return gradient_use_; }
 
@@ -99,6 +100,7 @@ class NetworkExecutor final : public Executor<Real> {
   const SynchronySettings synchrony_;
   const std::uint64_t num_steps_;
   std::string events_;
+  std::optional<NodeId> first_non_finite_;
   std::unique_ptr<ParcelStream<Real>> parcels_;  // null: mixes wait for all neighbors
   std::uint32_t num_common_mixes_ = 0;
 

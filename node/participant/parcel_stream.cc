@@ -116,6 +116,7 @@ void ParcelStream<Real>::receive(Neighbor& neighbor, Instant now) {
     } else {
       const Real* values =
           values_of<Real>(*frame, neighbor.link->peer(), 0, chunk, chunks_.size(chunk));
+      setup_->check_finite(neighbor.link->peer(), values, chunks_.size(chunk));
       std::copy_n(values, chunks_.size(chunk), neighbor.next.data() + chunks_.begin(chunk));
     }
     if (++neighbor.chunk < chunks_.count())

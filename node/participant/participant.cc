@@ -7,6 +7,18 @@ namespace starling::participant {
 
 using std::chrono::milliseconds;
 
+namespace {
+
+// A neighbor may only have passed the value on. Then its own message names the next node.
+std::string divergence(std::optional<NodeId> first, NodeId self) {
+  const std::string text = "diverged: a value is no longer finite; ";
+  if (!first || *first == self) return text + "is the step size too large?";
+  return text + "node " + std::to_string(*first) +
+         " sent the first one; see its log, or try a smaller step size";
+}
+
+}  // namespace
+
 Participant::Participant(ParticipantOptions options, ClusterState& state, Network& network,
                          NetworkDriver& driver, Transport& transport, Pool& pool)
     : options_(std::move(options)),
@@ -108,7 +120,12 @@ ParticipantResult Participant::run(const RunParameters& parameters,
     if (result.status == RunStatus::failed)
       result.reason = view->runner().mixing_failed()
                           ? view->runner().mismatches().back().what
-                          : "diverged: a value is no longer finite; is the step size too large?";
+                          : divergence(view->executor().first_non_finite(), options_.self);
+    const auto& members = membership_.view().members;
+    if (const NodeId stopper = view->runner().piggyback().stopper;
+        stopper > 0 && stopper <= members.size())
+      options_.audit("node " + std::to_string(members[stopper - 1]) +
+                     " has asked all nodes to stop");
   } catch (const NeighborDone& neighbor) {
     result.ended_by_neighbor = true;
     result.status = status_of(neighbor.done.status);

@@ -50,6 +50,7 @@ bool RobustMixStream<Real>::receive_chunk(std::size_t slot) {
     decode_piggyback(*frame, link.peer(), operation_->piggyback->table.size(), neighbor.piggyback);
   std::memcpy(neighbor.received.data() + chunks_.begin(neighbor.chunks), values,
               count * sizeof(Real));
+  setup_.check_finite(link.peer(), values, count);
   link.consume(number());
   ++neighbor.chunks;
   return true;

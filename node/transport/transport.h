@@ -7,6 +7,7 @@
 #include <span>
 #include <string>
 
+#include <map>
 #include "modules.h"
 
 namespace starling::transport {
@@ -41,6 +42,9 @@ class ReceivedBytes {
   std::shared_ptr<const void> owner_;
 };
 
+// Dropped frames and ended sessions, by reason. They become part of summary.json.
+using DropCounts = std::map<std::string, std::uint64_t>;
+
 // What a transport reports to its user while poll() runs.
 struct TransportEvents {
   virtual ~TransportEvents() = default;
@@ -64,6 +68,9 @@ class Transport {
   virtual void close(ConnectionId connection) = 0;
   // Whether the other end may act as this node. With keys, it must have proven a key of that node.
   virtual bool authenticated_as(ConnectionId, std::uint32_t /*node*/) const { return true; }
+  // The address of the other end and its proven key, for the log.
+  virtual std::string describe(ConnectionId) const { return {}; }
+  virtual DropCounts drops() const { return {}; }
   // This connection has a session now, so the limits for strangers no longer apply to it.
   virtual void trust(ConnectionId) {}
   // Replaces the address book and closes connections whose key is not in the new one.

@@ -25,10 +25,10 @@ std::string z85_of(const zmq::message_t& bytes) {
 
 zmq::message_t text_part(std::string_view text) { return zmq::message_t(text.data(), text.size()); }
 
-// The public key that the sender of this message has proven; empty without encryption.
-std::string proven_key(zmq::message_t& part) {
+Remote sender_of(zmq::message_t& part) {
+  const char* const address = zmq_msg_gets(part.handle(), "Peer-Address");
   const char* const key = zmq_msg_gets(part.handle(), "User-Id");
-  return key ? key : "";
+  return {address ? address : "unknown", key ? key : ""};
 }
 
 // The descriptor through which a message arrived, or -1.
@@ -158,14 +158,14 @@ bool AcceptedConnections::admit(std::uint32_t counter, zmq::message_t& first_par
   if (found == sockets_.end()) {
     // Without a descriptor, the monitor will never report the end of this connection. With one, the
     // connection has already ended.
-    if (fd < 0) connections_.emplace(counter, Connection{.public_key = proven_key(first_part)});
+    if (fd < 0) connections_.emplace(counter, Connection{.remote = sender_of(first_part)});
     return fd < 0;
   }
   // The descriptor has a new connection, so the previous one on it has ended.
   if (found->second.counter) end(*found->second.counter);
   found->second.counter = counter;
   ++found->second.num_messages;
-  connections_.emplace(counter, Connection{fd, false, proven_key(first_part)});
+  connections_.emplace(counter, Connection{fd, false, sender_of(first_part)});
   return true;
 }
 
@@ -192,16 +192,16 @@ void AcceptedConnections::trust(ConnectionId connection) {
   if (socket != sockets_.end()) strangers_.erase(socket->second.number);
 }
 
-const std::string& AcceptedConnections::public_key_of(ConnectionId connection) const {
-  static const std::string kNone;
+Remote AcceptedConnections::remote(ConnectionId connection) const {
   const auto known = connections_.find(static_cast<std::uint32_t>(connection));
-  return known == connections_.end() ? kNone : known->second.public_key;
+  return known == connections_.end() ? Remote() : known->second.remote;
 }
 
 void AcceptedConnections::close_unless(const std::function<bool(const std::string&)>& allowed) {
   std::vector<int> refused;
   for (const auto& [counter, connection] : connections_)
-    if (!connection.ended && !allowed(connection.public_key)) refused.push_back(connection.fd);
+    if (!connection.ended && !allowed(connection.remote.public_key))
+      refused.push_back(connection.fd);
   for (const int fd : refused) shut_down(fd);
 }
 

@@ -49,6 +49,11 @@ class Authenticator {
   std::uint64_t num_refused_ = 0;
 };
 
+// The other end of a connection, with the key that it has proven; empty without encryption.
+struct Remote {
+  std::string address, public_key;
+};
+
 // The connections of one ROUTER socket. The socket identifies a peer by a routing id that it makes
 // itself (a zero byte and a counter). Its monitor identifies a peer by a file descriptor. This
 // class connects the two, so that it can count a connection, shut it down and report its end.
@@ -82,8 +87,7 @@ class AcceptedConnections {
   // Shuts the connection down. Frames that arrive later are dropped.
   void close(ConnectionId connection);
   void trust(ConnectionId connection);
-  // The public key that the peer has proven; empty without encryption.
-  const std::string& public_key_of(ConnectionId connection) const;
+  Remote remote(ConnectionId connection) const;
   // Shuts down all connections whose key is not allowed. take_closed() reports them.
   void close_unless(const std::function<bool(const std::string& public_key)>& allowed);
 
@@ -113,7 +117,7 @@ class AcceptedConnections {
   struct Connection {
     int fd = -1;
     bool ended = false;  // by the other side, and not reported yet
-    std::string public_key;
+    Remote remote;
   };
   struct Stranger {
     int fd = -1;

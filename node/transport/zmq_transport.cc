@@ -60,6 +60,7 @@ class ZmqTransport::Impl {
   bool send(ConnectionId connection, std::span<const std::byte> head, const SharedBytes* payload);
   void poll(Instant timeout, TransportEvents& events);
   bool authenticated_as(ConnectionId connection, std::uint32_t node) const;
+  Remote remote(ConnectionId connection) const;
   void use_keys(const KeyBook& book);
   void trust(ConnectionId connection) {
     if (listener_ && AcceptedConnections::is_accepted(connection))
@@ -303,16 +304,17 @@ void ZmqTransport::Impl::audit(Instant now) {
   for (DialedConnection* const dialed : polled_) dialed->audit();
 }
 
+Remote ZmqTransport::Impl::remote(ConnectionId connection) const {
+  if (AcceptedConnections::is_accepted(connection))
+    return listener_ ? listener_->accepted.remote(connection) : Remote();
+  const auto found = dials_.find(connection);
+  if (found == dials_.end() || !found->second->is_open()) return {};
+  return {found->second->target().endpoint, found->second->server_key()};
+}
+
 bool ZmqTransport::Impl::authenticated_as(ConnectionId connection, std::uint32_t node) const {
   if (!options_.keys) return true;
-  std::string key;
-  if (AcceptedConnections::is_accepted(connection)) {
-    if (listener_) key = listener_->accepted.public_key_of(connection);
-  } else if (const auto found = dials_.find(connection);
-             found != dials_.end() && found->second->is_open()) {
-    key = found->second->server_key();
-  }
-  const KeyBook::Entry* const owner = options_.keys->owner_of(key);
+  const KeyBook::Entry* const owner = options_.keys->owner_of(remote(connection).public_key);
   return owner && owner->node == node;
 }
 
@@ -371,6 +373,10 @@ void ZmqTransport::close(ConnectionId connection) { impl_->close(connection); }
 void ZmqTransport::use_keys(const KeyBook& book) { impl_->use_keys(book); }
 bool ZmqTransport::authenticated_as(ConnectionId connection, std::uint32_t node) const {
   return impl_->authenticated_as(connection, node);
+}
+std::string ZmqTransport::describe(ConnectionId connection) const {
+  const auto [address, key] = impl_->remote(connection);
+  return "address " + address + (key.empty() ? ", no key" : ", key " + key);
 }
 void ZmqTransport::trust(ConnectionId connection) { impl_->trust(connection); }
 bool ZmqTransport::send(ConnectionId connection, std::span<const std::byte> head,

@@ -95,6 +95,23 @@ class ZmqTransport final : public Transport {
   ConnectionId dial(const std::string& endpoint) override;
   void close(ConnectionId connection) override;
   bool authenticated_as(ConnectionId connection, std::uint32_t node) const override;
+  std::string describe(ConnectionId connection) const override;
+  DropCounts drops() const override {
+    DropCounts all;
+    const ZmqCounters counted = counters();
+    const auto add = [&](const char* reason, std::uint64_t times) {
+      if (times > 0) all[reason] += times;
+    };
+    add("a connection refused: unknown key", counted.unknown_keys);
+    add("a connection ended: no handshake", counted.failed_handshakes);
+    add("a connection ended: no session in time", counted.overdue_strangers);
+    add("a connection ended: it never had a session", counted.never_trusted);
+    add("a connection ended: too many strangers", counted.crowded_out);
+    add("a connection ended: an endless message", counted.endless_messages);
+    add("a malformed message", counted.malformed_messages);
+    add("a frame not sent: full queue", counted.full_queues);
+    return all;
+  }
   void trust(ConnectionId connection) override;
   // The key pair of this node stays the same.
   void use_keys(const KeyBook& book) override;
