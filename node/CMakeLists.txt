@@ -9,7 +9,7 @@ starling_module(cluster SMALL USES experiment
   LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(participant SMALL USES cluster
   LIBRARIES spdlog::spdlog nlohmann_json::nlohmann_json PkgConfig::xxhash)
-starling_module(simulation SMALL USES participant LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
+starling_module(simulation USES participant LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 
 add_executable(starling_node_program main.cc)
 set_target_properties(starling_node_program PROPERTIES OUTPUT_NAME starling-node)

@@ -67,8 +67,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     adopt_switch(settings);
     publish_statement();
     const bool fetching = !local.has_model && fetch_model(local);
-    if (donor_.needs_copy() && local.has_model)
-      donor_.keep(local.model, local.step, transport_.now());
+    if (local.has_model) offer_model(local.model, local.step);
     donor_.send_parts(network_);
     if (local.has_model || starts_late_) repair(view);
     if (std::exchange(generation, state_.generation()) != generation)
@@ -93,6 +92,12 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
   }
 }
 
+void Membership::offer_model(std::span<const std::byte> model, std::uint64_t step) {
+  if (!donor_.needs_copy()) return;
+  donor_.keep(model, step, transport_.now());
+  options_.on_transfer(model, false);
+}
+
 // Returns whether the fetch is still in progress.
 bool Membership::fetch_model(LocalState& local) {
   fetch_.poll(network_, transport_.now());
@@ -100,6 +105,7 @@ bool Membership::fetch_model(LocalState& local) {
   local = {true, fetch_.step(), fetch_.model(), {}, {}};
   has_model_ = true;
   step_ = local.step;
+  options_.on_transfer(local.model, true);
   options_.log("joining with a neighbor's model of step " + std::to_string(local.step));
   network_.set_has_model();
   return false;

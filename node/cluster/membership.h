@@ -62,6 +62,9 @@ struct ParticipantOptions {
 
   // --- for simulations and tests
   std::function<void(const StepStart&)> on_step_start;  // null: nobody watches
+  // This node keeps a copy of x for guests, or has received one.
+  std::function<void(std::span<const std::byte> model, bool received)> on_transfer = [](auto,
+                                                                                        bool) {};
   double rounding = 0;                   // simulates a machine that rounds differently (rounded())
   std::optional<std::uint64_t> kill_at;  // sends SIGKILL to itself at the start of this step
   // From this step on, a view waits up to start_limit for the restart of this node.
@@ -156,7 +159,8 @@ class Membership {
   bool neighbors_finished(std::uint32_t streams);
   // Whether a view at this step must wait for the restart of a node.
   bool awaits_restart(const View& view, std::uint64_t step) const;
-  ModelDonor& donor() { return donor_; }
+  // Keeps a copy of x if a guest waits for one.
+  void offer_model(std::span<const std::byte> model, std::uint64_t step);
   // For example "7 of 8 nodes, without node 5".
   std::string describe_change(const View& before) const;
   std::string describe_members() const;  // the same, compared with all configured nodes

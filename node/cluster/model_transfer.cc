@@ -3,7 +3,6 @@
 namespace starling::cluster {
 
 namespace {
-constexpr std::size_t kPartBytes = 128 * 1024;
 constexpr Instant kCopyLifetime = std::chrono::seconds(10);  // one copy serves several guests
 constexpr Instant kRequestAgain = std::chrono::seconds(2);
 constexpr std::uint64_t kMaxModelBytes = std::uint64_t{1} << 40;
@@ -28,7 +27,7 @@ void ModelDonor::send_parts(Network& network) {
     if (request.offset >= model_.size()) continue;
     const auto rest = std::span<const std::byte>(model_).subspan(request.offset);
     network.send_part(request.from, {step_, request.offset, model_.size(),
-                                     rest.first(std::min(kPartBytes, rest.size()))});
+                                     rest.first(std::min(network.part_bytes(), rest.size()))});
   }
   requests_.clear();
 }

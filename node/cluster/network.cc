@@ -10,7 +10,6 @@ namespace starling::cluster {
 
 namespace {
 using std::chrono::milliseconds;
-constexpr Instant kBeat = milliseconds(200);
 constexpr Instant kMinBackoff = milliseconds(50), kMaxBackoff = std::chrono::seconds(5);
 constexpr Instant kHandshakeTimeout = std::chrono::seconds(3);
 constexpr Instant kPaused = milliseconds(600);  // after a longer gap, this node did not run
@@ -86,7 +85,7 @@ void Network::poll(Instant timeout) {
   close_retired_edges();
   dial_edges();
   if (last_poll_ >= next_beat_) {
-    next_beat_ = last_poll_ + kBeat;
+    next_beat_ = last_poll_ + options_.beat;
     report_drops();
     status_.keys = signatures_.digest();
     const std::string body = encode(status_);

@@ -46,8 +46,10 @@ struct NetworkOptions {
   std::vector<std::string> endpoints;         // by node id; empty: not known yet
   Link::Limits limits;
   Instant grace{std::chrono::seconds(1)}, grace_max{std::chrono::seconds(30)};
-  std::uint64_t seed = 1;  // of the random part of redial pauses
-  std::string secret;      // all nodes of the cluster know it; empty: none is necessary
+  Instant beat{std::chrono::milliseconds(200)};  // between two heartbeats
+  std::size_t part_bytes = 128 * 1024;           // of x in one frame to a guest
+  std::uint64_t seed = 1;                        // of the random part of redial pauses
+  std::string secret;  // all nodes of the cluster know it; empty: none is necessary
   // Of the address book; nothing: the cluster state is not signed.
   std::optional<KeyBook> keys;
 };
@@ -143,6 +145,7 @@ class Network final : public TransportEvents {
   std::optional<NodeId> find_donor() const;  // the lowest neighbor with a model
   bool is_donor(NodeId peer) const;
   void ask(NodeId peer, std::uint64_t offset);
+  std::size_t part_bytes() const { return options_.part_bytes; }
   void send_part(NodeId peer, const PartBody& part);
 
   // --- separated parts

@@ -97,7 +97,7 @@ CheckpointFolder::CheckpointFolder(std::string folder, std::uint64_t digest, Pre
     if (!step) continue;
     try {
       HeldSnapshot found{*step, 0};
-      load(*step, found.view);
+      snapshot_in(read_safetensors(path_of(*step)), *step, digest_, found.view);
       sound.push_back(found);
     } catch (const RunError& refused) {
       say("checkpoint " + path_of(*step) + " refused: " + refused.what());
@@ -111,9 +111,9 @@ std::string CheckpointFolder::path_of(std::uint64_t step) const {
   return folder_ + "/" + std::string(kBegins) + std::to_string(step) + std::string(kEnds);
 }
 
-Snapshot CheckpointFolder::load(std::uint64_t step, std::uint64_t& view) const {
-  const Safetensors file = read_safetensors(path_of(step));
-  if (word_of(entry(file, "digest"), "digest") != digest_)
+Snapshot snapshot_in(const Safetensors& file, std::uint64_t step, std::uint64_t digest,
+                     std::uint64_t& view) {
+  if (word_of(entry(file, "digest"), "digest") != digest)
     throw RunError("another configuration, other data or another version wrote it");
   view = word_of(entry(file, "view"), "view");
   Snapshot snapshot;
@@ -130,24 +130,30 @@ Snapshot CheckpointFolder::load(std::uint64_t step, std::uint64_t& view) const {
 
 Snapshot CheckpointFolder::read(const HeldSnapshot& which) const {
   std::uint64_t view = 0;
-  return load(which.step, view);
+  return snapshot_in(read_safetensors(path_of(which.step)), which.step, digest_, view);
 }
 
-void CheckpointFolder::store(const Snapshot& snapshot, std::uint64_t view) {
+CheckpointContent content_of(const Snapshot& snapshot, std::uint64_t view, std::uint64_t digest,
+                             Precision precision) {
   std::string scalars;
   for (const std::uint64_t word : snapshot.scalars) scalars += hex(word);
   const std::map<std::string, std::string> metadata = {{"step", hex(snapshot.step)},
                                                        {"view", hex(view)},
-                                                       {"digest", hex(digest_)},
+                                                       {"digest", hex(digest)},
                                                        {"scalars", scalars},
                                                        {"checksum", hex(checksum(snapshot))}};
-  const bool single = precision_ == Precision::float32;
+  const bool single = precision == Precision::float32;
   std::vector<TensorView> tensors;
   for (const auto& state : snapshot.states)
     tensors.push_back({state.name,
                        single ? "F32" : "F64",
                        {state.values.size() / (single ? 4 : 8)},
                        state.values});
+  return {metadata, tensors};
+}
+
+void CheckpointFolder::store(const Snapshot& snapshot, std::uint64_t view) {
+  const auto [metadata, tensors] = content_of(snapshot, view, digest_, precision_);
   write_safetensors(path_of(snapshot.step), metadata, tensors);
 }
 

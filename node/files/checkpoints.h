@@ -7,6 +7,7 @@
 
 #include "consensus/program/settings.h"
 #include "consensus/program/snapshot.h"
+#include "node/files/safetensors.h"
 
 namespace starling::files {
 
@@ -37,6 +38,18 @@ class Checkpoints {
   std::vector<HeldSnapshot> held_;
 };
 
+// The content of a checkpoint file. The tensors refer to the snapshot.
+struct CheckpointContent {
+  std::map<std::string, std::string> metadata;
+  std::vector<TensorView> tensors;
+};
+CheckpointContent content_of(const Snapshot& snapshot, std::uint64_t view, std::uint64_t digest,
+                             Precision precision);
+// Also sets `view`.
+// Errors  RunError if the file is damaged, or belongs to another step or digest.
+Snapshot snapshot_in(const Safetensors& file, std::uint64_t step, std::uint64_t digest,
+                     std::uint64_t& view);
+
 // Checkpoints on disk, one file step-<step>.safetensors each. The states are tensors; the metadata
 // has scalars, a checksum and the digest of the configuration.
 //
@@ -54,7 +67,6 @@ class CheckpointFolder final : public Checkpoints {
   void store(const Snapshot& snapshot, std::uint64_t view) override;
   void remove(std::uint64_t step) override;
   std::string path_of(std::uint64_t step) const;
-  Snapshot load(std::uint64_t step, std::uint64_t& view) const;
 
   const std::string folder_;
   const std::uint64_t digest_;

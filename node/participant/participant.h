@@ -33,6 +33,7 @@ struct ParticipantResult {
     std::string what;
     double contraction = 0;  // promised after the switch
     std::shared_ptr<const PlannedSwitch> made;
+    Instant at{0};
   };
   std::vector<Switched> switches;
   struct StartedView {

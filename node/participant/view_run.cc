@@ -120,16 +120,12 @@ void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
     const auto lock = node_.driver_.lock();
     node_.network_.block_peers(node_.isolated_ ? options.isolation.nodes : std::set<NodeId>{});
   }
-  if (options.on_step_start) {
-    const auto& x = context_.state("x");
-    options.on_step_start(
-        {step, std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))),
-         context_.gossip_steps()});
-  }
+  const auto& x = context_.state("x");
+  const auto model = std::as_bytes(std::span(x.data(), static_cast<std::size_t>(x.size())));
+  if (options.on_step_start) options.on_step_start({step, model, context_.gossip_steps()});
   if (std::string& events = executor_.events(); options.store_events && events.size() > 4096)
     options.store_events(std::exchange(events, {}));
-  ModelDonor& donor = node_.membership_.donor();
-  if (donor.needs_copy()) donor.keep(local_state().model, step, now);
+  node_.membership_.offer_model(model, step);
   executor_.begin_step(runner_.piggyback());
   if (node_.membership_.awaits_restart(node_.membership_.view(), step)) throw Leave{};
 }
@@ -145,7 +141,8 @@ void Participant::ViewRun<Real>::on_switched() {
     const auto lock = node_.driver_.lock();
     node_.membership_.on_switched(switching_->last_made(), made->parameters);
   }
-  totals_.result.switches.push_back({step, made->what, made->parameters.mix.contraction, made});
+  totals_.result.switches.push_back(
+      {step, made->what, made->parameters.mix.contraction, made, node_.transport_.now()});
   node_.options_.log("switched at step " + std::to_string(step) + " to " + made->what);
 }
 

@@ -42,6 +42,10 @@ struct Fault {
   std::vector<bool> side;  // by node
   // Starts nodes again that were killed or that ended because of a full disk.
   std::optional<double> restart_after_s;
+
+  static constexpr double kForever_s = 1e4;  // longer than any simulation
+  bool lasts_forever() const { return for_s >= kForever_s; }
+  double end_s() const { return at_s + (lasts_forever() ? 0 : for_s); }
 };
 constexpr int kFaultKinds = 19;
 
@@ -61,6 +65,8 @@ struct FaultPlan {
   std::vector<double> pace_s;           // duration of a poll on each node; slow nodes need longer
   std::vector<std::int64_t> ppm;        // clock error of each node, in parts per million
   std::optional<NodeId> misconfigured;  // a node whose shared.seed differs
+  std::optional<double> beat_s;         // nothing: as in production
+  std::optional<std::size_t> part_bytes;
   std::vector<Fault> faults;
 
   // Whether the others may rightly declare a node dead. If not, the models equal those of lockstep.
@@ -85,12 +91,15 @@ struct FaultRecipe {
   double restart = 0;        // probability that a killed node is started again
   double rare = 0;           // probability that kill_all and the kinds after it are drawn at all
   std::array<int, kFaultKinds> most{};  // for each kind: draws 0 to this many
+  // swizzle: the links of several nodes stop one after the other, and continue in another order.
+  // minority: fewer than half of the nodes are cut off forever, some of them in one direction only.
+  enum class Also { nothing, swizzle, minority } also = Also::nothing;
 
   bool draws() const { return vary || most != std::array<int, kFaultKinds>{}; }
 };
 
 inline constexpr std::string_view kFaultPresets =
-    "none, delays, cuts, flips, crashes, outages, switches, mixed, lies";
+    "none, delays, cuts, flips, crashes, outages, switches, mixed, lies, swizzles, broken";
 const FaultRecipe* find_fault_recipe(std::string_view name);
 
 // span_s: the duration of a run on the links of plain_plan; the faults are spread over it.
@@ -106,7 +115,8 @@ std::string describe(const Fault& fault);
 // Errors    ConfigError with the allowed form.
 Fault parse_fault(const std::string& line, NodeId nodes);
 // Faults on lines of their own or separated by ';'. A '#' starts a comment.
+// source: a file, or the faults themselves if it begins with "at ".
 // Errors    ConfigError with file and line; also for an edge that the graph never has.
-std::vector<Fault> read_faults(const std::string& path, const Graph& graph);
+std::vector<Fault> read_faults(const std::string& source, const Graph& graph);
 
 }  // namespace starling::simulation

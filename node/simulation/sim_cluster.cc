@@ -66,6 +66,8 @@ void SimCluster::start(NodeId i) {
   options.seed = options_.seed;
   options.start = starts_[i]++;
   options.customize = [this, i](NetworkOptions& network, ParticipantOptions& participant) {
+    if (plan_.beat_s) network.beat = seconds_of(*plan_.beat_s);
+    if (plan_.part_bytes) network.part_bytes = *plan_.part_bytes;
     if (plan_.misconfigured == i) network.shared["shared.seed"] += "1";
     if (plan_.contains(Fault::Kind::lie)) network.keys = simulated_keys(i, experiment_.nodes());
     if (!options_.rounding.empty()) participant.rounding = options_.rounding[i];
@@ -73,9 +75,11 @@ void SimCluster::start(NodeId i) {
     participant.switch_request = [this, i] { return graph_requests_[i]; };
     if (target_)
       participant.on_step_start = [this, i](const StepStart& start) { watch_target(i, start); };
+    options_.customize(i, starts_[i] - 1, participant);
   };
   options.on_report = [this, i](const ParticipantReport& now) { options_.on_report(i, now); };
-  disks_[i]->node_starts();
+  disks_[i]->node_starts(stream_of(options_.seed, i, starts_[i]), *disks_[(i + 1) % disks_.size()]);
+  if (nodes_[i]) graph_requests_[i].clear();
   if (nodes_[i]) earlier_.push_back(std::move(nodes_[i]));
   nodes_[i] = std::make_unique<SimNode>(std::move(options), config_, experiment_, *objectives_[i],
                                         events_, network_, frame_counter_);
@@ -113,6 +117,7 @@ SimOutcome SimCluster::run() {
   outcome.network = network_.counts();
   outcome.wire = frame_counter_.counts();
   outcome.after_outage = after_outage_;
+  outcome.requested_s = requested_s_;
   return outcome;
 }
 
@@ -157,11 +162,12 @@ void SimCluster::request_graph(NodeId node) {
   static constexpr const char* kKinds[] = {"ring", "star", "complete", "path"};
   const MixingSettings& mixing = config_.shared.mixing;
   const std::string steps = mixing.steps > 0 ? std::to_string(mixing.steps) : "\"auto\"";
-  ++num_graph_requests_;
-  graph_requests_[node] =
-      "# request " + std::to_string(num_graph_requests_) + "\n[shared.topology]\nkind = \"" +
-      kKinds[num_graph_requests_ % std::size(kKinds)] + "\"\n[shared.mixing]\nacceleration = \"" +
-      mixing.acceleration + "\"\nsteps = " + steps + "\n";
+  requested_s_.push_back(std::chrono::duration<double>(events_.now() - began_).count());
+  const std::size_t number = requested_s_.size();
+  graph_requests_[node] = "[shared.topology]\nfrom_step = " + std::to_string(number) +
+                          "\nkind = \"" + kKinds[number % std::size(kKinds)] +
+                          "\"\n[shared.mixing]\nacceleration = \"" + mixing.acceleration +
+                          "\"\nsteps = " + steps + "\n";
 }
 
 SimOutcome::Disks SimCluster::disks_now() const {

@@ -20,7 +20,8 @@ struct SimOutcome {
   std::uint64_t trace_hash = 0, events = 0;
   SimNetwork::Counts network;
   FrameCounter::Counts wire;
-  std::string stuck;  // if some nodes never ended: what each of them was doing
+  std::vector<double> requested_s;  // each request for a graph; its from_step is its number, from 1
+  std::string stuck;                // if some nodes never ended: what each of them was doing
   // The checkpoints on all disks when the last node was started after kill_all.
   struct Disks {
     std::optional<HeldSnapshot> common;  // the newest that all nodes have
@@ -44,6 +45,8 @@ class SimCluster {
     std::vector<double> rounding;  // of each node (ParticipantOptions), or empty
     bool watch_target = false;     // stop.relative_error is tested by RelativeTarget
     std::function<void(NodeId, const ParticipantReport&)> on_report = [](NodeId, auto&) {};
+    std::function<void(NodeId, std::uint32_t start, ParticipantOptions&)> customize = [](auto, auto,
+                                                                                         auto&) {};
     const volatile std::sig_atomic_t* signal = nullptr;  // once set, run() returns an empty outcome
   };
   SimCluster(const Config& config, const Experiment& experiment, std::vector<Objective*> objectives,
@@ -78,7 +81,7 @@ class SimCluster {
   std::vector<std::uint32_t> starts_;
   std::vector<std::shared_ptr<SimDisk>> disks_;
   std::vector<std::string> graph_requests_;  // by node: the content of its switch file
-  std::size_t num_graph_requests_ = 0;
+  std::vector<double> requested_s_;
   std::optional<SimOutcome::Disks> after_outage_;
   EventQueue events_;
   FrameCounter frame_counter_;

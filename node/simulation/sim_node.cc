@@ -5,6 +5,48 @@
 
 namespace starling::simulation {
 
+namespace {
+
+std::string file_of(const Snapshot& snapshot, std::uint64_t digest) {
+  const auto [metadata, tensors] = content_of(snapshot, 0, digest, Precision::float32);
+  std::string file = safetensors_header(metadata, tensors);
+  const std::uint64_t length = file.size();
+  file.insert(0, reinterpret_cast<const char*>(&length), sizeof length);
+  for (const TensorView& tensor : tensors)
+    file.append(reinterpret_cast<const char*>(tensor.bytes.data()), tensor.bytes.size());
+  return file;
+}
+
+}  // namespace
+
+void SimDisk::node_starts(RandomStream draw, const SimDisk& other) {
+  if (!std::exchange(spoiled_, false) || kept_.empty()) return;
+  constexpr std::uint64_t kOwn = 1, kOther = 2;  // digests
+  auto& [step, newest] = *kept_.rbegin();
+  std::string file = file_of(newest, kOwn);
+  const std::string older = file_of(kept_.begin()->second, kOwn);
+  const std::size_t cut = draw.below(std::min(file.size(), older.size()));
+  switch (draw.below(other.kept_.empty() ? 3 : 4)) {
+    case 0:
+      file.resize(cut);
+      break;
+    case 1:
+      file.replace(cut, file.npos, older, cut);
+      break;
+    case 2:
+      file = older;
+      break;
+    default:
+      file = file_of(other.kept_.rbegin()->second, kOther);
+  }
+  try {
+    std::uint64_t view = 0;
+    newest = snapshot_in(parse_safetensors(std::as_bytes(std::span(file))), step, kOwn, view);
+  } catch (const RunError&) {
+    forget_after(step - 1);
+  }
+}
+
 SimNode::SimNode(Options options, const Config& config, const Experiment& experiment,
                  Objective& objective, EventQueue& events, SimNetwork& network,
                  FrameCounter& frame_counter)
@@ -25,6 +67,7 @@ void SimNode::kill(bool silent) {
 
 void SimNode::signal(int number) {
   signal_ = number;
+  if (number == SIGTERM && !ending_.signaled_s) ending_.signaled_s = seconds_since_start();
   transport_.wake();
 }
 
@@ -47,6 +90,12 @@ void SimNode::live() {
     options_.customize(network_setup, participant_setup);
     participant_setup.signal = [this] { return static_cast<int>(signal_); };
     participant_setup.on_view_start = [this](const ViewStart& view) { begins(view); };
+    participant_setup.log = [this](const std::string& text) {
+      ending_.log += "at " + std::to_string(seconds_since_start()) + " " + text + "\n";
+    };
+    participant_setup.on_transfer = [this](std::span<const std::byte> model, bool received) {
+      (received ? ending_.fetched : ending_.offered).emplace_back(model.begin(), model.end());
+    };
     const std::shared_ptr<const Adoption> adoption = participant_setup.adoption;
     const auto relative_rows = [&] {
       return adoption
@@ -78,7 +127,7 @@ void SimNode::live() {
     ending_.drops = network.drops();
     if (adoption) ending_.rows = adoption->rows();
   } catch (const NodeKilled&) {
-    ending_.code = -1;
+    ending_.code = SimEnding::kKilled;
   }
   ending_.at_s = seconds_since_start();
   network_.detach(options_.self, silent_);
@@ -111,6 +160,7 @@ void SimNode::take_part(Participant& participant) {
         if (now.progress.step != step_) moved_at_ = events_.now();
         step_ = now.progress.step;
         waiting_for_ = now.waiting_for;
+        ending_.views.back().until_s = seconds_since_start();
         options_.on_report(now);
       },
       [this](Context<Real>& context, const ParticipantResult&) {
@@ -123,6 +173,7 @@ void SimNode::take_part(Participant& participant) {
             ending_.states[name].assign(value.data(), value.data() + value.size());
         ending_.mixes = std::move(context.recorder().records());
       });
+  for (auto& made : ending_.result.switches) made.at = options_.transport.clock.true_span(made.at);
   ending_.code = exit_code(exit_code_of_status(to_string(ending_.result.status)));
   ending_.reason = ending_.result.reason;
 }

@@ -28,12 +28,10 @@ class SimDisk final : public Checkpoints {
     return reason.find(kFull) != std::string::npos;
   }
 
-  // Makes the newest checkpoint unreadable from the next start of the node on.
+  // The next start of the node finds its newest checkpoint damaged: cut off, torn (its end is that
+  // of an older one), or replaced by a write for another step or node. The node must notice that.
   void spoil_newest() { spoiled_ = true; }
-  void node_starts() {
-    if (spoiled_ && !held().empty()) forget_after(held().back().step - 1);
-    spoiled_ = false;
-  }
+  void node_starts(RandomStream draw, const SimDisk& other);
 
   Snapshot read(const HeldSnapshot& which) const override { return kept_.at(which.step); }
 
@@ -91,20 +89,25 @@ struct SimView {
   std::vector<std::byte> model;     // x
   std::optional<Snapshot> resumed;  // the checkpoint from which the node continued
   double at_s = 0;
+  double until_s = 0;  // the last report of the node in this view
 };
 
 // The result of one start of a node.
 struct SimEnding {
   NodeId node = 0;
   std::uint32_t start = 0;  // 0 for the first start of this node
-  int code = -1;            // exit code; -1: killed
-  std::string reason;       // the error message
+  static constexpr int kKilled = -1;
+  int code = kKilled;                // exit code
+  std::optional<double> signaled_s;  // the first SIGTERM
+  std::string reason;                // the error message
   ParticipantResult result;
   std::vector<std::byte> model;
   std::map<std::string, std::vector<double>> states;  // of the algorithm, with parcels
   std::vector<ContractionRecorder::Record> mixes;
   DropCounts drops;
-  std::vector<SimView> views;       // all that this node began
+  std::string log;
+  std::vector<std::vector<std::byte>> offered, fetched;  // models for guests, and as a guest
+  std::vector<SimView> views;                            // all that this node began
   std::vector<std::uint64_t> rows;  // of the last view, if rows can move (adoption.h)
   double at_s = 0;
 };

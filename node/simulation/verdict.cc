@@ -11,7 +11,6 @@ namespace {
 
 // More frames than credit and control frames allow in one direction of a connection.
 constexpr std::size_t kMostQueued = 4096;
-constexpr int kKilled = -1;
 
 std::string describe(const SimEnding& end) {
   return "node " + std::to_string(end.node) + " exited with code " + std::to_string(end.code) +
@@ -28,7 +27,7 @@ bool full_disk(const SimEnding& end) {
 }
 
 bool gone(const SimEnding& end) {
-  return end.code == kKilled || end.result.status == RunStatus::left ||
+  return end.code == SimEnding::kKilled || end.result.status == RunStatus::left ||
          mentions(end, "stopped by a signal") || full_disk(end);
 }
 
@@ -75,12 +74,15 @@ class Judge {
         node_left_(plan.contains(Fault::Kind::leave)),
         all_froze_(plan.contains(Fault::Kind::freeze_all)),
         timing_decides_(timing_decides(config.shared)),
-        enough_(enough_alive(outcome, config.shared.membership.min_nodes)) {}
+        enough_(reference.needs_all_nodes
+                    ? std::ranges::none_of(outcome.nodes, gone) &&
+                          std::ranges::none_of(plan.faults, &Fault::lasts_forever)
+                    : enough_alive(outcome, config.shared.membership.min_nodes)) {}
 
   // The violation of this node, or an empty text.
   std::string violation_of(const SimEnding& end, std::size_t i) const {
     const bool lost = end.code == exit_code(ExitCode::lost);
-    if (end.code == kKilled && may_lose_) return {};
+    if (end.code == SimEnding::kKilled && may_lose_) return {};
     if (plan_.misconfigured) {
       // Without an answer from the others, a node names the missing node and not the key.
       const bool named = end.code == exit_code(ExitCode::usage) ? mentions(end, "shared.seed")
@@ -182,7 +184,8 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
     return verdict;
   }
   judge_start(outcome, config.shared, verdict);
-  judge_views(outcome, config.shared, objectives_of, verdict);
+  judge_history(outcome, plan, config, verdict);
+  judge_views(outcome, config.shared, reference, objectives_of, verdict);
   for (std::size_t i = 0; i < outcome.nodes.size(); ++i)
     if (std::string violation = judge.violation_of(outcome.nodes[i], i); !violation.empty())
       violations.push_back(std::move(violation));

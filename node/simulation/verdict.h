@@ -15,11 +15,15 @@ struct SimReference {
   std::vector<std::vector<std::byte>> models;  // of each node
   int code = 0;
   std::uint64_t steps = 0;
+  bool needs_all_nodes = false;    // the run waits for a lost node
+  bool may_miss_target = false;    // with other members, because of bias, noise or a tight budget
+  std::vector<Objective*> shards;  // f_i over the rows that the configuration gives each node
+  std::vector<double> weights;     // of these in the global objective
 
   // Whether a node may end with this code after others were lost. The bias of an algorithm may keep
   // all nodes from a target that fewer nodes reach: two nodes compute the exact mean.
   bool allows(int other) const {
-    return other == code || (code == exit_code(ExitCode::budget) && other == 0);
+    return other == code || other == 0 || (other == exit_code(ExitCode::budget) && may_miss_target);
   }
 };
 
@@ -46,6 +50,10 @@ struct SimVerdict {
 //   misconfigured  if one configuration differs, all nodes exit with code 2 and name the key.
 //   frames         no session ends because of a bad frame, unless the network damaged frames.
 //   credit         no node sends more frames than its credit allows.
+//   deadline       nodes leave a view soon after the death of a member, and end soon after SIGTERM.
+//   progress       soon after the last fault, the last view begins, with all nodes that can join.
+//   transfer       a node joins with a model that a neighbor had.
+//   switches       one order of the requests explains the graphs of all nodes.
 //
 // and these rules for views:
 //
@@ -55,16 +63,18 @@ struct SimVerdict {
 //   rounds         lockstep repeats the last view from the models or checkpoints with which it
 //                  began, and gets the same bytes. So no value of another view or round was mixed.
 //   optimum        after convergence, the gradient norm of the members' objective is below the
-//                  target.
+//                  target. This rule uses neither the weights of the run nor rows that have moved.
 //   sums           with parcels, no weight and no share of a gradient is lost or counted twice.
 //
 // If gradients or neighbors may be late, `bits` does not apply, and `rounds` follows the events.
 SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimReference& reference,
                  const Config& config, const ObjectivesOf& objectives_of);
 
-// Parts of judge(), which add to a verdict (view_rules.cc).
+// Parts of judge(), which add to a verdict (view_rules.cc, history_rules.cc).
 void judge_start(const SimOutcome& outcome, const Settings& settings, SimVerdict& verdict);
-void judge_views(const SimOutcome& outcome, const Settings& settings,
+void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                   SimVerdict& verdict);
+void judge_views(const SimOutcome& outcome, const Settings& settings, const SimReference& reference,
                  const ObjectivesOf& objectives_of, SimVerdict& verdict);
 
 }  // namespace starling::simulation

@@ -53,34 +53,26 @@ std::string describe(const SimEnding& end, std::uint64_t view) {
   return text;
 }
 
-// The norm of the gradient of the members' objective at the mean of all x_i.
+// The gradient at the mean of all x_i, over the original shards of the members, or of all nodes.
 template <class Real>
-double gradient_norm(Lockstep<Real>& lockstep, std::span<Objective* const> objectives) {
-  const auto& pi = lockstep.parameters().matrix.stationary;
-  const auto& scale = lockstep.parameters().objective_scale;
-  const std::size_t d = objectives[0]->dimension();
-  std::vector<double> sum(d), mean_of(d);
-  std::vector<Real> mean(d), part(d);
-  for (NodeId i = 0; i < objectives.size(); ++i)
-    for (std::size_t k = 0; k < d; ++k)
-      mean_of[k] += pi[i] * lockstep.model(i)[static_cast<std::ptrdiff_t>(k)];
-  std::copy(mean_of.begin(), mean_of.end(), mean.begin());
-  for (NodeId i = 0; i < objectives.size(); ++i) {
-    objectives[i]->gradient<Real>(mean.data(), part.data());
-    const double weight = scale.empty() ? pi[i] : pi[i] * scale[i];
-    for (std::size_t k = 0; k < d; ++k) sum[k] += weight * part[k];
+void judge_optimum(Lockstep<Real>& lockstep, const SimView& view, const SimReference& reference,
+                   SimVerdict& verdict) {
+  const double target = view.settings->stop.gradient_norm;
+  if (target <= 0) return;
+  Eigen::VectorXd mean = Eigen::VectorXd::Zero(lockstep.model(0).size()), sum = mean;
+  for (NodeId rank = 0; rank < view.members.size(); ++rank)
+    mean += view.parameters->matrix.stationary[rank] * lockstep.model(rank).template cast<double>();
+  Eigen::VectorX<Real> x = mean.cast<Real>(), gradient = x;
+  double weight = 0;
+  for (NodeId i = 0; i < reference.shards.size(); ++i) {
+    if (view.settings->membership.on_death != "adopt" &&
+        !std::ranges::binary_search(view.members, i))
+      continue;
+    reference.shards[i]->gradient<Real>(x.data(), gradient.data());
+    sum += reference.weights[i] * gradient.template cast<double>();
+    weight += reference.weights[i];
   }
-  double square = 0;
-  for (const double g : sum) square += g * g;
-  return std::sqrt(square);
-}
-
-template <class Real>
-void judge_optimum(Lockstep<Real>& lockstep, std::span<Objective* const> members,
-                   const StopSettings& stop, SimVerdict& verdict) {
-  if (stop.gradient_norm <= 0) return;
-  const double norm = gradient_norm<Real>(lockstep, members);
-  if (!(norm <= stop.gradient_norm))
+  if (const double norm = sum.norm() / weight; !(norm <= target))
     verdict.violations.push_back("optimum: the gradient norm of the members is " +
                                  std::to_string(norm));
 }
@@ -137,7 +129,8 @@ bool ended_with_all(const SimEnding& end) {
 // Requires  a record of the view from each member.
 template <class Real>
 void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>& ended,
-                 const ObjectivesOf& objectives_of, SimVerdict& verdict) try {
+                 const SimReference& reference, const ObjectivesOf& objectives_of,
+                 SimVerdict& verdict) try {
   const SimView& first = *view.first;
   const Settings& settings = *first.settings;
   const std::vector<Objective*> members = objectives_of(first);
@@ -174,7 +167,7 @@ void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>
                                    ": the model differs from lockstep with the same start");
   }
   if (expected != RunStatus::converged) return;
-  judge_optimum(lockstep, members, settings.stop, verdict);
+  judge_optimum(lockstep, first, reference, verdict);
 } catch (const ReplayError& error) {
   verdict.violations.push_back(std::string("rounds: ") + error.what());
 }
@@ -191,7 +184,7 @@ void judge_start(const SimOutcome& outcome, const Settings& settings, SimVerdict
                                  std::to_string(first->members.size()) + " nodes");
 }
 
-void judge_views(const SimOutcome& outcome, const Settings& settings,
+void judge_views(const SimOutcome& outcome, const Settings& settings, const SimReference& reference,
                  const ObjectivesOf& objectives_of, SimVerdict& verdict) {
   // View ids come from counters. If every node was started again, the counters may repeat.
   const bool forgotten = std::all_of(outcome.nodes.begin(), outcome.nodes.end(),
@@ -231,9 +224,9 @@ void judge_views(const SimOutcome& outcome, const Settings& settings,
     const BegunByMembers& begun = views[id];
     if (begun.reused_id || begun.by_node.size() < begun.first->members.size()) continue;
     if (settings.precision == Precision::float32)
-      repeat_view<float>(begun, ended, objectives_of, verdict);
+      repeat_view<float>(begun, ended, reference, objectives_of, verdict);
     else
-      repeat_view<double>(begun, ended, objectives_of, verdict);
+      repeat_view<double>(begun, ended, reference, objectives_of, verdict);
   }
 }
 

@@ -119,6 +119,56 @@ BUGS = {
         "receivers.size()",
         "receivers.size() / neighbors_.size() * neighbors_.size()",
     ),
+    "credit_too_large": (
+        "node/cluster/link.cc",
+        "stream.sent - std::min(stream.acknowledged, stream.sent) < window",
+        "stream.sent - std::min(stream.acknowledged, stream.sent) <= window",
+    ),
+    "ids_used_as_ranks": (
+        "node/participant/network_executor.cc",
+        "parameters.matrix.graph.adjacent(rank_, view_.rank(peer))",
+        "peer < view_.size() && parameters.matrix.graph.adjacent(rank_, peer)",
+    ),
+    "piggyback_merged_twice": (
+        "node/participant/mix_stream.cc",
+        "mix_piggyback(now, k);",
+        "mix_piggyback(now, k); mix_piggyback(now, k);",
+    ),
+    "checkpoints_compared_by_step": (
+        "node/participant/view_run.cc",
+        "node_.membership_.view().id",
+        "std::uint64_t{0}",
+    ),
+    "one_node_gets_repair_calls": (
+        "node/cluster/membership.cc",
+        "repaired_at_ = now;",
+        "repaired_at_ = now; repair_to_ = num_nodes_ - 1;",
+    ),
+    "adopted_rows_replace_own": (
+        "node/experiment/adoption.cc",
+        "own.insert(own.end(), next, next + missing);",
+        "own = experiment_.rows[shards_of(members)[rank].back()];",
+    ),
+    "death_noticed_late": (
+        "node/cluster/network.cc",
+        "silent < options_.grace / 2",
+        "silent < options_.grace * 10",
+    ),
+    "torn_checkpoint_accepted": (
+        "node/files/checkpoints.cc",
+        'word_of(entry(file, "checksum"), "checksum") != checksum(snapshot)',
+        "false",
+    ),
+    "first_part_sent_again": (
+        "node/cluster/model_transfer.cc",
+        "std::span<const std::byte>(model_).subspan(request.offset)",
+        "std::span<const std::byte>(model_).first(model_.size() - request.offset)",
+    ),
+    "old_request_repeated": (
+        "node/participant/view_run.cc",
+        "write_checkpoints();",
+        "write_checkpoints(); node.last_request_ = {};",
+    ),
     "states_not_restored": (
         "consensus/execution/runner.cc",
         "if (resumed_) restore();",

@@ -21,6 +21,8 @@ simulation_seeds(outages outages 1..150)
 simulation_seeds(switches switches 1..150)
 simulation_seeds(mixed mixed 1..300)
 simulation_seeds(lies lies 1..150 NODES 4..10)
+simulation_seeds(swizzles swizzles 1..60)
+simulation_seeds(broken broken 1..60)
 foreach(algorithm exact_diffusion extra k_gt)
   simulation_seeds(mixed_${algorithm} mixed 1..60 SET --set shared.algorithm.kind=${algorithm})
 endforeach()
@@ -48,12 +50,15 @@ simulation_seeds(many_parcels mixed 1..10000 LABELS slow SET ${async})
 simulation_seeds(many_late_gradients mixed 1..10000 LABELS slow
   SET --set shared.synchrony.mode=ssp)
 
-# starling-sim-with-bugs contains all bugs of mutate.py. It compiles changed copies of the modules
-# with bugs. The linker takes nothing from their libraries, because all symbols are defined.
+# starling-sim-with-bugs contains all bugs of mutate.py. It compiles changed copies of the files
+# with bugs. The linker prefers their symbols to those of the libraries.
 set(copies ${CMAKE_CURRENT_BINARY_DIR}/with_bugs)
 add_executable(starling-sim-with-bugs ${PROJECT_SOURCE_DIR}/tools/sim/main.cc)
-foreach(module algorithms execution cluster participant)
+foreach(module algorithms execution cluster participant files experiment)
   get_target_property(sources starling_${module} SOURCES)
+  if(NOT module MATCHES "cluster|participant")
+    list(FILTER sources INCLUDE REGEX "/(gradient_tracking|runner|checkpoints|adoption)\\.cc$")
+  endif()
   get_target_property(libraries starling_${module} LINK_LIBRARIES)
   string(REPLACE "${PROJECT_SOURCE_DIR}/" "" files "${sources}")
   list(TRANSFORM files PREPEND ${copies}/ OUTPUT_VARIABLE changed)
@@ -61,19 +66,22 @@ foreach(module algorithms execution cluster participant)
     COMMAND ${Python3_EXECUTABLE} ${simulation}/mutate.py ${PROJECT_SOURCE_DIR} ${copies} ${files}
     DEPENDS ${sources} ${simulation}/mutate.py)
   add_library(starling_${module}_with_bugs OBJECT ${changed})
+  set_target_properties(starling_${module}_with_bugs PROPERTIES UNITY_BUILD_BATCH_SIZE 30)
+  starling_compile(starling_${module}_with_bugs SMALL)
   target_link_libraries(starling_${module}_with_bugs PRIVATE ${libraries})
   target_link_libraries(starling-sim-with-bugs PRIVATE starling_${module}_with_bugs)
 endforeach()
 target_link_libraries(starling-sim-with-bugs PRIVATE starling::network_tool)
+target_link_options(starling-sim-with-bugs PRIVATE -Wl,--allow-multiple-definition)
 
 add_test(NAME simulation.bugs_fit_the_code
   COMMAND ${Python3_EXECUTABLE} ${simulation}/mutate.py ${PROJECT_SOURCE_DIR} --check)
 set_tests_properties(simulation.bugs_fit_the_code PROPERTIES LABELS tools)
 
-# The first 1000 seeds of these faults must find the bug. A rare one may need small clusters and more
+# The first 500 seeds of these faults must find the bug. A rare one may need small clusters and more
 # seeds, and others need more options: simulation_bug(name faults nodes seeds option...).
 function(simulation_bug name faults)
-  set(size --nodes 3..10 --seeds 1..1000)
+  set(size --nodes 3..10 --seeds 1..500)
   if(ARGC GREATER 2)
     list(POP_FRONT ARGN nodes seeds)
     set(size --nodes ${nodes} --seeds ${seeds} ${ARGN})
@@ -112,3 +120,27 @@ foreach(bug parcel_taken_twice parcel_not_subtracted)
     --set shared.stop.gradient_norm=0 --set shared.stop.steps=50)
   set_property(TEST simulation.finds_${bug} PROPERTY PASS_REGULAR_EXPRESSION "sums: ")
 endforeach()
+simulation_bug(credit_too_large delays)
+simulation_bug(ids_used_as_ranks crashes)
+simulation_bug(piggyback_merged_twice mixed)
+simulation_bug(checkpoints_compared_by_step outages)
+simulation_bug(one_node_gets_repair_calls crashes 3..8 1..500 --set shared.topology.degree=1)
+simulation_bug(death_noticed_late crashes)
+simulation_bug(torn_checkpoint_accepted outages)
+simulation_bug(first_part_sent_again crashes)
+simulation_bug(old_request_repeated switches)
+
+# Random configurations.
+add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..300)
+add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
+add_test(NAME simulation.finds_adopted_rows_replace_own
+  COMMAND sh -c [[found=$("$0" --soak 60 --seeds 1..500 --first-failure) ||
+    eval "\"$0\" $(echo "$found" | sed -n 's/.*replay: starling-sim//p')"]]
+    $<TARGET_FILE:starling-sim-with-bugs>)
+set_tests_properties(simulation.soak simulation.soak_long simulation.finds_adopted_rows_replace_own
+  PROPERTIES LABELS simulation TIMEOUT 7200 WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+set_property(TEST simulation.soak_long PROPERTY LABELS slow)
+# The printed command must fail, too, with a single fault.
+set_tests_properties(simulation.finds_adopted_rows_replace_own PROPERTIES
+  ENVIRONMENT STARLING_BUG=adopted_rows_replace_own
+  PASS_REGULAR_EXPRESSION "faults=1 .*VIOLATED.*optimum: ")

@@ -8,9 +8,10 @@ namespace starling::tools {
 
 Config configuration(const Arguments& arguments, std::optional<std::uint64_t> nodes) {
   const auto file = arguments.value("config");
-  if (!file) throw ConfigError("--config is missing; example: --config configs/quickstart.toml");
+  if (!file && !arguments.has("set"))
+    throw ConfigError("--config is missing; example: --config configs/quickstart.toml");
   ConfigSources sources;
-  sources.file = *file;
+  if (file) sources.file = *file;
   sources.set = arguments.values("set");
   sources.environment = environment_of_process();
   if (!nodes) nodes = arguments.integer("nodes", 1, 10'000'000);

@@ -35,6 +35,7 @@ CliProgram describe() {
       {"executor", "NAME", "lockstep (default), or network: the code of real nodes"},
       {"faults", "PRESET|FILE", std::string(kFaultPresets) + "; or a file"},
       {"seeds", "A..B", "network: one run with random faults per seed (default: 1..1)"},
+      {"soak", "MINUTES", "run random configurations and faults; shrink those that fail"},
       {"first-failure", "", "network: stop after the first violation"},
       {"trace", "FILE", "network: write the events of the last seed, for chrome://tracing"},
       {"speeds", "KIND", "network: how long gradients take: " + std::string(Speeds::kKinds)},
@@ -49,6 +50,7 @@ CliProgram describe() {
 }
 
 int run(const Arguments& arguments) {
+  if (arguments.has("soak")) return run_network(arguments);
   const std::string executor = arguments.value("executor").value_or("lockstep");
   if (executor != "lockstep" && executor != "network")
     throw ConfigError("--executor = \"" + executor + "\": allowed are lockstep, network");

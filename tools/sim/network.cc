@@ -58,10 +58,23 @@ int run_one(const Arguments& arguments, const SeedsOptions& options) {
 
 int run_network(const Arguments& arguments) {
   SeedsOptions options;
+  options.json = arguments.has("json");
+  options.first_failure = arguments.has("first-failure");
+  options.signal = catch_signals();
+  if (const auto minutes = arguments.integer("soak", 1, 1'000'000)) {
+    for (const char* name :
+         {"config", "set", "faults", "nodes", "seed", "speeds", "slow", "out", "trace"})
+      if (arguments.has(name))
+        throw ConfigError("--" + std::string(name) +
+                          ": --soak draws its own runs; remove one of the two");
+    std::tie(options.first, options.last) =
+        range("--seeds", arguments.value("seeds").value_or("1..1000000000"), 0, UINT64_MAX - 1);
+    return soak(options, static_cast<double>(*minutes));
+  }
   const std::string faults = arguments.value("faults").value_or("none");
   options.recipe = find_fault_recipe(faults);
   if (!options.recipe) {
-    if (!std::filesystem::exists(faults))
+    if (!faults.starts_with("at ") && !std::filesystem::exists(faults))
       throw ConfigError("--faults = \"" + faults + "\": no such file; presets are " +
                         std::string(kFaultPresets));
     options.recipe = find_fault_recipe("delays");
@@ -77,10 +90,7 @@ int run_network(const Arguments& arguments) {
   options.trace = arguments.value("trace");
   options.speeds = arguments.value("speeds");
   options.slow = arguments.values("slow");
-  options.json = arguments.has("json");
-  options.first_failure = arguments.has("first-failure");
   options.replay = replay_command(arguments);
-  options.signal = catch_signals();
   const bool one = options.first == options.last;
   if (arguments.has("out") && !one) throw ConfigError("--out: only with one seed");
   return one && (options.json || arguments.has("out")) ? run_one(arguments, options)

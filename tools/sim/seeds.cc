@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "consensus/execution/lockstep.h"
+#include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
 #include "node/files/file.h"
 #include "node/simulation/verdict.h"
@@ -168,6 +169,13 @@ SimReference reference_of(Cluster& cluster, const std::vector<Objective*>& objec
   SimReference reference;
   reference.code = exit_code(exit_code_of_status(to_string(lockstep.run())));
   reference.steps = lockstep.runner(0).progress().step;
+  const Settings& s = cluster.config.shared;
+  reference.needs_all_nodes = s.membership.on_death == "wait" || cluster.experiment.schedule ||
+                              mixes_whole_vectors(s) || s.stop.relative_error > 0;
+  reference.may_miss_target = !find_algorithm(s.algorithm.kind)->exact || s.algorithm.batch > 0 ||
+                              reference.steps > s.stop.steps / 20;
+  reference.shards = objectives;
+  reference.weights = cluster.experiment.weights;
   for (NodeId i = 0; i < cluster.nodes(); ++i) {
     const auto& x = lockstep.model(i);
     const auto bytes =
@@ -220,6 +228,12 @@ class Seeds {
     return std::move(summary_);
   }
 
+  JudgedSeed judged() {
+    quiet_ = true;
+    run_seed(options_.first);
+    return std::move(judged_);
+  }
+
  private:
   bool timed() const { return options_.speeds || !options_.slow.empty(); }
 
@@ -265,7 +279,7 @@ class Seeds {
     setup->reference = cluster.config.shared.precision == Precision::float32
                            ? reference_of<float>(cluster, setup->objectives)
                            : reference_of<double>(cluster, setup->objectives);
-    if (options_.recipe->draws()) {
+    if (options_.recipe->draws() && !options_.faults) {
       FaultPlan plan = plain_plan(nodes);
       set_speeds(plan);
       setup->span_s = simulate(*setup, plan, 1, false).virtual_s;
@@ -313,6 +327,8 @@ class Seeds {
     const SimVerdict verdict =
         judge(outcome, plan, setup.reference, config,
               [&](const SimView& view) { return setup.objectives_of(view); });
+    judged_ = {plan.faults, verdict};
+    if (quiet_) return true;
     if (run) {
       summary_ = run->finish(outcome);
       if (!verdict.violations.empty()) summary_["violations"] = verdict.violations;
@@ -356,11 +372,15 @@ class Seeds {
   bool wants_summary_ = false;  // of a single seed
   std::optional<std::string> out_;
   Json summary_;
+  bool quiet_ = false;
+  JudgedSeed judged_;  // the latest one
 };
 
 }  // namespace
 
 int run_seeds(const SeedsOptions& options) { return Seeds(options).run(); }
+
+JudgedSeed judge_seed(const SeedsOptions& options) { return Seeds(options).judged(); }
 
 Json run_seed(const SeedsOptions& options, const std::optional<std::string>& out) {
   return Seeds(options).summary(out);

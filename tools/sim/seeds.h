@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "node/experiment/config.h"
-#include "node/simulation/faults.h"
+#include "node/simulation/verdict.h"
 #include "tools/sim/simulate.h"
 
 namespace starling::tools {
@@ -17,7 +17,7 @@ struct SeedsOptions {
   std::function<Config(NodeId)> configure;  // the configuration for this number of nodes
   std::pair<NodeId, NodeId> nodes{1, 1};    // each seed draws its number of nodes from this range
   const FaultRecipe* recipe = nullptr;
-  std::optional<std::string> faults;  // file with faults, instead of random ones
+  std::optional<std::string> faults;  // for read_faults(), instead of random ones
   std::optional<std::string> speeds;  // how long gradients take (Speeds::kind_of)
   std::vector<std::string> slow;      // slow nodes and links (read_slow)
   std::uint64_t first = 1, last = 1;
@@ -41,5 +41,19 @@ int run_seeds(const SeedsOptions& options);
 //
 // Errors    as run_seeds.
 Json run_seed(const SeedsOptions& options, const std::optional<std::string>& out);
+
+// Runs the first seed and prints nothing.
+struct JudgedSeed {
+  std::vector<Fault> faults;
+  SimVerdict verdict;
+};
+JudgedSeed judge_seed(const SeedsOptions& options);
+
+// Runs one random configuration with random faults per seed, until the time or the seeds are used
+// up. Shrinks each case that breaks a rule, and prints its command. Of the options, it reads first,
+// last, json, first_failure and signal.
+//
+// Returns   the exit code; 0 only without a violation.
+int soak(const SeedsOptions& options, double minutes);
 
 }  // namespace starling::tools

@@ -53,6 +53,7 @@ void SimulatedRun::write(const SimEnding& end, const Json& summary) {
   folder.write_summary(summary.dump(2) + "\n");
   write_contraction(folder.file("contraction.safetensors"), end.mixes);
   folder.append_events(end.result.events);
+  write_file_atomically(folder.file("log.txt"), end.log);
   if (end.model.empty()) return;
   write_trained_model<Real>(folder.file("model.safetensors"), cluster_.config, cluster_.experiment,
                             *cluster_.objectives[end.node], values_of<Real>(end),

@@ -1,0 +1,130 @@
+// The rules for what happens when: deadline, progress, transfer and switches.
+
+#include <algorithm>
+#include <set>
+
+#include "node/simulation/verdict.h"
+
+namespace starling::simulation {
+namespace {
+
+std::vector<const SimEnding*> all_starts(const SimOutcome& outcome) {
+  std::vector<const SimEnding*> all;
+  for (const auto* endings : {&outcome.earlier, &outcome.nodes})
+    for (const SimEnding& end : *endings) all.push_back(&end);
+  return all;
+}
+
+std::string at(double seconds) { return " at " + std::to_string(seconds) + " s"; }
+std::string node_of(const SimEnding& end) { return "node " + std::to_string(end.node); }
+
+// The end of the first span of this length after `from_s` that no fault touches.
+double after_calm(const FaultPlan& plan, double from_s, double span_s) {
+  for (const Fault& fault : plan.faults)
+    if (fault.end_s() > from_s && fault.at_s < from_s + span_s)
+      return after_calm(plan, fault.end_s(), span_s);
+  return from_s + span_s;
+}
+
+void judge_deaths(const SimOutcome& outcome, const FaultPlan& plan, double grace_s,
+                  SimVerdict& verdict) {
+  const auto starts = all_starts(outcome);
+  for (const SimEnding* dead : starts) {
+    if (dead->code != SimEnding::kKilled) continue;
+    const double due_s = after_calm(plan, dead->at_s, 2 * grace_s + 1);
+    for (const SimEnding* end : starts)
+      for (const SimView& view : end->views)
+        if (view.at_s < dead->at_s && view.until_s > due_s &&
+            std::ranges::binary_search(view.members, dead->node))
+          verdict.violations.push_back("deadline: " + node_of(*dead) + " died" + at(dead->at_s) +
+                                       ", and " + node_of(*end) + " still waited for it" +
+                                       at(view.until_s));
+  }
+}
+
+void judge_signals(const SimOutcome& outcome, const FaultPlan& plan, SimVerdict& verdict) {
+  for (const SimEnding* end : all_starts(outcome))
+    if (end->signaled_s && end->at_s > after_calm(plan, *end->signaled_s, 21))
+      verdict.violations.push_back("deadline: " + node_of(*end) + " received SIGTERM" +
+                                   at(*end->signaled_s) + " and ended" + at(end->at_s));
+}
+
+// Nodes dial again after at most 6.25 s, a call times out after 3 s, and repair calls go to one
+// node per grace. A node that waits for a first view may use up start_limit before that.
+void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                    SimVerdict& verdict) {
+  if (plan.contains(Fault::Kind::lie) || plan.misconfigured) return;  // nodes are kept out
+  double calm_s = plan.last_s();
+  const SimView* last = nullptr;
+  for (const SimEnding* end : all_starts(outcome)) {
+    if (!end->views.empty() && end->views[0].at_s > config.local.start_limit / 2) return;
+    if (!end->views.empty() && (!last || end->views.back().until_s > last->until_s))
+      last = &end->views.back();
+  }
+  if (!last) return;
+  for (const SimEnding* end : all_starts(outcome))
+    if (end->at_s < last->at_s + 1) calm_s = std::max(calm_s, end->at_s);
+  const double due_s =
+      calm_s + 10 + static_cast<double>(outcome.nodes.size() + 2) * config.local.grace;
+  if (last->at_s > due_s)
+    verdict.violations.push_back("progress: the last fault ended" + at(calm_s) +
+                                 ", and the last view began" + at(last->at_s));
+  if (last->until_s < due_s || std::ranges::any_of(plan.faults, &Fault::lasts_forever)) return;
+  for (const SimEnding& end : outcome.nodes)
+    if (end.at_s > due_s && !std::ranges::binary_search(last->members, end.node))
+      verdict.violations.push_back("progress: " + node_of(end) + " was alive, but no member" +
+                                   at(due_s));
+}
+
+void judge_transfers(const SimOutcome& outcome, SimVerdict& verdict) {
+  std::vector<std::vector<std::byte>> offered;
+  for (const SimEnding* end : all_starts(outcome))
+    offered.insert(offered.end(), end->offered.begin(), end->offered.end());
+  for (const SimEnding* end : all_starts(outcome))
+    for (const auto& model : end->fetched)
+      if (std::ranges::find(offered, model) == offered.end())
+        verdict.violations.push_back("transfer: " + node_of(*end) +
+                                     " joined with a model that no node had");
+}
+
+// The graph is a register, a request writes it, and a node reads it at each view and switch. The
+// history is linearizable if one order of the requests explains all reads. A request that was in
+// force before another one was made must come first.
+void judge_switches(const SimOutcome& outcome, SimVerdict& verdict) {
+  const std::size_t count = outcome.requested_s.size();
+  if (count == 0) return;
+  std::vector<std::set<std::size_t>> later(count + 1);  // by request; 0: the configured graph
+  for (const SimEnding* end : all_starts(outcome)) {
+    std::map<double, std::size_t> reads;
+    for (const SimView& view : end->views) reads[view.at_s] = view.settings->topology.from_step;
+    for (const auto& s : end->result.switches)
+      reads[std::chrono::duration<double>(s.at - EventQueue::kStart).count()] = s.made->at_step;
+    std::size_t before = 0;
+    for (const auto& [at_s, request] : reads) {
+      if (request > count) return;  // the configuration has a from_step of its own
+      if (request != before) later[std::exchange(before, request)].insert(request);
+      for (std::size_t next = request + 1; next <= count; ++next)
+        if (at_s < outcome.requested_s[next - 1]) later[request].insert(next);
+    }
+  }
+  for (std::size_t via = 0; via <= count; ++via) {
+    if (later[via].contains(via))
+      return verdict.violations.push_back("switches: request " + std::to_string(via) +
+                                          " was in force both before and after another one");
+    for (auto& after : later)
+      if (after.contains(via)) after.insert(later[via].begin(), later[via].end());
+  }
+}
+
+}  // namespace
+
+void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                   SimVerdict& verdict) {
+  judge_deaths(outcome, plan, config.local.grace, verdict);
+  judge_signals(outcome, plan, verdict);
+  judge_progress(outcome, plan, config, verdict);
+  judge_transfers(outcome, verdict);
+  judge_switches(outcome, verdict);
+}
+
+}  // namespace starling::simulation
