@@ -10,7 +10,6 @@
 #include "consensus/execution/runner.h"
 #include "consensus/mixing/mixing.h"
 #include "consensus/objectives/objective.h"
-#include "consensus/program/gradient_use.h"
 #include "consensus/program/operation.h"
 
 namespace starling::execution {

@@ -1,11 +1,10 @@
-#include "consensus/objectives/matrix_factorization.h"
+#include "consensus/objectives/builtin.h"
 
 #include <Eigen/QR>
 #include <algorithm>
 #include <cmath>
 #include <limits>
 
-#include "consensus/objectives/builtin.h"
 #include "topology/random.h"
 
 namespace starling::objectives {

@@ -1,4 +1,4 @@
-#include "node/experiment/class_presence.h"
+#include "node/experiment/experiment.h"
 
 #include <algorithm>
 

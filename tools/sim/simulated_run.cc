@@ -1,4 +1,4 @@
-#include "tools/sim/simulated_run.h"
+#include "tools/sim/seeds.h"
 
 #include <algorithm>
 
