@@ -234,8 +234,9 @@ RunStatus Lockstep<Real>::run() {
   for (;;) {
     for (auto& node : nodes_) node->runner.advance();
     bool exchanged = false;
-    for (NodeId i = 0; parcels_ && i < nodes_.size(); ++i)
-      exchanged |= nodes_[i]->executor.exchange_parcels(i);
+    for (int pass = 0; parcels_ && pass < 2; ++pass)  // after the first pass, all nodes have sent
+      for (NodeId i = 0; i < nodes_.size(); ++i)
+        exchanged |= nodes_[i]->executor.exchange_parcels(i);
     if (exchanged) continue;
     bool all_ended = true, all_begun = true;
     for (auto& node : nodes_) {

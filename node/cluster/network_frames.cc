@@ -85,7 +85,7 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
     }
     default:  // BEAT
       if (header.view == expected_view_) edge.link.acknowledge(header);
-      if (header.flags & kFlagDoneAcknowledged) edge.done_acknowledged = true;
+      if (done_ && (header.flags & kFlagDoneAcknowledged)) edge.done_acknowledged = true;
       if (signatures_.digest() == 0 || frame.payload.empty()) return;
       if (const auto digest = decode_keys_of_beat(frame.payload)) compare_keys(edge, *digest);
   }

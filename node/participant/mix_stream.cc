@@ -86,8 +86,10 @@ void MixStream<Real>::read_steps() {
   rows_differ_ = setup_.gossip.changes() || (operation_->plan && operation_->plan->relay);
   const auto& ranks = setup_.ranks;
   const auto slot_of = [&](NodeId rank) {
-    return static_cast<std::size_t>(std::lower_bound(ranks.begin(), ranks.end(), rank) -
-                                    ranks.begin());
+    const auto found = std::lower_bound(ranks.begin(), ranks.end(), rank);
+    if (found == ranks.end() || *found != rank)
+      throw std::logic_error("W has a neighbor without a link");
+    return static_cast<std::size_t>(found - ranks.begin());
   };
   steps_.resize(rows_differ_ ? static_cast<std::size_t>(operation_->steps) : 1);
   for (auto& sendings : sendings_) sendings.clear();

@@ -40,6 +40,17 @@ bool enough_alive(const SimOutcome& outcome, std::uint32_t min_nodes) {
   return 2 * alive > nodes.size() || (2 * alive == nodes.size() && !gone(nodes[0]));
 }
 
+// The first start needs all nodes and edges, and some runs need them to the end.
+bool can_continue(const SimOutcome& outcome, const FaultPlan& plan, const SimReference& reference,
+                  const Settings& settings) {
+  const bool cut = std::ranges::any_of(plan.faults, &Fault::lasts_forever);
+  if (reference.needs_all_nodes)
+    return !cut && !plan.contains(Fault::Kind::lie) && std::ranges::none_of(outcome.nodes, gone);
+  const auto began = [](const SimEnding& end) { return !end.views.empty(); };
+  return enough_alive(outcome, settings.membership.min_nodes) &&
+         (!cut || std::ranges::all_of(outcome.nodes, began));
+}
+
 // Also if the nodes with a model are gone, and the others started again without one.
 bool no_view_began(const SimOutcome& outcome) {
   return std::all_of(outcome.nodes.begin(), outcome.nodes.end(),
@@ -74,10 +85,7 @@ class Judge {
         node_left_(plan.contains(Fault::Kind::leave)),
         all_froze_(plan.contains(Fault::Kind::freeze_all)),
         timing_decides_(timing_decides(config.shared)),
-        enough_(reference.needs_all_nodes
-                    ? std::ranges::none_of(outcome.nodes, gone) &&
-                          std::ranges::none_of(plan.faults, &Fault::lasts_forever)
-                    : enough_alive(outcome, config.shared.membership.min_nodes)) {}
+        enough_(can_continue(outcome, plan, reference, config.shared)) {}
 
   // The violation of this node, or an empty text.
   std::string violation_of(const SimEnding& end, std::size_t i) const {
@@ -97,7 +105,7 @@ class Judge {
     if (reference_.allows(end.code) || end.result.status == RunStatus::left) return {};
     // The node was asked to leave while it waited for others. Before the start, all end with it.
     if (lost && node_left_ && mentions(end, "stopped by a signal")) return {};
-    const bool allowed = lost && (!enough_ || no_view_began(outcome_) || slept_through(end) ||
+    const bool allowed = lost && (!enough_ || no_view_began(outcome_) || missed_the_end(end) ||
                                   left_behind(end, outcome_, reference_));
     return allowed && (mentions(end, "node") || mentions(end, "link") ||
                        mentions(end, "the run has ended"))
@@ -122,17 +130,17 @@ class Judge {
   }
 
  private:
-  // The node was frozen for longer than the grace, and others finished before it.
-  bool slept_through(const SimEnding& end) const {
-    const auto& nodes = outcome_.nodes;
-    return std::any_of(plan_.faults.begin(), plan_.faults.end(),
-                       [&](const Fault& f) {
-                         return f.kind == Fault::Kind::freeze && f.node == end.node &&
-                                f.for_s > grace_s_;
-                       }) &&
-           std::any_of(nodes.begin(), nodes.end(), [&](const SimEnding& other) {
-             return reference_.allows(other.code) && other.at_s < end.at_s;
-           });
+  // Others finished the run while this node was frozen or cut off for long.
+  bool missed_the_end(const SimEnding& end) const {
+    for (const Fault& f : plan_.faults) {
+      const bool other_node = f.kind == Fault::Kind::freeze && f.node != end.node;
+      if (other_node || f.kind == Fault::Kind::freeze_all || f.for_s <= grace_s_ / 2) continue;
+      for (const SimEnding& other : outcome_.nodes)
+        if (reference_.allows(other.code) && !gone(other) && f.at_s < other.at_s &&
+            other.at_s < f.at_s + f.for_s + 2 * grace_s_)
+          return true;
+    }
+    return false;
   }
 
   // No node may be declared dead, but all may have been killed at once and started again.

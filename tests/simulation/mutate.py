@@ -126,8 +126,8 @@ BUGS = {
     ),
     "ids_used_as_ranks": (
         "node/participant/network_executor.cc",
-        "parameters.matrix.graph.adjacent(rank_, view_.rank(peer))",
-        "peer < view_.size() && parameters.matrix.graph.adjacent(rank_, peer)",
+        "ranks.push_back(view_.rank(peer));",
+        "ranks.push_back(peer);",
     ),
     "piggyback_merged_twice": (
         "node/participant/mix_stream.cc",
@@ -135,9 +135,9 @@ BUGS = {
         "mix_piggyback(now, k); mix_piggyback(now, k);",
     ),
     "checkpoints_compared_by_step": (
-        "node/participant/view_run.cc",
-        "node_.membership_.view().id",
-        "std::uint64_t{0}",
+        "node/cluster/membership.cc",
+        "std::binary_search(record.snapshots.begin(), record.snapshots.end(), snapshot)",
+        "std::ranges::count(record.snapshots, snapshot.step, &HeldSnapshot::step) > 0",
     ),
     "one_node_gets_repair_calls": (
         "node/cluster/membership.cc",

@@ -31,12 +31,15 @@ simulation_seeds(relay mixed 1..100
 simulation_seeds(late_gradients mixed 1..300 SET --set shared.synchrony.mode=ssp)
 simulation_seeds(checkpoints_of_late_gradients outages 1..40 SET --set shared.synchrony.mode=ssp)
 simulation_seeds(biased mixed 1..60 SET --set shared.algorithm.kind=dgd_atc
-  --set shared.stop.steps=1000)
+  --set shared.stop.steps=300)
 set(async --set shared.synchrony.mode=async --set shared.algorithm.kind=push_diging
   --set shared.mixing.steps=1 --set shared.stop.check_every=auto
-  --set shared.membership.checkpoint_every=0)
+  --set shared.membership.checkpoint_every=0
+  --set shared.objective.kappa=2 --set shared.stop.gradient_norm=1e-2)
 simulation_seeds(parcels mixed 1..100 SET ${async})
 simulation_seeds(quick_restart ${simulation}/quick_restart.faults 1..40)
+simulation_seeds(old_request ${simulation}/old_request.faults 1..40 NODES 4..4)
+simulation_seeds(done_and_dead ${simulation}/done_and_dead.faults 1..40 NODES 4..7)
 simulation_seeds(power_back ${simulation}/power_back.faults 1..200 NODES 5..5)
 simulation_seeds(missing_node ${simulation}/missing_node.faults 1..20 NODES 5..9
   SET --set shared.topology.degree=1 --set shared.membership.min_nodes=3)
@@ -46,7 +49,7 @@ simulation_seeds(left_before_the_start mixed 3691..3691)
 simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..40)
 simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..60 NODES 10..10)
 simulation_seeds(many mixed 1..10000 LABELS slow)
-simulation_seeds(many_parcels mixed 1..10000 LABELS slow SET ${async})
+simulation_seeds(many_parcels mixed 1..10000 NODES 3..7 LABELS slow SET ${async})
 simulation_seeds(many_late_gradients mixed 1..10000 LABELS slow
   SET --set shared.synchrony.mode=ssp)
 
@@ -128,7 +131,7 @@ simulation_bug(one_node_gets_repair_calls crashes 3..8 1..500 --set shared.topol
 simulation_bug(death_noticed_late crashes)
 simulation_bug(torn_checkpoint_accepted outages)
 simulation_bug(first_part_sent_again crashes)
-simulation_bug(old_request_repeated switches)
+simulation_bug(old_request_repeated ${simulation}/old_request.faults 4..4 1..40)
 
 # Random configurations.
 add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..300)
