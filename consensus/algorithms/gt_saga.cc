@@ -61,7 +61,6 @@ extern const AlgorithmEntry gt_saga_entry = {
           return tracking_step_size(a) / (a.sampling.batch > 0 ? 3 : 1);
         },
     .needs = GraphNeed::doubly_stochastic,
-    .codecs = true,
     .reads_all_rows = true,
     .mixes_in_flight = 2,
     .keeps = 5,

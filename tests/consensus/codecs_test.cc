@@ -124,7 +124,9 @@ TEST_P(EveryCodec, LetsTheNodesAgreeOnTheMean) {
     for (Eigen::Index k = 0; k < inputs.size(); ++k) inputs.data()[k] = draw.normal();
     Scenario<double> scenario(settings, graph, R"({"kind":"vectors"})", uneven_samples(9), &inputs);
     const Eigen::VectorXd mean = pi_mean(scenario, inputs);
-    const Rows x = state_of(*scenario.after(1500), 9);
+    // The rate is proportional to gamma.
+    const Rows x =
+        state_of(*scenario.after(scenario.parameters.codec.gamma < 0.09 ? 3000 : 1500), 9);
     EXPECT_LT((pi_mean(scenario, x) - mean).norm(), 1e-11) << kind;
     EXPECT_LT((x.rowwise() - mean.transpose()).norm(), 1e-3 * inputs.norm()) << kind;
   }

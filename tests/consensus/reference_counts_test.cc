@@ -22,10 +22,11 @@ struct Count {
   const char* optimizer = "sgd";
 };
 void PrintTo(const Count& c, std::ostream* out) {
-  *out << c.algorithm << " " << c.step_size << " E=" << c.local_steps << " to " << c.target;
+  *out << c.algorithm << " " << c.step_size << " K=" << c.mixing_steps << " E=" << c.local_steps
+       << " " << c.weights << " " << c.optimizer << " to " << c.target;
 }
 
-// Compares, and prints a row of the table in docs/benchmarks/methods.md.
+// Compares, and prints a row of a table (docs/benchmarks/methods.md).
 void expect_steps(const std::string& what, Lockstep<double>& executor, int reference) {
   EXPECT_EQ(executor.run(), RunStatus::converged) << what;
   const auto steps = static_cast<int>(executor.runner(0).progress().step);
@@ -103,7 +104,7 @@ struct GraphCount {
   int mixing_steps, steps;
 };
 void PrintTo(const GraphCount& c, std::ostream* out) {
-  *out << c.graph << c.nodes << " " << c.algorithm;
+  *out << c.graph << c.nodes << " " << c.algorithm << " " << c.acceleration;
 }
 class StepsOnOtherGraphs : public ::testing::TestWithParam<GraphCount> {};
 const GraphCount kGraphCounts[] = {
@@ -128,8 +129,8 @@ const GraphCount kGraphCounts[] = {
     {"ring", 16, "gradient_tracking", 0, "none", 1, 2835},
     {"ring", 32, "gradient_tracking", 0, "none", 1, 11189},
     {"path", 16, "gradient_tracking", 0, "none", 1, 11711},
-    {"torus", 16, "gradient_tracking", 0, "none", 1, 738},
-    {"hypercube", 16, "gradient_tracking", 0, "none", 1, 740},
+    {"torus", 16, "gradient_tracking", 1, "none", 1, 738},
+    {"hypercube", 16, "gradient_tracking", 1, "none", 1, 740},
     {"star", 8, "gradient_tracking", 0, "none", 1, 1231},
     {"ring", 32, "gradient_tracking", 1, "chebyshev", 19, 722},
     {"torus", 16, "gradient_tracking", 1, "chebyshev", 4, 743},
@@ -158,14 +159,14 @@ TEST_P(StepsOnOtherGraphs, AreThoseOfTheReference) {
 
 // The second problem, reference_logistic. A step size is a multiple of 1 / L.
 TEST(StepsOfLogisticRegression, AreThoseOfTheReference) {
-  const double lazy_gap = (1 - std::sqrt(0.5)) / 3;
+  const double gap = 2 * (1 - std::sqrt(0.5)) / 3;
   const std::pair<Count, int> cases[] = {
       {{"exact_diffusion", 1, "none", 1, 1e-6, 62}, 111},
       {{"extra", 1.0 / 3, "none", 1, 1e-6, 180}, 303},
       {{"mudag", 0, "chebyshev", 5, 1e-6, 30}, 48},
       {{"opapc", 1, "chebyshev", 2, 1e-6, 68}, 114},
       {{"network_giant", .5, "none", 1, 1e-6, 225}, 409},  // a multiple of Newton's step
-      {{"gradient_tracking", 3 * lazy_gap, "none", 1, 1e-6, 472, 1, "lazy_metropolis"}, 856}};
+      {{"gradient_tracking", 3 * gap, "none", 1, 1e-6, 472, 1, "lazy_metropolis"}, 856}};
   for (const auto& [c, to_ten_digits] : cases) {
     Settings settings = settings_of(c.algorithm, c.step_size, c.acceleration, c.mixing_steps);
     settings.topology.weights = c.weights;
