@@ -324,7 +324,12 @@ void Network::on_probe(ConnectionId connection, const DecodedFrame& frame) {
     num_probes_ = 0;
   }
   if (++num_probes_ > kMostProbes) {
-    count_drop("a PROBE beyond the limit");
+    const NodeId sender = frame.header.sender;
+    if (drops_["a PROBE beyond the limit"]++ == 0)
+      note("too many probes from " +
+           (transport_.authenticated_as(connection, sender) ? "node " + std::to_string(sender)
+                                                            : "a caller") +
+           ": " + transport_.describe(connection));
     return transport_.close(connection);
   }
   const auto request = decode_probe(frame.payload);

@@ -108,5 +108,18 @@ TEST(RunFolder, RefusesAFileInPlaceOfTheFolder) {
   EXPECT_THROW(NodeFolder(folder.file("r"), 0), RunError);
 }
 
+TEST(NodeFolder, KeepsMetricsAndEventsWithinTheirLimits) {
+  const TemporaryFolder folder;
+  NodeFolder node(folder.file("run"), 0);
+  for (int line = 0; line < 20'000; ++line)
+    node.append_metrics(std::to_string(line) + std::string(1000, ' '));
+  const std::string kept = read_all(node.file("metrics.jsonl"));
+  EXPECT_LE(kept.size(), NodeFolder::kMostMetrics);
+  EXPECT_TRUE(kept.starts_with("0 "));
+  EXPECT_NE(kept.find("\n19999 "), kept.npos);
+  for (int piece = 0; piece < 70; ++piece) node.append_events(std::string(1 << 20, 6));
+  EXPECT_EQ(std::filesystem::file_size(node.file("events")), 64u << 20);
+}
+
 }  // namespace
 }  // namespace starling::tests::run_folder_test

@@ -1,7 +1,7 @@
 starling_tests(node_tests FOLDER node LABELS unit
   SOURCES address_book_test adoption_test balance_test cli_test cluster_state_test config_test
     configs_test contraction_file_test cpus_test data_optimum_test data_partition_test
-    data_store_test data_test every_method_test
+    data_store_test data_test every_method_test hostile_cluster_test
     experiment_test fingerprint_test intercept_test keys_test link_test meeting_test own_rows_test
     parcel_cluster_test patience_test redial_test relay_test run_folder_test safetensors_test
     sim_cluster_test slow_nodes_test tables_test trained_model_test wire_test

@@ -149,6 +149,24 @@ class Encrypted(unittest.TestCase):
         for i in range(5):
             self.assertEqual(cluster.summary(i)["views"][-1]["members"], list(range(5)))
 
+    def test_a_host_cuts_off_a_removed_key_at_once_and_names_hosts_that_still_have_it(self):
+        more = {"shared.membership.on_death": "drop", "local.hold_limit": float(SOON)}
+        cluster = self.keyed(**{"shared.stop.steps": 1_000_000_000, **more}).start()
+        cluster.reach(10)
+        book = [*cluster.keys.public]
+        self.assertIn(f"node 2 has connected: address 127.0.0.1, key {book[2]}", cluster.log(3))
+        book[2] = self.other_keys(1).public[0]
+        cluster.write_config("config.toml", cluster.addresses, book)
+        cluster.nodes[3].signal(signal.SIGHUP)
+        cluster.until_logged("address book of node 4 has other keys", [3])
+        cluster.until_logged("5 of 5 nodes, with other edges")
+        del cluster.nodes[2]
+        self.read_again(cluster, cluster.config_file.read_text("utf-8"))
+        cluster.until_logged("node 4 has the same keys again", [3])
+        cluster.until_logged("without node 2")
+        cluster.nodes[0].signal(signal.SIGINT)
+        cluster.finish(SOON)
+
     def test_an_invalid_address_book_changes_nothing(self):
         cluster = self.keyed(3, **{"shared.stop.steps": 1_000_000_000}).start()
         cluster.reach(10)

@@ -10,7 +10,7 @@ import re
 import sys
 import unittest
 
-from harness import Cluster, heart, programs, run
+from harness import DATA, Cluster, heart, programs, run
 
 NODES, STEPS = 8, 60
 LOST = 4  # the exit code of a run that needs all nodes and lost one
@@ -67,6 +67,21 @@ class SameBytes(Disturbed):
     def test_closed_and_reset_connections_change_no_bit(self):
         report, _ = self.through("every 60kB all reset; every 60kB all cut 0..0.02 fin")
         self.expect_cuts(report, 30)
+
+    def test_lead_reaches_the_same_optimum_if_a_tenth_of_its_messages_is_lost(self):
+        config = disturbed(**{
+            "shared.algorithm.kind": "exact_diffusion", "shared.compression.codec": "dither",
+            "shared.objective.kind": "softmax", "shared.objective.intercept": False,
+            "shared.objective.data": str(DATA / "digits.libsvm.gz"), "shared.objective.l2": 1.0,
+            "shared.objective.scale": "max:16", "shared.chunk": 256, "shared.stop.steps": 200})
+        quiet, lossy = Cluster(self, config).start().finish(), Cluster(self, config)
+        lossy.disturb("all flip 500B")  # a damaged frame is lost, with all frames behind it
+        lossy.start().finish().expect_models([quiet.model_bytes(i) for i in range(NODES)])
+        summary = lossy.summarize()
+        lost = 1 - quiet.summarize()["bytes_sent"] / summary["bytes_sent"]
+        print(f"LEAD: {lost:.0%} of the messages lost, gradient {summary['gradient_norm']:.1e}")
+        self.assertLess(summary["gradient_norm"], 1e-9)
+        self.assertGreater(lost, 0.1)
 
     def test_delay_and_jitter_change_no_bit(self):
         report, drops = self.through("all delay 0..3ms")

@@ -12,7 +12,7 @@ _hashes = ctypes.CDLL("libxxhash.so.0")
 _hashes.XXH3_64bits.restype = _hashes.XXH3_64bits_withSeed.restype = ctypes.c_uint64
 DEALER, LINGER, PUBLIC, SECRET, SERVER, TIMEOUT = 5, 17, 48, 49, 50, 27
 
-HELLO, WELCOME, REFUSE, STATE, DONE, PROBE = 1, 2, 3, 6, 9, 10
+HELLO, WELCOME, REFUSE, STATE, ASK, DONE, PROBE = 1, 2, 3, 6, 7, 9, 10
 VERSION = 2
 
 
@@ -23,9 +23,9 @@ def xxh3(text: bytes, seed: int | None = None) -> int:
     return _hashes.XXH3_64bits_withSeed(text, size, ctypes.c_uint64(seed))
 
 
-def frame(kind: int, body: dict, sender: int, view=0, session=0) -> bytes:
-    text = json.dumps(body).encode()
-    head = struct.pack("<4sBBBBQII", b"STLN", VERSION, kind, 0, 0, view, session, sender)
+def frame(kind: int, body: dict | bytes, sender: int, view=0, session=0, version=VERSION) -> bytes:
+    text = body if isinstance(body, bytes) else json.dumps(body).encode()
+    head = struct.pack("<4sBBBBQII", b"STLN", version, kind, 0, 0, view, session, sender)
     head += struct.pack("<IHHIIIIII", 0, 0, 0, 0, len(text), 0, 0, 0, 0)
     check = xxh3(b"", xxh3(head + struct.pack("<Q", xxh3(text))))
     return head + struct.pack("<Q", check) + text
@@ -50,8 +50,8 @@ class Call:
         size = ctypes.c_size_t(len(value))
         assert zmq.zmq_setsockopt(self._socket, option, value, size) == 0, option
 
-    def send(self, kind: int, body: dict, wait=True) -> None:
-        text = frame(kind, body, self.sender, self.view, self.session)
+    def send(self, kind: int, body: dict | bytes, wait=True, version=VERSION) -> None:
+        text = frame(kind, body, self.sender, self.view, self.session, version)
         sent = zmq.zmq_send(self._socket, text, ctypes.c_size_t(len(text)), 0 if wait else 1)
         assert sent >= 0 or not wait
 

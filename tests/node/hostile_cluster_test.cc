@@ -1,0 +1,78 @@
+// Simulated clusters with one member that does harm.
+#include <gtest/gtest.h>
+
+#include "node/simulation/sim_cluster.h"
+#include "tools/sim/simulate.h"
+
+namespace starling::tests::hostile_cluster_test {
+namespace {
+
+class Members : public ::testing::Test {
+ protected:
+  SimOutcome run(const std::vector<std::string>& set) {
+    ConfigSources sources;
+    sources.set = {"shared.objective.kind=reference_quadratic", "shared.topology.nodes=6"};
+    sources.set.insert(sources.set.end(), set.begin(), set.end());
+    const auto cluster = make_cluster(load_config(sources));
+    std::vector<Objective*> objectives;
+    for (NodeId i = 0; i < cluster->nodes(); ++i) objectives.push_back(&cluster->objective(i));
+    if (!start_of_3_.empty()) objectives[3]->start_at(start_of_3_);
+    return SimCluster(cluster->config, cluster->experiment, objectives, plan_, options_).run();
+  }
+  static void expect_in(const std::string& text, const std::string& part) {
+    EXPECT_NE(text.find(part), text.npos) << text;
+  }
+  FaultPlan plan_ = plain_plan(6);
+  SimCluster::Options options_;
+  std::vector<double> start_of_3_;
+};
+
+TEST_F(Members, NameTheSenderOfNaN) {
+  const SimOutcome forged = run({"shared.attack.kind=nan", "shared.attack.nodes=3"});
+  start_of_3_.assign(10, 0.0);
+  start_of_3_[7] = std::nan("");
+  for (const SimOutcome& outcome : {forged, run({}), run({"shared.synchrony.mode=async"})})
+    for (const NodeId neighbor : {2, 4}) {
+      EXPECT_EQ(outcome.nodes[neighbor].code, 1);
+      expect_in(outcome.nodes[neighbor].reason, "node 3 sent the first one");
+    }
+}
+
+// Node 3 returns with a record of zeros: no spectral gap, and no strong convexity for mudag.
+TEST_F(Members, ContinueWithoutAMemberWhoseRecordIsImpossible) {
+  plan_.faults = {parse_fault("at 0.5 node 3 kill restart 0.5", 6)};
+  options_.customize = [](NodeId, std::uint32_t start, ParticipantOptions& node) {
+    if (start > 0) node.rounding = -1;
+  };
+  const SimOutcome outcome = run({"shared.algorithm.kind=mudag"});
+  ASSERT_EQ(outcome.nodes[3].fetched.size(), 1u);
+  for (const NodeId i : {0, 1, 2, 4, 5}) {
+    EXPECT_EQ(outcome.nodes[i].code, 0) << outcome.nodes[i].reason;
+    expect_in(outcome.nodes[i].log, "without node 3");
+  }
+}
+
+TEST_F(Members, ObeySigtermWhileANeighborSendsOnlyHeartbeats) {
+  plan_.speeds = {Speeds::Kind::constant, 0.01, {{3, 1e6}}};
+  plan_.faults = {parse_fault("at 1 node 2 leave", 6)};
+  options_.limit_s = 30;
+  const SimEnding end = run({}).nodes[2];
+  EXPECT_EQ(end.reason, "stopped by a signal while waiting for node 3");
+  EXPECT_NEAR(end.at_s, 1 + 10, 0.5);
+}
+
+// A flood sends each of the 190 + 20 entries over each edge in both directions.
+TEST_F(Members, StartWithoutSendingEachEntryOverEachEdge) {
+  plan_ = plain_plan(20);
+  const SimOutcome outcome =
+      run({"shared.topology.nodes=20", "shared.topology.kind=complete", "shared.stop.steps=2"});
+  plan_ = plain_plan(2);
+  const SimOutcome one_edge =
+      run({"shared.topology.nodes=2", "shared.topology.kind=complete", "shared.stop.steps=2"});
+  constexpr std::uint64_t kEntryBytes = 20, kFlood = 210 * 380 * kEntryBytes;
+  EXPECT_EQ(outcome.nodes[19].code, 0);
+  EXPECT_LT(outcome.network.bytes, 190 * one_edge.network.bytes + kFlood / 4);
+}
+
+}  // namespace
+}  // namespace starling::tests::hostile_cluster_test
