@@ -33,6 +33,7 @@ std::string_view describe(Cause cause) {
 ClusterState::ClusterState(const Graph& configured)
     : graph_(configured),
       required_(configured),
+      current_(configured),
       edges_(configured.edge_list()),
       edge_states_(edges_.size()),
       samples_(configured.nodes()),
@@ -80,6 +81,7 @@ bool ClusterState::add_repair_edge(const Edge& edge) {
 }
 
 void ClusterState::require(const Graph& graph) {
+  current_ = graph;
   std::vector<Edge> edges = graph.edge_list();
   for (const Edge& edge : repair_)
     if (!graph.adjacent(edge.u, edge.v)) edges.push_back(edge);
@@ -204,11 +206,8 @@ std::uint64_t ClusterState::age() const {
 }
 
 bool ClusterState::complete() const {
-  for (std::size_t e = 0; e < edges_.size(); ++e) {
-    const auto [u, v] = edges_[e];
-    if (edge_states_[e].up() || !required_.adjacent(u, v)) continue;
-    if (edge_states_[e].counter > 1 || !is_repair_edge(u, v)) return false;
-  }
+  for (std::size_t e = 0; e < edges_.size(); ++e)
+    if (!edge_states_[e].up() && current_.adjacent(edges_[e].u, edges_[e].v)) return false;
   return true;
 }
 

@@ -178,7 +178,7 @@ class ClusterState {
   std::uint64_t run_version() const { return run_version_; }
 
   // --- views
-  // Every required edge is up. A repair edge that was never up does not count.
+  // Every edge of the current graph is up. Repair edges do not count: nobody dials a broken one.
   bool complete() const;
   // Grows with everything that changes the id of the view. Stored states of unknown edges count,
   // too, so a restarted node is never younger than its earlier instance.
@@ -199,7 +199,7 @@ class ClusterState {
     return true;
   }
 
-  Graph graph_, required_;
+  Graph graph_, required_, current_;
   std::vector<Edge> edges_;
   std::vector<EdgeState> edge_states_;
   std::set<Edge> repair_;

@@ -175,8 +175,11 @@ bool Participant::ViewRun<Real>::may_have_ended(const DoneBody& done) {
   const RunStatus status = status_of(done.status);
   if (status == RunStatus::converged) return known.vote;
   if (status == RunStatus::failed) return (known.requests & Piggyback::kDiverged) != 0;
-  // The steps of two members differ by less than the number of members.
-  const bool last_step = node_.step_ + node_.membership_.view().size() >= stop.steps;
+  // Common steps of two members differ by less than the number of members.
+  const bool last_step =
+      settings_.synchrony.parcels()
+          ? runner_.progress().step >= stop.steps && !(known.requests & Piggyback::kStepsLeft)
+          : node_.step_ + node_.membership_.view().size() >= stop.steps;
   const bool out_of_time = stop.seconds > 0 && node_.elapsed() > stop.seconds;
   return last_step || out_of_time || node_.options_.signal() != 0 ||
          (known.requests & (Piggyback::kStop | Piggyback::kOutOfTime)) != 0;

@@ -133,11 +133,12 @@ class Judge {
   // Others finished the run while this node was frozen or cut off for long.
   bool missed_the_end(const SimEnding& end) const {
     for (const Fault& f : plan_.faults) {
+      const double for_s = f.kind == Fault::Kind::lie ? grace_s_ : f.for_s;  // it is kept out
       const bool other_node = f.kind == Fault::Kind::freeze && f.node != end.node;
-      if (other_node || f.kind == Fault::Kind::freeze_all || f.for_s <= grace_s_ / 2) continue;
+      if (other_node || f.kind == Fault::Kind::freeze_all || for_s <= grace_s_ / 2) continue;
       for (const SimEnding& other : outcome_.nodes)
         if (reference_.allows(other.code) && !gone(other) && f.at_s < other.at_s &&
-            other.at_s < f.at_s + f.for_s + 2 * grace_s_)
+            other.at_s < f.at_s + for_s + 2 * grace_s_)
           return true;
     }
     return false;
@@ -156,7 +157,9 @@ class Judge {
       const bool lost = end.code == exit_code(ExitCode::lost);
       if (lost && (finished_without_it || (disks.diverged && mentions(end, "resume = "))))
         return {};
-      if (disks.common &&
+      const bool before_the_outage = std::ranges::any_of(
+          outcome_.nodes, [&](const SimEnding& other) { return other.start > end.start; });
+      if (disks.common && !before_the_outage &&
           (end.views.empty() || !end.views[0].resumed || end.views[0].step != disks.common->step))
         return "checkpoints: not resumed at step " + std::to_string(disks.common->step) + ": " +
                describe(end);
@@ -191,7 +194,8 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
     violations.push_back("ends: " + outcome.stuck);
     return verdict;
   }
-  judge_start(outcome, config.shared, verdict);
+  if (!plan.contains(Fault::Kind::lie))  // a member can shorten the wait for a missing node
+    judge_start(outcome, config.shared, verdict);
   judge_history(outcome, plan, config, verdict);
   judge_views(outcome, config.shared, reference, objectives_of, verdict);
   for (std::size_t i = 0; i < outcome.nodes.size(); ++i)

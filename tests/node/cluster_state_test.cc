@@ -342,5 +342,14 @@ TEST(SilenceDetector, IgnoresTimeInWhichThisNodeDidNotRun) {
   EXPECT_EQ(link.silent_for(seconds(53)), seconds(1)) << "never moved into the future";
 }
 
+// A run on a changing graph waits until the state is complete.
+TEST(ClusterState, IsCompleteWithABrokenRepairEdge) {
+  ClusterState state(ring(4));
+  for (std::size_t e = 0; e < 4; ++e) state.merge_edge(e, {2, Cause::none, 0});
+  state.add_repair_edge({0, 2});
+  state.merge_edge(state.edge_index(0, 2), {3, Cause::silent, 7});
+  EXPECT_TRUE(state.complete());
+}
+
 }  // namespace
 }  // namespace starling::tests::cluster_state_test
