@@ -162,7 +162,7 @@ class Executor {
   // Whether this node's objective takes the local steps itself.
   virtual bool objective_takes_steps() const { return false; }
   virtual std::uint64_t rows() const { return 0; }  // of this objective
-  // A value below 64 that depends on the time. A node records it; a replay returns the recorded one.
+  // A value below 64 that depends on the time. A node records it, and a replay returns it again.
   virtual unsigned timed(unsigned value) { return value; }
 };
 

@@ -21,10 +21,10 @@ std::string file_of(const Snapshot& snapshot, std::uint64_t digest) {
 
 void SimDisk::node_starts(RandomStream draw, const SimDisk& other) {
   if (!std::exchange(spoiled_, false) || kept_.empty()) return;
-  constexpr std::uint64_t kOwn = 1, kOther = 2;  // digests
+  constexpr std::uint64_t kThisNode = 1, kOtherNode = 2;  // digests
   auto& [step, newest] = *kept_.rbegin();
-  std::string file = file_of(newest, kOwn);
-  const std::string older = file_of(kept_.begin()->second, kOwn);
+  std::string file = file_of(newest, kThisNode);
+  const std::string older = file_of(kept_.begin()->second, kThisNode);
   const std::size_t cut = draw.below(std::min(file.size(), older.size()));
   switch (draw.below(other.kept_.empty() ? 3 : 4)) {
     case 0:
@@ -37,11 +37,11 @@ void SimDisk::node_starts(RandomStream draw, const SimDisk& other) {
       file = older;
       break;
     default:
-      file = file_of(other.kept_.rbegin()->second, kOther);
+      file = file_of(other.kept_.rbegin()->second, kOtherNode);
   }
   try {
     std::uint64_t view = 0;
-    newest = snapshot_in(parse_safetensors(std::as_bytes(std::span(file))), step, kOwn, view);
+    newest = snapshot_in(parse_safetensors(std::as_bytes(std::span(file))), step, kThisNode, view);
   } catch (const RunError&) {
     forget_after(step - 1);
   }

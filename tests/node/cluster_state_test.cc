@@ -179,7 +179,8 @@ TEST(Messages, DecodeWhatTheyEncode) {
   const std::string body = encode(state_since(state, 0).at(0));
   const auto read = decode_state(std::as_bytes(std::span(body)));
   ASSERT_TRUE(read);
-  EXPECT_EQ(read->edges[1].state, state.edge(1));
+  ASSERT_EQ(read->edges.size(), 1u) << "edges that were never up do not travel";
+  EXPECT_EQ(read->edges[0].state, state.edge(1));
   ASSERT_TRUE(read->nodes[0].prepared);
   EXPECT_EQ(read->nodes[0].prepared->record.gap_2, 1.0 / 3);
   EXPECT_EQ(read->nodes[0].prepared->record.constants.smoothness,
