@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <span>
 
+#include <array>
 #include "modules.h"
 
 namespace starling::mixing {
@@ -40,16 +41,25 @@ void add(const Real* parcel, std::span<Real> values) {
   for (std::size_t k = 0; k < values.size(); ++k) values[k] += parcel[k];
 }
 
-// |u / w - u' / w'| of two vectors (u, w) of push-sum. An equal factor on u and w does not matter.
+// Eight sums of the entries of x = u / w, for a vector (u, w) of push-sum. All nodes use the same
+// random signs, so the squared distance of two sketches is on average that of the two x.
+using Sketch = std::array<double, 8>;
+
 template <class Real>
-double distance_of_ratios(std::span<const Real> one, const Real* other) {
-  const std::size_t d = one.size() - 1;
-  const double w = one[d], other_w = other[d];
-  double sum = 0;
-  for (std::size_t k = 0; k < d; ++k) {
-    const double difference = one[k] / w - other[k] / other_w;
-    sum += difference * difference;
+Sketch sketch_of(std::span<const Real> z) {
+  Sketch sums{};
+  std::uint64_t random = 1;
+  for (std::size_t k = 0; k + 1 < z.size(); ++k) {
+    random = random * 6364136223846793005 + 1442695040888963407;
+    sums[k % sums.size()] += random >> 63 ? z[k] : -z[k];
   }
+  for (double& sum : sums) sum /= z.back();
+  return sums;
+}
+
+inline double sketch_distance(const Sketch& one, const Sketch& other) {
+  double sum = 0;
+  for (std::size_t k = 0; k < one.size(); ++k) sum += (one[k] - other[k]) * (one[k] - other[k]);
   return std::sqrt(sum);
 }
 

@@ -331,7 +331,7 @@ struct SynchronySettings {
         .one_of("secant none")
         .or_auto();
     key("trigger", trigger,
-        "for async: send only values that changed by this multiple of the last step; 0: all");
+        "for async: send nothing to a neighbor within this multiple of the last step; 0: off");
     key("balance", balance,
         "speed: slow nodes give rows to fast ones; needs data that all nodes can read")
         .one_of("none speed");

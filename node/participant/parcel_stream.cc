@@ -1,6 +1,7 @@
 #include "node/participant/parcel_stream.h"
 
 #include <algorithm>
+#include <cstring>
 #include <stdexcept>
 
 namespace starling::participant {
@@ -54,6 +55,10 @@ void ParcelStream<Real>::give(Instant now) {
   if (chunks_.dimension == 0) chunks_ = Chunks::of(size, setup_->chunk_bytes, sizeof(Real));
   if (chunks_.dimension != size)
     throw std::logic_error("the mixes of two steps have different sizes");
+  const Sketch before = sketch_;
+  if (const Vector<Real>& z = mixes_[0]->y[0]; trigger_ > 0)
+    sketch_ = sketch_of<Real>({z.data(), static_cast<std::size_t>(z.size())});
+  const double near = trigger_ * sketch_distance(sketch_, before);
   std::vector<Neighbor*> receivers;
   for (Neighbor& neighbor : neighbors_) {
     auto& sent = neighbor.sent;
@@ -63,7 +68,8 @@ void ParcelStream<Real>::give(Instant now) {
     while (!sent.empty() && taken(neighbor.num_sent - static_cast<std::uint32_t>(sent.size()) + 1))
       sent.pop_front();
     if (sent.size() >= kParcelsInFlight) continue;
-    if (!is_quiet(neighbor)) {
+    const bool quiet = neighbor.sketch && sketch_distance(sketch_, *neighbor.sketch) < near;
+    if (!quiet) {
       receivers.push_back(&neighbor);
       continue;
     }
@@ -81,21 +87,10 @@ void ParcelStream<Real>::give(Instant now) {
   }
   for (Neighbor* neighbor : receivers) {
     neighbor->sent.push_back(parcel);
-    neighbor->last_full = parcel;
     neighbor->event = 1;
     ++neighbor->num_sent;
   }
-  latest_ = parcel;
   given_ = now;
-}
-
-template <class Real>
-bool ParcelStream<Real>::is_quiet(const Neighbor& neighbor) const {
-  if (trigger_ == 0 || !neighbor.last_full) return false;
-  const Vector<Real>& z = mixes_[0]->y[0];
-  const std::span<const Real> now(z.data(), static_cast<std::size_t>(z.size()));
-  return distance_of_ratios(now, neighbor.last_full->values.data()) <
-         trigger_ * distance_of_ratios(now, latest_->values.data());
 }
 
 template <class Real>
@@ -111,6 +106,8 @@ void ParcelStream<Real>::receive(Neighbor& neighbor, Instant now) {
       neighbor.link->consume(Link::kParcels);
       return;
     }
+    if (frame->piggyback.size() == sizeof(Sketch))
+      std::memcpy(neighbor.sketch.emplace().data(), frame->piggyback.data(), sizeof(Sketch));
     if (frame->values.empty()) {
       neighbor.next_is_empty = true;
     } else {
@@ -182,11 +179,12 @@ Outgoing ParcelStream<Real>::outgoing(std::size_t slot, std::uint32_t position) 
     end.chunk = chunks_.count();
     return end;
   }
+  Outgoing out;
+  out.chunk = chunk;
   if (Parcel* parcel = neighbor.sent[neighbor.sent.size() - newer].get())
-    return parcel->frames.frame(parcel->values, 0, chunk, setup_->hash_payload);
-  Outgoing empty;
-  empty.chunk = chunk;
-  return empty;
+    out = parcel->frames.frame(parcel->values, 0, chunk, setup_->hash_payload);
+  if (trigger_ > 0 && chunk == 0) out.piggyback = std::as_bytes(std::span(sketch_));
+  return out;
 }
 
 template class ParcelStream<float>;

@@ -16,9 +16,9 @@ namespace starling::participant {
 // The vectors whose mixes begin in the same step travel in one parcel, so a neighbor takes all of
 // them or none. The parcel leaves when the algorithm first waits.
 //
-// With `trigger`, a neighbor gets an empty parcel, and this node keeps the share, while x = u / w
-// has moved little: by less than `trigger` times its latest step since the neighbor's last full
-// parcel. (u, w) is the first vector of the step, as in all algorithms that can run on parcels.
+// With `trigger`, every parcel carries a sketch of x. If the x of a neighbor is nearer than
+// `trigger` times the latest step of this node, the neighbor gets an empty parcel, and this node
+// keeps the share. The first vector of a step is (u, w), as in all algorithms for parcels.
 //
 // The last chunk of a parcel stays in the link until this node takes the parcel. So the usual
 // acknowledgment of the link tells the neighbor how many parcels have been taken.
@@ -54,16 +54,15 @@ class ParcelStream final : public StreamSource {
     // That the neighbor has not taken, oldest first. Null: an empty parcel.
     std::deque<std::shared_ptr<Parcel>> sent;
     std::uint32_t num_sent = 0;
-    std::shared_ptr<const Parcel> last_full;
-    Vector<Real> next;        // the next parcel, as far as it has arrived
-    std::uint32_t chunk = 0;  // its next chunk
+    std::optional<Sketch> sketch;  // in its latest parcel
+    Vector<Real> next;             // the next parcel, as far as it has arrived
+    std::uint32_t chunk = 0;       // its next chunk
     bool next_is_empty = false;
     std::optional<Instant> ready;  // since when it is complete
     bool ended = false;            // it sends no more parcels
     unsigned event = 0;            // Event::parcels of this step
   };
   void give(Instant now);
-  bool is_quiet(const Neighbor& neighbor) const;
   void receive(Neighbor& neighbor, Instant now);
   void take(Neighbor& neighbor);
   void learn(Instant now);
@@ -76,8 +75,8 @@ class ParcelStream final : public StreamSource {
   std::optional<Instant> given_;            // when their parcel was made
   Chunks chunks_{0, 1};                     // of every parcel; dimension 0: not known yet
   std::vector<Neighbor> neighbors_;         // by slot
-  std::shared_ptr<const Parcel> latest_;
-  std::optional<Instant> last_mix_;  // when it ended
+  Sketch sketch_{};                         // of this step
+  std::optional<Instant> last_mix_;         // when it ended
   bool ended_ = false;
 };
 

@@ -141,7 +141,7 @@ TEST(ParcelCluster, ReachesACertifiedTarget) {
 // On a dense graph, most values travel in vain.
 TEST(ParcelCluster, SendsFewerVectorsWithATrigger) {
   std::uint64_t bytes[2];
-  for (const int trigger : {0, 4}) {
+  for (const int trigger : {0, 2}) {
     const auto cluster = cluster_of({"shared.stop.steps=3000", "shared.topology.kind=exponential",
                                      "shared.objective.dimension=100",
                                      "shared.synchrony.trigger=" + std::to_string(trigger)});

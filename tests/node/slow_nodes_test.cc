@@ -100,6 +100,19 @@ TEST(SlowLinks, CostLittleTimeWithParcels) {
   EXPECT_GE(gain_of_parcels("exponential", "3-4:50"), 3);
 }
 
+TEST(QuietLinks, SaveMostVectorsAndLoseNoTime) {
+  const auto with = [](const std::string& trigger) {
+    return run(kQuadratic, "async", "relative_error=1e-6",
+               {"shared.algorithm.kind=push_diging", "shared.algorithm.step_size=0.5",
+                "shared.topology.kind=exponential", "shared.objective.dimension=200",
+                "shared.synchrony.trigger=" + trigger},
+               "constant", "3:1");
+  };
+  const Json all = with("0"), quiet = with("2");
+  EXPECT_LT(quiet["bytes_sent"], 0.4 * all["bytes_sent"].get<double>());
+  EXPECT_LT(quiet["virtual_seconds"], 1.05 * all["virtual_seconds"].get<double>());
+}
+
 // A run that left out the data of the slow node would converge somewhere else.
 TEST(SlowNodes, ContributeTheirDataWithFewGradients) {
   for (const Json& summary : {run(kQuadratic, "ssp", "relative_error=1e-10"),
