@@ -1,8 +1,7 @@
 # starling_module(NAME [SMALL] USES module... LIBRARIES target...): a module is a folder, a static
 # library and a namespace. It takes every source in its folder, so a new file needs no change here.
 #
-# SMALL      optimized for size, because this code runs once per run or waits for the network: see
-#            starling_compile
+# SMALL      optimized for size, because this code runs once per run: see starling_compile
 # USES       modules below this one (modules.h names them, too)
 # LIBRARIES  outside libraries that only this module sees
 #

@@ -5,11 +5,16 @@ starling_module(transport USES cli LIBRARIES cppzmq PkgConfig::sodium)
 starling_module(experiment SMALL USES files data transport
   LIBRARIES tomlplusplus::tomlplusplus nlohmann_json::nlohmann_json PkgConfig::xxhash
   ${CMAKE_DL_LIBS})
-starling_module(cluster SMALL USES experiment
+starling_module(cluster USES experiment
   LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
-starling_module(participant SMALL USES cluster
+starling_module(participant USES cluster
   LIBRARIES spdlog::spdlog nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(simulation USES participant LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
+# These run for every frame: optimized for size, they slow down rounds with small vectors. -O3 only
+# takes longer to compile.
+foreach(module transport cluster participant simulation)
+  target_compile_options(starling_${module} PRIVATE $<$<CONFIG:Release>:-O2>)
+endforeach()
 
 add_executable(starling_node_program main.cc)
 set_target_properties(starling_node_program PROPERTIES OUTPUT_NAME starling-node)
