@@ -6,6 +6,9 @@
 #include <string>
 #include <string_view>
 
+#include <pthread.h>
+#include <sys/syscall.h>
+#include <unistd.h>
 #include "node/cli/cli.h"
 #include "node/experiment/identity.h"
 #include "node/experiment/meeting_folder.h"
@@ -125,6 +128,16 @@ int body(const Arguments& arguments) {
 
 }  // namespace
 }  // namespace starling::tools
+
+// libzmq asks for the process id at every signal between its threads, to notice a fork. In a round
+// with small vectors, these system calls are a visible share of the time. So this program, but not
+// the library, remembers the id.
+extern "C" pid_t getpid() noexcept {
+  static long id = syscall(SYS_getpid);
+  [[maybe_unused]] static const int after_fork =
+      pthread_atfork(nullptr, nullptr, [] { id = syscall(SYS_getpid); });
+  return static_cast<pid_t>(id);
+}
 
 int main(int argc, char** argv) {
   using namespace starling::tools;

@@ -62,6 +62,7 @@ bool ContractionRecorder::before(std::uint32_t stream, std::span<const Real> val
 
 template <class Real>
 void ContractionRecorder::after(std::uint32_t stream, std::span<const Real> values) {
+  if (records_.empty() || records_.back().stream < stream) return;  // most mixes have no record
   for (std::size_t r = records_.size(); r-- > 0;) {
     if (records_[r].stream != stream) continue;
     sample(values, records_[r].after);
