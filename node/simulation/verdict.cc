@@ -157,6 +157,9 @@ class Judge {
       const bool lost = end.code == exit_code(ExitCode::lost);
       if (lost && (finished_without_it || (disks.diverged && mentions(end, "resume = "))))
         return {};
+      // A node that has finished does not start again. A majority may continue without it.
+      const bool fewer = !end.views.empty() && end.views[0].members.size() < outcome_.nodes.size();
+      if (finished_without_it && fewer && reference_.allows(end.code)) return {};
       const bool before_the_outage = std::ranges::any_of(
           outcome_.nodes, [&](const SimEnding& other) { return other.start > end.start; });
       if (disks.common && !before_the_outage &&
