@@ -175,7 +175,7 @@ void Network::on_state(Edge& from, StateBody body) {
     if (!p || p->origin >= nodes) return;
     if (p->sequence > state_.last_sequence() + kMaxChanges)
       return count_drop("a switch whose number jumps");
-    if (!(state_.*into)(*p)) return;
+    if (!std::invoke(into, state_, *p)) return;
     changed = true;
     requests |= p->origin == sender;
   };
