@@ -13,9 +13,11 @@ DAY = "--day" in sys.argv
 STEPS = 86_400 * 25 if DAY else 60_000
 
 
-def resident_kb(node) -> int:
+def memory_kb(node) -> tuple:
+    """All resident memory, and the allocated part. The kernel may drop the rest at any time."""
     memory = pathlib.Path(f"/proc/{node.pid}/smaps_rollup").read_text("utf-8")
-    return int(re.search(r"^Rss:\s+(\d+)", memory, re.MULTILINE)[1])
+    sizes = dict(re.findall(r"^(\w+):\s+(\d+)", memory, re.MULTILINE))
+    return int(sizes["Rss"]), int(sizes["Anonymous"]) + int(sizes["Swap"])
 
 
 class LongRun(unittest.TestCase):
@@ -26,13 +28,13 @@ class LongRun(unittest.TestCase):
         sizes = []
         for step in (20_000, STEPS):
             cluster.reach(step, 3000)
-            sizes.append([resident_kb(node) for node in cluster.nodes.values()])
+            sizes.append([memory_kb(node) for node in cluster.nodes.values()])
         cluster.nodes[0].signal(signal.SIGINT)
         cluster.finish()
         files = sum(path.stat().st_size for path in cluster.node_folder(0).rglob("*"))
         print(f"kB after 20,000 and {STEPS:,} steps: {sizes}; files of node 0: {files:,} bytes")
-        for early, late in zip(*sizes):
-            self.assertLess(late, 1.01 * early)
+        for (resident, early), (_, late) in zip(*sizes):
+            self.assertLess(late - early, 0.01 * resident)
         self.assertLess(files, 8 << 20)
 
 
