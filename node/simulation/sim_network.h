@@ -201,7 +201,8 @@ struct SkewedClock {
   std::int64_t ppm = 0;
   Instant local(Instant t) const { return t + Instant(t.count() / 1'000'000 * ppm); }
   Instant true_span(Instant local_span) const {
-    return Instant(local_span.count() * 1'000'000 / (1'000'000 + ppm));
+    const std::int64_t rate = 1'000'000 + ppm;  // divide first: hours times a million overflow
+    return local_span / rate * 1'000'000 + local_span % rate * 1'000'000 / rate;
   }
 };
 
