@@ -171,6 +171,7 @@ class Views(unittest.TestCase):
         self.leave(cluster.start(), 20, [2])
         cluster.restart(2)
         cluster.until_logged(JOINED, [2])
+        cluster.reach(max(node.step() for node in cluster.nodes.values()) + 500)
         cluster.nodes[2].signal(signal.SIGINT)
         cluster.finish(60)
         for i in range(8):
@@ -196,6 +197,8 @@ class Views(unittest.TestCase):
         cluster.until_logged(rf"without node {lost}\b|7 of 8", others)
         cluster.restart(lost)
         cluster.until_logged(JOINED, [lost])
+        # Each edge that returns can change the view again. Send the signal after that.
+        cluster.reach(max(node.step() for node in cluster.nodes.values()) + 500)
         cluster.nodes[lost].signal(signal.SIGINT)  # all nodes stop at the same step
         cluster.finish(60)
         steps = {cluster.summary(i)["steps"] for i in range(8)}
