@@ -10,6 +10,7 @@
 #include "consensus/execution/runner.h"
 #include "consensus/mixing/mixing.h"
 #include "consensus/objectives/objective.h"
+#include "consensus/program/gradient_use.h"
 #include "consensus/program/operation.h"
 
 namespace starling::execution {

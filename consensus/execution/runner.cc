@@ -4,7 +4,7 @@
 #include <cmath>
 
 #include "consensus/execution/derive_parameters.h"
-#include "consensus/monitoring/contraction_monitor.h"
+#include "consensus/monitoring/diagnosis.h"
 
 namespace starling::execution {
 

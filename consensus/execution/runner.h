@@ -9,6 +9,7 @@
 
 #include "consensus/algorithms/registry.h"
 #include "consensus/execution/run_status.h"
+#include "consensus/monitoring/check_schedule.h"
 #include "consensus/monitoring/contraction_monitor.h"
 #include "consensus/monitoring/gradient_bound.h"
 #include "consensus/monitoring/spectrum_estimate.h"

@@ -1,10 +1,11 @@
-#include "consensus/objectives/builtin.h"
+#include "consensus/objectives/matrix_factorization.h"
 
 #include <Eigen/QR>
 #include <algorithm>
 #include <cmath>
 #include <limits>
 
+#include "consensus/objectives/builtin.h"
 #include "topology/random.h"
 
 namespace starling::objectives {

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "consensus/mixing/contraction_recorder.h"
+#include "consensus/mixing/drift_meter.h"
 #include "consensus/program/operation.h"
 #include "consensus/program/program.h"
 #include "consensus/program/run_parameters.h"

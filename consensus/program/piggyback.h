@@ -35,7 +35,7 @@ struct Piggyback {
   // mixed
   double objective = 0;           // tracks f
   double disagreement = 0;        // tracks the mean square distance from the mean
-  double drift = 0;               // the same just before a mix (contraction_recorder.h)
+  double drift = 0;               // the same just before a mix (drift_meter.h)
   double slow = 0, log_pace = 0;  // who needs long for a gradient (late_gradients.h)
 
   double probe = 0;         // y_k

@@ -13,6 +13,7 @@
 #include "node/cluster/link.h"
 #include "node/cluster/messages.h"
 #include "node/cluster/signatures.h"
+#include "node/cluster/silence_detector.h"
 
 namespace starling::cluster {
 

@@ -1,4 +1,4 @@
-#include "node/experiment/experiment.h"
+#include "node/experiment/class_presence.h"
 
 #include <algorithm>
 

@@ -1,4 +1,4 @@
-#include "node/experiment/trained_model.h"
+#include "node/experiment/model_tensors.h"
 
 #include <nlohmann/json.hpp>
 

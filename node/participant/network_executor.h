@@ -7,11 +7,12 @@
 
 #include "consensus/objectives/objective.h"
 #include "consensus/program/context.h"
-#include "consensus/program/operation.h"
+#include "consensus/program/gradient_use.h"
 #include "node/cluster/network_driver.h"
 #include "node/participant/mix_stream.h"
 #include "node/participant/parcel_stream.h"
 #include "node/participant/patience.h"
+#include "node/participant/robust_mix_stream.h"
 
 namespace starling::participant {
 

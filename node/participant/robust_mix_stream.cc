@@ -1,4 +1,4 @@
-#include "node/participant/mix_stream.h"
+#include "node/participant/robust_mix_stream.h"
 
 #include <algorithm>
 #include <cstring>

@@ -3,7 +3,7 @@
 #include "node/cluster/switching.h"
 #include "node/participant/network_executor.h"
 #include "node/participant/participant.h"
-#include "node/participant/patience.h"
+#include "node/participant/row_pace.h"
 
 namespace starling::participant {
 

@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "node/cluster/link.h"
 #include "node/cluster/network.h"
+#include "node/cluster/silence_detector.h"
 #include "topology/random.h"
 
 namespace starling::tests::cluster_state_test {

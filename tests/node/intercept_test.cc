@@ -7,7 +7,7 @@
 #include "consensus/objectives/objective.h"
 #include "node/data/data.h"
 #include "node/data/statistics.h"
-#include "node/experiment/experiment.h"
+#include "node/experiment/class_presence.h"
 #include "topology/random.h"
 
 namespace starling::tests::intercept_test {

@@ -6,7 +6,7 @@
 #include <numeric>
 
 #include "node/cli/error.h"
-#include "node/experiment/trained_model.h"
+#include "node/experiment/model_tensors.h"
 
 namespace starling::tools {
 namespace {

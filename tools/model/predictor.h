@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "consensus/objectives/builtin.h"
+#include "consensus/objectives/matrix_factorization.h"
 #include "consensus/objectives/network_objective.h"
 #include "node/data/data.h"
 #include "node/files/model.h"

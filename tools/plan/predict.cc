@@ -5,7 +5,7 @@
 #include "consensus/algorithms/registry.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/mixing/mixing.h"
-#include "consensus/monitoring/gradient_bound.h"
+#include "consensus/monitoring/check_schedule.h"
 #include "consensus/program/piggyback.h"
 #include "node/cluster/wire.h"
 #include "tools/plan/plan.h"

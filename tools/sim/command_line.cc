@@ -1,4 +1,4 @@
-#include "tools/sim/simulate.h"
+#include "tools/sim/command_line.h"
 
 #include <cstdio>
 

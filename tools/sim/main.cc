@@ -8,6 +8,7 @@
 #include "node/cli/error.h"
 #include "node/experiment/cpu_affinity.h"
 #include "node/simulation/faults.h"
+#include "tools/sim/command_line.h"
 #include "tools/sim/simulate.h"
 
 namespace starling::tools {

@@ -4,8 +4,8 @@
 #include <tuple>
 
 #include "node/cli/error.h"
+#include "tools/sim/command_line.h"
 #include "tools/sim/seeds.h"
-#include "tools/sim/simulate.h"
 
 namespace starling::tools {
 namespace {

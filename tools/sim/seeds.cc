@@ -10,6 +10,7 @@
 #include "node/cli/error.h"
 #include "node/files/file.h"
 #include "node/simulation/verdict.h"
+#include "tools/sim/simulated_run.h"
 #include "topology/random.h"
 
 namespace starling::tools {

@@ -11,7 +11,6 @@
 #include "consensus/execution/run_status.h"
 #include "consensus/mixing/contraction_recorder.h"
 #include "consensus/program/run_parameters.h"
-#include "node/cli/cli.h"
 #include "node/experiment/config.h"
 #include "node/experiment/experiment.h"
 
@@ -100,18 +99,5 @@ std::vector<std::uint32_t> replay_folder(const std::string& folder);
 // category  "algorithms", "mixers", ..., or empty for all.
 // Errors    ConfigError for an unknown category.
 std::string list_registries(std::string_view category, bool json);
-
-// The configuration that the options of starling-sim describe. nodes: overrides --nodes.
-// Errors    ConfigError.
-Config configuration(const Arguments& arguments, std::optional<std::uint64_t> nodes = {});
-
-// Prints a summary: one known figure per line, or JSON with --json.
-void print(const Arguments& arguments, const Json& summary);
-
-// starling-sim --executor network. Returns the exit code.
-//
-// Two programs share main.cc. starling-sim-network contains the simulated network, which takes long
-// to compile. starling-sim starts that program here, so the first run of Starling does not need it.
-int run_network(const Arguments& arguments);
 
 }  // namespace starling::tools

@@ -1,4 +1,4 @@
-#include "tools/sim/seeds.h"
+#include "tools/sim/simulated_run.h"
 
 #include <algorithm>
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "node/cli/error.h"
-#include "tools/sim/simulate.h"
+#include "tools/sim/command_line.h"
 
 namespace starling::tools {
 

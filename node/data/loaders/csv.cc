@@ -6,7 +6,7 @@
 
 #include "node/cli/error.h"
 #include "node/data/classes.h"
-#include "node/data/loaders/records.h"
+#include "node/data/loaders/table_layout.h"
 
 namespace starling::data {
 namespace {

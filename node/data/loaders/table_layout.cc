@@ -1,4 +1,4 @@
-#include "node/data/loaders/records.h"
+#include "node/data/loaders/table_layout.h"
 
 #include <algorithm>
 #include <charconv>

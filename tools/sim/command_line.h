@@ -1,0 +1,24 @@
+#pragma once
+
+#include <optional>
+
+#include "node/cli/cli.h"
+#include "node/experiment/config.h"
+#include "tools/sim/simulate.h"
+
+namespace starling::tools {
+
+// The configuration that the options of starling-sim describe. nodes: overrides --nodes.
+// Errors    ConfigError.
+Config configuration(const Arguments& arguments, std::optional<std::uint64_t> nodes = {});
+
+// Prints a summary: one known figure per line, or JSON with --json.
+void print(const Arguments& arguments, const Json& summary);
+
+// starling-sim --executor network. Returns the exit code.
+//
+// Two programs share main.cc. starling-sim-network contains the simulated network, which takes long
+// to compile. starling-sim starts that program here, so the first run of Starling does not need it.
+int run_network(const Arguments& arguments);
+
+}  // namespace starling::tools
