@@ -4,7 +4,7 @@ add_library(starling_topology STATIC
   spectrum.cc spectrum/block_iteration.cc spectrum/directed.cc spectrum/ends.cc spectrum/lanczos.cc
   spectrum/multigrid.cc spectrum/multigrid_ends.cc spectrum/shift_invert.cc
   schedules/laplacian_factors.cc schedules/rate.cc
-  weights/barrier.cc weights/edge_flows.cc weights/fastest.cc
+  weights/barrier.cc weights/edge_flows.cc weights/extreme_pairs.cc weights/fastest.cc
   weights/surrogate.cc
   # These do not.
   diameter.cc digraph.cc generators.cc gossip_time.cc graph.cc mixing_matrix.cc random.cc

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "topology/text.h"
+#include "topology/weights/fastest.h"
 #include "topology/weights/rules.h"
 
 namespace starling::topology {

@@ -6,6 +6,7 @@
 #include "topology/spectrum.h"
 #include "topology/spectrum/closed_form.h"
 #include "topology/weights/edge_flows.h"
+#include "topology/weights/fastest.h"
 #include "topology/weights/rules.h"
 
 namespace starling::topology {
