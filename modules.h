@@ -28,8 +28,10 @@ namespace cli { using namespace program; }
 namespace files { using namespace cli; using namespace execution; }
 namespace data { using namespace cli; }
 namespace transport { using namespace cli; }
-namespace experiment { using namespace files; using namespace data; using namespace transport; }
-namespace cluster { using namespace experiment; }
+namespace config { using namespace files; using namespace transport; }
+namespace discovery { using namespace config; }
+namespace experiment { using namespace config; using namespace data; }
+namespace cluster { using namespace experiment; using namespace discovery; }
 namespace participant { using namespace cluster; }
 namespace simulation { using namespace participant; }
 

@@ -2,10 +2,13 @@ starling_module(cli SMALL USES program)
 starling_module(files SMALL USES cli execution LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(data USES cli objectives LIBRARIES ZLIB::ZLIB libcsv)
 starling_module(transport USES cli LIBRARIES cppzmq PkgConfig::sodium)
-starling_module(experiment SMALL USES files data transport
-  LIBRARIES tomlplusplus::tomlplusplus nlohmann_json::nlohmann_json PkgConfig::xxhash
-  ${CMAKE_DL_LIBS})
-starling_module(cluster USES experiment
+starling_module(config SMALL USES files transport
+  LIBRARIES tomlplusplus::tomlplusplus nlohmann_json::nlohmann_json PkgConfig::xxhash)
+starling_module(discovery SMALL USES config
+  LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
+starling_module(experiment SMALL USES config data
+  LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash ${CMAKE_DL_LIBS})
+starling_module(cluster USES experiment discovery
   LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(participant USES cluster
   LIBRARIES spdlog::spdlog nlohmann_json::nlohmann_json PkgConfig::xxhash)

@@ -10,8 +10,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 #include "node/cli/cli.h"
-#include "node/experiment/identity.h"
-#include "node/experiment/meeting_folder.h"
+#include "node/config/identity.h"
+#include "node/discovery/meeting_folder.h"
 #include "node/experiment/objective_library.h"
 #include "node/participant/connectivity_check.h"
 #include "node/participant/live_node.h"

@@ -5,7 +5,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
-#include <limits>
 #include <string>
 #include <utility>
 
@@ -68,41 +67,6 @@ class LateGradients {
   const std::uint64_t bound_;
   const bool correct_;
   Taken last_, before_;
-};
-
-// Estimates m, the time in which half of the nodes finish a gradient. The nodes compare no clocks
-// and keep no list of speeds. They find the median by gradient tracking:
-//
-//   b         1 if this node needed longer than m, else 0
-//   p      <- mix(p + b - (b of the step before))      tracks the fraction of such nodes
-//   log m  <- mix(log m + 0.1 (p - 1/2))               starts at the mean of all nodes
-//
-// The mixes of the piggyback carry p and log m.
-class GradientPace {
- public:
-  // The latest gradient took this time. Or it is still being computed, since this time.
-  void observe(double seconds) { latest_ = std::max(seconds, kShortest); }
-  // At the start of a step, before its first mix.
-  void enter(Piggyback& piggyback) {
-    if (latest_ == 0) return;
-    if (!std::exchange(started_, true)) {
-      piggyback.log_pace += std::log(latest_);
-      return;
-    }
-    const double slow = latest_ > median_ ? 1 : 0;
-    median_ =
-        std::exp(piggyback.log_pace);  // as mixed in the last step, so almost equal everywhere
-    piggyback.slow += slow - std::exchange(entered_, slow);
-    piggyback.log_pace += kGain * (piggyback.slow - 0.5);
-  }
-  // m; infinite until the nodes have mixed their first times.
-  double median() const { return median_; }
-
- private:
-  static constexpr double kGain = 0.1, kShortest = 1e-6;
-  bool started_ = false;
-  double latest_ = 0, entered_ = 0;
-  double median_ = std::numeric_limits<double>::infinity();
 };
 
 // Which gradient a node used for a request of its algorithm (Event::gradient): the sum of what

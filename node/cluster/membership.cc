@@ -4,8 +4,8 @@
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
-#include "node/experiment/config.h"
-#include "node/experiment/configured_graph.h"
+#include "node/config/config.h"
+#include "node/config/configured_graph.h"
 
 namespace starling::cluster {
 

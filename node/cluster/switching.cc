@@ -7,8 +7,8 @@
 
 #include "consensus/execution/derive_parameters.h"
 #include "node/cli/error.h"
-#include "node/experiment/config.h"
-#include "node/experiment/configured_graph.h"
+#include "node/config/config.h"
+#include "node/config/configured_graph.h"
 #include "node/files/file.h"
 
 namespace starling::cluster {

@@ -8,10 +8,10 @@
 #include <numeric>
 
 #include "consensus/execution/requirements.h"
+#include "node/config/configured_graph.h"
+#include "node/config/options.h"
 #include "node/data/schema.h"
-#include "node/experiment/configured_graph.h"
 #include "node/experiment/objective_library.h"
-#include "node/experiment/options.h"
 #include "node/experiment/trained_model.h"
 #include "node/transport/curve.h"
 
@@ -318,14 +318,6 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
 Experiment make_experiment(const Config& config, std::optional<std::uint32_t> self,
                            const ProgramObjective& program) {
   return explain_bad_alloc(config, [&] { return experiment_of(config, self, program); });
-}
-
-bool has_intercept(const ObjectiveSettings& settings) {
-  return find_objective(settings.kind)->loss_curvature > 0 && settings.intercept;
-}
-
-bool needs_statistics(const ObjectiveSettings& settings) {
-  return has_intercept(settings) || settings.scale == "standardize" || settings.missing == "mean";
 }
 
 void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics) {

@@ -7,9 +7,9 @@
 
 #include "consensus/objectives/objective.h"
 #include "consensus/program/run_parameters.h"
+#include "node/config/config.h"
 #include "node/data/statistics.h"
 #include "node/experiment/class_presence.h"
-#include "node/experiment/config.h"
 #include "node/files/model.h"
 #include "topology/schedule.h"
 
@@ -52,10 +52,6 @@ struct Experiment {
 Experiment make_experiment(const Config& config, std::optional<std::uint32_t> self = {},
                            const ProgramObjective& program = {});
 
-// Linear models have an intercept, unless the settings refuse it.
-bool has_intercept(const ObjectiveSettings& settings);
-// Whether the settings ask for the mean or deviation of a column.
-bool needs_statistics(const ObjectiveSettings& settings);
 // Scales the columns of an experiment and adds an intercept, as the settings say.
 void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics);
 

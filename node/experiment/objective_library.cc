@@ -2,14 +2,14 @@
 
 #include <dlfcn.h>
 
-#include <charconv>
 #include <cstddef>
 #include <filesystem>
 #include <vector>
 
 #include "cuda/starling_cuda.h"
 #include "node/cli/error.h"
-#include "node/experiment/options.h"
+#include "node/config/device_name.h"
+#include "node/config/options.h"
 
 namespace starling::experiment {
 
@@ -17,25 +17,10 @@ namespace {
 
 namespace fs = std::filesystem;
 
-std::string quoted_key(const std::string& device) {
-  return "local.device = \"" + printable(device) + "\": ";
-}
-
 std::vector<fs::path> places() {
   std::error_code ignored;
   const fs::path folder = fs::read_symlink("/proc/self/exe", ignored).parent_path();
   return {folder / STARLING_CUDA_LIBRARY, folder.parent_path() / "lib" / STARLING_CUDA_LIBRARY};
-}
-
-// Sets index to N for "cuda:N" and to 0 for "cuda". Returns false for other names.
-bool parse_device(const std::string& device, std::uint32_t& index) {
-  constexpr std::string_view kCuda = "cuda";
-  index = 0;
-  if (device == kCuda) return true;
-  if (!device.starts_with("cuda:")) return false;
-  const char *begin = device.data() + kCuda.size() + 1, *end = device.data() + device.size();
-  const auto [after, error] = std::from_chars(begin, end, index);
-  return error == std::errc() && after == end && end - begin <= 6;
 }
 
 const starling_cuda_module& load(const std::string& key) {
@@ -65,12 +50,6 @@ const starling_cuda_module& load(const std::string& key) {
 }
 
 }  // namespace
-
-void require_device_name(const std::string& device) {
-  std::uint32_t index = 0;
-  if (device != "cpu" && !parse_device(device, index))
-    throw ConfigError(quoted_key(device) + "expected cpu, cuda or cuda:N");
-}
 
 const starling_objective_vtable& objective_on_device(const std::string& device,
                                                      const std::string& kind) {

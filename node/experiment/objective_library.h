@@ -6,11 +6,6 @@
 
 namespace starling::experiment {
 
-// Checks local.device: "cpu", "cuda" (the first GPU) or "cuda:N".
-//
-// Errors  ConfigError with the accepted names.
-void require_device_name(const std::string& device);
-
 // The functions of an objective that computes on a CUDA device. They come from libstarling_cuda.so,
 // which the first call loads and which stays loaded. No program links this library.
 //

@@ -4,8 +4,8 @@
 #include <cstdio>
 
 #include "node/cli/error.h"
-#include "node/experiment/address_book.h"
-#include "node/experiment/keys.h"
+#include "node/config/address_book.h"
+#include "node/discovery/keys.h"
 #include "node/participant/live_node.h"
 #include "node/transport/zmq_transport.h"
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "node/cluster/messages.h"
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "node/transport/transport.h"
 
 namespace starling::participant {

@@ -8,7 +8,7 @@
 #include <limits>
 #include <nlohmann/json.hpp>
 
-#include "node/experiment/meeting_folder.h"
+#include "node/discovery/meeting_folder.h"
 #include "node/participant/node_report.h"
 
 namespace starling::participant {

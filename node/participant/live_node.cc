@@ -15,10 +15,10 @@
 
 #include "node/cli/error.h"
 #include "node/cluster/switching.h"
-#include "node/experiment/address_book.h"
+#include "node/config/address_book.h"
+#include "node/discovery/keys.h"
+#include "node/discovery/meeting_folder.h"
 #include "node/experiment/cpu_affinity.h"
-#include "node/experiment/keys.h"
-#include "node/experiment/meeting_folder.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/checkpoints.h"
 #include "node/files/file.h"

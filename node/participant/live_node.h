@@ -6,7 +6,7 @@
 #include <string>
 
 #include "node/cluster/membership.h"
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "node/experiment/experiment.h"
 #include "node/participant/participant.h"
 #include "node/transport/zmq_transport.h"

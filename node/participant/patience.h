@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "consensus/execution/gradient_pace.h"
 #include "consensus/execution/late_gradients.h"
 #include "consensus/program/gradient_use.h"
 #include "node/transport/transport.h"

@@ -1,4 +1,5 @@
 #include "consensus/execution/late_gradients.h"
+#include "consensus/execution/gradient_pace.h"
 
 #include <gtest/gtest.h>
 

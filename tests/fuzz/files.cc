@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "node/cli/error.h"
+#include "node/config/config.h"
 #include "node/data/data.h"
 #include "node/data/loaders/loaders.h"
-#include "node/experiment/config.h"
 #include "node/files/safetensors.h"
 #include "tests/fuzz/targets.h"
 

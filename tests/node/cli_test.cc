@@ -5,7 +5,7 @@
 #include <csignal>
 #include <cstdlib>
 
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "topology/graph.h"
 
 namespace starling::tests::cli_test {

@@ -1,4 +1,4 @@
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <fstream>
 #include <regex>
 
-#include "node/experiment/options.h"
+#include "node/config/options.h"
 
 namespace starling::tests::config_test {
 namespace {

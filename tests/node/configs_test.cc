@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <filesystem>
 
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "node/experiment/experiment.h"
 
 namespace starling::tests::configs_test {

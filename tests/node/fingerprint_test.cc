@@ -1,4 +1,4 @@
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 
 #include <gtest/gtest.h>
 

@@ -5,8 +5,8 @@
 
 #include "node/cli/error.h"
 #include "node/cluster/network.h"
-#include "node/experiment/config.h"
-#include "node/experiment/keys.h"
+#include "node/config/config.h"
+#include "node/discovery/keys.h"
 #include "node/transport/curve.h"
 #include "tests/node/temporary_folder.h"
 

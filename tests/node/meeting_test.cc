@@ -3,9 +3,9 @@
 
 #include <map>
 
-#include "node/experiment/address_book.h"
-#include "node/experiment/identity.h"
-#include "node/experiment/meeting_folder.h"
+#include "node/config/address_book.h"
+#include "node/config/identity.h"
+#include "node/discovery/meeting_folder.h"
 #include "tests/node/temporary_folder.h"
 
 namespace starling::tests::meeting_test {

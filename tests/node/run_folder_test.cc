@@ -1,5 +1,5 @@
 #include "node/files/run_folder.h"
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 
 #include <gtest/gtest.h>
 

@@ -5,8 +5,8 @@
 
 #include "node/cli/error.h"
 #include "node/cluster/switching.h"
-#include "node/experiment/config.h"
-#include "node/experiment/configured_graph.h"
+#include "node/config/config.h"
+#include "node/config/configured_graph.h"
 #include "tests/node/cluster_of_threads.h"
 #include "tests/node/cutting_transport.h"
 #include "tests/node/temporary_folder.h"

@@ -5,10 +5,10 @@
 #include <cmath>
 
 #include "node/cli/error.h"
+#include "node/config/config.h"
 #include "node/data/classes.h"
 #include "node/data/data.h"
 #include "node/data/statistics.h"
-#include "node/experiment/config.h"
 #include "tests/node/temporary_folder.h"
 #include "tools/sim/simulate.h"
 

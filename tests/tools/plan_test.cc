@@ -5,7 +5,7 @@
 
 #include "consensus/algorithms/registry.h"
 #include "consensus/program/piggyback.h"
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "node/experiment/experiment.h"
 #include "tests/node/temporary_folder.h"
 #include "tools/plan/plan.h"

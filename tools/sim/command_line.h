@@ -3,7 +3,7 @@
 #include <optional>
 
 #include "node/cli/cli.h"
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "tools/sim/simulate.h"
 
 namespace starling::tools {

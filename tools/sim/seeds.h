@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "node/simulation/verdict.h"
 #include "tools/sim/simulate.h"
 

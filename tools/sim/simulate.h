@@ -11,7 +11,7 @@
 #include "consensus/execution/run_status.h"
 #include "consensus/mixing/contraction_recorder.h"
 #include "consensus/program/run_parameters.h"
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "node/experiment/experiment.h"
 
 namespace starling::tools {

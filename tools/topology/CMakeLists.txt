@@ -1,4 +1,5 @@
 add_executable(starling-topology commands.cc inspect.cc keys.cc plan.cc subject.cc)
 starling_compile(starling-topology SMALL)
 target_link_libraries(starling-topology PRIVATE
-  starling::topology starling::plan starling::experiment nlohmann_json::nlohmann_json)
+  starling::topology starling::plan starling::experiment starling::discovery
+  nlohmann_json::nlohmann_json)

@@ -2,7 +2,7 @@
 #include <iostream>
 
 #include "node/cli/error.h"
-#include "node/experiment/keys.h"
+#include "node/discovery/keys.h"
 #include "node/files/file.h"
 #include "node/transport/curve.h"
 #include "tools/topology/commands.h"

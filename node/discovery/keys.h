@@ -4,10 +4,10 @@
 #include <optional>
 #include <string>
 
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "node/transport/curve.h"
 
-namespace starling::experiment {
+namespace starling::discovery {
 
 // Writes the key pair of a node as TOML, with mode 0600. It never overwrites a file, which may hold
 // the only copy of a key.
@@ -30,4 +30,4 @@ std::optional<KeyBook> key_book(const Config& config, std::uint32_t id);
 // Errors  as key_book().
 std::string describe_keys(const Config& config, std::uint32_t id);
 
-}  // namespace starling::experiment
+}  // namespace starling::discovery

@@ -2,10 +2,10 @@
 #include <set>
 
 #include "consensus/objectives/objective.h"
-#include "node/experiment/config.h"
-#include "node/experiment/options.h"
+#include "node/config/config.h"
+#include "node/config/options.h"
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 constexpr std::size_t kMostNames = 16;  // longer lists have a command of their own
@@ -104,4 +104,4 @@ std::string keys_page(std::string_view format) {
   return page;
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

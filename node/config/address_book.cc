@@ -1,14 +1,14 @@
-#include "node/experiment/address_book.h"
+#include "node/config/address_book.h"
 
 #include <algorithm>
 #include <charconv>
 
-#include "node/experiment/options.h"
+#include "node/config/options.h"
 #include "node/files/file.h"
 #include "node/transport/curve.h"
 #include "topology/text.h"
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 constexpr std::size_t kMaxIpcPath = 107;  // of sockaddr_un::sun_path
@@ -237,4 +237,4 @@ std::vector<NodeAddress> expand(const AddressPattern& pattern, std::uint32_t cou
   return read_address_book(nodes);
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

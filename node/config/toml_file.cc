@@ -1,4 +1,4 @@
-#include "node/experiment/toml_file.h"
+#include "node/config/toml_file.h"
 
 #include <toml++/toml.h>
 
@@ -7,7 +7,7 @@
 #include "node/cli/error.h"
 #include "topology/text.h"
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 constexpr std::size_t kMaxTomlBytes = 1 << 20;
@@ -135,4 +135,4 @@ FlatToml parse_toml(std::string_view text, const std::string& name, const std::s
   return std::move(reader.flat);
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

@@ -4,10 +4,10 @@
 #include <string_view>
 #include <vector>
 
-#include "node/experiment/config.h"
-#include "node/experiment/toml_file.h"
+#include "node/config/config.h"
+#include "node/config/toml_file.h"
 
-namespace starling::experiment {
+namespace starling::config {
 
 // An address in [[node]] listen: tcp://HOST:PORT or ipc://PATH. HOST is a name, an IPv4 address, or
 // an IPv6 address in brackets.
@@ -57,4 +57,4 @@ AddressPattern take_address_pattern(std::vector<RawEntry>& entries);
 // Errors  ConfigError as read_address_book().
 std::vector<NodeAddress> expand(const AddressPattern& pattern, std::uint32_t count);
 
-}  // namespace starling::experiment
+}  // namespace starling::config

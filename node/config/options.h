@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "consensus/program/settings.h"
-#include "node/experiment/toml_file.h"
+#include "node/config/toml_file.h"
 
-namespace starling::experiment {
+namespace starling::config {
 
 struct Config;
 
@@ -127,4 +127,4 @@ void complete_settings(Config& config);
 // "a b c" as a list of words.
 std::vector<std::string_view> split_words(std::string_view text);
 
-}  // namespace starling::experiment
+}  // namespace starling::config

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "node/transport/curve.h"
 
-namespace starling::experiment {
+namespace starling::discovery {
 
 // A shared folder in which the nodes of a run find each other, instead of an address book.
 //
@@ -71,4 +71,4 @@ void check_meeting(Config& config, const std::string& meet);
 // Any free port of this host, on all its addresses.
 std::string any_address();
 
-}  // namespace starling::experiment
+}  // namespace starling::discovery

@@ -11,9 +11,9 @@
 #include "consensus/program/settings.h"
 #include "node/cli/cli.h"
 #include "node/cli/error.h"
-#include "node/experiment/identity.h"
+#include "node/config/identity.h"
 
-namespace starling::experiment {
+namespace starling::config {
 
 // [local]: settings that may differ from node to node. The list of keys works like those of
 // consensus/program/settings.h.
@@ -119,6 +119,11 @@ Config load_config(const std::string& file, const std::vector<std::string>& set 
 // the same values.
 std::string print_config(const Config& config);
 
+// Linear models have an intercept, unless the settings refuse it.
+bool has_intercept(const ObjectiveSettings& settings);
+// Whether the settings ask for the mean or deviation of a column.
+bool needs_statistics(const ObjectiveSettings& settings);
+
 // Whether links are encrypted: the address book has public keys.
 bool encrypted(const Config& config);
 
@@ -156,4 +161,4 @@ bool print_asked(const Arguments& arguments, const std::function<Config()>& conf
 // Errors  ConfigError for another format.
 std::string keys_page(std::string_view format);
 
-}  // namespace starling::experiment
+}  // namespace starling::config

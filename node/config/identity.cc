@@ -1,4 +1,4 @@
-#include "node/experiment/identity.h"
+#include "node/config/identity.h"
 
 #include <unistd.h>
 
@@ -8,7 +8,7 @@
 
 #include "node/cli/error.h"
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 struct Launcher {
@@ -71,4 +71,4 @@ Identity::Value require_id(std::optional<std::uint64_t> given, const Identity& i
   return *identity.id;
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

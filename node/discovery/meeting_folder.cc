@@ -1,4 +1,4 @@
-#include "node/experiment/meeting_folder.h"
+#include "node/discovery/meeting_folder.h"
 
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -15,12 +15,12 @@
 #include <utility>
 
 #include "node/cli/error.h"
-#include "node/experiment/address_book.h"
-#include "node/experiment/options.h"
+#include "node/config/address_book.h"
+#include "node/config/options.h"
 #include "node/files/file.h"
 #include "node/transport/zmq_transport.h"
 
-namespace starling::experiment {
+namespace starling::discovery {
 namespace {
 
 constexpr std::uint64_t kMaxFileBytes = 64 << 10;
@@ -245,4 +245,4 @@ void check_meeting(Config& config, const std::string& meet) {
     config.shared.checksum = "header";
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::discovery

@@ -1,16 +1,17 @@
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 
 #include <algorithm>
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "node/experiment/address_book.h"
-#include "node/experiment/options.h"
+#include "consensus/objectives/objective.h"
+#include "node/config/address_book.h"
+#include "node/config/options.h"
 #include "node/files/file.h"
 
 extern char** environ;
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 constexpr std::uint64_t kMaxConfigBytes = 1 << 20;
@@ -162,6 +163,14 @@ Config load_config(const std::string& file, const std::vector<std::string>& set)
   return load_config(sources);
 }
 
+bool has_intercept(const ObjectiveSettings& settings) {
+  return find_objective(settings.kind)->loss_curvature > 0 && settings.intercept;
+}
+
+bool needs_statistics(const ObjectiveSettings& settings) {
+  return has_intercept(settings) || settings.scale == "standardize" || settings.missing == "mean";
+}
+
 bool encrypted(const Config& config) {
   return !config.nodes.empty() && !config.nodes.front().public_key.empty();
 }
@@ -245,4 +254,4 @@ std::map<std::string, std::string> shared_values(const Config& config) {
   return result;
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

@@ -6,7 +6,7 @@
 
 #include "modules.h"
 
-namespace starling::experiment {
+namespace starling::config {
 
 // A value as its source gives it, before the key is known.
 struct RawValue {
@@ -44,4 +44,4 @@ struct FlatToml {
 //         a key that needs quotes.
 FlatToml parse_toml(std::string_view text, const std::string& name, const std::string& folder);
 
-}  // namespace starling::experiment
+}  // namespace starling::config

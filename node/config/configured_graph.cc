@@ -1,9 +1,9 @@
-#include "node/experiment/configured_graph.h"
+#include "node/config/configured_graph.h"
 
 #include <algorithm>
 
 #include "node/cli/error.h"
-#include "node/experiment/options.h"
+#include "node/config/options.h"
 #include "node/files/file.h"
 #include "topology/directed_matrix.h"
 #include "topology/files/graph_file.h"
@@ -12,7 +12,7 @@
 #include "topology/schedule.h"
 #include "topology/weights/rules.h"
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 constexpr std::uint64_t kMaxGraphBytes = std::uint64_t{1} << 32;
@@ -140,4 +140,4 @@ void read_edge_weights(TopologySettings& t) {
   }
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

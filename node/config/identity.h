@@ -8,7 +8,7 @@
 
 #include "modules.h"
 
-namespace starling::experiment {
+namespace starling::config {
 
 // The id of this node and the number of nodes, as the program that started it tells them.
 struct Identity {
@@ -36,4 +36,4 @@ Identity find_identity();
 Identity::Value require_id(std::optional<std::uint64_t> given, const Identity& identity,
                            std::uint32_t nodes);
 
-}  // namespace starling::experiment
+}  // namespace starling::config

@@ -1,4 +1,4 @@
-#include "node/experiment/options.h"
+#include "node/config/options.h"
 
 #include <algorithm>
 #include <charconv>
@@ -9,7 +9,7 @@
 #include "node/cli/error.h"
 #include "topology/text.h"
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 template <class Number>
@@ -253,4 +253,4 @@ std::string exact_value(const Option& option, const std::string& canonical) {
   return text;
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

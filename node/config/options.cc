@@ -1,4 +1,4 @@
-#include "node/experiment/options.h"
+#include "node/config/options.h"
 
 #include <algorithm>
 #include <cctype>
@@ -10,14 +10,14 @@
 #include "consensus/robust/aggregator.h"
 #include "consensus/robust/attack.h"
 #include "node/cli/error.h"
-#include "node/experiment/config.h"
+#include "node/config/config.h"
 #include "topology/directed_matrix.h"
 #include "topology/generators.h"
 #include "topology/mixing_matrix.h"
 #include "topology/schedule.h"
 #include "topology/text.h"
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 constexpr std::string_view kOldNormalization =  // in two halves, for the spelling check
@@ -207,4 +207,4 @@ std::vector<RawEntry> environment_entries(const std::map<std::string, std::strin
   return entries;
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

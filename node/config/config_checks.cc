@@ -6,13 +6,12 @@
 #include "consensus/execution/requirements.h"
 #include "consensus/objectives/objective.h"
 #include "consensus/robust/aggregator.h"
-#include "node/experiment/config.h"
-#include "node/experiment/configured_graph.h"
-#include "node/experiment/experiment.h"
-#include "node/experiment/objective_library.h"
-#include "node/experiment/options.h"
+#include "node/config/config.h"
+#include "node/config/configured_graph.h"
+#include "node/config/device_name.h"
+#include "node/config/options.h"
 
-namespace starling::experiment {
+namespace starling::config {
 namespace {
 
 // "KEY = VALUE: ", as the value is written in a file.
@@ -357,4 +356,4 @@ Settings switched_settings(const Settings& now, const std::string& text) {
   return then;
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::config

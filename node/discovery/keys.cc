@@ -1,4 +1,4 @@
-#include "node/experiment/keys.h"
+#include "node/discovery/keys.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -9,11 +9,11 @@
 #include <span>
 
 #include "node/cli/error.h"
-#include "node/experiment/toml_file.h"
+#include "node/config/toml_file.h"
 #include "node/files/file.h"
 #include "node/transport/curve.h"
 
-namespace starling::experiment {
+namespace starling::discovery {
 
 namespace {
 
@@ -117,4 +117,4 @@ std::string describe_keys(const Config& config, std::uint32_t id) {
          std::to_string(id) + "'s secret key fits its public key" + changing;
 }
 
-}  // namespace starling::experiment
+}  // namespace starling::discovery

@@ -5,7 +5,7 @@
 #include "consensus/program/settings.h"
 #include "topology/schedule.h"
 
-namespace starling::experiment {
+namespace starling::config {
 
 struct ConfiguredTopology {
   Graph graph;                               // all links that the run uses
@@ -23,4 +23,4 @@ ConfiguredTopology configured_topology(const TopologySettings& settings);
 // Errors  ConfigError when there is no file, or when its weights do not average; it gives the edge.
 void read_edge_weights(TopologySettings& settings);
 
-}  // namespace starling::experiment
+}  // namespace starling::config
