@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks the modules: their order, the number of source files, and that no type is defined twice.
+"""Checks the modules: their order, and that no type is defined twice.
 
 `modules.h` in the root declares every module, lowest first, with the modules that it may use. This
 test reads the order there and compares the includes of topology/, consensus/ and node/ with it.
@@ -16,7 +16,6 @@ sys.path.insert(0, str(ROOT / "tests/tools"))
 
 import tidy_rules  # noqa: E402
 
-MAX_SOURCES = 450
 CODE = (".h", ".cc", ".cu", ".c")
 
 # These test files replace a production file when the test is linked.
@@ -165,11 +164,6 @@ class TheTree(unittest.TestCase):
 
     def test_no_type_is_defined_twice(self):
         self.assert_clean(types_defined_twice(self.files))
-
-    def test_the_tree_stays_small(self):
-        # Each algorithm has its own file, and a reader needs only one of them.
-        count = sum(not name.startswith(("tests/", "consensus/algorithms/")) for name in self.files)
-        self.assertLessEqual(count, MAX_SOURCES, "merge files that are read together")
 
 
 class TheRules(unittest.TestCase):

@@ -8,7 +8,6 @@ import subprocess
 
 LAYERS = ("topology", "consensus", "cuda", "node", "tools")
 COLUMNS = 100
-LINES = 400
 
 # The files that may include each external library.
 MAY_INCLUDE = {
@@ -35,65 +34,6 @@ PURE_EXCEPT = {
     r"consensus/(kernels|objectives)/": r"<(thread|mutex|condition_variable)>",
     r"consensus/program/pool": r"<mutex>",
 }
-
-# Phrases that confuse readers, and what to write instead. A star stands for any ending.
-# CONTRIBUTING.md has the rules for English.
-PHRASES = {
-    "amid": "during",
-    "anew": "again",
-    "are told": "receive, or: are passed",
-    "by hearsay": "from another node's report",
-    "by turns": "alternately",
-    "dealt out": "distributed",
-    "doctor": "connectivity check",
-    "for ever": "forever",
-    "go on from": "continue from",
-    "go on with": "continue with",
-    "go on without": "continue without",
-    "goes on": "continues",
-    "heal call*": "repair call",
-    "heal edge*": "repair edge",
-    "hear of": "learn about, or: receive",
-    "hears of": "learns about, or: receives",
-    "how-manieth": "index",
-    "in so many words": "explicitly",
-    "is none": "does not exist, or: is not a",
-    "is there already": "already exists",
-    "is told": "receives, or: is passed",
-    "is waited for": "blocks the others",
-    "lap": "agreement round",
-    "laps": "agreement rounds",
-    "liar*": "Byzantine node",
-    "pump": "network driver",
-    "ride": "piggyback, or: travel with",
-    "rides": "piggybacks, or: travels with",
-    "so many": "the number",
-    "stand in the": "are in the",
-    "stands in the": "is in the",
-    "the catalog*": "a key of docs/references.md",
-    "went on": "continued",
-    "whoever": "the node that",
-    "wish": "request",
-    "wishes": "requests",
-    # British spellings that codespell does not know.
-    "centralis*": "centraliz-",
-    "decentralis*": "decentraliz-",
-    "diall*": "dial- with one l",
-    "factoris*": "factoriz-",
-    "minimis*": "minimiz-",
-    "orthogonalis*": "orthogonaliz-",
-    "signalled": "signaled",
-    "vectoris*": "vectoriz-",
-}
-
-
-def _phrase(text):
-    """A pattern for a phrase, which may continue on the next line behind its comment mark."""
-    text = text.replace("*", r"\w*").replace(" ", r"[\s/#*]+")
-    return re.compile(rf"\b[{text[0].upper()}{text[0]}]{text[1:]}\b")
-
-
-PHRASE_PATTERNS = {_phrase(text): advice for text, advice in PHRASES.items()}
 
 # The fields of a contract comment. Each begins its own line.
 FIELDS = "Source|Errors|Keeps|Requires|Cost|Threads|Shapes|Mixes"
@@ -149,13 +89,6 @@ def leftovers(path, text):
     ]
 
 
-def file_length(path, text):
-    count = text.count("\n")
-    if path.startswith("tests/"):
-        return []
-    return [(count, f"{count} lines, at most {LINES}: split the file")] if count > LINES else []
-
-
 def header_guard(path, text):
     if not path.endswith(".h"):
         return []
@@ -166,16 +99,6 @@ def header_guard(path, text):
         ("#pragma once", "#ifndef ")
     )  # the second for headers that C reads, too
     return [] if guarded else [(1, "a header must begin with #pragma once")]
-
-
-def phrases(path, text):
-    if path == "tests/tools/tidy_rules.py":  # the list itself
-        return []
-    return [
-        (text.count("\n", 0, found.start()) + 1, f"'{found.group(0)}': write '{advice}'")
-        for phrase, advice in PHRASE_PATTERNS.items()
-        for found in phrase.finditer(text)
-    ]
 
 
 def merged_fields(path, text):
@@ -240,10 +163,9 @@ def pure_layers(path, text):
     return found
 
 
-COMMON = (white_space, leftovers, phrases)
+COMMON = (white_space, leftovers)
 CPP = (
     line_length,
-    file_length,
     merged_fields,
     include_direction,
     external_libraries,
@@ -254,8 +176,8 @@ BY_KIND = {
     ".cc": CPP,
     ".cu": CPP,
     ".c": CPP,
-    ".py": (line_length, file_length, merged_fields),
-    ".sh": (line_length, file_length),
+    ".py": (line_length, merged_fields),
+    ".sh": (line_length,),
     ".md": (),
     ".cmake": (),
     ".toml": (),

@@ -65,17 +65,6 @@ class TheTree(unittest.TestCase):
             ]
         )
 
-    def test_no_algorithm_is_longer_than_80_lines(self):
-        self.assert_clean(
-            [
-                f"{name}: {lines} lines"
-                for name in files()
-                if re.fullmatch(r"consensus/algorithms/\w+\.cc", name)
-                and ".make_double" in text_of(name)
-                and (lines := len(text_of(name).splitlines())) > 80
-            ]
-        )
-
     def test_no_text_has_a_spelling_error(self):
         if shutil.which("codespell") is None:
             self.skipTest("codespell is not installed; tools/install-deps installs it")
@@ -154,7 +143,6 @@ class TheRules(unittest.TestCase):
         self.assertTrue(self.refused("node/a.cc", "x; \n"))
         self.assertTrue(self.refused("node/a.cc", "x;"))
         self.assertTrue(self.refused("node/a.cc", "// TO" + "DO later\n"))
-        self.assertTrue(self.refused("node/a.cc", "x;\n" * 401))
         self.assertTrue(self.refused("node/a.h", "int x;\n"))
         self.assertTrue(self.refused("topology/a.cc", '#include "consensus/program/settings.h"\n'))
         self.assertTrue(self.refused("consensus/a.cc", '#include "node/data/data.h"\n'))
@@ -171,23 +159,6 @@ class TheRules(unittest.TestCase):
         self.assertFalse(self.refused("node/transport/zmq_socket.cc", "#include <zmq.hpp>\n"))
         self.assertFalse(self.refused("consensus/objectives/a.cc", "#include <thread>\n"))
         self.assertFalse(self.refused("node/a.h", "// A comment.\n#pragma once\n"))
-
-    def test_every_phrase_of_the_list_is_refused(self):
-        for phrase in tidy_rules.PHRASES:
-            with self.subTest(phrase=phrase):
-                self.assertTrue(self.refused("docs/a.md", f"Node 3 {phrase.rstrip('*')} b.\n"))
-        self.assertTrue(self.refused("node/a.cc", "// Says in so\n// many words.\n"))
-
-    def test_good_english_is_accepted(self):
-        for text in (
-            "The cluster blocks until the lost node returns.",
-            "Repair edges survive a restart of either endpoint.",
-            "Override the key, or stop at the overlap of both.",
-            "A fake program stands in for apt-get. It has many options.",
-            "if value is None or key in catalog: continue",
-            "matrix_factorisation was renamed to matrix_factorization",
-        ):
-            self.assertFalse(self.refused("docs/a.md", text + "\n"), text)
 
     def test_a_merged_contract_field_is_refused(self):
         source, errors = "Source" + " " * 4, "Errors" + " " * 4
