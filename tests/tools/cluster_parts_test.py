@@ -12,7 +12,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tools"))
 
-from launcher import results  # noqa: E402
+from launcher import slow_nodes  # noqa: E402
 from launcher.addresses import TcpAddresses  # noqa: E402
 from launcher.arguments import parse  # noqa: E402
 from launcher.cluster import cpu_options  # noqa: E402
@@ -207,26 +207,26 @@ class SlowNodes(unittest.TestCase):
             for node, time in enumerate(seconds)]}
 
     def test_the_advice_names_the_node_the_lost_time_and_the_setting(self):
-        advice = results.advice(self.summary([5, 5, 5, 50]), {})
+        advice = slow_nodes.advice(self.summary([5, 5, 5, 50]), {})
         for part in ("node 3 ", " 10 times", " 45 s", 'shared.synchrony.mode = "auto"'):
             self.assertIn(part, advice)
 
     def test_there_is_no_advice_without_a_slow_node_or_if_the_run_did_not_wait(self):
-        self.assertIsNone(results.advice(self.summary([5, 5, 5, 6]), {}))
+        self.assertIsNone(slow_nodes.advice(self.summary([5, 5, 5, 6]), {}))
         for mode in ("ssp", "auto"):
             config = {"shared": {"synchrony": {"mode": mode}}}
-            self.assertIsNone(results.advice(self.summary([5, 5, 5, 50]), config))
-        self.assertIsNone(results.advice({}, {}))
+            self.assertIsNone(slow_nodes.advice(self.summary([5, 5, 5, 50]), config))
+        self.assertIsNone(slow_nodes.advice({}, {}))
 
     def test_the_table_shows_the_oldest_gradients(self):
         summary = self.summary([5, 5, 5, 5, 5, 5, 5], {1: 2, 2: 4, 3: 16, 5: 3, 6: 0.8})
-        self.assertEqual(results.slow_node_rows(summary), [(
+        self.assertEqual(slow_nodes.rows(summary), [(
             "late gradients",
             "node 3: 8 steps old, at most 16; node 2: 2 steps old, at most 4; "
             "node 5: 1.5 steps old, at most 3; others: 1")])
-        self.assertEqual(results.slow_node_rows(self.summary([5, 5, 5])), [])
+        self.assertEqual(slow_nodes.rows(self.summary([5, 5, 5])), [])
         self.assertEqual(
-            results.slow_node_rows(self.summary([5, 5, 50])), [("waiting for node 2", "45 s")])
+            slow_nodes.rows(self.summary([5, 5, 50])), [("waiting for node 2", "45 s")])
 
 
 class Cpus(unittest.TestCase):

@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 from launcher import arguments as command_line
-from launcher import fault_proxy, fault_rules, results, run_folder
+from launcher import fault_proxy, fault_rules, results, run_folder, slow_nodes
 from launcher.addresses import make_keys, open_addresses
 from launcher.display import Display
 from launcher.nodes import Nodes, fates, worst_code
@@ -93,13 +93,13 @@ def report(
     table = results.rows(merged, results.known_optimum(config) if complete else None)
     if given.faults is not None:
         table.append(fault_proxy.table_row(given.out / "faults"))
-    table += more_rows(given, merged)
+    table += slow_nodes.rows(merged) + more_rows(given, merged)
     print(json.dumps(merged, indent=2) if given.json else results.as_text(table))
     try:
         title = config["shared"].get("name", "run")
         path = write_report(given.out, title, table, merged, failures, nodes)
         print(f"report: {path}", file=sys.stderr)
-        if advice := results.advice(merged, config):
+        if advice := slow_nodes.advice(merged, config):
             print(advice, file=sys.stderr)
     except OSError as error:
         complain(NAME, f"no report: {error.strerror}: '{error.filename}'")
