@@ -1,5 +1,6 @@
 # Every external library. Each has one module that may include it (tests/tools/tidy_rules.py).
 find_package(Threads REQUIRED)
+find_package(Boost 1.74 REQUIRED COMPONENTS program_options)
 find_package(Eigen3 3.4 REQUIRED NO_MODULE)
 find_package(spdlog REQUIRED)
 find_package(nlohmann_json 3 REQUIRED)
@@ -18,4 +19,3 @@ if(STARLING_TESTS)
 endif()
 # Only for the benchmarks: tools/install-deps --benchmarks
 find_package(benchmark QUIET)
-find_package(Boost 1.74 QUIET COMPONENTS program_options)

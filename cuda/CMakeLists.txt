@@ -34,4 +34,5 @@ target_link_options(starling_cuda PRIVATE LINKER:--exclude-libs,ALL)
 
 add_executable(starling_roofline EXCLUDE_FROM_ALL roofline.cc)  # a benchmark
 set_target_properties(starling_roofline PROPERTIES OUTPUT_NAME starling-roofline)
-target_link_libraries(starling_roofline PRIVATE starling_cuda_twins starling_cuda_kernels)
+target_link_libraries(starling_roofline PRIVATE starling_cuda_twins starling_cuda_kernels
+  Boost::program_options)

@@ -9,6 +9,7 @@
 #include <cuda_runtime.h>
 
 #include <algorithm>
+#include <boost/program_options.hpp>
 #include <cstdio>
 #include <cstdlib>
 #include <functional>
@@ -268,7 +269,20 @@ int run(int index) {
 }  // namespace starling::cuda
 
 int main(int argc, char** argv) try {
-  return starling::cuda::run(argc > 1 ? std::atoi(argv[1]) : 0);
+  namespace po = boost::program_options;
+  int device = 0;
+  po::options_description options;
+  options.add_options()("device", po::value(&device));
+  po::positional_options_description positional;
+  positional.add("device", 1);
+  po::variables_map given;
+  po::store(po::command_line_parser(argc, argv).options(options).positional(positional).run(),
+            given);
+  po::notify(given);
+  return starling::cuda::run(device);
+} catch (const boost::program_options::error&) {
+  std::fprintf(stderr, "usage: roofline [N]\n");
+  return 2;
 } catch (const std::exception& error) {
   std::fprintf(stderr, "roofline: %s\n", error.what());
   return 1;

@@ -1,4 +1,8 @@
 starling_module(cli SMALL USES program)
+# Without the macros of Boost's target: other modules use the precompiled header of this one, and
+# g++ refuses it if their macros differ.
+target_include_directories(starling_cli SYSTEM PRIVATE ${Boost_INCLUDE_DIRS})
+target_link_libraries(starling_cli INTERFACE $<LINK_ONLY:Boost::program_options>)
 starling_module(files SMALL USES cli execution LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(data USES cli objectives LIBRARIES ZLIB::ZLIB libcsv)
 starling_module(transport USES cli LIBRARIES cppzmq PkgConfig::sodium)

@@ -3,6 +3,6 @@ add_subdirectory(plan)
 add_subdirectory(sim)
 add_subdirectory(starling)
 add_subdirectory(topology)
-if(benchmark_FOUND AND Boost_FOUND)
+if(benchmark_FOUND)
   add_subdirectory(bench EXCLUDE_FROM_ALL)  # tools/build release starling-bench
 endif()

@@ -3,6 +3,9 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <boost/program_options/cmdline.hpp>
+#include <boost/program_options/options_description.hpp>
+#include <boost/program_options/parsers.hpp>
 #include <charconv>
 #include <cmath>
 #include <cstdio>
@@ -14,6 +17,8 @@
 namespace starling::cli {
 namespace {
 
+namespace po = boost::program_options;
+
 const CliOption* find(const std::vector<CliOption>& options, std::string_view word) {
   if (word == "-h") word = "--help";
   if (word == "-V") word = "--version";
@@ -22,12 +27,14 @@ const CliOption* find(const std::vector<CliOption>& options, std::string_view wo
   return nullptr;
 }
 
-[[noreturn]] void refuse_unknown(const std::string& word, const std::vector<CliOption>& options) {
+[[noreturn]] void refuse_unknown(const std::string& given, const std::vector<CliOption>& options) {
+  const std::string word = given.substr(0, given.find('='));
   std::vector<std::string> names;
   for (const CliOption& option : options) names.push_back("--" + option.name);
   const std::vector<std::string_view> views(names.begin(), names.end());
-  throw ConfigError("unknown option " + printable(word) + did_you_mean(word, views) +
-                    "; --help lists the options");
+  throw UnknownOption("unknown option " + printable(word) + did_you_mean(word, views) +
+                          "; --help lists the options",
+                      word);
 }
 
 [[noreturn]] void refuse_value(std::string_view name, const std::string& text,
@@ -36,34 +43,80 @@ const CliOption* find(const std::vector<CliOption>& options, std::string_view wo
                     expected);
 }
 
+[[noreturn]] void refuse_missing_value(const CliOption& option) {
+  const std::string name = "--" + option.name;
+  throw ConfigError(name + " needs a value: " + name + " " + option.argument);
+}
+
+// Boost refuses "--name=", which a script writes if its variable is empty.
+std::vector<po::option> take_empty_value(std::vector<std::string>& words) {
+  const std::string word = words.front();
+  if (!word.starts_with("--") || word.find('=') != word.size() - 1) return {};
+  words.erase(words.begin());
+  po::option option(word.substr(2, word.size() - 3), {""});
+  option.original_tokens = {word};
+  return {option};
+}
+
+std::vector<po::option> parse_options(const std::vector<CliOption>& options,
+                                      const std::vector<std::string>& given,
+                                      Arguments::Until until) try {
+  po::options_description description;
+  for (const CliOption& option : options) {
+    std::string names = option.name;
+    if (names == "help") names += ",h";
+    if (names == "version") names += ",V";
+    if (option.argument.empty())
+      description.add_options()(names.c_str(), "");
+    else
+      description.add_options()(names.c_str(), new po::untyped_value(), "");
+  }
+  const auto extra_style = [until](std::vector<std::string>& words) {
+    // Boost takes all that follows "--" as words. It also passes each value of an option through
+    // here, as a single word, which must stay as it is.
+    if (until == Arguments::Until::subcommand && words.size() > 1 && !words[0].starts_with('-'))
+      words.insert(words.begin(), "--");
+    return take_empty_value(words);
+  };
+  // The full name is required: an abbreviation could become ambiguous in a later version.
+  namespace style = po::command_line_style;
+  return po::command_line_parser(given)
+      .options(description)
+      .style(style::unix_style & ~style::allow_guessing & ~style::allow_sticky)
+      .extra_style_parser(extra_style)
+      .run()
+      .options;
+} catch (const po::unknown_option& error) {
+  refuse_unknown(error.get_option_name(), options);
+} catch (const po::invalid_command_line_syntax& error) {
+  const CliOption* const option = find(options, error.get_option_name());
+  if (!option) refuse_unknown(error.get_option_name(), options);
+  if (option->argument.empty()) throw ConfigError("--" + option->name + " takes no value");
+  refuse_missing_value(*option);
+} catch (const po::error& error) {
+  throw ConfigError(printable(error.what()) + "; --help lists the options");
+}
+
 }  // namespace
 
-Arguments Arguments::parse(const CliProgram& program, const std::vector<std::string>& given) {
+Arguments Arguments::parse(const CliProgram& program, const std::vector<std::string>& given,
+                           Until until) {
   const auto options = cli_options(program);
   Arguments arguments;
-  for (std::size_t k = 0; k < given.size(); ++k) {
-    const std::string& word = given[k];
-    if (word.size() < 2 || !word.starts_with('-')) {
-      arguments.words_.push_back(word);
+  for (const po::option& parsed : parse_options(options, given, until)) {
+    const std::vector<std::string>& tokens = parsed.original_tokens;
+    if (parsed.string_key.empty() && parsed.value == tokens) {
+      arguments.words_.push_back(tokens.at(0));
       continue;
     }
-    const auto equals = word.find('=');
-    // The full name is required: an abbreviation could become ambiguous in a later version.
-    const CliOption* const option = find(options, word.substr(0, equals));
-    if (!option) refuse_unknown(word.substr(0, equals), options);
-    const std::string name = "--" + option->name;
-    std::string value;
-    if (option->argument.empty() && equals != std::string::npos)
-      throw ConfigError(name + " takes no value");
-    if (equals != std::string::npos)
-      value = word.substr(equals + 1);
-    else if (!option->argument.empty() && (++k == given.size() || find(options, given[k])))
-      throw ConfigError(name + " needs a value: " + name + " " + option->argument);
-    else if (!option->argument.empty())
-      value = given[k];
+    const CliOption* const option = find(options, "--" + parsed.string_key);
+    if (!option) refuse_unknown(tokens.at(0), options);
+    // Boost takes the next word as the value even if it is a long option.
+    if (tokens.size() > 1 && find(options, tokens[1])) refuse_missing_value(*option);
     auto& values = arguments.values_[option->name];
-    if (!values.empty() && !option->repeated) throw ConfigError(name + " is given twice");
-    values.push_back(value);
+    if (!values.empty() && !option->repeated)
+      throw ConfigError("--" + option->name + " is given twice");
+    values.push_back(parsed.value.empty() ? "" : parsed.value[0]);
   }
   return arguments;
 }

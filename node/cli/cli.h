@@ -33,12 +33,24 @@ struct CliProgram {
   std::vector<std::pair<std::string, std::string>> versions;  // of libraries, by name
 };
 
-// A parsed command line.
+// An option that the program does not have.
+struct UnknownOption : ConfigError {
+  UnknownOption(const std::string& message, std::string given)
+      : ConfigError(message), option(std::move(given)) {}
+  std::string option;  // with its dashes, without a value
+};
+
+// A command line, parsed by Boost.Program_options.
 class Arguments {
  public:
+  // With `subcommand`, the first word that is no option ends the parsing. Then words() holds this
+  // word and all later ones unchanged.
+  enum class Until { end, subcommand };
+
   // Errors  ConfigError: an unknown option, with the nearest name; an option given twice; a missing
   //         or unexpected value.
-  static Arguments parse(const CliProgram& program, const std::vector<std::string>& words);
+  static Arguments parse(const CliProgram& program, const std::vector<std::string>& words,
+                         Until until = Until::end);
 
   bool has(std::string_view name) const;
   std::optional<std::string> value(std::string_view name) const;

@@ -7,6 +7,7 @@
 #include <dlfcn.h>
 
 #include <algorithm>
+#include <boost/program_options.hpp>
 #include <cmath>
 #include <cstdio>
 #include <limits>
@@ -294,7 +295,18 @@ int run(const char* path) {
 }  // namespace starling::tests
 
 int main(int argc, char** argv) try {
-  if (argc == 2) return starling::tests::run(argv[1]);
+  namespace po = boost::program_options;
+  std::string library;
+  po::options_description options;
+  options.add_options()("library", po::value(&library)->required());
+  po::positional_options_description positional;
+  positional.add("library", 1);
+  po::variables_map given;
+  po::store(po::command_line_parser(argc, argv).options(options).positional(positional).run(),
+            given);
+  po::notify(given);
+  return starling::tests::run(library.c_str());
+} catch (const boost::program_options::error&) {
   std::fprintf(stderr, "usage: twins LIBRARY\n");
   return 2;
 } catch (const std::exception& error) {

@@ -64,6 +64,28 @@ TEST(CommandLine, RefusesMistakesWithTheOption) {
   EXPECT_EQ(complaint({"--check=1"}), "--check takes no value");
 }
 
+TEST(CommandLine, AValueMayBeEmptyOrLookLikeAName) {
+  EXPECT_EQ(parse({"--config=", "list"}).value("config"), "");
+  EXPECT_EQ(parse({"--set=x="}).value("set"), "x=");
+  for (const char* value : {"", "-", "--", "-1", "check", "--other", "--other="})
+    EXPECT_EQ(parse({"--config", value, "list"}).value("config"), value);
+  EXPECT_EQ(parse({"-", "", "--", "--check"}).words(),
+            (std::vector<std::string>{"-", "", "--check"}));
+  EXPECT_EQ(complaint({"--check="}), "--check takes no value");
+  EXPECT_EQ(complaint({"--config", "-h"}), "--config needs a value: --config FILE");
+  for (const char* word : {"--other=", "--=", "--=x", "-xyz", "-1"})
+    EXPECT_THROW(parse({word}), UnknownOption) << word;
+}
+
+TEST(CommandLine, LeavesTheWordsOfASubcommandUnchanged) {
+  const auto arguments =
+      Arguments::parse(program(), {"--config", "check", "run", "--other=", "--", "-h"},
+                       Arguments::Until::subcommand);
+  EXPECT_EQ(arguments.value("config"), "check");
+  EXPECT_EQ(arguments.words(), (std::vector<std::string>{"run", "--other=", "--", "-h"}));
+  EXPECT_FALSE(arguments.has("help"));
+}
+
 TEST(CommandLine, NumbersAreStrict) {
   EXPECT_EQ(parse({"--nodes", "7"}).integer("nodes", 1, 9), 7u);
   EXPECT_EQ(parse({"--nodes", "0.5"}).real("nodes", 0, 1), 0.5);

@@ -87,6 +87,7 @@ class Packages(unittest.TestCase):
         names = {need.split()[0] for need in needs.split(", ")}
         others = {name for name in names if not name.startswith(("lib", "zlib"))}
         self.assertEqual(others, {"python3"})
+        self.assertIn("libboost-program-options", needs)
         self.assertFalse([name for name in names if name.endswith("-dev")])
 
     def test_every_subcommand_has_a_manual_page(self):

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+import unittest.mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CHECK = ROOT / "tools/gpu-check"
@@ -43,6 +44,13 @@ class GpuCheck(unittest.TestCase):
     def test_the_error_names_what_is_missing(self):
         self.refused("unknown option '--gpu'", "--gpu")
         self.refused("cannot find nvcc at /nowhere/nvcc", "--nvcc", "/nowhere/nvcc")
+
+    def test_the_error_names_a_missing_boost_library(self):
+        compiler = self.folder / "compiler"
+        compiler.write_text('#!/bin/sh\ncat\ncase "$*" in *-lboost*) exit 1 ;; esac\n', "utf-8")
+        compiler.chmod(0o755)
+        with unittest.mock.patch.dict("os.environ", CXX=str(compiler)):
+            self.refused("libboost_program_options; use --library DIR", "--nvcc", compiler)
 
     def test_every_source_that_it_compiles_exists(self):
         patterns = re.findall(r"[\w/*]+\.(?:cc|cu)\b", CHECK.read_text("utf-8"))

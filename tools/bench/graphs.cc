@@ -21,6 +21,7 @@
 #include <string_view>
 #include <vector>
 
+#include "node/cli/cli.h"
 #include "tools/bench/bench.h"
 #include "topology/generators.h"
 #include "topology/mixing_matrix.h"
@@ -38,7 +39,7 @@ double seconds_since(Clock::time_point start) {
 
 struct Options {
   std::uint64_t nodes = 1'000'000;
-  std::string_view kind;
+  std::string kind;
 };
 
 // Reads --nodes N and --kind KIND. Returns nothing after printing an error.
@@ -47,22 +48,30 @@ std::optional<Options> parse(int argc, char** argv, std::uint64_t least, std::ui
     std::fprintf(stderr, "starling-bench %s: %s\n", argv[0], why.c_str());
     return std::nullopt;
   };
+  const auto unknown = [&](const std::string& name) {
+    return refuse("unknown option '" + name + "'; allowed: --nodes N --kind KIND");
+  };
+  CliProgram program;
+  program.options = {{"nodes", "N", "", true}, {"kind", "KIND", "", true}};
+  Arguments arguments;
+  try {
+    arguments = Arguments::parse(program, {argv + 1, argv + argc});
+  } catch (const UnknownOption& error) {
+    return unknown(error.option);
+  } catch (const ConfigError& error) {
+    return refuse(error.what());
+  }
+  if (!arguments.words().empty()) return unknown(arguments.words()[0]);
+  for (const std::string name : {"help", "version"})
+    if (arguments.has(name)) return unknown("--" + name);
   Options options;
-  for (int k = 1; k < argc; k += 2) {
-    const std::string name = argv[k];
-    if (name != "--nodes" && name != "--kind")
-      return refuse("unknown option '" + name + "'; allowed: --nodes N --kind KIND");
-    if (k + 1 == argc) return refuse(name + " needs a value");
-    const std::string_view value = argv[k + 1];
-    if (name == "--kind") {
-      options.kind = value;
-      continue;
-    }
+  options.kind = arguments.value("kind").value_or("");
+  for (const std::string& value : arguments.values("nodes")) {
     const char* const last = value.data() + value.size();
     const auto [end, error] = std::from_chars(value.data(), last, options.nodes);
     if (error != std::errc{} || end != last || options.nodes < least || options.nodes > most)
-      return refuse("--nodes = '" + std::string(value) + "'; allowed: " + std::to_string(least) +
-                    " to " + std::to_string(most));
+      return refuse("--nodes = '" + value + "'; allowed: " + std::to_string(least) + " to " +
+                    std::to_string(most));
   }
   return options;
 }

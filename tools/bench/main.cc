@@ -2,14 +2,15 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
 #include <string>
-#include <string_view>
 #include <vector>
 
+#include "node/cli/cli.h"
 #include "tools/bench/bench.h"
 
 namespace {
@@ -47,30 +48,44 @@ int script(const char* file, int argc, char** argv) {
   return 1;
 }
 
+int refuse(const std::string& command) {
+  std::fprintf(stderr,
+               "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
+               "spectra hogwild gradient training slow-node slow-link waiting bounds\n",
+               command.c_str());
+  return 2;
+}
+
 }  // namespace
 
-int main(int argc, char** argv) {
-  const std::string_view command = argc > 1 ? argv[1] : "";
-  if (command == "kernel") return starling::tools::bench_kernel(argc - 1, argv + 1);
-  if (command == "schedules") return starling::tools::bench_schedules(argc - 1, argv + 1);
-  if (command == "spectra") return starling::tools::bench_spectra(argc - 1, argv + 1);
-  if (command == "exchange") return script("/exchange.py", argc - 2, argv + 2);
-  if (command == "hogwild") return script("/hogwild.py", argc - 2, argv + 2);
-  if (command == "gradient") return script("/gradient.py", argc - 2, argv + 2);
-  if (command == "training") return script("/training.py", argc - 2, argv + 2);
-  if (command == "slow-link") return script("/slow_link.py", argc - 2, argv + 2);
-  if (command == "slow-node") return script("/slow_node.py", argc - 2, argv + 2);
-  if (command == "waiting") return script("/waiting.py", argc - 2, argv + 2);
-  if (command == "bounds") return script("/bounds.py", argc - 2, argv + 2);
-  if (command == "--help" || command == "-h") return std::fputs(kUsage, stdout) < 0;
-  if (command == "--version") return std::puts("starling " STARLING_VERSION) < 0;
-  if (command.empty()) {
+int main(int argc, char** argv) try {
+  using starling::cli::Arguments;
+  const auto arguments =
+      Arguments::parse({}, {argv + std::min(argc, 1), argv + argc}, Arguments::Until::subcommand);
+  if (arguments.has("help")) return std::fputs(kUsage, stdout) < 0;
+  if (arguments.has("version")) return std::puts("starling " STARLING_VERSION) < 0;
+  if (arguments.words().empty()) {
     std::fputs(kUsage, stderr);
-  } else {
-    std::fprintf(stderr,
-                 "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
-                 "spectra hogwild gradient training slow-node slow-link waiting bounds\n",
-                 argv[1]);
+    return 2;
   }
+  const std::string& command = arguments.words()[0];
+  const int count = static_cast<int>(arguments.words().size());
+  char** const words = argv + argc - count;
+  if (command == "kernel") return starling::tools::bench_kernel(count, words);
+  if (command == "schedules") return starling::tools::bench_schedules(count, words);
+  if (command == "spectra") return starling::tools::bench_spectra(count, words);
+  if (command == "exchange") return script("/exchange.py", count - 1, words + 1);
+  if (command == "hogwild") return script("/hogwild.py", count - 1, words + 1);
+  if (command == "gradient") return script("/gradient.py", count - 1, words + 1);
+  if (command == "training") return script("/training.py", count - 1, words + 1);
+  if (command == "slow-link") return script("/slow_link.py", count - 1, words + 1);
+  if (command == "slow-node") return script("/slow_node.py", count - 1, words + 1);
+  if (command == "waiting") return script("/waiting.py", count - 1, words + 1);
+  if (command == "bounds") return script("/bounds.py", count - 1, words + 1);
+  return refuse(command);
+} catch (const starling::cli::UnknownOption& error) {
+  return refuse(error.option);
+} catch (const starling::cli::ConfigError& error) {
+  std::fprintf(stderr, "starling-bench: %s\n", error.what());
   return 2;
 }

@@ -7,4 +7,4 @@ file(RELATIVE_PATH target ${PROJECT_BINARY_DIR}/share/starling ${PROJECT_SOURCE_
 file(CREATE_LINK ${target} ${PROJECT_BINARY_DIR}/${scripts} SYMBOLIC)
 target_compile_definitions(starling PRIVATE STARLING_SCRIPTS="../${scripts}/")
 starling_compile(starling SMALL)
-target_link_libraries(starling PRIVATE starling::topology)
+target_link_libraries(starling PRIVATE starling::cli)

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "node/cli/cli.h"
 #include "tools/starling/completion.h"
 #include "topology/text.h"
 
@@ -106,16 +107,20 @@ int print_completion_script(const std::vector<std::string>& words) {
 
 }  // namespace
 
-int main(int argc, char** argv) {
-  std::vector<std::string> words(argv + std::min(argc, 1), argv + argc);
+int main(int argc, char** argv) try {
+  using starling::cli::Arguments;
+  const auto arguments =
+      Arguments::parse({}, {argv + std::min(argc, 1), argv + argc}, Arguments::Until::subcommand);
+  if (arguments.has("version")) return start(*find("node"), {"--version"});
+  std::vector<std::string> words = arguments.words();
+  if (arguments.has("help")) words.insert(words.begin(), "help");
   if (words.empty()) {
     print_help(stderr);
     return 2;
   }
   const std::string name = words[0];
   words.erase(words.begin());
-  if (name == "--version") return start(*find("node"), {name});
-  if (name == "help" || name == "--help" || name == "-h") {
+  if (name == "help") {
     if (words.empty()) {
       print_help(stdout);
       return 0;
@@ -132,4 +137,9 @@ int main(int argc, char** argv) {
   }
   const Subcommand* command = find(name);
   return command ? start(*command, words) : refuse(name);
+} catch (const starling::cli::UnknownOption& error) {
+  return refuse(error.option);
+} catch (const starling::cli::ConfigError& error) {
+  std::fprintf(stderr, "starling: %s\n", error.what());
+  return 2;
 }
