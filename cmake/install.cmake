@@ -9,8 +9,7 @@
 # libraries  what the programs need from Debian, for other systems: only in the .tar.gz
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)  # do not build the tests first
 
-set(programs starling starling_node_program starling-model starling-sim starling-sim-network
-  starling-topology)
+set(programs starling starling_node_program starling-model starling-sim starling-topology)
 add_custom_target(starling_install DEPENDS ${programs} starling_library)  # all that is installed
 set_target_properties(${programs} PROPERTIES INSTALL_RPATH "$ORIGIN/../lib/starling")
 set_target_properties(starling_library PROPERTIES
@@ -21,6 +20,8 @@ foreach(target ${programs} starling_library)
 endforeach()
 install(TARGETS ${programs} RUNTIME_DEPENDENCY_SET programs
   RUNTIME DESTINATION bin COMPONENT runtime)
+install(PROGRAMS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/starling-sim-network  # a link
+  DESTINATION bin COMPONENT runtime)
 install(RUNTIME_DEPENDENCY_SET programs
   PRE_EXCLUDE_REGEXES "^lib(c|m|dl|rt|pthread|resolv)\\.so" "^ld-linux"
   LIBRARY DESTINATION lib/starling COMPONENT libraries EXCLUDE_FROM_ALL)

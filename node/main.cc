@@ -7,8 +7,6 @@
 #include <string_view>
 
 #include <pthread.h>
-#include <sys/syscall.h>
-#include <unistd.h>
 #include "node/cli/cli.h"
 #include "node/config/identity.h"
 #include "node/discovery/meeting_folder.h"
@@ -128,16 +126,6 @@ int body(const Arguments& arguments) {
 
 }  // namespace
 }  // namespace starling::tools
-
-// libzmq asks for the process id at every signal between its threads, to notice a fork. In a round
-// with small vectors, these system calls are a visible share of the time. So this program, but not
-// the library, remembers the id.
-extern "C" pid_t getpid() noexcept {
-  static long id = syscall(SYS_getpid);
-  [[maybe_unused]] static const int after_fork =
-      pthread_atfork(nullptr, nullptr, [] { id = syscall(SYS_getpid); });
-  return static_cast<pid_t>(id);
-}
 
 int main(int argc, char** argv) {
   using namespace starling::tools;

@@ -9,10 +9,12 @@ add_library(starling::network_tool ALIAS starling_network_tool)
 starling_compile(starling_network_tool SMALL)
 target_link_libraries(starling_network_tool PUBLIC starling::sim_tool starling::simulation)
 
-add_executable(starling-sim main.cc start_network.cc)
+add_executable(starling-sim main.cc)
 starling_compile(starling-sim SMALL)
-target_link_libraries(starling-sim PRIVATE starling::sim_tool)
+target_link_libraries(starling-sim PRIVATE starling::network_tool)
 
-add_executable(starling-sim-network main.cc)
-starling_compile(starling-sim-network SMALL)
-target_link_libraries(starling-sim-network PRIVATE starling::network_tool)
+# Scripts for earlier releases may call the simulator by this name.
+add_custom_command(TARGET starling-sim POST_BUILD
+  COMMAND ${CMAKE_COMMAND} -E create_symlink starling-sim
+          ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/starling-sim-network)
+add_custom_target(starling-sim-network DEPENDS starling-sim)

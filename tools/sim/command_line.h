@@ -16,9 +16,6 @@ Config configuration(const Arguments& arguments, std::optional<std::uint64_t> no
 void print(const Arguments& arguments, const Json& summary);
 
 // starling-sim --executor network. Returns the exit code.
-//
-// Two programs share main.cc. starling-sim-network contains the simulated network, which takes long
-// to compile. starling-sim starts that program here, so the first run of Starling does not need it.
 int run_network(const Arguments& arguments);
 
 }  // namespace starling::tools
