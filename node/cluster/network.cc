@@ -10,11 +10,7 @@ namespace starling::cluster {
 
 namespace {
 using std::chrono::milliseconds;
-constexpr Instant kMinBackoff = milliseconds(50), kMaxBackoff = std::chrono::seconds(5);
-constexpr Instant kHandshakeTimeout = std::chrono::seconds(3);
 constexpr Instant kPaused = milliseconds(600);  // after a longer gap, this node did not run
-constexpr Instant kChangesSpan = std::chrono::seconds(20);
-constexpr int kMostDoublings = 6;  // of the pause after an expulsion
 }  // namespace
 
 Network::Network(NetworkOptions options, ClusterState& state, Transport& transport)
@@ -22,11 +18,8 @@ Network::Network(NetworkOptions options, ClusterState& state, Transport& transpo
       state_(state),
       signatures_(options_.self, options_.keys),
       transport_(transport) {
-  for (NodeId peer : state.graph().neighbors(options_.self)) {
-    auto edge = std::make_unique<Edge>(Link(options_.self, peer, options_.limits));
-    edge->we_dial = options_.self < peer;
-    edges_.push_back(std::move(edge));
-  }
+  for (NodeId peer : state.graph().neighbors(options_.self))
+    edges_.push_back(std::make_unique<Edge>(options_, peer));
 }
 
 void Network::start() {
@@ -130,8 +123,7 @@ void Network::take_addresses(AddressUpdate update) {
     const NodeId peer = edge->link.peer();
     if (options_.endpoints[peer] == update.endpoints[peer]) continue;
     stop_dialing(*edge);
-    edge->redial_at = Instant(0);
-    edge->backoff = Instant(0);
+    edge->dialer.restart(Instant(0));
   }
   options_.endpoints = std::move(update.endpoints);
   if (update.shared) options_.shared = std::move(*update.shared);
@@ -142,38 +134,31 @@ void Network::take_addresses(AddressUpdate update) {
 void Network::dial_edges() {
   for (auto& edge : edges_) {
     if (!may_dial(*edge) || edge->connection || edge->over || edge->done_acknowledged ||
-        last_poll_ < std::max(edge->redial_at, edge->admitted_at))
+        edge->dialer.pauses(last_poll_) || !edge->admission.admits(last_poll_))
       continue;
     if (options_.endpoints[edge->link.peer()].empty()) {
       edge->last_error = "its address is not known yet";
       continue;
     }
-    if (edge->dialing && last_poll_ < edge->dial_ends) continue;
+    if (edge->dialer.awaits_answer(last_poll_)) continue;
     stop_dialing(*edge);
     dial(*edge);
   }
 }
 
-// Pauses between attempts double. While the edge is up, attempts and pauses stay short, so that
-// another connection can save it within the grace.
 void Network::dial(Edge& edge) {
-  edge.dialing = transport_.dial(options_.endpoints[edge.link.peer()]);
-  by_connection_[edge.dialing] = &edge;
-  const bool up = state_of(edge).up();
-  const Instant most = up ? options_.grace / 8 : kMaxBackoff;
-  edge.backoff = std::clamp(2 * edge.backoff, kMinBackoff, std::max(kMinBackoff, most));
   RandomStream jitter(options_.seed, Purpose::jitter, options_.self,
                       static_cast<std::uint32_t>(++num_nonces_));
-  const Instant now = transport_.now();
-  edge.dial_ends = now + (up ? std::min(kHandshakeTimeout, options_.grace / 2) : kHandshakeTimeout);
-  edge.redial_at =
-      now + std::chrono::duration_cast<Instant>(edge.backoff * (0.75 + 0.5 * jitter.uniform()));
+  const ConnectionId attempt =
+      edge.dialer.dial(transport_, options_.endpoints[edge.link.peer()], state_of(edge).up(),
+                       options_.grace, jitter.uniform());
+  by_connection_[attempt] = &edge;
 }
 
 void Network::stop_dialing(Edge& edge) {
-  if (!edge.dialing) return;
-  by_connection_.erase(edge.dialing);
-  transport_.close(std::exchange(edge.dialing, 0));
+  if (!edge.dialer.attempt()) return;
+  by_connection_.erase(edge.dialer.attempt());
+  transport_.close(edge.dialer.give_up());
 }
 
 void Network::closed(ConnectionId connection, const std::string& reason) {
@@ -181,16 +166,15 @@ void Network::closed(ConnectionId connection, const std::string& reason) {
   if (!edge) return;
   by_connection_.erase(connection);
   edge->last_error = reason;
-  if (edge->dialing == connection) {
-    edge->dialing = 0;
+  if (edge->dialer.attempt() == connection) {
+    edge->dialer.give_up();
     // This call only served to acknowledge the DONE of the peer. The peer has ended.
     edge->over |= edge->done.has_value();
   }
   if (edge->connection == connection) {
     edge->connection = 0;
     edge->session = 0;
-    edge->redial_at = transport_.now();
-    edge->backoff = Instant(0);
+    edge->dialer.restart(transport_.now());
   }
 }
 
@@ -200,8 +184,7 @@ void Network::drop_session(Edge& edge, const std::string& reason) {
   transport_.close(std::exchange(edge.connection, 0));
   edge.session = 0;
   edge.last_error = reason;
-  edge.redial_at = transport_.now();
-  edge.backoff = Instant(0);
+  edge.dialer.restart(transport_.now());
 }
 
 void Network::end_session(NodeId peer, const std::string& reason) {
@@ -249,8 +232,7 @@ void Network::explain(Edge& edge, const std::string& reason) {
 void Network::expel(NodeId peer, const std::string& reason) {
   Edge* const edge = edge_to(peer);
   if (!edge) return;
-  const Instant pause = options_.grace * (1 << std::min(edge->num_expulsions++, kMostDoublings));
-  edge->admitted_at = transport_.now() + pause;
+  const Instant pause = edge->admission.expel(transport_.now());
   edge->done.reset();
   note("node " + std::to_string(peer) + " is kept out for " +
        std::to_string(std::chrono::ceil<std::chrono::seconds>(pause).count()) + " s: " + reason);
@@ -259,12 +241,9 @@ void Network::expel(NodeId peer, const std::string& reason) {
   mark_down(*edge, Cause::failed, reason);
 }
 
-void Network::count_change(Edge& edge, Changes& changes, std::size_t most, const char* reason) {
-  const Instant now = transport_.now();
-  if (now - changes.since > kChangesSpan) changes = {now, 0};
-  if (++changes.count <= most + state_.graph().neighbors(edge.link.peer()).size()) return;
-  changes = {now, 0};
-  expel(edge.link.peer(), reason);
+void Network::count_change(Edge& edge, Admission::Change change, const char* reason) {
+  const std::size_t edges = state_.graph().neighbors(edge.link.peer()).size();
+  if (!edge.admission.count(change, edges, transport_.now())) expel(edge.link.peer(), reason);
 }
 
 std::vector<std::pair<NodeId, DoneBody>> Network::endings() const {
@@ -331,8 +310,8 @@ bool Network::finished() const {
     if (!edge->session) {
       // The end that dials continues until the other end acknowledges or refuses, because the other
       // end may still wait for DONE.
-      if (edge->done && (!edge->we_dial || edge->over)) continue;
-      if (!state_of(*edge).up() && !edge->dialing) continue;
+      if (edge->done && (!edge->dialer.we_dial() || edge->over)) continue;
+      if (!state_of(*edge).up() && !edge->dialer.attempt()) continue;
     }
     if (edge->silence.silent_for(last_poll_) >
         edge->silence.limit(options_.grace, options_.grace_max))

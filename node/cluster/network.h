@@ -10,6 +10,8 @@
 #include <utility>
 #include <vector>
 
+#include "node/cluster/admission.h"
+#include "node/cluster/dialer.h"
 #include "node/cluster/link.h"
 #include "node/cluster/messages.h"
 #include "node/cluster/signatures.h"
@@ -62,13 +64,6 @@ struct AddressUpdate {
   bool signs = false;  // whether these keys also sign the cluster state
 };
 
-// Changes of the view that one neighbor may cause within 20 s, with new sessions or with reports
-// about its edges, in addition to one per edge. An honest node reports what its neighbors cause, so
-// the second limit is larger.
-inline constexpr std::size_t kMostSessions = 12, kMostReports = 200;
-// The same for requests and announcements of switches, and for repeated requests of a part of x.
-inline constexpr std::size_t kMostRequests = 100;
-
 // What happened since the last call of Network::take_update().
 struct NetworkUpdate {
   std::optional<Refusal> refusal;  // this node must end: another configuration, or a duplicate id
@@ -89,7 +84,8 @@ struct NetworkUpdate {
 };
 
 // The edges of this node. The network dials, makes and resumes sessions, sends heartbeats, notices
-// silence, and spreads the cluster state.
+// silence, and spreads the cluster state. For each edge, a Dialer decides when to call, and an
+// Admission whether the neighbor has to wait.
 //
 //   network.cc            poll(): time, sending, the end
 //   network_handshake.cc  how a session begins
@@ -171,17 +167,16 @@ class Network final : public TransportEvents {
   void closed(ConnectionId connection, const std::string& reason) override;
 
  private:
-  struct Changes {  // of the view, since this moment
-    Instant since{0};
-    std::size_t count = 0;
-  };
   struct Edge {
-    explicit Edge(Link to) : link(std::move(to)) {}
+    Edge(const NetworkOptions& options, NodeId peer)
+        : link(options.self, peer, options.limits),
+          dialer(options.self, peer),
+          admission(options.grace) {}
     Link link;
-    bool we_dial = false;
+    Dialer dialer;
+    Admission admission;
     bool is_repair = false;
 
-    ConnectionId dialing = 0;     // 0: none
     ConnectionId connection = 0;  // of the session; 0: none
     std::uint32_t session = 0;    // 0: none
     bool is_guest = false;        // only one end has a model, so the edge is down
@@ -191,18 +186,10 @@ class Network final : public TransportEvents {
     bool other_keys = false;  // in the address book of the peer
     std::string refusal;      // why one of the two ends refuses the other
 
-    // A neighbor that changes the view too often, or lies, has to wait.
-    Instant admitted_at{0};
-    int num_expulsions = 0;
-    Changes sessions, reports, requests;
     std::uint64_t parts_end = 0;  // of the latest part of x that the peer has received
 
     SilenceDetector silence;
     bool fell_silent = false;  // the last session ended because of silence
-    Instant dial_ends{0}, redial_at{0}, backoff{0};
-    // Another process that uses the id of the peer, since when.
-    std::string duplicate_instance;
-    Instant duplicate_since{0};
 
     std::uint32_t initial_counter = 0;  // when the current view or graph began
     bool state_due = false;
@@ -237,7 +224,7 @@ class Network final : public TransportEvents {
   void check_silence();
   void mark_down(Edge& edge, Cause cause, const std::string& reason = {});
   void explain(Edge& edge, const std::string& reason);
-  void count_change(Edge& edge, Changes& changes, std::size_t most,
+  void count_change(Edge& edge, Admission::Change change,
                     const char* reason = "it changes the view too often");
   void note(const std::string& text) { update_.notes.push_back(text); }
   void send_state(Edge& edge);
@@ -253,9 +240,9 @@ class Network final : public TransportEvents {
   void on_hello(ConnectionId connection, const DecodedFrame& frame);
   void on_welcome(Edge& edge, const DecodedFrame& frame);
   void on_probe(ConnectionId connection, const DecodedFrame& frame);
-  bool is_duplicate(Edge& edge, const Greeting& hello) const;
   bool jumps(const Edge& edge, const Greeting& greeting) const;  // of the counter
-  std::optional<Refusal> reason_to_refuse(const Greeting& hello, const Edge* edge) const;
+  std::optional<Refusal> reason_to_refuse(const Greeting& hello, const Edge* edge,
+                                          bool is_duplicate) const;
   void on_refusal(Edge& edge, const Refusal& refusal);
   void on_other_version(Edge* edge, const DecodedFrame& frame);
   void begin_session(Edge& edge, ConnectionId connection, const Greeting& peer,

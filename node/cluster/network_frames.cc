@@ -29,7 +29,7 @@ void Network::received(ConnectionId connection, ReceivedBytes head, ReceivedByte
     return refuse("a frame refused: bad checksum");
   if (type == FrameType::HELLO) return on_hello(connection, frame);
   if (type == FrameType::PROBE) return on_probe(connection, frame);
-  if (!edge || edge->dialing != connection) return refuse("an unexpected frame type");
+  if (!edge || edge->dialer.attempt() != connection) return refuse("an unexpected frame type");
   if (type == FrameType::WELCOME) return on_welcome(*edge, frame);
   const auto refusal = decode_refusal(frame.payload);
   if (!refusal) return count_drop("an unreadable REFUSE");
@@ -73,7 +73,7 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
       std::erase_if(update_.asks, [&](const NetworkUpdate::Ask& old) { return old.from == from; });
       update_.asks.push_back({from, ask->offset});
       if (ask->offset != edge.parts_end)
-        count_change(edge, edge.requests, kMostRequests, "it asks for the model too often");
+        count_change(edge, Admission::Change::request, "it asks for the model too often");
       return;
     }
     case FrameType::PART: {
@@ -98,7 +98,7 @@ void Network::compare_keys(Edge& edge, std::uint64_t digest) {
   note("the address book of node " + std::to_string(edge.link.peer()) +
        (other ? " has other keys than this one; update the older one and send SIGHUP"
               : " has the same keys again"));
-  count_change(edge, edge.requests, kMostRequests, "it changes its address book too often");
+  count_change(edge, Admission::Change::request, "it changes its address book too often");
 }
 
 // A neighbor may begin the next view before this node does. Its frames then wait in the link,
@@ -123,7 +123,7 @@ void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
 void Network::await_welcome(Edge& edge) {
   const Instant now = transport_.now();
   edge.silence.restart(now);
-  edge.dial_ends = std::min(edge.dial_ends, now + options_.grace / 2);
+  edge.dialer.expect_answer_by(now + options_.grace / 2);
 }
 
 void Network::on_state(Edge& from, StateBody body) {
@@ -185,8 +185,8 @@ void Network::on_state(Edge& from, StateBody body) {
   if (knew_all) from.known_version = state_.version();
   if (!changed) return;
   broadcast_state();
-  if (reports) count_change(from, from.reports, kMostReports);
-  if (requests) count_change(from, from.requests, kMostRequests, "it requests switches too often");
+  if (reports) count_change(from, Admission::Change::report);
+  if (requests) count_change(from, Admission::Change::request, "it requests switches too often");
   // If the other end has marked an edge as down, its session must end here, too.
   for (auto& edge : edges_)
     if (edge->session && !edge->is_guest && !edge->peer_left && !state_of(*edge).up())
@@ -213,7 +213,8 @@ void Network::on_done(Edge& edge, const DoneBody& body, const FrameHeader& heade
   if (!has_model_ && body.code == 1)
     update_.gave_up = Refusal{4, "lost node " + std::to_string(edge.link.peer()) + " at step " +
                                      std::to_string(body.step) + ": " + body.reason};
-  edge.admitted_at = transport_.now() + options_.grace;  // it still answers for a moment
+  edge.admission.keep_out_until(transport_.now() +
+                                options_.grace);  // it still answers for a moment
   // If the sender lost the cluster because of this edge, its reason says nothing new.
   const bool because_of_us = has_model_ && state_of(edge).counter != edge.initial_counter;
   if (has_model_ && body.code == 4)

@@ -11,9 +11,8 @@ constexpr Instant kLate = std::chrono::seconds(2);
 }  // namespace
 
 Network::Edge& Network::add_edge(NodeId peer) {
-  edges_.push_back(std::make_unique<Edge>(Link(options_.self, peer, options_.limits)));
+  edges_.push_back(std::make_unique<Edge>(options_, peer));
   Edge& added = *edges_.back();
-  added.we_dial = options_.self < peer;
   added.link.begin_view(expected_view_);
   added.silence.restart(transport_.now());
   std::sort(edges_.begin(), edges_.end(),
@@ -110,8 +109,7 @@ void Network::reactivate(Edge& edge) {
   edge.retired = edge.over = false;
   edge.link.deactivate();
   edge.silence.restart(transport_.now());
-  edge.redial_at = transport_.now();
-  edge.backoff = Instant(0);
+  edge.dialer.restart(transport_.now());
 }
 
 // The other end has switched, too, as soon as it has finished a stream of the new graph. Then no
@@ -184,7 +182,7 @@ bool Network::may_dial(const Edge& edge) const {
   if (blocked_.contains(peer)) return false;
   if (repair_to_ == peer) return true;
   if (edge.is_repair && !state_of(edge).up()) return false;
-  return edge.we_dial || peer_is_late(edge);
+  return edge.dialer.we_dial() || peer_is_late(edge);
 }
 
 // The peer should dial, but it has not. It may already talk to another process with the id of this
@@ -206,7 +204,7 @@ void Network::block_peers(std::set<NodeId> nodes) {
 
 void Network::dial_for_repair(std::optional<NodeId> peer) {
   repair_to_ = peer;
-  if (peer) repair_edge_to(*peer).redial_at = transport_.now();
+  if (peer) repair_edge_to(*peer).dialer.redial_at(transport_.now());
 }
 
 // The edge to this node in the current graph, or else a repair edge: a new one, or an edge of a
@@ -219,7 +217,7 @@ Network::Edge& Network::repair_edge_to(NodeId peer) {
   if (!edge) edge = &add_edge(peer);
   if (edge->retired) reactivate(*edge);
   edge->is_repair = true;
-  edge->we_dial = false;
+  edge->dialer.leave_to_peer();
   return *edge;
 }
 

@@ -113,7 +113,7 @@ double wall_clock_s() {
 
 void Network::opened(ConnectionId connection) {
   Edge* edge = edge_of(connection);
-  if (!edge || edge->dialing != connection) return;
+  if (!edge || edge->dialer.attempt() != connection) return;
   edge->nonce = new_nonce(options_.instance, ++num_nonces_);
   Greeting hello = greeting(*edge);
   prove(hello, options_.secret, edge->link.peer(), 0);
@@ -179,11 +179,15 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
     if (we_left) mark_down(*edge, Cause::left);
     return ignore("a HELLO after one end has left");
   }
-  if (edge && is_duplicate(*edge, *hello))
+  std::optional<Admission::Rival> rival;
+  if (edge && edge->session && edge->peer_instance != hello->instance)
+    rival = edge->admission.judge_rival(hello->instance, edge->silence, transport_.now());
+  if (rival == Admission::Rival::undecided)
     return ignore("a HELLO of another process with the same id");
-  if (edge && (transport_.now() < edge->admitted_at || jumps(*edge, *hello)))
+  if (edge && (!edge->admission.admits(transport_.now()) || jumps(*edge, *hello)))
     return ignore("a HELLO of a node that is kept out");
-  if (const auto refusal = difference ? difference : reason_to_refuse(*hello, edge)) {
+  const bool is_duplicate = rival == Admission::Rival::duplicate;
+  if (const auto refusal = difference ? difference : reason_to_refuse(*hello, edge, is_duplicate)) {
     refuse(*refusal, "a HELLO that was refused");
     // Before the first view, no node can say whose configuration is right.
     if (view_ == 0 && edge && is_mismatch(*refusal)) on_refusal(*edge, *refusal);
@@ -194,7 +198,7 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
   // If both ends dial, the call of the lower id counts.
   if (options_.self < hello->id && may_dial(*edge)) return;
 
-  edge->we_dial = false;
+  edge->dialer.leave_to_peer();
   stop_dialing(*edge);
   edge->nonce = new_nonce(options_.instance, ++num_nonces_);
   const bool resumes = edge->peer_instance == hello->instance && state_of(*edge).up() &&
@@ -221,11 +225,10 @@ void Network::on_welcome(Edge& edge, const DecodedFrame& frame) {
   if (!welcome || welcome->id != edge.link.peer() ||
       !is_proven(*welcome, options_.secret, options_.self, edge.nonce) || jumps(edge, *welcome)) {
     count_drop("an unreadable WELCOME");
-    return transport_.close(edge.dialing);
+    return transport_.close(edge.dialer.attempt());
   }
   const bool is_guest = welcome->edge_counter % 2 == 1;
-  edge.we_dial = true;  // also after a failure
-  begin_session(edge, std::exchange(edge.dialing, 0), *welcome, welcome->edge_counter, is_guest);
+  begin_session(edge, edge.dialer.succeed(), *welcome, welcome->edge_counter, is_guest);
   if (is_guest && welcome->has_model == has_model_) drop_session(edge, "reconnecting with a model");
 }
 
@@ -250,7 +253,7 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   edge.peer_nonce = peer.nonce;
   edge.link.set_peer_window(peer.window);
   edge.link.begin_session();
-  edge.backoff = Instant(0);
+  edge.dialer.reset_backoff();
   edge.silence.reset(transport_.now());
   EdgeState state = state_of(edge);
   const bool changes = counter > state.counter;
@@ -272,7 +275,7 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   edge.start_version = 0;
   edge.spared = !has_model_ && counter == 2 && !edge.is_repair && !in_start_tree(peer.id);
   edge.done_sent = false;
-  if (changes && view_ != 0) count_change(edge, edge.sessions, kMostSessions);
+  if (changes && view_ != 0) count_change(edge, Admission::Change::session);
 }
 
 // One neighbor cannot end this node: it may lie, or have the wrong configuration itself.
@@ -280,7 +283,7 @@ void Network::on_refusal(Edge& edge, const Refusal& refusal) {
   if (edge.refusal != refusal.reason)
     note("no session with node " + std::to_string(edge.link.peer()) + ": " + refusal.reason);
   edge.refusal = edge.last_error = refusal.reason;
-  edge.redial_at = transport_.now() + kAfterRefusal;
+  edge.dialer.redial_at(transport_.now() + kAfterRefusal);
   if (is_mismatch(refusal)) explain(edge, refusal.reason);
   const auto refused = std::count_if(edges_.begin(), edges_.end(),
                                      [](const auto& other) { return !other->refusal.empty(); });
@@ -289,29 +292,13 @@ void Network::on_refusal(Edge& edge, const Refusal& refusal) {
   refused_ = !done_;
 }
 
-// Two processes use one id, or one process restarted before its death was noticed. In the second
-// case the old process sends nothing after the new one has dialed, but frames may still be on their
-// way. Until this is clear, the new one must dial again.
-bool Network::is_duplicate(Edge& edge, const Greeting& hello) const {
-  const Instant now = transport_.now();
-  if (!edge.session || edge.peer_instance == hello.instance ||
-      edge.silence.silent_for(now) >= options_.grace)
-    return false;
-  if (edge.duplicate_instance != hello.instance) {
-    edge.duplicate_instance = hello.instance;
-    edge.duplicate_since = now;
-  }
-  return edge.silence.last_frame_at() <= edge.duplicate_since + options_.grace / 2;
-}
-
-std::optional<Refusal> Network::reason_to_refuse(const Greeting& hello, const Edge* edge) const {
+std::optional<Refusal> Network::reason_to_refuse(const Greeting& hello, const Edge* edge,
+                                                 bool is_duplicate) const {
   const std::string caller = "node " + std::to_string(hello.id);
   if (!edge)
     return Refusal{2, caller + " dials node " + std::to_string(options_.self) +
                           ", but the graph has no edge between them"};
-  const bool alive =
-      edge->session != 0 && edge->silence.silent_for(transport_.now()) < options_.grace;
-  if (alive && edge->peer_instance != hello.instance)
+  if (is_duplicate)
     return Refusal{2, caller + " is already running in another process (started twice?)"};
   return std::nullopt;
 }

@@ -1,0 +1,38 @@
+#include "node/cluster/dialer.h"
+
+#include <algorithm>
+
+namespace starling::cluster {
+
+namespace {
+constexpr Instant kMinBackoff = std::chrono::milliseconds(50),
+                  kMaxBackoff = std::chrono::seconds(5);
+constexpr Instant kHandshakeTimeout = std::chrono::seconds(3);
+}  // namespace
+
+// Pauses between attempts double. While the edge is up, attempts and pauses stay short, so that
+// another connection can save it within the grace.
+ConnectionId Dialer::dial(Transport& transport, const std::string& endpoint, bool up, Instant grace,
+                          double jitter) {
+  dialing_ = transport.dial(endpoint);
+  const Instant most = up ? grace / 8 : kMaxBackoff;
+  backoff_ = std::clamp(2 * backoff_, kMinBackoff, std::max(kMinBackoff, most));
+  const Instant now = transport.now();
+  dial_ends_ = now + (up ? std::min(kHandshakeTimeout, grace / 2) : kHandshakeTimeout);
+  redial_at_ = now + std::chrono::duration_cast<Instant>(backoff_ * (0.75 + 0.5 * jitter));
+  return dialing_;
+}
+
+ConnectionId Dialer::succeed() {
+  we_dial_ = true;
+  return std::exchange(dialing_, 0);
+}
+
+void Dialer::expect_answer_by(Instant deadline) { dial_ends_ = std::min(dial_ends_, deadline); }
+
+void Dialer::restart(Instant moment) {
+  redial_at(moment);
+  reset_backoff();
+}
+
+}  // namespace starling::cluster
