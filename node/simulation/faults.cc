@@ -9,6 +9,7 @@
 
 #include "node/cli/error.h"
 #include "node/files/file.h"
+#include "node/simulation/old_faults.h"
 
 namespace starling::simulation {
 
@@ -146,27 +147,35 @@ Fault parse_fault(const std::string& line, NodeId nodes) try {
   throw ConfigError("\"" + line + "\": " + error.what());
 }
 
-std::vector<Fault> read_faults(const std::string& source, const Graph& graph) {
+std::vector<Fault> read_faults(const std::string& source, const Graph& graph,
+                               std::vector<std::string>& warnings) {
   const bool in_file = !source.starts_with("at ");
   const std::string path = in_file ? source : "--faults";
   std::istringstream text(!in_file ? source : read_text_file(path, "--faults", 1 << 20));
   std::vector<Fault> faults;
+  std::vector<Fault> need_edges;  // the old language allows any two nodes
   std::size_t number = 0;
   for (std::string line; std::getline(text, line);) {
     ++number;
     std::istringstream parts(line.substr(0, line.find('#')));
     for (std::string part; std::getline(parts, part, ';');) {
       if (part.find_first_not_of(" \t\r") == std::string::npos) continue;
+      const std::string place = path + ":" + std::to_string(number) + ": ";
       try {
-        faults.push_back(parse_fault(part, graph.nodes()));
+        const auto translated = translate_old_fault(part);
+        faults.push_back(parse_fault(translated.value_or(part), graph.nodes()));
+        if (translated)
+          warnings.push_back(place + "this fault is now written \"" + *translated + "\"");
+        else
+          need_edges.push_back(faults.back());
       } catch (const ConfigError& error) {
-        throw ConfigError(path + ":" + std::to_string(number) + ": " + error.what());
+        throw ConfigError(place + error.what());
       }
     }
   }
   const bool switches =
       std::ranges::find(faults, Fault::Kind::change_graph, &Fault::kind) != faults.end();
-  for (const Fault& f : faults)
+  for (const Fault& f : need_edges)
     if (!switches && form_of(f.kind).where.starts_with("edge") && !graph.adjacent(f.node, f.other))
       throw ConfigError(path + ": \"" + describe(f) + "\": the graph has no such edge");
   return faults;

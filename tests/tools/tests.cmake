@@ -21,6 +21,7 @@ starling_script_test(plan_parts_test LABELS tools)
 starling_script_test(gpu_check_test LABELS tools)
 starling_script_test(gpu_check_test_whole SCRIPT gpu_check_test LABELS tools slow gpu ARGUMENTS --build)
 set_tests_properties(tools.gpu_check_test_whole PROPERTIES TIMEOUT 3600)
+starling_script_test(commands_test LABELS tools ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 starling_script_test(compare_test LABELS tools ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 starling_script_test(formats_test LABELS tools ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 starling_tests(tools_tests FOLDER tools SOURCES plan_test robust_test simulation_test LABELS tools

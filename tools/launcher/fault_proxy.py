@@ -14,7 +14,7 @@ from dataclasses import replace
 from launcher import fault_rules
 from launcher.addresses import TcpAddresses
 from launcher.fault_edges import Proxy
-from launcher.processes import PIPE, Process, end
+from launcher.processes import PIPE, Process, end, output_of
 from launcher.project import ROOT, ArgumentParser, RunError, UsageError, exit_code_of
 
 NAME = "tools/fault-proxy"
@@ -132,7 +132,16 @@ def _parser() -> ArgumentParser:
     add("--flap", metavar="RATE", help="cut each edge at random, RATE times per second")
     add("--longest", metavar="S", default="0.3", help="longest of these cuts (default: 0.3 s)")
     add("--seed", metavar="S", help="seed of the random numbers (default: 1)")
+    add("--version", action="store_true", help="print the version")
     return parser
+
+
+def version() -> str:
+    """The version in the source tree, or else that of the installed programs."""
+    if (ROOT / "CMakeLists.txt").is_file():
+        text = (ROOT / "CMakeLists.txt").read_text("utf-8")
+        return text.partition("project(starling VERSION")[2].split()[0]
+    return output_of([ROOT.parents[1] / "bin/starling-node", "--version"]).split()[1]
 
 
 def script_of(given: argparse.Namespace) -> fault_rules.Script:
@@ -157,6 +166,9 @@ def script_of(given: argparse.Namespace) -> fault_rules.Script:
 
 def run(argv: list[str]) -> int:
     given = _parser().parse_args(argv)
+    if given.version:
+        print(f"starling {version()}")
+        return 0
     for name in ("config", "out"):
         if getattr(given, name) is None:
             raise UsageError(f"--{name} is missing; see --help")

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <cstdio>
 
 #include "consensus/algorithms/registry.h"
 #include "consensus/mixing/codec.h"
@@ -163,6 +164,11 @@ std::string list_registries(std::string_view category, bool json) {
   Json lists = Json::object();
   for (const Category& c : kCategories)
     if (category.empty() || category == c.name) lists[std::string(c.name)] = c.list();
+  if (category == "compressors") {
+    std::fputs("starling-sim: warning: the list \"compressors\" is now called \"codecs\"\n",
+               stderr);
+    lists["compressors"] = list_codecs();  // a script looks for the name that it asked for
+  }
   if (lists.empty()) {
     std::vector<std::string_view> names;
     std::string allowed;

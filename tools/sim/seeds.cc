@@ -306,6 +306,15 @@ class Seeds {
     return outcome;
   }
 
+  std::vector<Fault> given_faults(const Graph& graph) {
+    std::vector<std::string> warnings;
+    std::vector<Fault> faults = read_faults(*options_.faults, graph, warnings);
+    if (!std::exchange(warned_, true))
+      for (const std::string& warning : warnings)
+        std::fprintf(stderr, "starling-sim: warning: %s\n", warning.c_str());
+    return faults;
+  }
+
   // Returns false if a signal stopped the run.
   bool run_seed(std::uint64_t seed) {
     RandomStream draw(seed, Purpose::simulation);
@@ -316,8 +325,7 @@ class Seeds {
     const double grace_s = config.local.grace;
     FaultPlan plan =
         draw_plan(*options_.recipe, setup.cluster->experiment.graph, seed, setup.span_s, grace_s);
-    if (options_.faults)
-      plan.faults = read_faults(*options_.faults, setup.cluster->experiment.graph);
+    if (options_.faults) plan.faults = given_faults(setup.cluster->experiment.graph);
     set_speeds(plan);
     std::optional<SimulatedRun> run;
     if (wants_summary_) run.emplace(*setup.cluster, out_);
@@ -367,6 +375,7 @@ class Seeds {
 
   const SeedsOptions& options_;
   std::map<NodeId, std::unique_ptr<Setup>> setups_;
+  bool warned_ = false;  // about the file of faults, which each seed reads
   Tally tally_;
   Json failures_ = Json::array();
   bool wants_summary_ = false;  // of a single seed
