@@ -55,8 +55,8 @@ class ManualExecutor final : public Executor<double> {
 
 // One node with its executor.
 struct Alone {
-  explicit Alone(std::uint64_t dimension = 3)
-      : context(parameters(), dimension, 2, pool, executor) {
+  explicit Alone(std::uint64_t dimension = 3, Pool* shared = nullptr)
+      : context(parameters(), dimension, 2, shared ? *shared : pool, executor) {
     executor.context = &context;
     context.state("x").setConstant(1);
   }
@@ -79,16 +79,28 @@ INSTANTIATE_TEST_SUITE_P(Registry, EveryAlgorithmCoroutine,
                          ::testing::ValuesIn(all_algorithms().begin(), all_algorithms().end()),
                          [](const auto& entry) { return std::string(entry.param.name); });
 
-// AddressSanitizer detects a use after the end; the pool asserts that no buffer is left.
-TEST_P(EveryAlgorithmCoroutine, MayBeDestroyedWhereverItIsSuspended) {
-  for (int events = 0; events < 40; ++events) {
-    Alone alone;
-    Program program = GetParam().make(alone.context);
+// Destroys a program after this number of events, twice with the same pool. The second time needs
+// new memory only if the first has kept a buffer. AddressSanitizer detects a use after the end.
+template <class Make>
+std::size_t bytes_lost(Pool& pool, int events, Make make) {
+  std::size_t before = 0;
+  for (int pass = 0; pass < 2; ++pass) {
+    before = pool.allocated_bytes();
+    Alone alone(3, &pool);
+    Program program = make(alone.context);
     program.handle().resume();
     for (int e = 0; e < events; ++e) alone.executor.step();
     program.rethrow();
     EXPECT_FALSE(program.done());
-    program = Program();
+  }
+  return pool.allocated_bytes() - before;
+}
+
+TEST_P(EveryAlgorithmCoroutine, MayBeDestroyedWhereverItIsSuspended) {
+  const auto make = [](Context<double>& context) { return GetParam().make(context); };
+  for (int events = 0; events < 40; ++events) {
+    Pool pool;
+    EXPECT_EQ(bytes_lost(pool, events, make), 0u) << events;
   }
 }
 
@@ -102,11 +114,19 @@ Program monitor_forever(Context<double>& self) {
 
 TEST(Monitor, MayBeDestroyedWhereverItIsSuspended) {
   for (int events = 0; events < 40; ++events) {
-    Alone alone;
-    Program program = monitor_forever(alone.context);
-    program.handle().resume();
-    for (int e = 0; e < events; ++e) alone.executor.step();
+    Pool pool;
+    EXPECT_EQ(bytes_lost(pool, events, monitor_forever), 0u) << events;
   }
+}
+
+TEST(BytesLost, CountsABufferThatOutlivesItsProgram) {
+  Pool pool;
+  std::vector<Buffer> kept;
+  const auto make = [&](Context<double>& context) {
+    kept.push_back(pool.take(3 * sizeof(double)));
+    return monitor_forever(context);
+  };
+  EXPECT_EQ(bytes_lost(pool, 10, make), 3 * sizeof(double));
 }
 
 Task<double> first_value(Context<double>& self, Vector<double>& x) {
