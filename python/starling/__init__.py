@@ -123,16 +123,29 @@ class Node:
     def close(self, *, leave=False):
         """Ends the run on all nodes. With `leave`, the others continue without this node.
 
-        Returns the exit code of starling-node: 0 for success.
+        Returns the exit code of starling-node: 0 for success, and 1 if an exception has left the
+        `with` block of this node.
         """
         if self._free.alive:
             while library.starling_close(self._node, leave, _PAUSE) == _library.BUSY:
                 pass
-            self._last = (self.id, self.size, self.members, self.step, self.stats())
-            self._exit_code = library.starling_exit_code(self._node)
-            self._free()
-            _open_nodes.discard(self)
+            self._release(library.starling_exit_code(self._node))
         return self._exit_code
+
+    def _release(self, exit_code: int, **stats: str) -> None:
+        """Frees the node and keeps what the program may still ask for."""
+        self._last = (self.id, self.size, self.members, self.step, self.stats() | stats)
+        self._exit_code = exit_code
+        self._free()
+        _open_nodes.discard(self)
+
+    def _abort(self) -> None:
+        """Ends this node without a goodbye: the others see it die."""
+        if self in _open_nodes:
+            self._release(1, status="failed")
+        elif self._free.alive:  # after a fork, asking for figures could wait for a lock forever
+            self._last, self._exit_code = (None, None, [], None, {"status": "failed"}), 1
+            self._free()
 
     def __enter__(self):
         return self
@@ -141,8 +154,7 @@ class Node:
         if kind is None or issubclass(kind, Ended):
             self.close()
         else:
-            self._free()
-            _open_nodes.discard(self)
+            self._abort()
 
     @property
     def id(self):
@@ -210,7 +222,7 @@ def _close_at_exit():
     nodes die and continue."""
     for node in list(_open_nodes):
         if hasattr(sys, "last_type"):
-            node._free()
+            node._abort()
         else:
             node.close()
 

@@ -133,6 +133,23 @@ class NumPy(unittest.TestCase):
             # Each death and each return may interrupt one mix, which then counts at the others.
             self.assertLessEqual(abs(result["steps"] - result["calls"]), 3)
 
+    def test_a_node_keeps_its_figures_after_an_exception(self):
+        folder = scratch(self)
+        (folder / "run.toml").write_text("shared.topology.nodes = 1\n", "utf-8")
+        script = """if True:
+            import contextlib, numpy, starling
+            x = numpy.zeros(3)
+            with contextlib.suppress(KeyError):
+                with starling.Node("run.toml", x, id=0, meet="meet") as node:
+                    node.mix(x)
+                    raise KeyError
+            print(node.id, node.size, node.members, node.step, node.stats()["status"], node.close())
+        """
+        done = subprocess.run([PYTHON, "-c", script], cwd=folder, capture_output=True, text=True,
+                              env=os.environ | {"PYTHONPATH": programs().parent / "python"},
+                              timeout=120)
+        self.assertEqual((done.stdout, done.stderr), ("0 1 [0] 1 failed 1\n", ""))
+
     def test_too_few_programs_are_lost(self):
         run = Programs(self, "train", **{"local.hold_limit": 0.2, "local.grace": 0.5}).start()
         run.until_told(0, "a mix", lambda line: "calls" in line)
