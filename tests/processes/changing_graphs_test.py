@@ -11,7 +11,7 @@ import sys
 import unittest
 
 import oracles
-from harness import Cluster, heart, run, scratch
+from harness import PatientCluster, heart, run, scratch
 from optimum_test import Problem, configuration, problem, samples_of
 
 EVERYTHING = "--all" in sys.argv
@@ -57,7 +57,7 @@ class Optimum(unittest.TestCase):
     def reach(self, name: str, keys: dict, nodes: int, **more) -> None:
         data = problem(self, name)
         config = configuration(data, "", nodes, "gradient_tracking", **topology(keys), **more)
-        cluster = Cluster(self, config).start().finish(400)
+        cluster = PatientCluster(self, config).start().finish(400)
         figures = expect_optimum(data, cluster.out, nodes)
         cluster.expect_models(cluster.lockstep(0, seconds=400))
         self.report(name, keys, nodes, figures, cluster.summary(0))
@@ -92,7 +92,7 @@ class Optimum(unittest.TestCase):
             with self.subTest(data=name, nodes=nodes):
                 keys = topology(base_graph(1))
                 config = configuration(data, "", nodes, "gradient_tracking", **keys)
-                out = Cluster(self, config).lockstep_folder(0, seconds=400)
+                out = PatientCluster(self, config).lockstep_folder(0, seconds=400)
                 expect_optimum(data, out, nodes)
 
     def test_base_graphs_of_any_size_in_the_simulator(self):
@@ -121,7 +121,7 @@ class FixedSteps(unittest.TestCase):
         }
         if has_target:
             config["shared.stop.gradient_norm"] = 1e-300
-        cluster = Cluster(self, config)
+        cluster = PatientCluster(self, config)
         code = 3 if has_target else 0
         expected = cluster.lockstep(code)
         codes = cluster.start().wait(120)
@@ -168,7 +168,7 @@ class Directed(unittest.TestCase):
                 config = configuration(data, "", 7, "push_diging", **topology(keys))
                 config |= {"shared.topology.weights": "column_stochastic"}
                 config |= {"shared.stop.gradient_norm": 0, "shared.stop.steps": 2000}
-                cluster = Cluster(self, config).start().finish(240)
+                cluster = PatientCluster(self, config).start().finish(240)
                 gap, error = expect_optimum(data, cluster.out, 7)
                 print(f"push_diging {keys['kind']} n=7: gap {gap:.1e}, error {error:.1e}")
 
@@ -190,7 +190,7 @@ class Directed(unittest.TestCase):
                     "shared.stop.steps": 60,
                     **topology(keys),
                 }
-                for model in Cluster(self, config).start().finish(60).models():
+                for model in PatientCluster(self, config).start().finish(60).models():
                     worst = max(abs(a - b) for a, b in zip(model, mean))
                     self.assertLess(worst, 1e-14)
 
@@ -200,7 +200,7 @@ class Refused(unittest.TestCase):
 
     def refused(self, keys: dict, nodes: int, pattern: str, **more) -> None:
         config = heart(nodes, "", **topology(keys)) | more
-        cluster = Cluster(self, config)
+        cluster = PatientCluster(self, config)
         node, out = ("starling-node", "--id", 0), ("--out", cluster.out)
         for command in ((*node, "--check"), (*node, *out), ("starling-sim", *out)):
             done = run(*command, "--config", cluster.config_file)

@@ -70,7 +70,7 @@ class Check(unittest.TestCase):
     # In a run, node 0 opens the connection. Node 1 reaches node 0, but that does not help.
     def test_a_connection_that_works_only_from_the_wrong_end_is_reported_on_both(self):
         cluster = Cluster(self, heart(2, "path"))
-        nowhere = [cluster.addresses[0], Cluster.fresh_addresses(1)[0]]
+        nowhere = [cluster.addresses[0], cluster.fresh_addresses(1)[0]]
         wrong = cluster.write_config("wrong.toml", nowhere)
         said = self.checked(cluster, [0, 1], {0: wrong})
         self.codes(cluster, {0: LOST, 1: DONE})

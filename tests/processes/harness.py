@@ -117,17 +117,18 @@ class Cluster:
         self.out = self.folder / name
         self.nodes: dict[int, Node] = {}
         self.processes: list[Node] = []
-        case.addCleanup(self.close)
         self.addresses = self.fresh_addresses(self.size)
+        case.addCleanup(self.close)
         self.keys = Keys(programs() / "starling-topology", self.size) if keys else NoKeys()
         if keys:
             case.addCleanup(self.keys.close)
         self.config_file = self.write_config("config.toml", self.addresses)
         self.config_of: dict[int, pathlib.Path] = {}  # for nodes that have their own file
 
-    @staticmethod
-    def fresh_addresses(count: int) -> list[str]:
+    def fresh_addresses(self, count: int) -> list[str]:
+        """Addresses that no other test gets until this one ends."""
         held = TcpAddresses(count)
+        self.case.addCleanup(held.close)
         held.release()
         return held.addresses
 
@@ -268,6 +269,13 @@ class Cluster:
 
     def close(self) -> None:
         end(self.processes, seconds=0)
+
+
+class PatientCluster(Cluster):
+    """For tests in which no node is lost: on a busy machine, a slow node must not count as dead."""
+
+    def __init__(self, case: unittest.TestCase, config: dict):
+        super().__init__(case, {"local.grace": 30.0, **config})
 
 
 class FaultProxy(fault_proxy.Child):

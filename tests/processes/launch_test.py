@@ -30,6 +30,7 @@ class Launched(unittest.TestCase):
         held = TcpAddresses(1)
         self.port = int(held.addresses[0].rsplit(":", 1)[1])
         held.release()
+        self.addCleanup(held.close)
         # Everything that a login writes goes to a home folder of its own.
         self.home = self.folder / "home"
         self.home.mkdir()

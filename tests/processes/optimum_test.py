@@ -12,7 +12,7 @@ import sys
 import unittest
 
 import oracles
-from harness import DATA, Cluster, heart, large_data, programs, run, scratch, toml
+from harness import DATA, PatientCluster, heart, large_data, programs, run, scratch, toml
 
 EXACT = ("exact_diffusion", "extra", "gradient_tracking", "mudag")
 GRAPHS = ("ring", "torus", "star")
@@ -106,7 +106,8 @@ def check_optimum(problem: Problem, out: pathlib.Path, nodes: int, kind: str) ->
 class ExactAlgorithms(unittest.TestCase):
     def reach(self, name: str, kind: str, nodes: int, algorithm: str, seconds: float = 120) -> None:
         data = problem(self, name)
-        cluster = Cluster(self, configuration(data, kind, nodes, algorithm)).start().finish(seconds)
+        cluster = PatientCluster(self, configuration(data, kind, nodes, algorithm))
+        cluster.start().finish(seconds)
         figures = check_optimum(data, cluster.out, nodes, kind)
         one_class = sum(
             len({data.labels[row] for row in samples_of(cluster.node_folder(i))}) == 1
@@ -171,7 +172,7 @@ class TheChecker(unittest.TestCase):
         data = problem(self, "heart_scale")
         config = configuration(data, "ring", 5, "exact_diffusion")
         config |= {"shared.stop.steps": 20, "shared.stop.gradient_norm": 0}
-        cluster = Cluster(self, config).start().finish(60)
+        cluster = PatientCluster(self, config).start().finish(60)
         with self.assertRaisesRegex(AssertionError, "gap"):
             check_optimum(data, cluster.out, 5, "ring")
 
@@ -186,7 +187,8 @@ class BiasedAlgorithms(unittest.TestCase):
             "shared.stop.gradient_norm": 0,
             "shared.stop.steps": steps,
         }
-        cluster = Cluster(self, configuration(data, "ring", 5, algorithm, **more)).start().finish()
+        cluster = PatientCluster(self, configuration(data, "ring", 5, algorithm, **more))
+        cluster.start().finish()
         shards = [samples_of(cluster.node_folder(i)) for i in range(5)]
         models = cluster.models()
         weights = [float(len(shard)) for shard in shards]

@@ -4,7 +4,7 @@
 import math
 import unittest
 
-from harness import Cluster
+from harness import PatientCluster
 
 # The optimum of the objective reference_quadratic with its default values.
 OPTIMUM = (
@@ -48,7 +48,7 @@ def quadratic(algorithm: str, step_size=None, mixing_steps: int = 0, **more) -> 
 
 class Steps(unittest.TestCase):
     def check_steps(self, expected: int, *arguments) -> None:
-        cluster = Cluster(self, quadratic(*arguments)).start().finish(120)
+        cluster = PatientCluster(self, quadratic(*arguments)).start().finish(120)
         steps = {cluster.summary(i)["steps"] for i in range(8)}
         error = relative_error(cluster.models())
         print(f"{arguments}: {steps} steps, expected {expected}, relative error {error:.3e}")
@@ -78,7 +78,7 @@ class Steps(unittest.TestCase):
     def test_dgd_stops_at_its_known_bias(self):
         config = quadratic("dgd_atc", 0.1)
         config |= {"shared.stop.relative_error": 0, "shared.stop.steps": 8000}
-        cluster = Cluster(self, config).start().finish(120)
+        cluster = PatientCluster(self, config).start().finish(120)
         self.assertAlmostEqual(relative_error(cluster.models()), 0.1731, delta=1e-4)
 
 

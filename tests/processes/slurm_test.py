@@ -51,6 +51,7 @@ class Slurm(unittest.TestCase):
         held = TcpAddresses(2)
         ports = [address.rsplit(":", 1)[1] for address in held.addresses]
         held.release()
+        self.addCleanup(held.close)
         key = self.folder / "munge.key"
         key.write_bytes(os.urandom(1024))
         key.chmod(0o400)

@@ -6,8 +6,11 @@ function(starling_process_test name script)
     COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tests/processes/${script} ${T_ARGUMENTS})
   set(environment "STARLING_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}"
     "STARLING_DATA_DIR=${STARLING_DATA_DIR}" ${test_environment})
-  # They fill both cores. With other tests beside it, a node would sometimes be taken for dead.
-  set_tests_properties(processes.${name} PROPERTIES ENVIRONMENT "${environment}" RUN_SERIAL TRUE)
+  set_tests_properties(processes.${name} PROPERTIES ENVIRONMENT "${environment}")
+  if(T_SLOW OR STARLING_SANITIZE OR CMAKE_BUILD_TYPE STREQUAL "Debug")
+    # These nodes need many times the CPU or the memory, within the same grace.
+    set_tests_properties(processes.${name} PROPERTIES RUN_SERIAL TRUE)
+  endif()
   if(T_SLOW)
     set_tests_properties(processes.${name} PROPERTIES LABELS "processes;slow" TIMEOUT 7200)
   else()
@@ -76,3 +79,8 @@ if(NOT STARLING_SANITIZE)  # sanitizers keep freed memory
   starling_process_test(long_run long_run_test.py)
   starling_process_test(long_run_day long_run_test.py SLOW ARGUMENTS --day)
 endif()
+
+# Three of these check deadlines that Starling promises, and two flood the machine, so they take
+# turns. They start first: unit tests with one thread then use the CPU while nodes wait.
+set_tests_properties(processes.faults processes.start processes.switching processes.flood
+  processes.hostile PROPERTIES RESOURCE_LOCK deadlines COST 1000)

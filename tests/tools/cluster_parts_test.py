@@ -8,6 +8,7 @@ import sys
 import tempfile
 import types
 import unittest
+import unittest.mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tools"))
@@ -127,7 +128,18 @@ class Ports(unittest.TestCase):
         first.release()
         with socket.socket() as probe:
             probe.bind(("127.0.0.1", ports[0]))
+        first.close()
         second.close()
+
+    def test_released_ports_stay_reserved_until_the_cluster_ends(self):
+        first = TcpAddresses(1)
+        self.addCleanup(first.close)
+        first.release()
+        port = int(first.addresses[0].rsplit(":", 1)[1])
+        block = port - port % TcpAddresses._BLOCK
+        with unittest.mock.patch("launcher.addresses._ports", lambda: range(block, port + 1)):
+            with self.assertRaisesRegex(OSError, "cannot find 1 free"):
+                TcpAddresses(1)
 
     def test_ports_are_not_in_the_range_of_outgoing_connections(self):
         range_file = pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range")

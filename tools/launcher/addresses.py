@@ -7,6 +7,7 @@ import shutil
 import socket
 import tempfile
 import tomllib
+from collections.abc import Iterator
 
 from launcher.processes import output_of
 
@@ -26,14 +27,20 @@ def _ports() -> range:
 
 
 class TcpAddresses:
-    """One address tcp://127.0.0.1:PORT per node. A bound socket holds each until `release`."""
+    """One address tcp://127.0.0.1:PORT per node. A bound socket holds each until `release`.
+
+    Until `close`, no other instance on this host chooses these ports, not even while a node has
+    not started yet or is dead.
+    """
+
+    _BLOCK = 8  # ports per claim; each claim is an open file
 
     def __init__(self, nodes: int):
         self._held: list[socket.socket] = []
+        self._claims: list[socket.socket] = []
         self.addresses: list[str] = []
         ports = _ports()
-        # Random ports, so that two clusters that start at once do not try the same ones.
-        for port in random.SystemRandom().sample(ports, len(ports)):
+        for port in self._claim(ports):
             if len(self.addresses) == nodes:
                 return
             holder = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
@@ -45,20 +52,38 @@ class TcpAddresses:
             self._held.append(holder)
             self.addresses.append(f"tcp://127.0.0.1:{port}")
         if len(self.addresses) < nodes:
-            self.release()
+            self.close()
             raise OSError(f"cannot find {nodes} free ports from {ports.start} to {ports.stop - 1}")
 
+    def _claim(self, ports: range) -> Iterator[int]:
+        """The ports of blocks that nobody else has claimed. A claim is the name of an abstract
+        socket, which the kernel frees when the process ends."""
+        blocks = [ports[k : k + self._BLOCK] for k in range(0, len(ports), self._BLOCK)]
+        for block in random.SystemRandom().sample(blocks, len(blocks)):
+            claim = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+            try:
+                claim.bind(f"\0starling-ports-{block.start}")
+            except OSError:
+                claim.close()
+                continue
+            self._claims.append(claim)
+            yield from block
+
     def take(self) -> list[socket.socket]:
-        """The bound sockets themselves. The caller closes them."""
+        """The bound sockets themselves, which need no claim. The caller closes them."""
         held, self._held = self._held, []
+        self.close()
         return held
 
     def release(self) -> None:
         """Frees the ports for the nodes, which start next."""
-        for holder in self.take():
-            holder.close()
+        while self._held:
+            self._held.pop().close()
 
-    close = release
+    def close(self) -> None:
+        self.release()
+        while self._claims:
+            self._claims.pop().close()
 
 
 class IpcAddresses:
