@@ -1,0 +1,127 @@
+#!/usr/bin/env python3
+"""Planted mistakes fail .ci/run, in a small project with our scripts and rules but without git."""
+
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+COPIED = (".ci/run", ".clang-tidy", ".flake8", "mypy.ini", "CMakePresets.json", "tools/build",
+          "tools/lint", "tools/test")
+BAD_CPP = "inline double half(int n) { return 1.5 * (n / 2); }\n"
+BAD_PYTHON = "import os\n"
+PROJECT = {
+    "CMakeLists.txt": """
+        cmake_minimum_required(VERSION 3.25)
+        project(small CXX)
+        set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+        set(CMAKE_UNITY_BUILD ON)
+        set(CMAKE_CXX_STANDARD 20)
+        add_executable(small node/main.cc node/new.cc)
+        target_compile_definitions(small PRIVATE CODE=0)
+        target_precompile_headers(small PRIVATE <coroutine>)
+        enable_testing()
+        add_test(NAME small COMMAND small)
+    """,
+    "node/main.cc": """
+        #include <coroutine>
+        #include "old.h"
+        struct Task {
+          struct promise_type {
+            Task get_return_object() { return {}; }
+            std::suspend_never initial_suspend() { return {}; }
+            std::suspend_never final_suspend() noexcept { return {}; }
+            void return_void() {}
+            void unhandled_exception() {}
+          };
+        };
+        Task task() { co_return; }
+        double ratio(Number a, Number b) { return 1.5 * (a / b); }
+        int main() { return CODE; }
+    """,
+    "node/new.cc": "",
+    "node/old.h": f"using Number = double;\nnamespace old {{ {BAD_CPP} }}\n",
+    "tools/old.py": BAD_PYTHON + "count: int = 'one'\n",
+    "tools/new.py": "import old\n\nprint(old.count)\n",
+    "tests/new_test.py": "def needs_no_types(x):\n    return x\n",
+    "tests/releases/one/frozen.py": BAD_PYTHON,
+    "tools/lint-exempt.txt": "node/old.h\ntools/old.py\ntests/releases/\ntools/lint\n",
+    "tools/install-deps": "#!/bin/sh\n",
+}
+
+
+class SmallProject(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.root = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
+        copies = {name: (ROOT / name).read_text("utf-8") for name in COPIED}
+        for name, text in (PROJECT | copies).items():
+            (cls.root / name).parent.mkdir(parents=True, exist_ok=True)
+            (cls.root / name).write_text(text, "utf-8")
+            (cls.root / name).chmod(0o755)
+
+    def expect(self, code, pattern, *command):
+        done = subprocess.run(command, cwd=self.root, text=True, stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, check=False)
+        self.assertEqual(done.returncode, code, done.stdout)
+        self.assertRegex(done.stdout, pattern)
+
+    def plant(self, name, text):
+        file = self.root / name
+        if name in PROJECT:
+            self.addCleanup(file.write_text, PROJECT[name], "utf-8")
+        else:
+            self.addCleanup(file.unlink)
+        file.write_text(text, "utf-8")
+
+    def expect_finding(self, name, text, finding):
+        self.plant(name, text)
+        self.expect(1, rf"{name}:\d+:.*{finding}", ".ci/run")
+
+    def test_mistakes_in_exempt_files_pass(self):
+        self.expect(0, r"(?s)passed; files: 4\n.*100% tests passed", ".ci/run")
+
+    def test_a_mistake_in_a_source_of_a_unity_build_fails(self):
+        self.expect_finding("node/new.cc", BAD_CPP, "bugprone-integer-division")
+
+    def test_a_mistake_in_a_test_header_that_nobody_includes_fails(self):
+        self.expect_finding("tests/new.h", BAD_CPP, "bugprone-integer-division")
+
+    def test_a_lint_error_in_a_python_test_fails(self):
+        self.expect_finding("tests/other_test.py", BAD_PYTHON, "F401")
+
+    def test_a_type_error_in_a_script_fails(self):
+        self.expect_finding("tools/script", "#!/usr/bin/env python3\nn: int = ''\n", "assignment")
+
+    def test_a_missing_annotation_fails(self):
+        self.expect_finding("tools/other.py", "def same(x):\n    return x\n", "no-untyped-def")
+
+    def test_a_source_that_has_passed_is_checked_again_if_its_header_changes(self):
+        self.expect(0, "passed", ".ci/run")
+        self.plant("node/old.h", "using Number = int;\n")
+        self.expect(1, r"main.cc:.*bugprone-integer-division", "tools/lint")
+
+    def test_with_arguments_exactly_these_files_are_checked(self):
+        self.plant("tools/other.py", BAD_PYTHON)
+        self.expect(0, "passed; files: 1", "tools/lint", "tools/new.py")
+        self.expect(1, "F401", "tools/lint", "tools/old.py")
+        self.expect(2, "absent.py", "tools/lint", "absent.py")
+
+    def test_a_missing_tool_is_an_error(self):
+        self.expect(2, "no flake8", "env", "PATH=/nowhere", sys.executable, "tools/lint",
+                    "tools/new.py")
+
+
+class Exemptions(unittest.TestCase):
+    def test_every_exempt_file_exists(self):
+        """Otherwise a new file with the same name would escape the check."""
+        text = (ROOT / "tools/lint-exempt.txt").read_text("utf-8")
+        files = [name for name in re.sub(r"#.*", "", text).split() if not name.endswith("/")]
+        self.assertEqual([name for name in files if not (ROOT / name).is_file()], [])
+
+
+if __name__ == "__main__":
+    unittest.main()
