@@ -25,6 +25,12 @@ from launcher.addresses import Keys, NoKeys, TcpAddresses, address_book  # noqa:
 from launcher.processes import Process, as_they_end, end  # noqa: E402
 
 
+def patience(seconds: float) -> float:
+    """A limit of a minute or more only ends a test that hangs. It must hold when three tests share
+    the CPU. A shorter limit may be a claim about Starling, so it stays."""
+    return 3 * seconds if seconds >= 60 else seconds
+
+
 def programs() -> pathlib.Path:
     """The folder of the programs under test."""
     return pathlib.Path(os.environ.get("STARLING_BIN", ROOT / "build/release/bin"))
@@ -36,6 +42,7 @@ def run(program, *words, seconds: float = 120) -> subprocess.CompletedProcess:
     if str(program).startswith("tools/"):
         command = [sys.executable, ROOT / program]
     command = list(map(str, [*command, *words]))
+    seconds = patience(seconds)
     return subprocess.run(command, capture_output=True, text=True, timeout=seconds, check=False)
 
 
@@ -60,6 +67,7 @@ def toml(values: dict) -> str:
 
 def until(condition, seconds: float, what: str):
     """The first true value of condition(). Errors: AssertionError that names what did not come."""
+    seconds = patience(seconds)
     deadline = time.monotonic() + seconds
     while True:
         value = condition()
@@ -180,6 +188,7 @@ class Cluster:
     def wait(self, seconds: float, nodes=None) -> dict[int, int]:
         """The exit codes of all nodes, or of the given ones."""
         awaited = list(self.nodes.values() if nodes is None else nodes)
+        seconds = patience(seconds)
         try:
             for _ in as_they_end(awaited, seconds):
                 pass

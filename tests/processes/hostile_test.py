@@ -3,6 +3,7 @@
 
 import contextlib
 import random
+import signal
 import unittest
 
 import intruder
@@ -20,18 +21,20 @@ class Garbage(unittest.TestCase):
             peaks[node.id] = max(peaks.get(node.id, 0), node.memory_peak())
 
     def test_garbage_at_every_port_changes_no_model_and_needs_little_memory(self):
-        quiet = Cluster(self, self.config(6000)).start()
+        quiet = Cluster(self, self.config(10**9)).start()
         quiet_peaks, peaks = {}, {}
         quiet.reach(100)
         self.peak(quiet, quiet_peaks)
-        quiet.finish(120)
+        quiet.close()
 
-        disturbed = Cluster(self, self.config(6000)).start()
+        disturbed = Cluster(self, self.config(10**9)).start()
         ports = [disturbed.port(i) for i in range(5)]
         with intruder.Vandal(ports, seed=1) as vandal:
             disturbed.reach(5000, 120)
+            until(lambda: vandal.rounds >= 5, 120, "five rounds of garbage")
             rounds = vandal.rounds
             self.peak(disturbed, peaks)
+        disturbed.nodes[0].signal(signal.SIGINT)
         disturbed.finish(120)
         more = max(peaks[i] - quiet_peaks[i] for i in range(5))
         drops = [disturbed.summary(i)["dropped_frames"] for i in range(5)]
@@ -40,7 +43,8 @@ class Garbage(unittest.TestCase):
         self.assertTrue(all(vandal.answers.values()), f"every node must answer: {vandal.answers}")
         self.assertTrue(all(sum(counts.values()) > 0 for counts in drops), drops)
         self.assertLess(more, MEMORY)
-        disturbed.expect_models([quiet.model_bytes(i) for i in range(5)])
+        steps = disturbed.summary(0)["steps"]
+        disturbed.expect_models(disturbed.lockstep(0, "--set", f"shared.stop.steps={steps}"))
 
     def test_a_run_starts_in_spite_of_garbage(self):
         cluster = Cluster(self, self.config(200)).start([0, 1, 2, 3])

@@ -137,12 +137,22 @@ class HostileMember(unittest.TestCase):
         self.addCleanup(end, group, seconds=0)
         command = [sys.executable, ROOT / "tools/cluster", "--bin", programs(), "--nodes", 4]
         command += ["--config", ROOT / "configs/quickstart.toml", "--out", out]
-        command += ["--set", "shared.stop.gradient_norm=0", "--set", "shared.stop.steps=20000"]
+        command += ["--set", "shared.stop.gradient_norm=0", "--set", f"shared.stop.steps={10**9}"]
+        command += ["--set", "local.grace=30"]
         running = Process(command, group)
         log = lambda: (out / "node-0/log.txt").read_text("utf-8")  # noqa: E731
         until(lambda: (out / "node-0/log.txt").exists() and "running" in log(), 60, "the start")
         address = re.search(r"tcp://127\.0\.0\.1:\d+", log())[0]
-        self.assertIn("STARLING_SECRET", Call(self, address, 3).hello({})["reason"])
+        answer = until(lambda: Call(self, address, 3).hello({}), 60, "an answer")
+        self.assertIn("STARLING_SECRET", answer["reason"])
+
+        def step() -> int:
+            metrics = (out / "node-0/metrics.jsonl").read_text("utf-8")
+            return max(map(int, re.findall(r'"step": ?(\d+),', metrics)), default=0)
+
+        later = step() + 1000
+        until(lambda: step() > later, 120, "more steps")
+        running.signal(signal.SIGINT)
         self.assertEqual([process.poll() for process in as_they_end([running], 120)], [0])
 
 

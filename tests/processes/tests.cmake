@@ -14,7 +14,8 @@ function(starling_process_test name script)
   if(T_SLOW)
     set_tests_properties(processes.${name} PROPERTIES LABELS "processes;slow" TIMEOUT 7200)
   else()
-    set_tests_properties(processes.${name} PROPERTIES LABELS processes TIMEOUT ${test_timeout})
+    math(EXPR timeout "3 * ${test_timeout}")  # three tests may share the CPU
+    set_tests_properties(processes.${name} PROPERTIES LABELS processes TIMEOUT ${timeout})
   endif()
 endfunction()
 
@@ -84,3 +85,5 @@ endif()
 # turns. They start first: unit tests with one thread then use the CPU while nodes wait.
 set_tests_properties(processes.faults processes.start processes.switching processes.flood
   processes.hostile PROPERTIES RESOURCE_LOCK deadlines COST 1000)
+# The longest test must not begin last.
+set_tests_properties(processes.views PROPERTIES COST 999)
