@@ -1,20 +1,13 @@
 #include "node/participant/live_node.h"
 
-#include <spdlog/sinks/rotating_file_sink.h>
-#include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 #include <xxhash.h>
 
-#include <algorithm>
-#include <condition_variable>
 #include <cstdlib>
 #include <limits>
-#include <mutex>
 #include <random>
-#include <thread>
 
 #include "node/cli/error.h"
-#include "node/cluster/switching.h"
 #include "node/config/address_book.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
@@ -23,33 +16,14 @@
 #include "node/files/checkpoints.h"
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
+#include "node/participant/address_watch.h"
+#include "node/participant/node_log.h"
 #include "node/participant/node_report.h"
 #include "node/participant/participant.h"
 
 namespace starling::participant {
 
 namespace {
-
-// Writes everything to node-<i>/log.txt. Warnings and errors also go to stderr, unless it belongs
-// to another program; on a terminal, so does what a user wants to know (level info).
-std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t id,
-                                         bool on_terminal, bool owns_stderr) {
-  // A full log, or that of an earlier start, becomes log.1.txt.
-  auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(folder.file("log.txt"),
-                                                                        4 << 20, 1, true);
-  auto to_stderr = std::make_shared<spdlog::sinks::stderr_sink_mt>();
-  to_stderr->set_level(!owns_stderr  ? spdlog::level::off
-                       : on_terminal ? spdlog::level::info
-                                     : spdlog::level::warn);
-  auto log = std::make_shared<spdlog::logger>("node " + std::to_string(id),
-                                              spdlog::sinks_init_list{to_file, to_stderr});
-  log->set_pattern("%Y-%m-%dT%H:%M:%S.%e %n: %v");
-  // On a terminal, a message replaces the progress line.
-  to_stderr->set_pattern(on_terminal ? "\r\033[K%n: %v" : "%n: %v");
-  log->set_level(spdlog::level::debug);
-  log->flush_on(spdlog::level::debug);
-  return log;
-}
 
 // NetworkOptions::instance.
 std::string random_instance() {
@@ -71,32 +45,6 @@ std::uint64_t digest_of(const Config& config, std::uint32_t id) {
     text += file_digest(own_data_file(config, id), "local.data") + "\n";
   return XXH3_64bits(text.data(), text.size());
 }
-
-// Calls a function at once, and then twice per second, on a thread of its own.
-class Regularly {
- public:
-  explicit Regularly(std::function<void()> job)
-      : thread_([this, job = std::move(job)] {
-          std::unique_lock lock(mutex_);
-          do job();
-          while (
-              !changed_.wait_for(lock, std::chrono::milliseconds(500), [this] { return stop_; }));
-        }) {}
-  ~Regularly() {
-    {
-      const std::lock_guard lock(mutex_);
-      stop_ = true;
-    }
-    changed_.notify_all();
-    thread_.join();
-  }
-
- private:
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  bool stop_ = false;
-  std::thread thread_;
-};
 
 // Keys of a meeting folder change with every start, so they cannot sign what others pass on later.
 NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
@@ -139,31 +87,6 @@ struct Run {  // the parts of a running node
     p.signal = options.signal;
     p.store_events = [&folder](std::string_view events) { folder.append_events(events); };
     participant.emplace(std::move(p), state, network, driver, transport, pool);
-  }
-
-  // Uses the addresses and keys in `now`. The key pair of this node changes only at its next start.
-  // Errors    ConfigError if there are other nodes, or if encryption begins or ends.
-  void update_addresses(const Config& before, const Config& now, std::uint32_t id) {
-    if (!std::ranges::equal(now.nodes, before.nodes, {}, &NodeAddress::id, &NodeAddress::id) ||
-        encrypted(now) != encrypted(before))
-      throw ConfigError(now.file +
-                        ": a running cluster accepts new addresses and keys of its nodes, but no "
-                        "other nodes, and no start or end of encryption");
-    auto keys = key_book(now, id);
-    Config changed = before;
-    changed.nodes = now.nodes;
-    network.update_addresses({endpoints_of(now), shared_values(changed), std::move(keys), true});
-  }
-
-  // Looks for new files in the meeting folder.
-  void meet(MeetingFolder& folder, const Config& config, spdlog::logger& log) {
-    Config now = config;
-    const auto nodes = folder.changes();
-    if (!nodes) return;
-    now.nodes = *nodes;
-    network.update_addresses({endpoints_of(now), std::nullopt, folder.keys(*nodes)});
-    if (folder.replaced(*nodes))
-      log.warn("another process has started as this node; the others connect to that one");
   }
 
   DropCounts drops() {
@@ -276,12 +199,12 @@ NodeEnd run_live_node(const Config& config, const LiveNodeOptions& options) {
   if (meeting) meeting->publish(run.transport.bound_endpoint());
   const auto read_addresses = [&] {
     if (!options.reload_requested()) return;
-    run.update_addresses(config, options.reload(), options.id);
+    update_addresses(run.network, config, options.reload(), options.id);
     log->info("the address book was read again");
   };
   const Regularly watching([&] {
     try {
-      meeting ? run.meet(*meeting, config, *log) : read_addresses();
+      meeting ? meet(run.network, *meeting, config, *log) : read_addresses();
     } catch (const std::exception& error) {
       log->warn("the address book stays as it was: {}", error.what());
     }
@@ -323,69 +246,6 @@ NodeEnd run_live_node(const Config& config, const LiveNodeOptions& options) {
       return fail(signal_exit_code(signal), error.what());
     return fail(exit_code(code), error.what());
   }
-}
-
-std::vector<std::string> endpoints_of(const Config& config) {
-  std::vector<std::string> endpoints(config.shared.topology.nodes);
-  for (const NodeAddress& node : config.nodes) {
-    if (endpoints.size() <= node.id) endpoints.resize(node.id + 1);
-    endpoints[node.id] = node.listen;
-  }
-  return endpoints;
-}
-
-NetworkOptions network_options(const Config& config, std::uint32_t id, std::string instance) {
-  NetworkOptions options;
-  options.self = id;
-  options.instance = std::move(instance);
-  options.shared = shared_values(config);
-  options.endpoints = endpoints_of(config);
-  options.limits.window = static_cast<std::uint32_t>(
-      std::max<std::uint64_t>(config.local.link_window / config.shared.chunk, 1));
-  options.limits.header_checksum = config.shared.checksum == "header";
-  const auto duration = [](double s) {
-    return std::chrono::duration_cast<Instant>(std::chrono::duration<double>(s));
-  };
-  options.grace = duration(config.local.grace);
-  options.grace_max = duration(config.local.grace_max);
-  options.seed = config.shared.seed;
-  return options;
-}
-
-ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys) {
-  ZmqOptions options;
-  options.keys = std::move(keys);
-  options.max_message_bytes =
-      kHeaderBytes + std::max<std::size_t>(2 * config.shared.chunk, kMaxControlBytes) + (64 << 10);
-  // Far more than the credit allows, so a full queue is an error. A chunk has up to two parts.
-  const Link::Limits limits;
-  options.high_water = static_cast<int>(std::clamp<std::uint64_t>(
-      2 * limits.streams * (config.local.link_window / config.shared.chunk + 1) + 256, 4096,
-      1 << 24));
-  return options;
-}
-
-ParticipantOptions participant_options(const Config& config, const Experiment& experiment,
-                                       std::uint32_t id) {
-  // The simulator tests this target itself.
-  if (config.shared.synchrony.parcels() && config.shared.stop.relative_error > 0)
-    throw ConfigError(
-        "shared.stop.relative_error with shared.synchrony.mode = \"async\": the nodes have no "
-        "common step; use shared.stop.gradient_norm, steps or seconds");
-  ParticipantOptions options;
-  options.settings = config.shared;
-  options.self = id;
-  options.schedule = experiment.schedule;
-  options.samples = static_cast<std::uint64_t>(experiment.samples[id]);
-  options.start_limit_s = config.local.start_limit;
-  options.hold_limit_s = config.local.hold_limit;
-  options.grace_s = config.local.grace;
-  if (const std::string& file = config.local.switch_file; !file.empty())
-    options.switch_request = [file] { return request_in(file); };
-  if (moves_rows(config.shared))
-    options.adoption = std::make_shared<Adoption>(config, experiment, id);
-  if (config.shared.membership.on_death != "adopt") options.classes = experiment.classes;
-  return options;
 }
 
 }  // namespace starling::participant

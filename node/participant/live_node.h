@@ -8,6 +8,7 @@
 #include "node/cluster/membership.h"
 #include "node/config/config.h"
 #include "node/experiment/experiment.h"
+#include "node/participant/node_options.h"
 #include "node/participant/participant.h"
 #include "node/transport/zmq_transport.h"
 
@@ -51,13 +52,5 @@ struct NodeEnd {
 //
 // Errors    ConfigError for mistakes that are found before the network starts.
 NodeEnd run_live_node(const Config& config, const LiveNodeOptions& options);
-
-// The options of node `id`, for a live or a simulated node. `config` and `experiment` must outlive
-// the node.
-NetworkOptions network_options(const Config& config, std::uint32_t id, std::string instance);
-ParticipantOptions participant_options(const Config& config, const Experiment& experiment,
-                                       std::uint32_t id);
-ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys);
-std::vector<std::string> endpoints_of(const Config& config);  // by node id
 
 }  // namespace starling::participant

@@ -1,0 +1,27 @@
+#include "node/participant/node_log.h"
+
+#include <spdlog/sinks/rotating_file_sink.h>
+#include <spdlog/sinks/stdout_sinks.h>
+
+namespace starling::participant {
+
+std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t id,
+                                         bool on_terminal, bool owns_stderr) {
+  // A full log, or that of an earlier start, becomes log.1.txt.
+  auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(folder.file("log.txt"),
+                                                                        4 << 20, 1, true);
+  auto to_stderr = std::make_shared<spdlog::sinks::stderr_sink_mt>();
+  to_stderr->set_level(!owns_stderr  ? spdlog::level::off
+                       : on_terminal ? spdlog::level::info
+                                     : spdlog::level::warn);
+  auto log = std::make_shared<spdlog::logger>("node " + std::to_string(id),
+                                              spdlog::sinks_init_list{to_file, to_stderr});
+  log->set_pattern("%Y-%m-%dT%H:%M:%S.%e %n: %v");
+  // On a terminal, a message replaces the progress line.
+  to_stderr->set_pattern(on_terminal ? "\r\033[K%n: %v" : "%n: %v");
+  log->set_level(spdlog::level::debug);
+  log->flush_on(spdlog::level::debug);
+  return log;
+}
+
+}  // namespace starling::participant

@@ -1,0 +1,72 @@
+#include "node/participant/node_options.h"
+
+#include <algorithm>
+
+#include "node/cluster/switching.h"
+
+namespace starling::participant {
+
+std::vector<std::string> endpoints_of(const Config& config) {
+  std::vector<std::string> endpoints(config.shared.topology.nodes);
+  for (const NodeAddress& node : config.nodes) {
+    if (endpoints.size() <= node.id) endpoints.resize(node.id + 1);
+    endpoints[node.id] = node.listen;
+  }
+  return endpoints;
+}
+
+NetworkOptions network_options(const Config& config, std::uint32_t id, std::string instance) {
+  NetworkOptions options;
+  options.self = id;
+  options.instance = std::move(instance);
+  options.shared = shared_values(config);
+  options.endpoints = endpoints_of(config);
+  options.limits.window = static_cast<std::uint32_t>(
+      std::max<std::uint64_t>(config.local.link_window / config.shared.chunk, 1));
+  options.limits.header_checksum = config.shared.checksum == "header";
+  const auto duration = [](double s) {
+    return std::chrono::duration_cast<Instant>(std::chrono::duration<double>(s));
+  };
+  options.grace = duration(config.local.grace);
+  options.grace_max = duration(config.local.grace_max);
+  options.seed = config.shared.seed;
+  return options;
+}
+
+ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys) {
+  ZmqOptions options;
+  options.keys = std::move(keys);
+  options.max_message_bytes =
+      kHeaderBytes + std::max<std::size_t>(2 * config.shared.chunk, kMaxControlBytes) + (64 << 10);
+  // Far more than the credit allows, so a full queue is an error. A chunk has up to two parts.
+  const Link::Limits limits;
+  options.high_water = static_cast<int>(std::clamp<std::uint64_t>(
+      2 * limits.streams * (config.local.link_window / config.shared.chunk + 1) + 256, 4096,
+      1 << 24));
+  return options;
+}
+
+ParticipantOptions participant_options(const Config& config, const Experiment& experiment,
+                                       std::uint32_t id) {
+  // The simulator tests this target itself.
+  if (config.shared.synchrony.parcels() && config.shared.stop.relative_error > 0)
+    throw ConfigError(
+        "shared.stop.relative_error with shared.synchrony.mode = \"async\": the nodes have no "
+        "common step; use shared.stop.gradient_norm, steps or seconds");
+  ParticipantOptions options;
+  options.settings = config.shared;
+  options.self = id;
+  options.schedule = experiment.schedule;
+  options.samples = static_cast<std::uint64_t>(experiment.samples[id]);
+  options.start_limit_s = config.local.start_limit;
+  options.hold_limit_s = config.local.hold_limit;
+  options.grace_s = config.local.grace;
+  if (const std::string& file = config.local.switch_file; !file.empty())
+    options.switch_request = [file] { return request_in(file); };
+  if (moves_rows(config.shared))
+    options.adoption = std::make_shared<Adoption>(config, experiment, id);
+  if (config.shared.membership.on_death != "adopt") options.classes = experiment.classes;
+  return options;
+}
+
+}  // namespace starling::participant

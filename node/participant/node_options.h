@@ -1,0 +1,22 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "node/cluster/membership.h"
+#include "node/config/config.h"
+#include "node/experiment/experiment.h"
+#include "node/transport/zmq_transport.h"
+
+namespace starling::participant {
+
+// The options of node `id`, for a live or a simulated node. `config` and `experiment` must outlive
+// the node.
+NetworkOptions network_options(const Config& config, std::uint32_t id, std::string instance);
+ParticipantOptions participant_options(const Config& config, const Experiment& experiment,
+                                       std::uint32_t id);
+ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys);
+std::vector<std::string> endpoints_of(const Config& config);  // by node id
+
+}  // namespace starling::participant
