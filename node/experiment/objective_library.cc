@@ -92,6 +92,11 @@ const starling_objective_vtable& load_plugin(const std::string& path) {
   const auto entry =
       reinterpret_cast<starling_objective_entry>(dlsym(library, STARLING_OBJECTIVE_ENTRY));
   if (!entry) throw refuse("has no function " STARLING_OBJECTIVE_ENTRY);
+  static constexpr starling_host kHost{
+      sizeof(starling_host), sizeof(starling_data), sizeof(starling_objective_request),
+      sizeof(starling_local_steps), sizeof(starling_objective_vtable)};
+  if (void* const announce = dlsym(library, STARLING_OBJECTIVE_HOST_ENTRY))
+    reinterpret_cast<starling_objective_host_entry>(announce)(&kHost);
   const starling_objective_vtable* const table = entry();
   if (!table) throw refuse(STARLING_OBJECTIVE_ENTRY " returns null");
   if (table->abi != STARLING_OBJECTIVE_ABI)

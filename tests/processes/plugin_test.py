@@ -19,6 +19,19 @@ OTHER_VERSION = """
 static const starling_objective_vtable table = {.abi = 99, .struct_size = sizeof table};
 const starling_objective_vtable* starling_objective_plugin(void) { return &table; }
 """
+# The example, with a header that is newer than the host.
+ASKS_ITS_HOST = """
+#include "huber.c"
+#include <stdio.h>
+void starling_objective_host(const starling_host* host) {
+  const starling_host* const silent = NULL;
+  fprintf(stderr, "penalty %d, future %d, local_steps %d, old host %d\\n",
+          STARLING_HOST_HAS(host, starling_data, penalty),
+          STARLING_HOST_HAS(host, starling_data, future),
+          STARLING_HOST_HAS(host, starling_objective_vtable, local_steps),
+          STARLING_HOST_HAS(silent, starling_data, penalty));
+}
+"""
 
 
 def huber(rows: list[list[float]], targets: list[float], x: list[float]):
@@ -66,6 +79,17 @@ class Plugin(unittest.TestCase):
             "shared.stop.gradient_norm": 1e-7,
             **more,
         }
+
+    def test_a_plugin_can_tell_which_fields_its_host_provides(self):
+        folder = scratch(self)
+        header = (ROOT / "consensus/objectives/starling_objective.h").read_text("utf-8")
+        newer = header.replace("} starling_data;", "double future; } starling_data;")
+        (folder / "starling_objective.h").write_text(newer, "utf-8")
+        (folder / "asks.c").write_text(ASKS_ITS_HOST, "utf-8")
+        shutil.copy(EXAMPLE / "huber.c", folder)
+        subprocess.run("cc -shared -fPIC asks.c -o asks.so -lm".split(), cwd=folder, check=True)
+        cluster = Cluster(self, self.config(folder / "asks.so")).start().finish(120)
+        self.assertIn("penalty 1, future 0, local_steps 1, old host 0", cluster.nodes[0].errors())
 
     # f is l2-strongly convex, so it is at most |g|^2 / (2 l2) above its minimum.
     def test_the_example_reaches_its_optimum_over_four_processes(self):
