@@ -122,6 +122,9 @@ void conform(Dataset& data, const Profile& schema) {
     throw ConfigError("the file has " + std::to_string(data.columns) +
                       " columns, but this run uses " + std::to_string(schema.width));
   }
+  if (schema.classes.empty() != data.class_names.empty())
+    throw ConfigError(schema.classes.empty() ? "the file has classes, but this run uses none"
+                                             : "the file has no classes, but this run uses some");
   if (!schema.classes.empty())
     set_classes(data, schema.classes, "the classes of this run are fixed");
   data.columns = schema.width;

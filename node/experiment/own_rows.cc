@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "node/cli/error.h"
+#include "node/data/classes.h"
 
 namespace starling::experiment {
 namespace {
@@ -102,7 +103,17 @@ data::Profile profile_of_json(const Json& json) {
   json.at("rows").get_to(p.rows);
   if (p.exponents.size() != p.width || (!p.columns.empty() && p.columns.size() != p.width))
     throw std::invalid_argument("profile");
+  if (p.width == 0 || p.rows == 0 || p.classes.size() > data::kMaxClasses)
+    throw std::invalid_argument("profile");
   return p;
+}
+
+// Writing JSON is recursive, so a deep text would overflow the stack. And a real number has no
+// defined conversion to a smaller integer.
+bool refuse_deep_or_real(int depth, Json::parse_event_t, Json& value) {
+  constexpr int kMaxDepth = 8;
+  if (depth > kMaxDepth || value.is_number_float()) throw std::invalid_argument("statement");
+  return true;
 }
 
 }  // namespace
@@ -117,11 +128,13 @@ struct OwnRows::Statement {
 // Errors  UnreadableStatement
 OwnRows::Statement OwnRows::parse(const std::string& text, std::uint32_t node) {
   try {
-    const Json json = Json::parse(text);
+    const Json json = Json::parse(text, refuse_deep_or_real);
     Statement result;
     result.profile_text = json.at("profile").dump();
     result.profile = profile_of_json(json.at("profile"));
     result.public_key = json.at("profile").value("key", "");
+    if (!result.public_key.empty() && !is_curve_key(result.public_key))
+      throw std::invalid_argument("key");
     if (json.contains("sums")) {
       result.round = json.at("round").get<std::uint64_t>();
       result.sums = sums_of_text(json.at("sums").get<std::string>());
@@ -216,7 +229,12 @@ void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statemen
     if (!keys_->nodes.empty() && (!owner || owner->node != members[rank]))
       throw ConfigError("the address book has another public_key for node " +
                         std::to_string(members[rank]) + " than the one it uses");
-    mask(sums, keys_->own, key, self_ > members[rank], round_);
+    try {
+      mask(sums, keys_->own, key, self_ > members[rank], round_);
+    } catch (const std::runtime_error&) {  // no key, or one that would give a known mask
+      round_ = 0;
+      throw UnreadableStatement{members[rank]};
+    }
   }
   Json statement = Json::parse(statement_);
   statement["round"] = round_;
@@ -230,7 +248,10 @@ bool OwnRows::adopt(const std::string& agreement) {
   if (agreement.empty()) return false;
   if (agreement == agreement_) return true;
   try {
-    parse(agreement, self_);
+    const Statement agreed = parse(agreement, self_);
+    if (agreed.sums.size() !=
+        (needs_statistics(config_.shared.objective) ? agreed.profile.width : 0))
+      return false;
   } catch (const UnreadableStatement&) {
     return false;
   }

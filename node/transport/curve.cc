@@ -50,6 +50,13 @@ std::string z85_of(std::span<const std::uint8_t> bytes) {
   return text;
 }
 
+// zmq_z85_decode() writes as many bytes as its text has, so only this function may call it.
+bool decode_z85(std::string_view text, std::span<std::uint8_t> bytes) {
+  return text.size() == bytes.size() * 5 / 4 &&
+         text.find_first_not_of(kZ85Digits) == std::string_view::npos &&
+         zmq_z85_decode(bytes.data(), std::string(text).c_str());
+}
+
 }  // namespace
 
 bool is_curve_key(std::string_view text) {
@@ -74,6 +81,7 @@ KeyPair make_key_pair() {
 
 std::string public_key_of(const std::string& secret_key) {
   Z85 public_key{};
+  if (!is_curve_key(secret_key)) throw std::runtime_error("unusable secret key");
   if (zmq_curve_public(public_key.data(), secret_key.c_str()) != 0) no_curve();
   return public_key.data();
 }
@@ -91,10 +99,9 @@ std::vector<std::byte> shared_random(const std::string& secret_key, const std::s
   std::array<std::uint8_t, crypto_stream_NONCEBYTES> number{};
   std::vector<std::byte> bytes(size);
   for (std::size_t k = 0; k < 8; ++k) number[k] = static_cast<std::uint8_t>(nonce >> (8 * k));
-  if (!zmq_z85_decode(own.data(), secret_key.c_str()) ||
-      !zmq_z85_decode(other.data(), public_key.c_str()) ||
+  if (!decode_z85(secret_key, own) || !decode_z85(public_key, other) ||
       crypto_box_beforenm(key.data(), other.data(), own.data()) != 0)
-    throw std::runtime_error("unusable public key " + public_key);
+    throw std::runtime_error("unusable key");
   crypto_stream(reinterpret_cast<std::uint8_t*>(bytes.data()), size, number.data(), key.data());
   return bytes;
 }
@@ -106,7 +113,7 @@ std::string sign(const std::string& secret_key, std::string_view text) {
   std::array<std::uint8_t, kSignedBytes> out{};  // A, R, s
   const std::span<std::uint8_t> all(out), key = all.first(kKeyBytes),
                                           point = all.subspan(kKeyBytes, kKeyBytes);
-  zmq_z85_decode(a.data(), secret_key.c_str());
+  if (!decode_z85(secret_key, a)) throw std::runtime_error("unusable secret key");
   const Number r = number_of({"starling signature", view_of(a), text});
   a[0] &= 248;  // as every use of a CURVE key
   a[31] = static_cast<std::uint8_t>((a[31] & 127) | 64);
@@ -128,9 +135,7 @@ std::string sign(const std::string& secret_key, std::string_view text) {
 std::string signer_of(std::string_view text, std::string_view signature) {
   std::array<std::uint8_t, kSignedBytes> in{};
   Number curve_key{};
-  if (signature.size() != kSignedBytes * 5 / 4 ||
-      signature.find_first_not_of(kZ85Digits) != std::string_view::npos ||
-      !zmq_z85_decode(in.data(), std::string(signature).c_str()) ||
+  if (!decode_z85(signature, in) ||
       crypto_sign_verify_detached(in.data() + kKeyBytes,
                                   reinterpret_cast<const std::uint8_t*>(text.data()), text.size(),
                                   in.data()) != 0 ||

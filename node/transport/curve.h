@@ -24,11 +24,12 @@ struct KeyPair {
 // Errors    std::runtime_error if libzmq was built without CURVE.
 KeyPair make_key_pair();
 
-// Requires  is_curve_key(secret_key).
+// Errors    std::runtime_error unless is_curve_key(secret_key).
 std::string public_key_of(const std::string& secret_key);
 
 // Random bytes that only the owners of the two key pairs can compute, the same at both ends.
 // nonce     Equal numbers give equal bytes, so use each number once.
+// Errors    std::runtime_error if a text is no usable key.
 // Source    crypto_box_beforenm and crypto_stream of libsodium.
 std::vector<std::byte> shared_random(const std::string& secret_key, const std::string& public_key,
                                      std::uint64_t nonce, std::size_t size);

@@ -4,15 +4,24 @@
 #   fuzz.NAME   a test with any compiler: the files in corpus/NAME and 100,000 mutations of them
 #   fuzz_NAME   a program for libFuzzer (clang with -DSTARLING_FUZZ=ON); tools/fuzz runs them
 set(targets header messages edge_list graphml matrix_market config safetensors csv idx libsvm npy)
+# These compute much for each input, so their tests make 10,000 mutations.
+set(member_targets statement agreement keys state codecs switch meeting)
+list(APPEND targets ${member_targets})
 
-add_library(starling_fuzz_targets OBJECT files.cc frames.cc graphs.cc)
+add_library(starling_fuzz_targets OBJECT files.cc frames.cc graphs.cc members.cc)
+target_compile_definitions(starling_fuzz_targets PRIVATE
+  STARLING_FUZZ_ROWS="${PROJECT_SOURCE_DIR}/tests/releases/rows.libsvm")
 target_link_libraries(starling_fuzz_targets PUBLIC starling::participant)
 
 add_executable(fuzz_replay replay.cc)
 target_link_libraries(fuzz_replay PRIVATE starling_fuzz_targets)
 foreach(name ${targets})
+  set(runs 100000)
+  if(name IN_LIST member_targets)
+    set(runs 10000)
+  endif()
   add_test(NAME fuzz.${name}
-    COMMAND fuzz_replay ${name} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name} --runs 100000)
+    COMMAND fuzz_replay ${name} ${CMAKE_CURRENT_SOURCE_DIR}/corpus/${name} --runs ${runs})
   set_tests_properties(fuzz.${name} PROPERTIES LABELS fuzz TIMEOUT 600)
 endforeach()
 

@@ -54,6 +54,13 @@ void check_body(Bytes bytes, Decode decode) {
   if (!again || encode(*again) != text) std::abort();
 }
 
+void check_beat(Bytes bytes) {
+  BeatBody body;
+  body.keys = decode_keys_of_beat(bytes).value_or(0);
+  const std::string text = encode(body);
+  if (decode_keys_of_beat(std::as_bytes(std::span(text))).value_or(0) != body.keys) std::abort();
+}
+
 void check_piggyback(Bytes bytes) {
   if (bytes.empty()) return;
   Piggyback piggyback;
@@ -82,6 +89,8 @@ void run_messages(Bytes input) {
       return check_body(bytes, decode_part);
     case 'p':
       return check_body(bytes, decode_probe);
+    case 'b':
+      return check_beat(bytes);
     default:
       check_piggyback(bytes);
   }

@@ -18,6 +18,7 @@ struct FuzzTarget {
 std::span<const FuzzTarget> frame_targets();
 std::span<const FuzzTarget> graph_targets();
 std::span<const FuzzTarget> file_targets();
+std::span<const FuzzTarget> member_targets();
 
 inline std::string_view text_of(Bytes input) {
   return {reinterpret_cast<const char*>(input.data()), input.size()};
@@ -25,7 +26,7 @@ inline std::string_view text_of(Bytes input) {
 
 // Returns null if there is no target of this name.
 inline const FuzzTarget* find_target(std::string_view name) {
-  for (const auto& targets : {frame_targets(), graph_targets(), file_targets()})
+  for (const auto& targets : {frame_targets(), graph_targets(), file_targets(), member_targets()})
     for (const FuzzTarget& target : targets)
       if (target.name == name) return &target;
   return nullptr;

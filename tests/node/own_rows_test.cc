@@ -178,6 +178,33 @@ TEST(OwnRows, AHostThatJoinsLaterUsesTheScalingOfTheRun) {
   EXPECT_EQ(three.hosts[2]->scaling(), three.hosts[0]->scaling());
 }
 
+TEST(OwnRows, RefuseAStatementWithAnUnusableKeyOrADeepValue) {
+  const std::string deep = std::string(200'000, '[') + std::string(200'000, ']');
+  for (const std::string& value :
+       {'"' + std::string(800, 'a') + '"', '"' + std::string(40, '0') + '"',
+        std::string(R"("abcde")"), std::string(R"("")"), deep}) {
+    Hosts three(true);
+    const KeyPair& pair = three.keys[0]->own;  // without an address book, as with --meet
+    OwnRows host(three.config, three.experiments[0], 0, KeyBook{pair, {}}, "x");
+    std::vector<std::string> statements{"", three.hosts[1]->statement()};
+    statements[1].replace(statements[1].find(three.keys[1]->own.public_key) - 1, 42, value);
+    const std::vector<NodeId> members{0, 1};
+    EXPECT_THROW(host.update(members, statements, ""), UnreadableStatement);
+    EXPECT_THROW(shared_random(pair.secret_key, value.substr(1, value.size() - 2), 1, 8),
+                 std::runtime_error);
+  }
+}
+
+TEST(OwnRows, IgnoreAnAgreementWithMoreSumsThanColumns) {
+  Hosts three(false);
+  three.exchange({0, 1});
+  ASSERT_TRUE(three.exchange({0, 1}));
+  std::string agreement = three.hosts[0]->agreement();
+  agreement.insert(agreement.rfind('"'), 96, '0');
+  three.exchange({2}, agreement);
+  EXPECT_NE(three.hosts[2]->agreement(), agreement);
+}
+
 // The first host that sees all columns may end before the others have them.
 TEST(OwnRows, OtherColumnsEndEveryHostWithTheirNames) {
   Hosts three(false);
