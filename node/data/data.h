@@ -102,7 +102,10 @@ Dataset load_dataset(const std::string& file, const std::string& labels = {},
 //         get another column.
 void scale_dataset(Dataset& data, std::string_view rule, bool intercept = false, double ridge = 0);
 
-// The same in two steps, for hosts that have different rows. The first step needs no other rows.
+// V of the rule max:V, and 1 for the other rules.
+double divisor_of(std::string_view rule);
+
+// scale_dataset() in two steps, for hosts with different rows. The first step needs no other rows.
 // The second one needs the statistics that all hosts have after the first one. They are only read
 // with an intercept or with `standardize`.
 //

@@ -48,14 +48,6 @@ void unit_rows(Dataset& data) {
   }
 }
 
-// V of max:V, and 1 for the other rules.
-double divisor_of(std::string_view rule) {
-  double divisor = 1;
-  if (rule.starts_with("max:") && (!parse_number(rule.substr(4), divisor) || divisor <= 0))
-    throw ConfigError("scale = " + std::string(rule) + ": expected max:V with a number V > 0");
-  return divisor;
-}
-
 // (a - mean) / deviation, then 1 for the intercept. The rows grow in place, so the last one moves
 // first. Returns false if a value is not finite.
 bool rescale_dense(const Dataset& from, Dataset& data) {
@@ -125,6 +117,13 @@ void rescale(const Dataset& from, Dataset& data, std::string_view rule) {
 }
 
 }  // namespace
+
+double divisor_of(std::string_view rule) {
+  double divisor = 1;
+  if (rule.starts_with("max:") && (!parse_number(rule.substr(4), divisor) || divisor <= 0))
+    throw ConfigError("scale = " + std::string(rule) + ": expected max:V with a number V > 0");
+  return divisor;
+}
 
 void scale_rows(Dataset& data, std::string_view rule) {
   if (rule == "standardize") return make_dense(data);

@@ -11,6 +11,7 @@
 #include "node/config/configured_graph.h"
 #include "node/config/options.h"
 #include "node/data/schema.h"
+#include "node/experiment/bare_model.h"
 #include "node/experiment/objective_library.h"
 #include "node/experiment/trained_model.h"
 #include "node/transport/curve.h"
@@ -185,6 +186,7 @@ void read_own_rows(const Config& config, Experiment& experiment, std::optional<s
 std::optional<Model> start_model(const std::string& file) {
   if (file.empty()) return std::nullopt;
   try {
+    if (auto bare = read_bare_model(file)) return bare;
     return load_model(file);
   } catch (const RunError& error) {
     throw ConfigError(std::string("shared.objective.start: ") + error.what());
@@ -202,7 +204,10 @@ void set_start(const Config& config, const Experiment& experiment, Objective& ob
     objective.initial(narrow.data());
     std::copy(narrow.begin(), narrow.end(), x.begin());
   }
-  start_from(*experiment.start, config, experiment.data, x);
+  if (experiment.start->objective.empty())
+    start_from_bare(*experiment.start, config.shared.objective, experiment.data, x);
+  else
+    start_from(*experiment.start, config, experiment.data, x);
   objective.start_at(std::move(x));
 }
 
@@ -246,6 +251,9 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   // One host alone does not know the classes of all.
   if (!own || !self) require_test_data(config, experiment);
   experiment.start = start_model(settings.objective.start);
+  if (experiment.start && experiment.start->objective.empty())
+    experiment.data.notes.emplace_back(
+        "shared.objective.start has only x: the run assumes the same columns, classes and scale");
   assign_rows(experiment, settings);
   if (experiment.data.intercept && experiment.objective->classifies)
     experiment.classes = std::make_shared<ClassPresence>(experiment.data, experiment.rows);
