@@ -43,6 +43,7 @@ struct ObjectiveSettings {
   std::string data, labels;
   std::string label, columns, classes, ignore, header = "auto", missing = "refuse";
   std::string scale = "none", weighting = "samples", partition = "iid";
+  std::uint64_t features = 0;  // 0: as in the data
   double l2 = 0;
   bool intercept = true;
   double l1 = 0;
@@ -65,6 +66,9 @@ struct ObjectiveSettings {
     key("columns", columns, "columns to use, in this order: names separated by commas");
     key("ignore", ignore, "columns to leave out: names or numbers, separated by commas");
     key("classes", classes, "all classes, separated by commas; default: those in the data");
+    key("features", features, "number of columns of a LIBSVM file; default: its largest index")
+        .from(1)
+        .optional();
     key("header", header, "whether the first line of a CSV file has names")
         .one_of("true false")
         .or_auto();

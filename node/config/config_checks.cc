@@ -245,6 +245,15 @@ void check_privacy(const Config& config) {
   refuse_if(s.membership.on_death == "adopt", "shared.membership.on_death",
             "each row must stay on one node; use \"drop\" or \"wait\"");
   refuse_if(config.local.solver != "gradient", "local.solver", "use \"gradient\"");
+  const auto normalization = config.values.find("shared.objective.normalization");
+  refuse_if(normalization != config.values.end() && normalization->second.text == "local",
+            "shared.objective.normalization",
+            "the model would have exact statistics of the rows; use \"gossip\" or \"none\"");
+  if (find_objective(o.kind)->classifies &&
+      o.classes.find_first_not_of(" \t\r\n,") == o.classes.npos)
+    throw ConfigError(
+        "shared.objective.classes is missing: with shared.privacy.noise, a rare label would reveal "
+        "its row; list all classes");
 }
 
 void check_device(const Config& config) {

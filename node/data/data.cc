@@ -131,6 +131,16 @@ Dataset load_text(Source& source, const std::string& labels, LabelKind kind, con
   return parse_libsvm(source, store);
 }
 
+// Only sparse rows can have more columns than their file shows.
+void set_features(const Source& source, Dataset& data, std::uint64_t features) {
+  const std::string key = "shared.objective.features = " + std::to_string(features);
+  if (features > kMaxColumns)
+    throw ConfigError(key + ": expected at most " + std::to_string(kMaxColumns));
+  if (data.dense() ? data.columns != features : data.columns > features)
+    source.fail("has " + counted(data.columns, "column") + ", but " + key);
+  data.columns = features;
+}
+
 // Gives the labels the classes of the training data, of the settings, or of the file.
 void arrange_classes(const std::string& file, Dataset& data, const TableOptions& options,
                      const Dataset* trained) {
@@ -154,6 +164,7 @@ TableOptions table_options(const program::ObjectiveSettings& settings) {
   options.columns = split_names("shared.objective.columns", settings.columns);
   options.ignore = split_names("shared.objective.ignore", settings.ignore);
   options.classes = split_names("shared.objective.classes", settings.classes);
+  options.features = settings.features;
   options.header = settings.header;
   options.missing = settings.missing;
   return options;
@@ -169,6 +180,7 @@ Dataset load_rows(const std::string& file, const std::string& labels, LabelKind 
   if (binary && !trained) refuse_columns(*source, options);
   Dataset data = binary ? load_binary(*source, labels, store)
                         : load_text(*source, labels, kind, store, options, trained);
+  if (options.features > 0 && !trained) set_features(*source, data, options.features);
   if (!options.labels) data.label.clear();
   if (kind == LabelKind::classes && !data.label.empty())
     arrange_classes(file, data, options, trained);

@@ -62,6 +62,7 @@ struct TableOptions {
   std::string header = "auto";               // "true", "false"
   std::string missing = "refuse";            // "drop", "mean"
   bool labels = true;                        // false: rows to predict, whose labels do not matter
+  std::uint64_t features = 0;  // for all formats: number of columns; 0: as in the file
 };
 // Errors  ConfigError with the key: names without a comma between them.
 TableOptions table_options(const program::ObjectiveSettings& settings);

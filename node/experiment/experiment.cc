@@ -235,6 +235,10 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
     Dataset rows =
         load_dataset(file, labels, classifies(experiment) ? LabelKind::classes : LabelKind::values,
                      store, table_options(settings.objective));
+    if (settings.privacy.on() && !rows.dense() && settings.objective.features == 0)
+      throw ConfigError(
+          "shared.objective.features is missing: with shared.privacy.noise, the largest index of a "
+          "LIBSVM file would reveal a row; set the number of columns");
     data::scale_rows(rows, settings.objective.scale);
     return rows;
   };

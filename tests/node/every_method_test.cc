@@ -55,7 +55,8 @@ TEST(LateGradients, AlsoHelpWithACodecWithNoiseAndWithARobustRule) {
   options.slow = {"3:10"};
   for (std::vector<std::string> set : std::initializer_list<std::vector<std::string>>{
            {"shared.compression.codec=dither", "shared.algorithm.kind=exact_diffusion"},
-           {"shared.privacy.noise=1", "shared.algorithm.batch=8", "shared.algorithm.step_size=0.1"},
+           {"shared.privacy.noise=1", "shared.algorithm.batch=8", "shared.algorithm.step_size=0.1",
+            "shared.objective.classes=-1,1", "shared.objective.features=13"},
            {"shared.mixing.aggregator=coordinate_median", "shared.topology.kind=complete"}}) {
     SCOPED_TRACE(set[0]);
     set.push_back("shared.stop.steps=300");
