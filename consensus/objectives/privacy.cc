@@ -63,13 +63,19 @@ template void PrivateGradients::compute(Objective&, const double*, std::uint64_t
 
 double privacy_epsilon(const PrivacySettings& settings, std::uint64_t batch, std::uint64_t rows,
                        std::uint64_t gradients) {
-  if (gradients == 0) return 0;
+  const PrivacySpending spent{settings.noise, batch, rows, gradients};
+  return privacy_epsilon({&spent, 1}, settings.delta);
+}
+
+double privacy_epsilon(std::span<const PrivacySpending> spent, double delta) {
+  if (std::ranges::all_of(spent, [](const auto& part) { return part.gradients == 0; })) return 0;
   double least = std::numeric_limits<double>::infinity();
   for (int a = 2; a <= 1024; a += 1 + a / 64) {
-    const double divergence = static_cast<double>(gradients) *
-                              renyi_divergence(settings.noise, sampling_rate(batch, rows), a);
-    least =
-        std::min(least, divergence + std::log1p(-1.0 / a) - std::log(settings.delta * a) / (a - 1));
+    double divergence = 0;
+    for (const PrivacySpending& part : spent)
+      divergence += static_cast<double>(part.gradients) *
+                    renyi_divergence(part.noise, sampling_rate(part.batch, part.rows), a);
+    least = std::min(least, divergence + std::log1p(-1.0 / a) - std::log(delta * a) / (a - 1));
   }
   return std::max(least, 0.0);
 }

@@ -56,4 +56,12 @@ class PrivateGradients {
 double privacy_epsilon(const PrivacySettings& settings, std::uint64_t batch, std::uint64_t rows,
                        std::uint64_t gradients);
 
+// Gradients with the same noise and the same sampling.
+struct PrivacySpending {
+  double noise = 0;
+  std::uint64_t batch = 0, rows = 0, gradients = 0;
+};
+// The epsilon of all these gradients together.
+double privacy_epsilon(std::span<const PrivacySpending> spent, double delta);
+
 }  // namespace starling::objectives

@@ -143,13 +143,17 @@ Vector<Real> descend(Context<Real>& self, const Vector<Real>& from, const Vector
                  share);
 }
 
+double outer_step_size(const OuterSettings& outer) {
+  return outer.step_size > 0 ? outer.step_size : find_optimizer(outer.kind)->linear ? 0.7 : 0.01;
+}
+
 template <class Real>
 void outer_step(Context<Real>& self, Vector<Real>& x, Vector<Real>&& reached) {
   const auto& [kind, step_size, momentum] = self.parameters().outer;
   if (kind == "none") return x.swap(reached);
   const OptimizerSettings o{
       .kind = kind, .momentum = momentum, .beta_1 = momentum, .beta_2 = 0.99, .epsilon = 1e-3};
-  const double eta = step_size > 0 ? step_size : find_optimizer(kind)->linear ? 0.7 : 0.01;
+  const double eta = outer_step_size(self.parameters().outer);
   x = step_of(self, o, kOuter, static_cast<Real>(eta), x, self.evaluate(x - reached));
 }
 

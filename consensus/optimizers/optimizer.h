@@ -69,4 +69,7 @@ starling_local_steps updates(Context<Real>& self, int count, const Vector<Real>*
 template <class Real>
 Vector<Real> lbfgs(Context<Real>& self, const Vector<Real>& x, const Vector<Real>& g, int history);
 
+// The step size of an outer optimizer, also for "auto".
+double outer_step_size(const OuterSettings& outer);
+
 }  // namespace starling::optimizers

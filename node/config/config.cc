@@ -1,13 +1,18 @@
 #include "node/config/config.h"
 
 #include <algorithm>
+#include <cstdio>
 #include <filesystem>
+#include <mutex>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "consensus/objectives/objective.h"
 #include "node/config/address_book.h"
+#include "node/config/old_names.h"
 #include "node/config/options.h"
 #include "node/files/file.h"
+#include "topology/text.h"
 
 extern char** environ;
 
@@ -33,19 +38,39 @@ std::vector<RawEntry> command_line_entries(const std::vector<std::string>& set) 
   return result;
 }
 
-std::vector<RawEntry> defaults_of_program(const ConfigSources& sources) {
+std::vector<RawEntry> entries_from(const std::map<std::string, std::string>& values,
+                                   const char* place) {
   std::vector<RawEntry> entries;
-  for (const auto& [key, value] : sources.program_defaults)
-    entries.push_back({key, {RawValue::Type::untyped, value}, "the program", ""});
+  for (const auto& [key, value] : values)
+    entries.push_back({key, {RawValue::Type::untyped, value}, place, ""});
   return entries;
 }
 
-FlatToml read_file(const ConfigSources& sources) {
+FlatToml read_file(ConfigSources& sources) {
   if (sources.file.empty() && !sources.text) return {};
   const std::string name = sources.file.empty() ? "configuration" : sources.file;
-  const std::string text =
-      sources.text ? *sources.text : read_text_file(sources.file, "--config", kMaxConfigBytes);
-  return parse_toml(text, name, std::filesystem::path(sources.file).parent_path().string());
+  if (!sources.text) sources.text = read_text_file(sources.file, "--config", kMaxConfigBytes);
+  return parse_toml(*sources.text, name,
+                    std::filesystem::path(sources.file).parent_path().string());
+}
+
+// The places of the lines that print_config() has marked as defaults. Launchers give such a file to
+// their nodes.
+std::set<std::string> marked_defaults(const ConfigSources& sources) {
+  std::set<std::string> places;
+  std::string_view rest = sources.text ? std::string_view(*sources.text) : "";
+  for (int line = 1; !rest.empty(); ++line)
+    if (next_line(rest).ends_with(" # default"))
+      places.insert(sources.file + ":" + std::to_string(line));
+  return places;
+}
+
+// A program may load its configuration many times.
+void warn_once(const std::string& warning) {
+  static std::mutex mutex;
+  static std::set<std::string> printed;
+  const std::lock_guard lock(mutex);
+  if (printed.insert(warning).second) std::fprintf(stderr, "warning: %s\n", warning.c_str());
 }
 
 // The kind of objective decides which keys [shared.objective] has, so it is read first.
@@ -58,8 +83,9 @@ std::string objective_kind(const std::vector<RawEntry>& command_line,
   std::map<std::string, std::string> variable;
   const auto found = environment.find(environment_name(kObjectiveKind));
   if (found != environment.end()) variable.insert(*found);
+  std::vector<std::string> reported_later;
   for (const auto& source : {command_line, environment_entries(variable, table), file})
-    for (const RawEntry& entry : source)
+    for (const RawEntry& entry : with_new_names(source, reported_later))
       if (entry.key == kObjectiveKind) return canonical_value(option, entry);
   return option.standard;
 }
@@ -95,7 +121,9 @@ std::map<std::string, std::string> environment_of_process() {
 Config load_config(const ConfigSources& sources) {
   Config config;
   config.file = sources.file;
-  FlatToml file = read_file(sources);
+  config.sources = sources;
+  FlatToml file = read_file(config.sources);
+  const auto marked = marked_defaults(config.sources);
   const AddressPattern pattern = take_address_pattern(file.entries);
   const auto command_line = command_line_entries(sources.set);
   const auto table =
@@ -104,9 +132,10 @@ Config load_config(const ConfigSources& sources) {
                                : objective_kind(command_line, sources.environment, file.entries));
 
   // Weaker sources are checked, too, but do not replace a value.
-  for (const auto& source : {command_line, environment_entries(sources.environment, table),
-                             file.entries, defaults_of_program(sources)})
-    for (const RawEntry& entry : source) {
+  for (const auto& source : {entries_from(sources.kept, "the checkpoint"), command_line,
+                             environment_entries(sources.environment, table), file.entries,
+                             entries_from(sources.program_defaults, "the program")})
+    for (const RawEntry& entry : with_new_names(source, config.warnings)) {
       if (entry.key == kObjectiveKind && !sources.program.empty()) {
         if (entry.value.text == sources.program) continue;
         throw ConfigError(printable(entry.place) + ": " + entry.key +
@@ -114,8 +143,11 @@ Config load_config(const ConfigSources& sources) {
       }
       const Option& option = require_option(table, entry);
       const std::string text = canonical_value(option, entry);
-      config.values.try_emplace(option.key,
-                                ConfigValue{toml_value(option, text), entry.place, text});
+      const bool by_default =
+          sources.kept.contains(option.key) ||
+          (text == option.standard && (text == "auto" || marked.contains(entry.place)));
+      config.values.try_emplace(
+          option.key, ConfigValue{toml_value(option, text), entry.place, text, by_default});
     }
   if (!sources.program.empty())
     config.values[kObjectiveKind] = {toml_quoted(sources.program), "the program", sources.program};
@@ -129,7 +161,7 @@ Config load_config(const ConfigSources& sources) {
     if (value == config.values.end()) {
       if (!option.standard.empty())
         config.values[option.key] = {toml_value(option, option.standard), "default",
-                                     option.standard};
+                                     option.standard, true};
     } else if (option.path && value->second.text.empty()) {
       config.values.erase(value);  // "" removes the file that a weaker source gives
     } else if (option.store && !(option.automatic && value->second.text == "auto")) {
@@ -152,6 +184,8 @@ Config load_config(const ConfigSources& sources) {
   check_address_book(config.nodes, nodes, config.shared.security);
   if (encrypted(config) && config.values.at("shared.checksum").text == "auto")
     config.shared.checksum = "header";
+  if (!sources.quiet && sources.program.empty())
+    for (const std::string& warning : config.warnings) warn_once(warning);
   return config;
 }
 

@@ -76,18 +76,10 @@ struct NodeAddress {
 
 // One effective value and its source.
 struct ConfigValue {
-  std::string toml;    // in a TOML file
-  std::string origin;  // "--set", "environment STARLING_...", "FILE:12", "default"
-  std::string text;    // in canonical form (options.h)
-};
-
-struct Config {
-  std::string file;  // empty: none
-  Settings shared;
-  LocalSettings local;
-  std::vector<NodeAddress> nodes;  // ascending id; empty: no address book (a simulation)
-  // By full key, such as "shared.algorithm.kind". Keys without a value are absent.
-  std::map<std::string, ConfigValue> values;
+  std::string toml;         // in a TOML file
+  std::string origin;       // "--set", "environment STARLING_...", "FILE:12", "default"
+  std::string text;         // in canonical form (options.h)
+  bool by_default = false;  // the user has not set the key, or only to its default "auto"
 };
 
 // The sources of values, strongest first: command line, environment, file, defaults.
@@ -101,13 +93,28 @@ struct ConfigSources {
   // Empty: the other sources name the objective.
   std::string program;
   std::map<std::string, std::string> program_defaults;
+  // By full key: what defaults and "auto" gave when the run began (kept_settings.h).
+  std::map<std::string, std::string> kept;
+  bool quiet = false;  // no warnings on stderr
+};
+
+struct Config {
+  std::string file;  // empty: none
+  Settings shared;
+  LocalSettings local;
+  std::vector<NodeAddress> nodes;  // ascending id; empty: no address book (a simulation)
+  // By full key, such as "shared.algorithm.kind". Keys without a value are absent.
+  std::map<std::string, ConfigValue> values;
+  ConfigSources sources;  // with the text of the file; they give this configuration again
+  std::vector<std::string> warnings;  // about old names
 };
 
 // The environment variables of this process that name a key.
 std::map<std::string, std::string> environment_of_process();
 
 // Reads, checks and completes a configuration. Relative paths start at the folder of the file;
-// those of the command line and the environment start at the current folder.
+// those of the command line and the environment start at the current folder. Each warning goes
+// to stderr once, unless the sources are quiet or the process belongs to another program.
 //
 // Errors  ConfigError, one line: place, key, value, what is expected, nearest name; also if the
 //         program that started the nodes started another number of them.

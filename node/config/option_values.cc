@@ -146,8 +146,6 @@ std::string shown(const RawEntry& entry) {
 
 [[noreturn]] void refuse(const Option& option, const RawEntry& entry) {
   const std::string& value = entry.value.text;
-  if (const Renamed* renamed = value.empty() ? nullptr : find_renamed(entry.key, value))
-    throw ConfigError(shown(entry) + ": is now called \"" + std::string(renamed->now) + "\"");
   const auto names = split_words(option.choices);
   for (const std::string_view name : names) {  // "max:0" has the form of "max:V"
     const auto colon = name.find(':');

@@ -11,6 +11,7 @@
 #include "consensus/robust/attack.h"
 #include "node/cli/error.h"
 #include "node/config/config.h"
+#include "node/config/old_names.h"
 #include "topology/directed_matrix.h"
 #include "topology/generators.h"
 #include "topology/mixing_matrix.h"
@@ -19,16 +20,6 @@
 
 namespace starling::config {
 namespace {
-
-constexpr std::string_view kOldNormalization =  // in two halves, for the spelling check
-    "shared.objective.normalis"
-    "ation";
-constexpr Renamed kRenamed[] = {
-    {"shared.mixing.tolerated", "", "shared.mixing.max_byzantine_neighbors"},
-    {kOldNormalization, "", "shared.objective.normalization"},
-    {"shared.objective.kind", "matrix_factorisation", "matrix_factorization"},
-    {"shared.wire", "", ""},
-};
 
 // The names of a registry, separated by spaces.
 template <class Entries>
@@ -56,12 +47,6 @@ std::string registered(std::string_view registry) {
 }
 
 }  // namespace
-
-const Renamed* find_renamed(std::string_view key, std::string_view value) {
-  for (const Renamed& renamed : kRenamed)
-    if (renamed.key == key && renamed.value == value) return &renamed;
-  return nullptr;
-}
 
 Option& Option::from(double low, double high) {
   least = low;
@@ -155,10 +140,6 @@ const Option* find_option(const std::vector<Option>& table, std::string_view key
 const Option& require_option(const std::vector<Option>& table, const RawEntry& entry) {
   if (const Option* option = find_option(table, entry.key)) return *option;
   const std::string place = printable(entry.place) + ": ", key = printable(entry.key);
-  if (const Renamed* renamed = find_renamed(entry.key, ""))
-    throw ConfigError(place + key +
-                      (renamed->now.empty() ? " has no effect and no longer exists: remove it"
-                                            : " is now called " + std::string(renamed->now)));
   const std::string section = entry.key.substr(0, entry.key.rfind('.') + 1);
   std::vector<std::string_view> keys, names;
   std::string list;
@@ -195,8 +176,7 @@ std::vector<RawEntry> environment_entries(const std::map<std::string, std::strin
   for (const Option& option : table) keys.emplace(environment_name(option.key), option.key);
   std::vector<std::string_view> names;
   for (const auto& [name, key] : keys) names.push_back(name);
-  for (const Renamed& renamed : kRenamed)  // require_option() refuses them with the new name
-    keys.emplace(environment_name(renamed.key), renamed.key);
+  for (const OldName& old : old_names()) keys.emplace(environment_name(old.key), old.key);
   std::vector<RawEntry> entries;
   for (const auto& [name, value] : environment) {
     const auto found = keys.find(name);

@@ -89,15 +89,8 @@ void bind_member(Option& option, std::optional<double>& member);
 // objective_kind  [shared.objective] gets the keys that this kind reads; empty: the listed keys
 std::vector<Option> option_table(Config& config, std::string_view objective_kind);
 
-// A name that changed. The old name is refused, and the message gives the new one.
-struct Renamed {
-  std::string_view key, value;  // value: empty where the key itself changed
-  std::string_view now;         // empty: the key had no effect and no longer exists
-};
-const Renamed* find_renamed(std::string_view key, std::string_view value = {});
-
 const Option* find_option(const std::vector<Option>& table, std::string_view key);
-// Errors  ConfigError for an unknown or renamed key, with the nearest or the new name.
+// Errors  ConfigError for an unknown key, with the nearest name.
 const Option& require_option(const std::vector<Option>& table, const RawEntry& entry);
 
 // What the key accepts: "one of ring, path", "a number > 0, or auto".

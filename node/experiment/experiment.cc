@@ -271,7 +271,8 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
 // Every member knows the seed, so only a simulation may take its noise from it.
 NoiseSource noise_source(const Experiment& experiment, std::uint64_t seed, std::uint32_t node) {
   if (!experiment.simulated)
-    return [](std::uint64_t, std::span<std::uint64_t> words) {
+    return [ledger = experiment.ledger](std::uint64_t, std::span<std::uint64_t> words) {
+      if (ledger) ledger->count_gradient();
       secret_random(std::as_writable_bytes(words));
     };
   return [=](std::uint64_t draw, std::span<std::uint64_t> words) {

@@ -11,6 +11,7 @@
 #include "node/data/statistics.h"
 #include "node/experiment/class_presence.h"
 #include "node/files/model.h"
+#include "node/files/privacy_ledger.h"
 #include "topology/schedule.h"
 
 namespace starling::experiment {
@@ -41,6 +42,7 @@ struct Experiment {
   std::vector<double> samples;                       // number of rows of each node; 1 without data
   std::vector<double> weights;                       // weight of each f_i in the global objective
   std::optional<Model> start;                        // the model of shared.objective.start
+  std::shared_ptr<PrivacyLedger> ledger;             // of a live node with privacy; else null
 
   std::uint32_t nodes() const { return graph.nodes(); }
 };

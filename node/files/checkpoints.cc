@@ -9,6 +9,7 @@
 #include <optional>
 
 #include "node/cli/error.h"
+#include "node/files/old_snapshots.h"
 #include "node/files/safetensors.h"
 
 namespace starling::files {
@@ -40,6 +41,7 @@ void Checkpoints::forget_all() {
 namespace {
 
 constexpr std::string_view kBegins = "step-", kEnds = ".safetensors";
+constexpr const char *kFormatEntry = "starling_checkpoint", *kRecordEntry = "record";
 constexpr std::size_t kWord = 16;  // hex digits
 
 std::string hex(std::uint64_t word) {
@@ -79,32 +81,73 @@ std::optional<std::uint64_t> step_of(std::string_view name) {
   name.remove_suffix(std::min(kEnds.size(), name.size()));
   std::uint64_t step = 0;
   const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), step);
-  if (error != std::errc() || end != name.data() + name.size()) return std::nullopt;
+  if (error != std::errc() || name != std::to_string(step)) return std::nullopt;
   return step;
+}
+
+// Reads the file at found.path, and completes `found`.
+Snapshot read_checkpoint(FoundCheckpoint& found) {
+  const Safetensors file = read_safetensors(found.path);
+  if (file.metadata.contains(kFormatEntry) || file.metadata.contains(kRecordEntry)) {
+    if (const std::string& format = entry(file, kFormatEntry);
+        format != std::to_string(kCheckpointFormat))
+      throw ConfigError(found.path + " has checkpoint format " + printable(format) +
+                        ", but this program reads up to " + std::to_string(kCheckpointFormat) +
+                        "; use a newer Starling, or another --out to start fresh");
+    const std::string& record = entry(file, kRecordEntry);
+    found.digest = XXH3_64bits(record.data(), record.size());
+    found.record = parse_record(record);
+  } else {
+    found.digest = word_of(entry(file, "digest"), "digest");
+  }
+  Snapshot snapshot = snapshot_in(file, found.held.step, found.digest, found.held.view);
+  if (!found.record) upgrade_scalars(snapshot);
+  for (const auto& state : snapshot.states) found.states.push_back(state.name);
+  return snapshot;
 }
 
 }  // namespace
 
-CheckpointFolder::CheckpointFolder(std::string folder, std::uint64_t digest, Precision precision,
-                                   const std::function<void(const std::string&)>& say)
-    : folder_(std::move(folder)), digest_(digest), precision_(precision) {
+std::vector<FoundCheckpoint> find_checkpoints(const std::string& folder) {
   std::error_code error;
-  std::vector<HeldSnapshot> sound;
-  std::filesystem::create_directories(folder_, error);
-  if (error) throw RunError("cannot create " + folder_ + ": " + error.message());
-  for (const auto& file : std::filesystem::directory_iterator(folder_, error)) {
+  std::vector<FoundCheckpoint> all;
+  for (const auto& file : std::filesystem::directory_iterator(folder, error)) {
     const auto step = step_of(file.path().filename().string());
     if (!step) continue;
+    FoundCheckpoint& found = all.emplace_back();
+    found.path = file.path().string();
+    found.held.step = *step;
     try {
-      HeldSnapshot found{*step, 0};
-      snapshot_in(read_safetensors(path_of(*step)), *step, digest_, found.view);
-      sound.push_back(found);
-    } catch (const RunError& refused) {
-      say("checkpoint " + path_of(*step) + " refused: " + refused.what());
+      read_checkpoint(found);
+    } catch (const RunError& damage) {
+      found.damage = damage.what();
     }
   }
-  if (error) throw RunError("cannot read " + folder_ + ": " + error.message());
+  if (error && error != std::errc::no_such_file_or_directory)
+    throw RunError("cannot read " + folder + ": " + error.message());
+  std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) { return a.held > b.held; });
+  return all;
+}
+
+CheckpointFolder::CheckpointFolder(std::string folder, std::vector<FoundCheckpoint> found,
+                                   StoredSettings settings, Precision precision)
+    : folder_(std::move(folder)),
+      found_(std::move(found)),
+      record_{std::move(settings), std::nullopt},
+      precision_(precision) {
+  std::error_code error;
+  std::filesystem::create_directories(folder_, error);
+  if (error) throw RunError("cannot create " + folder_ + ": " + error.message());
+  std::vector<HeldSnapshot> sound;
+  for (const FoundCheckpoint& file : found_)
+    if (file.damage.empty()) sound.push_back(file.held);
   holds(std::move(sound));
+}
+
+std::optional<StoredTuning> CheckpointFolder::tuning(const HeldSnapshot& which) const {
+  for (const FoundCheckpoint& file : found_)
+    if (file.held == which && file.record) return file.record->tuning;
+  return std::nullopt;
 }
 
 std::string CheckpointFolder::path_of(std::uint64_t step) const {
@@ -114,7 +157,7 @@ std::string CheckpointFolder::path_of(std::uint64_t step) const {
 Snapshot snapshot_in(const Safetensors& file, std::uint64_t step, std::uint64_t digest,
                      std::uint64_t& view) {
   if (word_of(entry(file, "digest"), "digest") != digest)
-    throw RunError("another configuration, other data or another version wrote it");
+    throw RunError("the digest of its settings is wrong");
   view = word_of(entry(file, "view"), "view");
   Snapshot snapshot;
   snapshot.step = word_of(entry(file, "step"), "step");
@@ -129,8 +172,10 @@ Snapshot snapshot_in(const Safetensors& file, std::uint64_t step, std::uint64_t 
 }
 
 Snapshot CheckpointFolder::read(const HeldSnapshot& which) const {
-  std::uint64_t view = 0;
-  return snapshot_in(read_safetensors(path_of(which.step)), which.step, digest_, view);
+  FoundCheckpoint found;
+  found.path = path_of(which.step);
+  found.held = which;
+  return read_checkpoint(found);
 }
 
 CheckpointContent content_of(const Snapshot& snapshot, std::uint64_t view, std::uint64_t digest,
@@ -153,7 +198,19 @@ CheckpointContent content_of(const Snapshot& snapshot, std::uint64_t view, std::
 }
 
 void CheckpointFolder::store(const Snapshot& snapshot, std::uint64_t view) {
-  const auto [metadata, tensors] = content_of(snapshot, view, digest_, precision_);
+  std::erase_if(found_, [&](const FoundCheckpoint& file) {
+    if (file.held.step != snapshot.step) return false;
+    std::error_code error;
+    if (!file.damage.empty()) std::filesystem::rename(file.path, file.path + ".damaged", error);
+    if (error && error != std::errc::no_such_file_or_directory)
+      throw RunError("cannot rename " + file.path + ": " + error.message());
+    return true;
+  });
+  const std::string record = record_text(record_);
+  auto [metadata, tensors] =
+      content_of(snapshot, view, XXH3_64bits(record.data(), record.size()), precision_);
+  metadata[kFormatEntry] = std::to_string(kCheckpointFormat);
+  metadata[kRecordEntry] = record;
   write_safetensors(path_of(snapshot.step), metadata, tensors);
 }
 

@@ -1,12 +1,13 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "consensus/program/settings.h"
 #include "consensus/program/snapshot.h"
+#include "node/files/checkpoint_record.h"
 #include "node/files/safetensors.h"
 
 namespace starling::files {
@@ -27,6 +28,11 @@ class Checkpoints {
   // Removes the snapshots of later steps: a run that continues from `step` computes others.
   void forget_after(std::uint64_t step);
   void forget_all();
+
+  // The tuning of the snapshots that follow, and that of a held one. Only storage that outlives the
+  // program needs it: one program always derives the same.
+  virtual void set_tuning(const StoredTuning&) {}
+  virtual std::optional<StoredTuning> tuning(const HeldSnapshot&) const { return std::nullopt; }
 
  protected:
   void holds(std::vector<HeldSnapshot> found);
@@ -50,18 +56,39 @@ CheckpointContent content_of(const Snapshot& snapshot, std::uint64_t view, std::
 Snapshot snapshot_in(const Safetensors& file, std::uint64_t step, std::uint64_t digest,
                      std::uint64_t& view);
 
+// Raise it when the states or scalars of a snapshot change their meaning, and convert older ones in
+// old_snapshots.cc. Format 1 has no number and no record.
+inline constexpr int kCheckpointFormat = 2;
+
+// A checkpoint file, without its values.
+struct FoundCheckpoint {
+  std::string path;
+  HeldSnapshot held;
+  std::string damage;  // empty: the file is sound, and the members below are set
+  std::uint64_t digest = 0;
+  std::optional<CheckpointRecord> record;  // nothing: format 1
+  std::vector<std::string> states;
+};
+
+// The checkpoints in a folder, newest first; none if it does not exist. Writes nothing.
+//
+// Errors  ConfigError for a format that this program does not know; RunError.
+std::vector<FoundCheckpoint> find_checkpoints(const std::string& folder);
+
 // Checkpoints on disk, one file step-<step>.safetensors each. The states are tensors; the metadata
-// has scalars, a checksum and the digest of the configuration.
+// has the format, scalars, a checksum, the record and its digest. A damaged file gets the ending
+// .damaged before another takes its place.
 //
 // Errors  RunError with path and reason.
 class CheckpointFolder final : public Checkpoints {
  public:
-  // digest  of everything that must be equal when a run continues
-  // say     receives a line for each file that is not a usable checkpoint
-  CheckpointFolder(std::string folder, std::uint64_t digest, Precision precision,
-                   const std::function<void(const std::string&)>& say);
+  // Requires  `found` are the files of this folder, and the sound ones fit the settings.
+  CheckpointFolder(std::string folder, std::vector<FoundCheckpoint> found, StoredSettings settings,
+                   Precision precision);
 
   Snapshot read(const HeldSnapshot& which) const override;
+  void set_tuning(const StoredTuning& tuning) override { record_.tuning = tuning; }
+  std::optional<StoredTuning> tuning(const HeldSnapshot& which) const override;
 
  private:
   void store(const Snapshot& snapshot, std::uint64_t view) override;
@@ -69,7 +96,8 @@ class CheckpointFolder final : public Checkpoints {
   std::string path_of(std::uint64_t step) const;
 
   const std::string folder_;
-  const std::uint64_t digest_;
+  std::vector<FoundCheckpoint> found_;  // and not replaced since
+  CheckpointRecord record_;
   const Precision precision_;
 };
 

@@ -1,7 +1,6 @@
 #include "node/participant/live_node.h"
 
 #include <spdlog/spdlog.h>
-#include <xxhash.h>
 
 #include <cstdlib>
 #include <limits>
@@ -20,6 +19,7 @@
 #include "node/participant/node_log.h"
 #include "node/participant/node_report.h"
 #include "node/participant/participant.h"
+#include "node/participant/resumption.h"
 
 namespace starling::participant {
 
@@ -33,19 +33,6 @@ std::string random_instance() {
   return text;
 }
 
-// A hash of all values that must stay the same if a run continues from a checkpoint. The budget may
-// change.
-std::uint64_t digest_of(const Config& config, std::uint32_t id) {
-  std::string text = "checkpoint 1 of node " + std::to_string(id) + "\n";
-  for (const auto& [key, value] : shared_values(config))
-    if (key.starts_with("shared.") && !key.starts_with("shared.membership.") &&
-        key != "shared.stop.steps" && key != "shared.stop.seconds")
-      text += key + " = " + value + "\n";
-  if (!config.local.data.empty())
-    text += file_digest(own_data_file(config, id), "local.data") + "\n";
-  return XXH3_64bits(text.data(), text.size());
-}
-
 // Keys of a meeting folder change with every start, so they cannot sign what others pass on later.
 NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
                          const std::optional<KeyBook>& keys) {
@@ -57,7 +44,8 @@ NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
 
 struct Run {  // the parts of a running node
   Run(const Config& config, Experiment& experiment, const LiveNodeOptions& options,
-      const NodeFolder& folder, spdlog::logger& log, const std::optional<KeyBook>& keys)
+      const NodeFolder& folder, spdlog::logger& log, const Resumption& resumption,
+      const std::optional<KeyBook>& keys)
       : state(experiment.graph),
         transport(options.meet.empty()        ? listen_address(config, options.id)
                   : config.local.bind.empty() ? any_address()
@@ -80,10 +68,13 @@ struct Run {  // the parts of a running node
         folder.write_samples(adoption->rows());
       };
     if (options.program) p.on_view_start = options.program->on_view_start;
-    if (config.shared.membership.checkpoint_every > 0)
-      p.checkpoints = std::make_shared<CheckpointFolder>(
-          folder.file("checkpoints"), digest_of(config, options.id), config.shared.precision,
-          [&log](const std::string& text) { log.warn("{}", text); });
+    p.checkpoints = open_checkpoints(resumption, config);
+    if (experiment.ledger)
+      p.on_view_start = [then = p.on_view_start,
+                         ledger = experiment.ledger](const ViewStart& start) {
+        ledger->begin_at(start.step);
+        then(start);
+      };
     p.signal = options.signal;
     p.store_events = [&folder](std::string_view events) { folder.append_events(events); };
     participant.emplace(std::move(p), state, network, driver, transport, pool);
@@ -156,6 +147,15 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         folder.append_events(now.events);
       });
   if (knows_no_value) result.progress.objective = kUnknown;
+  if (experiment.ledger) {
+    result.epsilon = experiment.ledger->close(result.steps);
+    result.epsilon_is_complete = experiment.ledger->complete();
+    if (!result.epsilon_is_complete)
+      log.warn(
+          "epsilon is unknown, and may exceed {:.3g}: this node joined a run without {}, which "
+          "counts its earlier gradients",
+          *result.epsilon, folder.file("privacy.json"));
+  }
   const auto& mixing = result.mixing;
   log_mixing(mixing.mismatches, mixing.estimate ? &*mixing.estimate : nullptr);
   return result;
@@ -163,11 +163,15 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
 
 }  // namespace
 
-NodeEnd run_live_node(const Config& config, const LiveNodeOptions& options) {
+NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
   const HostProgram* const program = options.program;
   pin_to_cpus(config.local.cpus);
+  const Resumption resumption = pin_stored_choices(config, options.out, options.id);
   Experiment experiment =
       make_experiment(config, options.id, program ? program->objective : ProgramObjective());
+  if (config.shared.privacy.on())
+    experiment.ledger =
+        std::make_shared<PrivacyLedger>(config.shared, experiment.rows[options.id].size());
   std::unique_ptr<LocalObjective> local;  // null: OwnRows makes it when all nodes agree on the data
   if (config.local.data.empty()) {
     local = make_objective(config, experiment, options.id);
@@ -177,6 +181,9 @@ NodeEnd run_live_node(const Config& config, const LiveNodeOptions& options) {
   NodeFolder folder(options.out, options.id);
   const bool on_terminal = !program && !options.progress_lines && NodeReport::on_terminal();
   const auto log = make_log(folder, options.id, on_terminal, !program);
+  for (const std::string& text : config.warnings) log->debug("{}", text);
+  for (const std::string& text : resumption.warnings) log->warn("{}", text);
+  if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
   NodeReport report(folder, options.id,
                     options.progress_lines ? NodeReport::Output::json
                     : on_terminal          ? NodeReport::Output::terminal
@@ -187,7 +194,7 @@ NodeEnd run_live_node(const Config& config, const LiveNodeOptions& options) {
   std::optional<MeetingFolder> meeting;
   if (!options.meet.empty())
     meeting.emplace(options.meet, options.id, experiment.nodes(), config.shared.security != "none");
-  Run run(config, experiment, options, folder, *log,
+  Run run(config, experiment, options, folder, *log, resumption,
           meeting ? meeting->keys({}) : key_book(config, options.id));
   if (options.id_source != "--id") log->info("node {}, from {}", options.id, options.id_source);
   const std::string& note = run.transport.listen_note();

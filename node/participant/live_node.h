@@ -51,6 +51,6 @@ struct NodeEnd {
 // stderr and informs its neighbors.
 //
 // Errors    ConfigError for mistakes that are found before the network starts.
-NodeEnd run_live_node(const Config& config, const LiveNodeOptions& options);
+NodeEnd run_live_node(Config config, const LiveNodeOptions& options);
 
 }  // namespace starling::participant

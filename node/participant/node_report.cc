@@ -151,7 +151,8 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
                {"dropped_frames", drops}};
   summary["samples_used"] = samples.configured > 0 ? Json(samples.used) : Json(nullptr);
   summary["samples_configured"] = samples.configured > 0 ? Json(samples.configured) : Json(nullptr);
-  if (result.epsilon) summary["epsilon"] = *result.epsilon;
+  if (result.epsilon)
+    summary[result.epsilon_is_complete ? "epsilon" : "epsilon_estimate"] = *result.epsilon;
   summary["switches"] = Json::array();
   for (const auto& s : result.switches)
     summary["switches"].push_back(

@@ -1,6 +1,7 @@
 #include "node/participant/participant.h"
 
 #include "node/cli/error.h"
+#include "node/participant/kept_tuning.h"
 #include "node/participant/view_run.h"
 
 namespace starling::participant {
@@ -40,8 +41,11 @@ Objective& Participant::objective_in(const View& view) {
 }
 
 Membership::Start Participant::agree() {
-  return membership_.agree(
+  Membership::Start start = membership_.agree(
       settings_, [this](const View& view) { return constants_of(objective_in(view)); }, local_);
+  if (options_.checkpoints)
+    options_.checkpoints->set_tuning(tuning_to_store(settings_, start.parameters));
+  return start;
 }
 
 RunParameters Participant::join(Objective* own) {
@@ -66,13 +70,26 @@ RunParameters Participant::join(Objective* own) {
   }
 }
 
-void Participant::load_checkpoint(const Membership::Start& start) {
+std::vector<double> Participant::samples_of_members() {
+  const auto lock = driver_.lock();
+  std::vector<double> samples;
+  for (const NodeId i : membership_.view().members)
+    samples.push_back(static_cast<double>(state_.samples(i)));
+  return samples;
+}
+
+void Participant::load_checkpoint(Membership::Start& start) {
   if (!options_.checkpoints) return;
   if (start.checkpoint) {
     Snapshot snapshot = options_.checkpoints->read(*start.checkpoint);
     if (start.exact) {
       options_.log("resuming at step " + std::to_string(start.step) + ", exactly");
       snapshot_ = std::move(snapshot);
+      const auto tuning = options_.checkpoints->tuning(*start.checkpoint);
+      if (tuning && keep_tuning(*tuning, settings_, samples_of_members(), start.parameters)) {
+        options_.checkpoints->set_tuning(*tuning);
+        options_.log("keeping the mixing and the step size of the checkpoint");
+      }
     } else {
       options_.log("no checkpoint is common to all nodes: beginning at step " +
                    std::to_string(start.step) + " with this node's model of step " +
@@ -141,7 +158,8 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   result.gradient_use += view->executor().gradient_use();
   result.events = view->executor().events();
   if (settings_.privacy.on()) {
-    // An earlier process of this node may have worked in all steps before the first view.
+    // An earlier process of this node may have worked in all steps before the first view. A live
+    // node replaces this estimate by the count in its PrivacyLedger.
     const std::uint64_t earlier =
         result.views[0].step * static_cast<std::uint64_t>(settings_.algorithm.local_steps);
     result.epsilon = privacy_epsilon(settings_.privacy, settings_.algorithm.batch, options_.samples,

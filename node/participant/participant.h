@@ -43,7 +43,8 @@ struct ParticipantResult {
   std::vector<StartedView> views;
   Progress progress;
   GradientUse gradient_use;
-  std::optional<double> epsilon;  // of differential privacy
+  std::optional<double> epsilon;    // of differential privacy
+  bool epsilon_is_complete = true;  // false: earlier gradients may be missing
   std::string events;  // of the last view (events.h), without those passed to store_events
   MixingReport mixing;
   std::string reason;              // of a failure
@@ -95,7 +96,8 @@ class Participant {
   std::unique_ptr<ViewRun<Real>> next_view(ViewRun<Real>& last, RunTotals& totals);
   template <class Real>
   void send_done(ViewRun<Real>& view, ParticipantResult& result, bool abandon);
-  void load_checkpoint(const Membership::Start& start);
+  std::vector<double> samples_of_members();
+  void load_checkpoint(Membership::Start& start);
   Membership::Start agree();
   Objective& objective_in(const View& view);
   double elapsed() const;

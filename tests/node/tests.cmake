@@ -4,7 +4,7 @@ starling_tests(node_tests FOLDER node LABELS unit
     data_store_test data_test every_method_test hostile_cluster_test
     experiment_test fingerprint_test intercept_test keys_test link_test meeting_test own_rows_test
     parcel_cluster_test patience_test redial_test relay_test run_folder_test safetensors_test
-    sim_cluster_test slow_nodes_test tables_test trained_model_test wire_test
+    sim_cluster_test slow_nodes_test stored_data_test tables_test trained_model_test wire_test
   LIBRARIES starling::network_tool ZLIB::ZLIB)
 # Several threads work on the same objects: ThreadSanitizer checks these.
 starling_tests(threads_tests FOLDER node LABELS threads

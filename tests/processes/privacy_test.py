@@ -2,9 +2,10 @@
 """The example of docs/privacy.md, with processes and in the simulator."""
 
 import json
+import signal
 import unittest
 
-from harness import ROOT, programs, run, scratch
+from harness import ROOT, Cluster, programs, run, scratch
 
 CONFIG = ("--config", ROOT / "configs/privacy.toml")
 
@@ -36,6 +37,57 @@ class Privacy(unittest.TestCase):
             done = run("starling-sim", *CONFIG, "--set", f"shared.{setting}")
             self.assertEqual(done.returncode, 2, setting)
             self.assertIn("shared.privacy.noise", done.stderr)
+
+
+class TrueEpsilon(unittest.TestCase):
+    def cluster(self, **changed) -> Cluster:
+        shared = {
+            "objective.data": str(ROOT / "tests/releases/rows.libsvm"), "objective.kind": "cnn",
+            "objective.layers": "convolution:2:1", "objective.classes": "0,1,2",
+            "objective.features": 9, "topology.kind": "path", "topology.nodes": 2,
+            "algorithm.kind": "gradient_tracking", "algorithm.batch": 4,
+            "algorithm.step_size": 0.01, "privacy.noise": 2, "stop.steps": 200,
+            "membership.checkpoint_every": 100, **changed,
+        }
+        config = {f"shared.{key}": value for key, value in shared.items() if value is not None}
+        return Cluster(self, {**config, "local.grace": 30})
+
+    def epsilon(self, steps: int) -> float:
+        return self.cluster(**{"stop.steps": steps}).start().finish().summary(0)["epsilon"]
+
+    def stopped_at_190(self) -> Cluster:
+        early = ("--set", "shared.stop.steps=190")
+        return self.cluster().start(options={0: early, 1: early}).finish()
+
+    def test_no_row_decides_statistics_classes_or_width(self):
+        for key, value in (("normalization", "local"), ("classes", None), ("features", None)):
+            cluster = self.cluster(**{f"objective.{key}": value}).start([0])
+            self.assertEqual(cluster.wait(60), {0: 2})
+            self.assertRegex(cluster.nodes[0].errors(), f"objective.{key}.*shared.privacy.noise")
+        cluster = self.cluster(**{"objective.normalization": "gossip"}).start().finish()
+        self.assertIn(b'"inputs":"9"', (cluster.node_folder(0) / "model.safetensors").read_bytes())
+
+    def test_repeated_steps_count(self):
+        summary = self.stopped_at_190().start().finish().summary(0)
+        self.assertEqual(summary["views"][0]["step"], 100)
+        self.assertAlmostEqual(summary["epsilon"], self.epsilon(290))
+
+    def test_the_steps_before_a_crash_count_without_a_checkpoint(self):
+        kill = ("--kill-at", 50)
+        cluster = self.cluster().start(options={0: kill})
+        self.assertEqual(cluster.wait(60, [cluster.nodes[0]]), {0: 128 + signal.SIGKILL})
+        cluster.nodes[1].signal(signal.SIGKILL)
+        cluster.wait(60)
+        summary = cluster.start().finish().summary(0)
+        self.assertEqual(summary["views"][0]["step"], 0)
+        self.assertGreaterEqual(summary["epsilon"], self.epsilon(251) - 1e-9)
+
+    def test_a_node_that_lost_its_count_reports_no_epsilon(self):
+        cluster = self.stopped_at_190()
+        (cluster.node_folder(0) / "privacy.json").unlink()
+        self.assertNotIn("epsilon", cluster.start().finish().summary(0))
+        self.assertIn("epsilon is unknown", cluster.nodes[0].errors())
+        self.assertIn("epsilon", cluster.summary(1))
 
 
 if __name__ == "__main__":

@@ -132,9 +132,12 @@ class Resume(unittest.TestCase):
         cluster = self.killed_at(200, with_checkpoints())
         cluster.config["shared.objective.l2"] = 2e-3
         cluster.config_file = cluster.write_config("other.toml", cluster.addresses)
-        cluster.start().finish(120)
+        before = {path: path.read_bytes() for path in cluster.out.glob("*/checkpoints/*")}
+        self.assertEqual(set(cluster.start().wait(60).values()), {2}, cluster.messages())
         for node in cluster.nodes.values():
-            self.assertIn("refused: another configuration", node.errors())
+            self.assertRegex(node.errors(), r"shared.objective.l2 was \S+ and is now 0.002")
+        after = {path: path.read_bytes() for path in cluster.out.glob("*/checkpoints/*")}
+        self.assertEqual(after, before)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,119 @@
+#include "node/participant/resumption.h"
+
+#include "node/config/kept_settings.h"
+#include "node/config/released_settings.h"
+#include "node/experiment/experiment.h"
+#include "node/files/file.h"
+
+namespace starling::participant {
+
+namespace {
+
+std::map<std::string, std::string> values_of_node(const Config& config, std::uint32_t id) {
+  auto values = shared_values(config);
+  values[kNodeSetting] = std::to_string(id);
+  if (config.local.data.empty()) return values;
+  values["local.data"] = file_digest(own_data_file(config, id), "local.data");
+  if (const std::string& labels = config.local.labels; !labels.empty())
+    values["local.labels"] =
+        labels.starts_with("label=") ? labels : file_digest(labels, "local.labels");
+  return values;
+}
+
+[[noreturn]] void refuse_checkpoint(const FoundCheckpoint& file, const std::string& why) {
+  throw ConfigError(
+      "cannot resume from " + file.path + ": " + why +
+      "; to start fresh, use another --out, or remove the folder checkpoints of every node");
+}
+
+// If the digest of format 1 does not fit, a configuration in the run folder may tell why.
+StoredSettings settings_of_file(const FoundCheckpoint& file, const Config& config,
+                                const Resumption& resumption, std::uint32_t id) {
+  if (file.record) return file.record->settings;
+  if (auto settings = settings_behind(file.digest, config, resumption.values, file.states))
+    return *settings;
+  for (const char* saved : {"/../config.toml", "/../../config.toml"}) {
+    ConfigSources sources;
+    sources.file = resumption.folder + saved;
+    sources.program = config.sources.program;
+    sources.quiet = true;
+    try {
+      const Config then = load_config(sources);
+      if (auto settings = settings_behind(file.digest, then, values_of_node(then, id), file.states))
+        return *settings;
+    } catch (const std::runtime_error&) {
+      continue;  // the file or its data are gone
+    }
+  }
+  std::string keys;
+  for (const auto& [key, value] : settings_to_store(config, resumption.values))
+    if (!value.automatic && !may_change(key)) keys += key + ", ";
+  refuse_checkpoint(
+      file,
+      "an earlier release stored only a digest of its settings, and one of these has changed: " +
+          keys + "or a key that is no longer set");
+}
+
+// One kept value may change what "auto" gives for another key, so this repeats until all agree.
+void keep_values(Config& config, const StoredSettings& stored, const FoundCheckpoint& file,
+                 Resumption& resumption) {
+  for (;;) {
+    const StoredSettings now = settings_to_store(config, resumption.values);
+    const SettingsFit fit = fit_settings(stored, now);
+    if (!fit.conflict.empty()) refuse_checkpoint(file, fit.conflict);
+    ConfigSources sources = config.sources;
+    for (const auto& [key, text] : fit.kept) {
+      if (!sources.kept.emplace(key, text).second)
+        refuse_checkpoint(file, "this program cannot keep the value of " + key);
+      resumption.warnings.push_back("keeping " + key + " = " + printable(text) +
+                                    " from the checkpoint; a new run would use " +
+                                    now.at(key).text);
+    }
+    if (fit.kept.empty()) return;
+    const std::string checksum = config.shared.checksum;  // check_meeting() has completed it
+    try {
+      config = load_config(sources);
+    } catch (const ConfigError& error) {
+      refuse_checkpoint(file, error.what());
+    }
+    config.shared.checksum = checksum;
+  }
+}
+
+}  // namespace
+
+Resumption pin_stored_choices(Config& config, const std::string& run_folder, std::uint32_t id) {
+  Resumption resumption;
+  if (config.shared.membership.checkpoint_every == 0) return resumption;
+  resumption.folder = run_folder + "/node-" + std::to_string(id) + "/checkpoints";
+  resumption.found = find_checkpoints(resumption.folder);
+  resumption.values = values_of_node(config, id);
+  const Config given = config;
+  for (const FoundCheckpoint& file : resumption.found) {
+    if (!file.damage.empty()) {
+      resumption.warnings.push_back("checkpoint " + file.path + " refused: " + file.damage);
+      continue;
+    }
+    const StoredSettings stored = settings_of_file(file, given, resumption, id);
+    if (!resumption.resumes) keep_values(config, stored, file, resumption);
+    resumption.resumes = true;
+    // The nodes may agree on any of the files.
+    const SettingsFit fit = fit_settings(stored, settings_to_store(config, resumption.values));
+    if (!fit.conflict.empty()) refuse_checkpoint(file, fit.conflict);
+    for (const auto& [key, text] : fit.kept)
+      if (!may_change(key)) refuse_checkpoint(file, "a newer checkpoint has another " + key);
+    if (file.held.step > config.shared.stop.steps)
+      refuse_checkpoint(
+          file, "it is beyond shared.stop.steps = " + std::to_string(config.shared.stop.steps));
+  }
+  return resumption;
+}
+
+std::shared_ptr<Checkpoints> open_checkpoints(const Resumption& resumption, const Config& config) {
+  if (resumption.folder.empty()) return nullptr;
+  return std::make_shared<CheckpointFolder>(resumption.folder, resumption.found,
+                                            settings_to_store(config, resumption.values),
+                                            config.shared.precision);
+}
+
+}  // namespace starling::participant

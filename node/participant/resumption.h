@@ -1,0 +1,33 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "node/config/config.h"
+#include "node/files/checkpoints.h"
+
+namespace starling::participant {
+
+// What a node finds of an earlier start in its run folder.
+struct Resumption {
+  bool resumes = false;  // there is a sound checkpoint, so no choice may change any more
+  std::string folder;    // of the checkpoints; empty: this run has none
+  std::vector<FoundCheckpoint> found;
+  std::map<std::string, std::string> values;  // of the configuration, with the digests of its files
+  std::vector<std::string> warnings;          // damaged files and kept values
+};
+
+// Gives a configuration the defaults and the choices of "auto" with which the checkpoints of this
+// node were written. Call it before the experiment is built. It writes nothing.
+//
+// Errors  ConfigError if a checkpoint does not fit: it names the key, and how to start fresh.
+Resumption pin_stored_choices(Config& config, const std::string& run_folder, std::uint32_t id);
+
+// The checkpoints of the run; null if it has none. New ones store `config`. A choice that is made
+// after pin_stored_choices() goes into config.values, where `by_default` stays true.
+std::shared_ptr<Checkpoints> open_checkpoints(const Resumption& resumption, const Config& config);
+
+}  // namespace starling::participant

@@ -1,0 +1,75 @@
+#!/usr/bin/env python3
+"""The small runs whose checkpoints each release has. As a program, it writes those of one."""
+
+import json
+import pathlib
+import shutil
+import sys
+import unittest
+from typing import Any
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / "processes"))
+
+from harness import Cluster  # noqa: E402
+
+NODES = 3
+STORED_STEP = 10
+LAST_STEP = 25
+CHECKPOINT = f"checkpoints/step-{STORED_STEP}.safetensors"
+COMMON = {
+    "shared.objective.data": str(HERE / "rows.libsvm"),
+    "shared.topology.kind": "path",
+    "shared.topology.nodes": NODES,
+    "shared.stop.steps": LAST_STEP,
+    "shared.membership.checkpoint_every": STORED_STEP,
+    "shared.membership.resume": "exact",
+    "local.grace": 30,
+}
+
+
+def runs_of(release: str) -> dict[str, dict[str, Any]]:
+    """The configuration of each run, by name."""
+    runs = json.loads((HERE / release / "runs.json").read_text("utf-8"))
+    return {name: {**COMMON, **config} for name, config in runs.items()}
+
+
+def stored(release: str, name: str, part: str) -> pathlib.Path:
+    """The checkpoint "node-<i>" of a run, or the "model" with which its node 0 ended."""
+    return HERE / release / "runs" / name / f"{part}.safetensors"
+
+
+def complete(cluster: Cluster) -> Cluster:
+    """Runs all nodes to the end of their budget."""
+    code = 3 if "shared.stop.gradient_norm" in cluster.config else 0
+    cluster.case.assertEqual(set(cluster.start().wait(120).values()), {code}, cluster.messages())
+    return cluster
+
+
+def restored(case: unittest.TestCase, release: str, name: str, **changed: Any) -> Cluster:
+    """A cluster whose run folder has the stored checkpoints."""
+    cluster = Cluster(case, {**runs_of(release)[name], **changed})
+    for i in range(NODES):
+        target = cluster.node_folder(i) / CHECKPOINT
+        target.parent.mkdir(parents=True)
+        shutil.copyfile(stored(release, name, f"node-{i}"), target)
+    return cluster
+
+
+def write(release: str) -> None:
+    case = unittest.TestCase()
+    try:
+        for name, config in runs_of(release).items():
+            cluster = complete(Cluster(case, config))
+            model = stored(release, name, "model")
+            model.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(cluster.node_folder(0) / "model.safetensors", model)
+            for i in range(NODES):
+                written = cluster.node_folder(i) / CHECKPOINT
+                shutil.copyfile(written, stored(release, name, f"node-{i}"))
+    finally:
+        case.doCleanups()
+
+
+if __name__ == "__main__":
+    write(sys.argv[1])

@@ -1,0 +1,7 @@
+# Files and programs of earlier releases (README.md).
+starling_process_test(stored_data ../releases/stored_data_test.py)
+if(STARLING_SANITIZE)
+  set(release_options --no-library)
+endif()
+starling_process_test(release_b7ac39f ../releases/b7ac39f_test.py
+  ARGUMENTS ${PROJECT_BINARY_DIR} ${release_options})
