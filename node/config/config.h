@@ -131,6 +131,11 @@ bool has_intercept(const ObjectiveSettings& settings);
 // Whether the settings ask for the mean or deviation of a column.
 bool needs_statistics(const ObjectiveSettings& settings);
 
+// "KEY = VALUE: ", as the value is written in a file.
+inline std::string shown(const Config& config, const std::string& key) {
+  return key + " = " + config.values.at(key).toml + ": ";
+}
+
 // Whether links are encrypted: the address book has public keys.
 bool encrypted(const Config& config);
 

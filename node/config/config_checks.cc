@@ -1,23 +1,16 @@
 #include <algorithm>
-#include <limits>
-
 #include <cstdlib>
 #include "consensus/algorithms/registry.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/objectives/objective.h"
 #include "consensus/robust/aggregator.h"
+#include "node/config/automatic_values.h"
 #include "node/config/config.h"
-#include "node/config/configured_graph.h"
 #include "node/config/device_name.h"
 #include "node/config/options.h"
 
 namespace starling::config {
 namespace {
-
-// "KEY = VALUE: ", as the value is written in a file.
-std::string shown(const Config& config, const std::string& key) {
-  return key + " = " + config.values.at(key).toml + ": ";
-}
 
 // Each node has rows that no other node sees.
 void check_own_data(const Config& config, DataUse use) {
@@ -92,66 +85,6 @@ void check_program(const Config& config) {
   if (aggregator && aggregator->reads_loss)
     throw ConfigError(shown(config, "shared.mixing.aggregator") +
                       "evaluates the objective, which only your program knows; use another rule");
-}
-
-// A graph comes from a file or from a kind, which has the other parameters.
-void complete_topology(Config& config) {
-  TopologySettings& t = config.shared.topology;
-  const std::string section = "shared.topology.";
-  if (!t.file.empty()) {
-    for (const char* name :
-         {"kind", "degree", "rows", "columns", "probability", "radius", "graphs"}) {
-      const auto given = config.values.find(section + name);
-      if (given != config.values.end() && given->second.origin != "default")
-        throw ConfigError(printable(given->second.origin) + ": " + shown(config, section + name) +
-                          "cannot be used together with " + section +
-                          "file = " + toml_quoted(printable(t.file)) + "; remove one of them");
-    }
-    t.kind.clear();
-    config.values.erase(section + "kind");
-  }
-  if (t.nodes == 0) {
-    t.nodes = configured_topology(t).graph.nodes();
-    const std::string nodes = std::to_string(t.nodes);
-    config.values[section + "nodes"] = {nodes, "the graph", nodes};
-  }
-  read_edge_weights(t);
-}
-
-// A target may need many steps, as the data decide how many.
-void complete_steps(Config& config) {
-  ConfigValue& steps = config.values.at("shared.stop.steps");
-  if (steps.text != "auto") return;
-  if (config.shared.objective.kind == "program") {  // it ends when the program closes it
-    config.shared.stop.steps = std::numeric_limits<std::uint64_t>::max();
-    return;
-  }
-  if (config.shared.stop.gradient_norm > 0) config.shared.stop.steps = 50'000;
-  steps.text = steps.toml = std::to_string(config.shared.stop.steps);
-}
-
-// Replaces algorithm.kind = "auto". config.values keeps the word, so all nodes still compare it.
-void choose_algorithm(Config& config) {
-  AlgorithmSettings& algorithm = config.shared.algorithm;
-  if (algorithm.kind != "auto") return;
-  ConfiguredTopology topology = configured_topology(config.shared.topology);
-  Mixing mixing;
-  mixing.matrix.graph = std::move(topology.graph);
-  mixing.schedule = std::move(topology.schedule);
-  AlgorithmChoice choice = automatic_algorithm(config.shared, mixing);
-  algorithm.kind = std::move(choice.kind);
-  algorithm.why = std::move(choice.reason);
-}
-
-// Replaces synchrony.mode = "auto", as above. With patience 2, nothing changes unless a node takes
-// twice as long as half of the others.
-void choose_synchrony(Config& config) {
-  if (config.values.at("shared.synchrony.mode").text != "auto") return;
-  SynchronySettings& synchrony = config.shared.synchrony;
-  synchrony.mode = "ssp";
-  if (config.values.at("shared.synchrony.patience").origin == "default") synchrony.patience = 2;
-  if (synchrony_refusal(config.shared, *find_algorithm(config.shared.algorithm.kind)))
-    synchrony.mode = "bsp";
 }
 
 // Rows move to another node only if this saves time and everything else stays correct.
@@ -278,10 +211,7 @@ void check_device(const Config& config) {
 
 void complete_settings(Config& config) {
   check_objective(config);
-  complete_topology(config);
-  complete_steps(config);
-  choose_algorithm(config);
-  choose_synchrony(config);
+  resolve_automatic_values(config);
   const Settings& s = config.shared;
   if (config.local.grace > config.local.grace_max)
     throw ConfigError(shown(config, "local.grace") + "must be at most local.grace_max = " +
@@ -318,51 +248,6 @@ void complete_settings(Config& config) {
     throw ConfigError(shown(config, "shared.algorithm.kind") +
                       "averages given vectors; use shared.objective.kind = \"vectors\", not \"" +
                       s.objective.kind + "\"");
-}
-
-namespace {
-
-// Robust rules check the neighborhoods once, at the start. Attacks are defined for one graph.
-// Parcels may still be on their way over an old edge. And a switch keeps the weights of the nodes,
-// which change with their rows.
-void require_changeable_graph(const Settings& settings) {
-  if (settings.synchrony.parcels())
-    throw ConfigError("shared.synchrony.mode = \"async\": the graph cannot change during the run");
-  if (settings.synchrony.balances_rows())
-    throw ConfigError(
-        "shared.synchrony.balance = \"speed\": the graph cannot change during the run");
-  if (!mixes_whole_vectors(settings)) return;
-  throw ConfigError((settings.mixing.robust()
-                         ? "shared.mixing.aggregator = \"" + settings.mixing.aggregator
-                         : "shared.attack.kind = \"" + settings.attack.kind) +
-                    "\": the graph cannot change during the run");
-}
-
-}  // namespace
-
-Settings switched_settings(const Settings& now, const std::string& text) {
-  const std::string nodes = "shared.topology.nodes";
-  ConfigSources sources;
-  sources.text = text;
-  sources.set = {"shared.objective.kind=reference_quadratic"};  // needs no data
-  const auto given = parse_toml(text, "switch file", "").entries;
-  if (std::none_of(given.begin(), given.end(), [&](const auto& e) { return e.key == nodes; }))
-    sources.set.push_back(nodes + "=" + std::to_string(now.topology.nodes));
-  const Config config = load_config(sources);
-  for (const auto& [key, value] : config.values)
-    if (value.origin != "default" && value.origin != "--set" &&
-        !key.starts_with("shared.topology.") && !key.starts_with("shared.mixing."))
-      throw ConfigError(value.origin + ": " + shown(config, key) +
-                        "a switch changes only shared.topology and shared.mixing");
-  require_changeable_graph(now);
-  require_changeable_graph(config.shared);
-  Settings then = now;
-  then.topology = config.shared.topology;
-  then.mixing = config.shared.mixing;
-  if (then.topology.nodes != now.topology.nodes)
-    throw ConfigError(shown(config, nodes) + "a switch cannot change the number of nodes, " +
-                      std::to_string(now.topology.nodes));
-  return then;
 }
 
 }  // namespace starling::config

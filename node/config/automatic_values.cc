@@ -1,0 +1,82 @@
+#include "node/config/automatic_values.h"
+
+#include <limits>
+
+#include "consensus/execution/requirements.h"
+#include "node/config/configured_graph.h"
+#include "node/config/options.h"
+
+namespace starling::config {
+
+namespace {
+
+// A graph comes from a file or from a kind, which has the other parameters.
+void complete_topology(Config& config) {
+  TopologySettings& t = config.shared.topology;
+  const std::string section = "shared.topology.";
+  if (!t.file.empty()) {
+    for (const char* name :
+         {"kind", "degree", "rows", "columns", "probability", "radius", "graphs"}) {
+      const auto given = config.values.find(section + name);
+      if (given != config.values.end() && given->second.origin != "default")
+        throw ConfigError(printable(given->second.origin) + ": " + shown(config, section + name) +
+                          "cannot be used together with " + section +
+                          "file = " + toml_quoted(printable(t.file)) + "; remove one of them");
+    }
+    t.kind.clear();
+    config.values.erase(section + "kind");
+  }
+  if (t.nodes == 0) {
+    t.nodes = configured_topology(t).graph.nodes();
+    const std::string nodes = std::to_string(t.nodes);
+    config.values[section + "nodes"] = {nodes, "the graph", nodes};
+  }
+  read_edge_weights(t);
+}
+
+// A target may need many steps, as the data decide how many.
+void complete_steps(Config& config) {
+  ConfigValue& steps = config.values.at("shared.stop.steps");
+  if (steps.text != "auto") return;
+  if (config.shared.objective.kind == "program") {  // it ends when the program closes it
+    config.shared.stop.steps = std::numeric_limits<std::uint64_t>::max();
+    return;
+  }
+  if (config.shared.stop.gradient_norm > 0) config.shared.stop.steps = 50'000;
+  steps.text = steps.toml = std::to_string(config.shared.stop.steps);
+}
+
+// Replaces algorithm.kind = "auto". config.values keeps the word, so all nodes still compare it.
+void choose_algorithm(Config& config) {
+  AlgorithmSettings& algorithm = config.shared.algorithm;
+  if (algorithm.kind != "auto") return;
+  ConfiguredTopology topology = configured_topology(config.shared.topology);
+  Mixing mixing;
+  mixing.matrix.graph = std::move(topology.graph);
+  mixing.schedule = std::move(topology.schedule);
+  AlgorithmChoice choice = automatic_algorithm(config.shared, mixing);
+  algorithm.kind = std::move(choice.kind);
+  algorithm.why = std::move(choice.reason);
+}
+
+// Replaces synchrony.mode = "auto", as above. With patience 2, nothing changes unless a node takes
+// twice as long as half of the others.
+void choose_synchrony(Config& config) {
+  if (config.values.at("shared.synchrony.mode").text != "auto") return;
+  SynchronySettings& synchrony = config.shared.synchrony;
+  synchrony.mode = "ssp";
+  if (config.values.at("shared.synchrony.patience").origin == "default") synchrony.patience = 2;
+  if (synchrony_refusal(config.shared, *find_algorithm(config.shared.algorithm.kind)))
+    synchrony.mode = "bsp";
+}
+
+}  // namespace
+
+void resolve_automatic_values(Config& config) {
+  complete_topology(config);
+  complete_steps(config);
+  choose_algorithm(config);
+  choose_synchrony(config);
+}
+
+}  // namespace starling::config
