@@ -1,7 +1,12 @@
-#include "consensus/execution/requirements.h"
+#include "consensus/execution/automatic_algorithm.h"
+
+#include <algorithm>
+
+#include "consensus/execution/demands.h"
 #include "consensus/objectives/objective.h"
 
 namespace starling::execution {
+
 namespace {
 
 // Linear models with an intercept state a strong convexity above 0 even without l2.
@@ -25,44 +30,70 @@ std::string why_not_accelerated(const Settings& settings) {
   return "";
 }
 
-bool runs(const char* kind, Settings settings, const Mixing& mixing) {
-  settings.algorithm.kind = kind;
-  // A refused target is no reason for another algorithm.
-  settings.stop.gradient_norm = settings.stop.relative_error = 0;
-  settings.stop.check_every = 0;
-  try {
-    require_runnable(settings, mixing);
-    return true;
-  } catch (const SettingsError&) {
-    return false;
-  }
+// All algorithms that suit the objective, the best first.
+std::vector<AlgorithmChoice> candidates(const Settings& settings, GraphNature nature) {
+  const std::string graph = "graph: " + std::string(to_string(nature));
+  const std::string obstacle = why_not_accelerated(settings);
+  const bool convex = strongly_convex(settings.objective), batches = settings.algorithm.batch > 0;
+  const bool vectors = settings.objective.kind == "vectors",
+             own_steps = settings.objective.kind == "program";
+  std::vector<AlgorithmChoice> list;
+  if (own_steps) list = {{"dgd_atc", "the program makes its own steps"}};
+  if (obstacle.empty())
+    list = {{"mudag", "strongly convex, full gradients, static graph"},
+            {"opapc", "strongly convex, full gradients, compressed vectors"},
+            {"acc_gt", "strongly convex, full gradients; " + graph}};
+  // With mini-batches, other algorithms end in the noise around the optimum.
+  if (batches && settings.stop.has_target() && settings.step_schedule.constant() && convex)
+    list.push_back({"gt_saga", "strongly convex, mini-batches and a target"});
+  for (const char* kind : {"exact_diffusion", "gradient_tracking", "k_gt", "push_diging"})
+    list.push_back({kind, (obstacle.empty() ? "" : obstacle + "; ") + graph});
+  const char* const biased = "no exact algorithm supports these settings";
+  list.push_back({"dgd_atc", biased});
+  for (const bool exact : {true, false})
+    for (const AlgorithmEntry& entry : all_algorithms()) {
+      const char* why = exact ? "it supports all of these settings" : biased;
+      if (entry.exact == exact && (convex || !entry.convexity) &&
+          (!batches || entry.mini_batches || vectors))
+        list.push_back({std::string(entry.name), vectors ? "averages given vectors" : why});
+    }
+  std::erase_if(list, [&](const AlgorithmChoice& choice) {
+    const AlgorithmEntry& entry = *find_algorithm(choice.kind);
+    return entry.needs_inputs != vectors || (own_steps && !entry.local_steps);
+  });
+  return list;
+}
+
+const AlgorithmChoice* first_able(const std::vector<AlgorithmChoice>& list,
+                                  const Demands& demands) {
+  for (const AlgorithmChoice& choice : list)
+    if (!unmet(demands, *find_algorithm(choice.kind))) return &choice;
+  return nullptr;
 }
 
 }  // namespace
 
 AlgorithmChoice automatic_algorithm(const Settings& settings, const Mixing& mixing) {
-  const std::string graph(to_string(nature_of(mixing)));
-  if (settings.objective.kind == "vectors")
-    return {runs("average", settings, mixing) ? "average" : "push_sum", "averages given vectors"};
-  if (settings.objective.kind == "program") return {"dgd_atc", "the program makes its own steps"};
-  const std::string obstacle = why_not_accelerated(settings);
-  if (obstacle.empty() && runs("mudag", settings, mixing))
-    return {"mudag", "strongly convex, full gradients, static graph"};
-  if (obstacle.empty() && runs("opapc", settings, mixing))
-    return {"opapc", "strongly convex, full gradients, compressed vectors"};
-  if (obstacle.empty() && runs("acc_gt", settings, mixing))
-    return {"acc_gt", "strongly convex, full gradients; graph: " + graph};
-  // With mini-batches, other algorithms end in the noise around the optimum.
-  if (settings.algorithm.batch > 0 && settings.stop.has_target() &&
-      settings.step_schedule.constant() && strongly_convex(settings.objective) &&
-      runs("gt_saga", settings, mixing))
-    return {"gt_saga", "strongly convex, mini-batches and a target"};
-  const std::string work = obstacle.empty() ? "" : obstacle + "; ";
-  for (const char* kind : {"exact_diffusion", "gradient_tracking", "k_gt", "push_diging"})
-    if (runs(kind, settings, mixing)) return {kind, work + "graph: " + graph};
-  if (runs("dgd_atc", settings, mixing))
-    return {"dgd_atc", "no exact algorithm supports these settings"};
-  return {"gradient_tracking", "the most general algorithm"};
+  const GraphNature nature = nature_of(mixing);
+  const auto list = candidates(settings, nature);
+  const AlgorithmChoice* able = first_able(list, demands_of(settings, nature));
+  return able ? *able : list.front();
+}
+
+std::optional<std::string> conflicting_settings(const Settings& settings, GraphNature nature) {
+  const auto list = candidates(settings, nature);
+  Demands demands = demands_of(settings, nature);
+  if (first_able(list, demands)) return std::nullopt;
+  for (auto k = std::ssize(demands); k-- > 0;) {
+    Demands fewer = demands;
+    fewer.erase(fewer.begin() + k);
+    if (!first_able(list, fewer)) demands = std::move(fewer);
+  }
+  std::string text;
+  for (const Demand& demand : demands) text += (text.empty() ? "" : " and ") + demand.setting;
+  return text + ": no algorithm for " + in_quotes(settings.objective.kind) + " supports " +
+         (demands.size() > 1 ? "these settings together; change one of them"
+                             : "this setting; change it");
 }
 
 }  // namespace starling::execution

@@ -52,14 +52,11 @@ MixingMatrix local_weights(const Graph& graph, std::span<const double> samples, 
 // algorithm, whose step size shrinks with 1 + lambda_n. The fastest weights also need the whole
 // graph, and nodes that estimate the spectrum do not use it.
 const char* why_local(const Settings& settings) {
-  if (mixes_whole_vectors(settings))
-    return "a single gossip step on whole vectors needs weights that are not negative";
-  if (settings.synchrony.parcels()) return "each node divides its values equally";
+  const WayEntry& way = way_of(settings);
+  if (way.local_weights) return way.local_weights;
   if (settings.topology.spectrum == "gossip")
     return "spectrum = gossip needs weights that depend only on the neighbors' degrees";
-  if (settings.mixing.acceleration == "relay") return "a relay replaces W";
-  if (settings.compression.on() ||
-      (settings.mixing.acceleration == "none" && settings.mixing.steps > 0))
+  if (way.way == MixingWay::plain && settings.mixing.steps > 0)
     return "plain gossip with a fixed number of steps needs a lambda_n far from -1";
   return nullptr;
 }
@@ -67,7 +64,9 @@ const char* why_local(const Settings& settings) {
 // K for steps = "auto".
 int chosen_steps(const Settings& settings, const Mixing& mixing, const Spectrum& found,
                  double target = kAutoContraction) {
-  if (mixing.matrix.graph.nodes() == 1 || makes_one_gossip_step(settings)) return 1;
+  const WayEntry& way = way_of(settings);
+  const bool one_step = way.allows(Feature::fixed_steps) && !way.allows(Feature::several_steps);
+  if (mixing.matrix.graph.nodes() == 1 || one_step) return 1;
   const long long steps =
       mixing.schedule
           ? schedule_steps(*mixing.schedule, target)

@@ -48,10 +48,10 @@ Constants scaled(const Constants& own, const Mixing& mixing, NodeId self);
 // The local work of the settings in a cluster of this size.
 LocalWork local_work(const Settings& settings, NodeId nodes);
 
-// Throws unless the algorithm can do the local work of the settings.
+// Throws if the keys of the local work contradict each other.
 //
-// Errors    SettingsError, which lists the algorithms that can.
-void require_local_work(const Settings& settings, const AlgorithmEntry& algorithm);
+// Errors    SettingsError.
+void require_local_work(const Settings& settings);
 
 // The configured step size, or the automatic one of algorithm and optimizer. parameters: complete
 // except for the step size.

@@ -1,3 +1,4 @@
+#include "consensus/execution/demands.h"
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/objectives/objective.h"
 #include "consensus/optimizers/optimizer.h"
@@ -29,18 +30,19 @@ std::string setting(const char* key, const std::string& value) {
   return "shared." + std::string(key) + " = " + value;
 }
 
-template <class Able>
-void require(Able able, const AlgorithmEntry& algorithm, const std::string& what,
-             const std::string& why) {
-  if (able(algorithm)) return;
-  std::string names;
-  for (const AlgorithmEntry& entry : all_algorithms())
-    if (able(entry)) names += (names.empty() ? "" : ", ") + std::string(entry.name);
-  throw SettingsError(what + ": " + in_quotes(algorithm.name) + " " + why + "; use one of " +
-                      names);
+void demand(const Demand::Able& able, Demands& demands, const std::string& what,
+            const std::string& why) {
+  demands.push_back({what, able, [=](const AlgorithmEntry& algorithm) {
+                       std::string names;
+                       for (const AlgorithmEntry& entry : all_algorithms())
+                         if (able(entry))
+                           names += (names.empty() ? "" : ", ") + std::string(entry.name);
+                       return what + ": " + in_quotes(algorithm.name) + " " + why +
+                              "; use one of " + names;
+                     }});
 }
 
-void require_optimizer(const OptimizerSettings& optimizer, const AlgorithmEntry& algorithm) {
+void add_optimizer(const OptimizerSettings& optimizer, Demands& demands) {
   using Takes = AlgorithmEntry::TakesOptimizers;
   const OptimizerEntry* entry = find_optimizer(optimizer.kind);
   const std::string kind = setting("optimizer.kind", in_quotes(optimizer.kind));
@@ -49,28 +51,32 @@ void require_optimizer(const OptimizerSettings& optimizer, const AlgorithmEntry&
     return [least](const AlgorithmEntry& one) { return one.optimizers >= least; };
   };
   if (!entry->linear)
-    require(takes(Takes::any), algorithm, kind, "needs steps that are linear in its gradients");
+    demand(takes(Takes::any), demands, kind, "needs steps that are linear in its gradients");
   if (optimizer.clips())
-    require(takes(Takes::any), algorithm,
-            optimizer.clip_norm > 0
-                ? setting("optimizer.clip_norm", std::to_string(optimizer.clip_norm))
-                : setting("optimizer.clip_value", std::to_string(optimizer.clip_value)),
-            "needs steps that are linear in its gradients");
+    demand(takes(Takes::any), demands,
+           optimizer.clip_norm > 0
+               ? setting("optimizer.clip_norm", std::to_string(optimizer.clip_norm))
+               : setting("optimizer.clip_value", std::to_string(optimizer.clip_value)),
+           "needs steps that are linear in its gradients");
   if (optimizer.kind != "sgd")
-    require(takes(Takes::linear), algorithm, kind, "takes plain gradient steps");
+    demand(takes(Takes::linear), demands, kind, "takes plain gradient steps");
   if (optimizer.weight_decay > 0)
-    require(takes(Takes::linear), algorithm,
-            setting("optimizer.weight_decay", std::to_string(optimizer.weight_decay)),
-            "takes plain gradient steps");
+    demand(takes(Takes::linear), demands,
+           setting("optimizer.weight_decay", std::to_string(optimizer.weight_decay)),
+           "takes plain gradient steps");
+}
+
+std::string nonsmooth_setting(const ObjectiveSettings& o) {
+  return o.l1 > 0  ? setting("objective.l1", std::to_string(o.l1))
+         : o.lower ? setting("objective.lower", std::to_string(*o.lower))
+                   : setting("objective.upper", std::to_string(*o.upper));
 }
 
 // A proximal step handles the terms without a gradient.
-void require_nonsmooth(const Settings& settings, const AlgorithmEntry& algorithm) {
+void require_nonsmooth(const Settings& settings) {
   const ObjectiveSettings& o = settings.objective;
   if (!o.nonsmooth()) return;
-  const std::string key = o.l1 > 0  ? setting("objective.l1", std::to_string(o.l1))
-                          : o.lower ? setting("objective.lower", std::to_string(*o.lower))
-                                    : setting("objective.upper", std::to_string(*o.upper));
+  const std::string key = nonsmooth_setting(o);
   const auto require_also = [&](bool met, const char* expected) {
     if (!met) throw SettingsError(key + ": needs " + expected);
   };
@@ -82,46 +88,53 @@ void require_nonsmooth(const Settings& settings, const AlgorithmEntry& algorithm
   const ObjectiveEntry* objective = find_objective(o.kind);
   require_also(!o.intercept || !objective || objective->loss_curvature == 0,
                "shared.objective.intercept = false, because it would change the intercept too");
-  require([](const AlgorithmEntry& entry) { return entry.nonsmooth; }, algorithm, key,
-          "needs the gradient of the whole objective");
 }
 
 }  // namespace
 
-void require_local_work(const Settings& settings, const AlgorithmEntry& algorithm) {
+Demands local_work_demands(const Settings& settings) {
+  Demands demands;
   const LocalWork work = local_work(settings, settings.topology.nodes);
   const auto& [local_steps, sampling, optimizer, schedule, pull, nonsmooth, outer, participation] =
       work;
   const auto takes_local_steps = [](const AlgorithmEntry& entry) { return entry.local_steps; };
   if (local_steps > 1)
-    require(takes_local_steps, algorithm,
-            setting("algorithm.local_steps", std::to_string(local_steps)),
-            "takes one gradient step between two mixes");
+    demand(takes_local_steps, demands,
+           setting("algorithm.local_steps", std::to_string(local_steps)),
+           "takes one gradient step between two mixes");
   if (pull > 0)
-    require(takes_local_steps, algorithm, setting("algorithm.pull", std::to_string(pull)),
-            "takes one gradient step between two mixes");
+    demand(takes_local_steps, demands, setting("algorithm.pull", std::to_string(pull)),
+           "takes one gradient step between two mixes");
   const auto federated = [](const AlgorithmEntry& entry) { return entry.federated; };
   if (outer.kind != "none")
-    require(federated, algorithm, setting("outer.kind", in_quotes(outer.kind)),
-            "takes no outer steps");
+    demand(federated, demands, setting("outer.kind", in_quotes(outer.kind)),
+           "takes no outer steps");
   if (participation < 1)
-    require(federated, algorithm, setting("algorithm.participation", std::to_string(participation)),
-            "needs the work of every node in every step");
+    demand(federated, demands, setting("algorithm.participation", std::to_string(participation)),
+           "needs the work of every node in every step");
   if (settings.privacy.on())
-    require(
+    demand(
         [](const AlgorithmEntry& a) {
           return a.mini_batches && !a.reads_all_rows && !a.needs_inputs;
         },
-        algorithm, setting("privacy.noise", std::to_string(settings.privacy.noise)),
+        demands, setting("privacy.noise", std::to_string(settings.privacy.noise)),
         "needs gradients without noise");
-  require_optimizer(optimizer, algorithm);
-  require_nonsmooth(settings, algorithm);
+  add_optimizer(optimizer, demands);
+  if (settings.objective.nonsmooth())
+    demand([](const AlgorithmEntry& entry) { return entry.nonsmooth; }, demands,
+           nonsmooth_setting(settings.objective), "needs the gradient of the whole objective");
+  if (!schedule.constant())
+    demand([](const AlgorithmEntry& entry) { return entry.step_schedules; }, demands,
+           setting("step_schedule.kind", in_quotes(schedule.kind)), "needs a constant step size");
+  return demands;
+}
+
+void require_local_work(const Settings& settings) {
+  require_nonsmooth(settings);
+  const StepScheduleSettings schedule = local_work(settings, settings.topology.nodes).step_schedule;
   if (!find_step_schedule(schedule.kind))
     throw SettingsError(setting("step_schedule.kind", in_quotes(schedule.kind)) +
                         ": no such schedule");
-  if (!schedule.constant())
-    require([](const AlgorithmEntry& entry) { return entry.step_schedules; }, algorithm,
-            setting("step_schedule.kind", in_quotes(schedule.kind)), "needs a constant step size");
   if (schedule.kind == "cosine" && schedule.total <= schedule.warm_up)
     throw SettingsError(setting("step_schedule.total", std::to_string(schedule.total)) +
                         ": a cosine schedule must be longer than warm_up = " +
@@ -131,7 +144,7 @@ void require_local_work(const Settings& settings, const AlgorithmEntry& algorith
                         ": the step size would be 0 from this step until shared.stop.steps = " +
                         std::to_string(settings.stop.steps) +
                         "; set least above 0, or total to 0 or at least to shared.stop.steps");
-  if (schedule.reference_batch > 0 && sampling.batch == 0)
+  if (schedule.reference_batch > 0 && settings.algorithm.batch == 0)
     throw SettingsError(
         setting("step_schedule.reference_batch", std::to_string(schedule.reference_batch)) +
         " scales the step size with shared.algorithm.batch, which is 0; set the batch");

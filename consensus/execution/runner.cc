@@ -40,7 +40,7 @@ Runner<Real>::Runner(const Settings& settings, const RunParameters& parameters, 
       algorithm_(algorithm ? algorithm : find_algorithm(settings.algorithm.kind)),
       interval_(parameters.spectrum),
       monitor_(settings.seed, parameters.matrix.graph.nodes(), self),
-      promises_nothing_(mixes_whole_vectors(settings) || settings.synchrony.parcels()),
+      promises_nothing_(!way_of(settings).contracts),
       monitors_(!promises_nothing_ && algorithm_ &&
                 algorithm_->needs != GraphNeed::column_stochastic),
       near_(settings.stop.gradient_norm),

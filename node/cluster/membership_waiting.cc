@@ -39,7 +39,7 @@ bool Membership::is_whole(const View& view) const {
 // A changing graph is generated for all nodes. And a robust rule needs the promised number of
 // neighbors at each node.
 bool Membership::needs_whole_graph() const {
-  return schedule_ || mixes_whole_vectors(options_.settings);
+  return schedule_ || !way_of(options_.settings).allows(Feature::smaller_views);
 }
 
 // The known optimum is that of all nodes.

@@ -2,6 +2,7 @@
 
 #include <limits>
 
+#include "consensus/execution/automatic_algorithm.h"
 #include "consensus/execution/requirements.h"
 #include "node/config/configured_graph.h"
 #include "node/config/options.h"

@@ -8,20 +8,13 @@ namespace starling::config {
 
 namespace {
 
-// Robust rules check the neighborhoods once, at the start. Attacks are defined for one graph.
-// Parcels may still be on their way over an old edge. And a switch keeps the weights of the nodes,
-// which change with their rows.
+// A switch keeps the weights of the nodes, which change with their rows.
 void require_changeable_graph(const Settings& settings) {
-  if (settings.synchrony.parcels())
-    throw ConfigError("shared.synchrony.mode = \"async\": the graph cannot change during the run");
+  const std::string fixed = ": the graph cannot change during the run";
+  if (const WayEntry& way = way_of(settings); !way.allows(Feature::switches))
+    throw ConfigError(way.selected_by(settings)->text + fixed);
   if (settings.synchrony.balances_rows())
-    throw ConfigError(
-        "shared.synchrony.balance = \"speed\": the graph cannot change during the run");
-  if (!mixes_whole_vectors(settings)) return;
-  throw ConfigError((settings.mixing.robust()
-                         ? "shared.mixing.aggregator = \"" + settings.mixing.aggregator
-                         : "shared.attack.kind = \"" + settings.attack.kind) +
-                    "\": the graph cannot change during the run");
+    throw ConfigError("shared.synchrony.balance = \"speed\"" + fixed);
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include "consensus/execution/automatic_algorithm.h"
 #include "consensus/execution/requirements.h"
 #include "tests/consensus/scenario.h"
 #include "topology/schedules/schedules.h"

@@ -295,7 +295,7 @@ TEST(CompressedMixes, AreRefusedWhereTheyCannotWork) {
                           auto change) {
     Settings settings = with_codec(settings_of(algorithm), codec);
     change(settings);
-    return compression_refusal(settings, *find_algorithm(algorithm), nature).value_or("accepted");
+    return refusal(settings, *find_algorithm(algorithm), nature).value_or("accepted");
   };
   const auto nothing = [](Settings&) {};
   using enum GraphNature;

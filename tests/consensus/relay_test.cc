@@ -101,7 +101,7 @@ TEST(Relay, RefusesWhatATreeCannotDo) {
   }
   for (const GraphNature nature :
        {GraphNature::changing_symmetric, GraphNature::static_doubly_stochastic}) {
-    const auto text = refusal(*find_algorithm("gradient_tracking"), *find_mixer("relay"), nature);
+    const auto text = way_refusal(settings_of("gradient_tracking", 0, "relay"), nature);
     ASSERT_TRUE(text);
     EXPECT_NE(text->find("spanning tree"), std::string::npos) << *text;
   }

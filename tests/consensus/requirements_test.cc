@@ -20,6 +20,15 @@ constexpr GraphNature kNatures[] = {static_symmetric,         static_doubly_stoc
                                     static_column_stochastic, static_row_stochastic,
                                     changing_symmetric,       changing_directed};
 
+std::optional<std::string> refusal(const AlgorithmEntry& algorithm, const MixerEntry& mixer,
+                                   GraphNature nature) {
+  Settings settings;
+  settings.mixing.acceleration = mixer.name;
+  return execution::refusal(settings, algorithm, nature);
+}
+
+const MixerEntry& automatic_mixer(GraphNature nature) { return mixer_of(Settings(), nature); }
+
 TEST(Requirements, LetAlgorithmsRunWhereTheirTheoryHolds) {
   const std::set<GraphNature> symmetric = {static_symmetric};
   const std::set<GraphNature> doubly = {static_symmetric, static_doubly_stochastic,

@@ -241,8 +241,7 @@ TEST(RobustMixing, RefusesWhatNeedsALinearMix) {
 
 TEST(RobustMixing, RefusesChangingGraphs) {
   Settings settings = settings_with("krum", "none");
-  const auto text = robust_refusal(settings, *find_algorithm("dgd_atc"),
-                                   GraphNature::changing_symmetric, nullptr);
+  const auto text = refusal(settings, *find_algorithm("dgd_atc"), GraphNature::changing_symmetric);
   ASSERT_TRUE(text);
   EXPECT_NE(text->find("use a static undirected graph"), std::string::npos);
 }

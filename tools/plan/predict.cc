@@ -3,6 +3,7 @@
 #include <tuple>
 
 #include "consensus/algorithms/registry.h"
+#include "consensus/execution/automatic_algorithm.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/mixing/mixing.h"
 #include "consensus/monitoring/check_schedule.h"

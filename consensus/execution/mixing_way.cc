@@ -1,0 +1,234 @@
+#include "consensus/execution/mixing_way.h"
+
+#include <algorithm>
+
+#include "consensus/robust/attack.h"
+
+namespace starling::execution {
+
+namespace {
+
+Given given_if(bool is_given, const std::string& text, const std::string& instead) {
+  return is_given ? Given({"shared." + text, instead}) : std::nullopt;
+}
+
+Given steps_above(const Settings& s, int most, const char* instead) {
+  return given_if(s.mixing.steps > most, "mixing.steps = " + std::to_string(s.mixing.steps),
+                  instead);
+}
+
+const FeatureEntry kFeatures[] = {
+    {Feature::changing_graphs, "directed or changing graphs",
+     [](const Settings&, GraphNature nature) {
+       return given_if(nature != GraphNature::static_symmetric,
+                       "topology (" + std::string(to_string(nature)) + ")",
+                       "a static undirected graph");
+     }},
+    {Feature::switches, "another graph during the run"},
+    {Feature::smaller_views, "continues without a lost node"},
+    {Feature::fixed_steps, "`mixing.steps` = 1",
+     [](const Settings& s, GraphNature) { return steps_above(s, 0, "\"auto\""); }},
+    {Feature::several_steps, "`mixing.steps` > 1",
+     [](const Settings& s, GraphNature) { return steps_above(s, 1, "1"); }},
+    {Feature::forced_interval, "`mixing.lambda_2`, `lambda_n`",
+     [](const Settings& s, GraphNature) {
+       return given_if(s.mixing.lambda_2 || s.mixing.lambda_n,
+                       s.mixing.lambda_2 ? "mixing.lambda_2" : "mixing.lambda_n", "\"auto\"");
+     }},
+    {Feature::estimated_spectrum, "`topology.spectrum = \"gossip\"`",
+     [](const Settings& s, GraphNature) {
+       return given_if(s.topology.spectrum == "gossip", "topology.spectrum = \"gossip\"",
+                       "\"edges\"");
+     }},
+    {Feature::weight_rules, "`topology.weights` other than `metropolis`",
+     [](const Settings& s, GraphNature) {
+       const std::string& rule = s.topology.weights;
+       return given_if(rule != "auto" && rule != "metropolis",
+                       "topology.weights = " + in_quotes(rule), "\"auto\"");
+     }},
+    {Feature::gradient_target, "`stop.gradient_norm`",
+     [](const Settings& s, GraphNature) {
+       return given_if(s.stop.gradient_norm > 0, "stop.gradient_norm",
+                       "shared.stop.steps or seconds");
+     }},
+    {Feature::regular_checks, "`stop.check_every`",
+     [](const Settings& s, GraphNature) {
+       return given_if(s.stop.check_every > 0,
+                       "stop.check_every = " + std::to_string(s.stop.check_every), "\"auto\"");
+     }},
+    {Feature::checkpoints, "checkpoints",
+     [](const Settings& s, GraphNature) {
+       const std::uint64_t every = s.membership.checkpoint_every;
+       return given_if(every > 0, "membership.checkpoint_every = " + std::to_string(every), "0");
+     }},
+    {Feature::moving_rows, "`synchrony.balance`",
+     [](const Settings& s, GraphNature) {
+       return given_if(s.synchrony.balances_rows(), "synchrony.balance = \"speed\"", "\"none\"");
+     }},
+};
+
+WayEntry compressed_way() {
+  constexpr std::string_view kOneExchange = "a mix is one exchange of compressed vectors";
+  return {
+      .way = MixingWay::compressed,
+      .title = "codec",
+      .selected_by =
+          [](const Settings& s) {
+            return given_if(s.compression.on(),
+                            "compression.codec = " + in_quotes(s.compression.codec), "\"none\"");
+          },
+      .excludes_others = kOneExchange,
+      .limits = {{{Feature::changing_graphs}, "a node and all its neighbors keep the same copy"},
+                 {{Feature::several_steps}, kOneExchange}},
+      .accepts =
+          [](const Settings& s, const AlgorithmEntry& a) {
+            const CodecEntry* codec = find_codec(s.compression.codec);
+            return a.codecs && ((codec && codec->precise) || a.mixes_models || a.coarse_codecs);
+          },
+      .why_not_accepted = "the algorithm needs more precise vectors",
+      .local_weights = "plain gossip with a fixed number of steps needs a lambda_n far from -1"};
+}
+
+WayEntry parcels_way() {
+  return {
+      .way = MixingWay::parcels,
+      .title = "async",
+      .selected_by =
+          [](const Settings& s) {
+            return given_if(s.synchrony.parcels(), "synchrony.mode = \"async\"", "\"bsp\"");
+          },
+      .excludes_others = "it needs values of the same step from all nodes",
+      .limits = {{{Feature::changing_graphs, Feature::switches},
+                  "parcels may still be on their way over an old edge"},
+                 {{Feature::weight_rules},
+                  "each node divides its values equally among its neighbors"},
+                 {{Feature::several_steps}, "a mix is one exchange of parcels"},
+                 {{Feature::regular_checks}, "the nodes pause only once near the target"},
+                 {{Feature::checkpoints}, "a checkpoint needs a common step"}},
+      .accepts = [](const Settings&,
+                    const AlgorithmEntry& a) { return a.needs == GraphNeed::column_stochastic; },
+      .why_not_accepted =
+          "it needs means, and nodes that do not wait for each other preserve only sums",
+      .contracts = false,
+      .local_weights = "each node divides its values equally"};
+}
+
+// An attack that replaces vectors needs them whole, as a robust rule does.
+Given robust_setting(const Settings& s) {
+  if (s.mixing.robust())
+    return given_if(true, "mixing.aggregator = " + in_quotes(s.mixing.aggregator), "\"none\"");
+  const AttackEntry* attack = find_attack(s.attack.kind);
+  return given_if(attack && attack->forges(), "attack.kind = " + in_quotes(s.attack.kind),
+                  "\"none\"");
+}
+
+WayEntry robust_way() {
+  constexpr std::string_view kOneStep =
+      "robust rules and attacks are not linear in W, so a mix is one plain gossip step";
+  return {
+      .way = MixingWay::robust,
+      .title = "robust rule",
+      .selected_by = robust_setting,
+      .excludes_others = kOneStep,
+      .limits = {{{Feature::changing_graphs, Feature::switches, Feature::smaller_views},
+                  "its bounds hold only for fixed neighborhoods"},
+                 {{Feature::several_steps}, kOneStep},
+                 {{Feature::gradient_target, Feature::regular_checks},
+                  "the gradient bound needs the exact means of all nodes"},
+                 {{Feature::estimated_spectrum}, "the estimate trusts all nodes"},
+                 {{Feature::moving_rows}, "a Byzantine node could take all rows"}},
+      .accepts = [](const Settings&, const AlgorithmEntry& a) { return a.mixes_models; },
+      .why_not_accepted =
+          "its correction needs the exact mean of what all nodes send, and whatever a rule leaves "
+          "out of one mix is missing forever",
+      .contracts = false,
+      .local_weights = "a single gossip step on whole vectors needs weights that are not negative"};
+}
+
+Given acceleration_is(const Settings& s, std::string_view mixer) {
+  return given_if(s.mixing.acceleration == mixer, "mixing.acceleration = " + in_quotes(mixer),
+                  "\"none\"");
+}
+
+WayEntry relay_way() {
+  return {
+      .way = MixingWay::relay,
+      .title = "relay",
+      .selected_by = [](const Settings& s) { return acceleration_is(s, "relay"); },
+      .mixer = "relay",
+      .limits = {{{Feature::changing_graphs},
+                  "sums travel along a spanning tree, whose links must last and carry both ways"},
+                 {{Feature::fixed_steps, Feature::several_steps},
+                  "the number of gossip steps follows from the spanning tree"},
+                 {{Feature::forced_interval}, "the mean does not depend on the spectrum"},
+                 {{Feature::estimated_spectrum},
+                  "all nodes must know the whole graph to find the same spanning tree"}},
+      .equal_bits = true,
+      .local_weights = "a relay replaces W"};
+}
+
+WayEntry chebyshev_way() {
+  return {.way = MixingWay::chebyshev,
+          .title = "Chebyshev",
+          .selected_by = [](const Settings& s) { return acceleration_is(s, "chebyshev"); },
+          .mixer = "chebyshev",
+          .limits = {{{Feature::changing_graphs},
+                      "a polynomial in W has no bound, because the eigenvalues of a directed W are "
+                      "complex, and the matrices of a changing graph do not commute"}}};
+}
+
+WayEntry plain_way() {
+  return {.way = MixingWay::plain, .title = "plain", .selected_by = [](const Settings& s) {
+            return acceleration_is(s, "none");
+          }};
+}
+
+std::string conflict(const GivenSetting& blamed, const GivenSetting& other, std::string_view why) {
+  return blamed.text + " with " + other.text + ": " + std::string(why) + "; use " + blamed.instead;
+}
+
+}  // namespace
+
+std::optional<std::string_view> WayEntry::why_not(Feature feature) const {
+  for (const Limit& limit : limits)
+    if (std::ranges::count(limit.features, feature) > 0) return limit.why;
+  return std::nullopt;
+}
+
+std::span<const WayEntry> all_ways() {
+  static const WayEntry ways[] = {compressed_way(), parcels_way(),   robust_way(),
+                                  relay_way(),      chebyshev_way(), plain_way()};
+  return ways;
+}
+
+std::span<const FeatureEntry> all_features() { return kFeatures; }
+
+const WayEntry& way_of(const Settings& settings, GraphNature nature) {
+  for (const WayEntry& way : all_ways())
+    if (way.selected_by(settings)) return way;
+  const MixingWay best =
+      nature == GraphNature::static_symmetric ? MixingWay::chebyshev : MixingWay::plain;
+  return *std::ranges::find(all_ways(), best, &WayEntry::way);
+}
+
+std::optional<std::string> way_refusal(const Settings& settings, GraphNature nature) {
+  const WayEntry& way = way_of(settings, nature);
+  const Given cause = way.selected_by(settings);
+  if (!cause) return std::nullopt;
+  for (const WayEntry& other : all_ways()) {
+    const Given second = other.selected_by(settings);
+    if (second && other.way != way.way && other.way != MixingWay::plain)
+      return conflict(*second, *cause, way.excludes_others);
+  }
+  for (const FeatureEntry& entry : all_features()) {
+    const auto why = way.why_not(entry.feature);
+    const Given asked = why && entry.asked_by ? entry.asked_by(settings, nature) : std::nullopt;
+    if (!asked) continue;
+    // Users give up an acceleration more easily than their graph.
+    const bool blames_mixer = entry.feature == Feature::changing_graphs && way.mixer != "none";
+    return blames_mixer ? conflict(*cause, *asked, *why) : conflict(*asked, *cause, *why);
+  }
+  return std::nullopt;
+}
+
+}  // namespace starling::execution
