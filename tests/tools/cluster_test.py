@@ -194,7 +194,7 @@ class Success(ClusterCase):
             else:
                 self.config.write_text(CONFIG, encoding="utf-8")
             self.run_cluster()
-            self.assertEqual([path.exists() for path in held], [keeps, False])
+            self.assertEqual([path.exists() for path in held], [keeps, keeps])
 
 
 class Report(ClusterCase):

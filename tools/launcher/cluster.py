@@ -132,7 +132,7 @@ def run(given: argparse.Namespace, more_rows=lambda given, merged: []) -> int:
     config = run_folder.parse_config(text)
     nodes = run_folder.nodes_of(config)
     check_nodes(given, nodes)
-    folder = RunFolder(given.out, config, nodes)
+    folder = RunFolder(given.out, config)
     print(f"{nodes} nodes, run folder {given.out}", file=sys.stderr)
     display = Display(config.get("shared", {}).get("stop", {}).get("steps"), quiet=given.json)
     try:
@@ -146,6 +146,7 @@ def run(given: argparse.Namespace, more_rows=lambda given, merged: []) -> int:
         return code
     if code not in (0, 3) and not running.started:  # nothing was computed
         return code
+    folder.take_kept_values()
     merged = report(given, config, nodes, fates(running.all, watch.reason), more_rows)
     return code if code or merged else 1
 

@@ -175,7 +175,7 @@ def run(given: argparse.Namespace) -> int:
     config = run_folder.parse_config(text)
     nodes = run_folder.nodes_of(config)
     if given.out.resolve() not in [folder.resolve() for folder in given.folders]:
-        run_folder.RunFolder(given.out, config, nodes)
+        run_folder.RunFolder(given.out, config)
     for node, folder in found.items():
         target = given.out / f"node-{node}"
         if folder.resolve() != target.resolve():

@@ -230,7 +230,7 @@ def launch(given: argparse.Namespace) -> list[Host]:
     hosts = read_hosts(given.hosts, folder, given.ssh)
     text = effective_config(given, hosts)
     config = run_folder.parse_config(text)
-    out = run_folder.RunFolder(given.out, config, len(hosts))
+    out = run_folder.RunFolder(given.out, config)
     print(f"{len(hosts)} hosts, run folder {given.out}", file=sys.stderr)
     try:
         archive = package(find_program(given.bin, "starling-node"), text)

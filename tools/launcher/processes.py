@@ -11,6 +11,7 @@ import pathlib
 import select
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 
@@ -135,6 +136,9 @@ def output_of(command, accept=(0,), seconds: float | None = None) -> str:
         end([process], seconds=0)
     code = process.poll()
     if code in accept:
+        for line in errors.decode("utf-8", "replace").splitlines():
+            if line.startswith("warning: "):
+                print(line, file=sys.stderr)
         return output.decode("utf-8", "replace")
     line = last_line(errors.decode("utf-8", "replace"))
     line = line.removeprefix(f"{pathlib.Path(command[0]).name}: ")

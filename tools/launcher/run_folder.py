@@ -108,7 +108,7 @@ class RunFolder:
     Errors  UsageError if another run is using the folder, or if it has files but is no run folder.
     """
 
-    def __init__(self, path: pathlib.Path, config: dict, nodes: int):
+    def __init__(self, path: pathlib.Path, config: dict):
         self.path = path
         # What `discard` may remove: the folder and its parents, unless they were there before.
         self._new = [folder for folder in (path, *path.parents) if not folder.exists()]
@@ -124,11 +124,11 @@ class RunFolder:
             self._lock = lock(path)
             for folder in path.glob("node-*/"):  # of nodes that somebody started by hand
                 os.close(lock(folder))
-            self._clear(nodes if resumes else 0)
+            self._clear(keep_checkpoints=resumes)
         except OSError as error:
             raise RunError(f"--out: {error.strerror}: '{error.filename}'") from None
 
-    def _clear(self, resuming_nodes: int = 0) -> None:
+    def _clear(self, keep_checkpoints: bool) -> None:
         for entry in self.path.iterdir():
             if entry.name in FILES:
                 entry.unlink()
@@ -138,8 +138,10 @@ class RunFolder:
                 _remove(entry, [*entry.glob("node-*.toml"), entry / "report.json"])
             elif re.fullmatch(r"node-\d+", entry.name):
                 written = [entry / name for name in NODE_FILES]
-                if int(entry.name[5:]) >= resuming_nodes:
-                    checkpoints = entry / "checkpoints"
+                checkpoints = entry / "checkpoints"
+                if keep_checkpoints and any(checkpoints.glob("step-*.safetensors")):
+                    written.remove(entry / "config.toml")  # it explains a refused checkpoint
+                else:
                     _remove(checkpoints, checkpoints.glob("step-*.safetensors"))
                 _remove(entry, written)
 
@@ -155,9 +157,17 @@ class RunFolder:
             raise RunError(f"--out: {error.strerror}: '{path}'") from None
         return path
 
+    def take_kept_values(self) -> None:
+        """Gives config.toml the values that the nodes have kept from their checkpoints."""
+        path, of_node = self.path / "config.toml", self.path / "node-0/config.toml"
+        text = of_node.read_text("utf-8") if of_node.exists() else ""
+        if "# the checkpoint\n" in text:
+            _, mark, book = path.read_text("utf-8").partition("\n[[node]]")
+            path.write_text(f"{HEADER}\n{without_address_book(text)}{mark}{book}", "utf-8")
+
     def discard(self) -> None:
         """Removes what this run wrote. A wrong call leaves no folder behind."""
-        self._clear()
+        self._clear(keep_checkpoints=True)
         for folder in self._new:
             if any(folder.iterdir()):
                 return
