@@ -1,4 +1,4 @@
-#include <algorithm>
+#include <cstdlib>
 
 #include "consensus/execution/requirements.h"
 #include "node/config/config.h"
@@ -25,8 +25,13 @@ Settings switched_settings(const Settings& now, const std::string& text) {
   sources.text = text;
   sources.set = {"shared.objective.kind=reference_quadratic"};  // needs no data
   const auto given = parse_toml(text, "switch file", "").entries;
-  if (std::none_of(given.begin(), given.end(), [&](const auto& e) { return e.key == nodes; }))
-    sources.set.push_back(nodes + "=" + std::to_string(now.topology.nodes));
+  // Before load_config() builds the graph: a member could ask for a huge one.
+  const std::string count = std::to_string(now.topology.nodes);
+  for (const RawEntry& entry : given)
+    if (entry.key == nodes && std::atof(entry.value.text.c_str()) != now.topology.nodes)
+      throw ConfigError(nodes + " = " + printable(entry.value.text) +
+                        ": a switch cannot change the number of nodes, " + count);
+  sources.set.push_back(nodes + "=" + count);
   const Config config = load_config(sources);
   for (const auto& [key, value] : config.values)
     if (value.origin != "default" && value.origin != "--set" &&
@@ -38,9 +43,6 @@ Settings switched_settings(const Settings& now, const std::string& text) {
   Settings then = now;
   then.topology = config.shared.topology;
   then.mixing = config.shared.mixing;
-  if (then.topology.nodes != now.topology.nodes)
-    throw ConfigError(shown(config, nodes) + "a switch cannot change the number of nodes, " +
-                      std::to_string(now.topology.nodes));
   return then;
 }
 

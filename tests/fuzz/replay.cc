@@ -19,6 +19,7 @@
 #include <string>
 #include <vector>
 
+#include "node/cli/cli.h"
 #include "tests/fuzz/targets.h"
 #include "topology/random.h"
 
@@ -122,13 +123,13 @@ int replay(int argc, char** argv) {
     std::fprintf(stderr, "usage: %s TARGET FOLDER [--runs N] [--seed S] [--from K]\n", argv[0]);
     return 2;
   }
-  std::uint64_t runs = 20'000, seed = 1, from = 0;
-  for (int i = 3; i + 1 < argc; i += 2) {
-    const std::string option = argv[i];
-    (option == "--runs"   ? runs
-     : option == "--seed" ? seed
-                          : from) = std::strtoull(argv[i + 1], nullptr, 10);
-  }
+  CliProgram program;
+  program.options = {
+      {"runs", "N", "mutations"}, {"seed", "S", "their seed"}, {"from", "K", "the first one"}};
+  const auto given = Arguments::parse(program, {argv + 3, argv + argc});
+  const std::uint64_t runs = given.integer("runs", 0, INT64_MAX).value_or(20'000),
+                      seed = given.integer("seed", 0, INT64_MAX).value_or(1),
+                      from = given.integer("from", 0, INT64_MAX).value_or(0);
   for (const int signal : {SIGABRT, SIGSEGV, SIGBUS, SIGFPE, SIGILL}) std::signal(signal, on_crash);
 
   std::vector<std::filesystem::path> files;

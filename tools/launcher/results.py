@@ -130,7 +130,9 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
         if key in summary:
             table.append((name, number(get(key), 6)))
     if privacy := get("privacy"):
-        spent = f"epsilon {number(privacy['epsilon'])} at delta {privacy['delta']:g}"
+        epsilon = privacy.get("epsilon", privacy.get("epsilon_estimate"))
+        spent = f"epsilon {number(epsilon)} at delta {privacy['delta']:g}"
+        spent += "" if "epsilon" in privacy else " (no guarantee: a node has lost its count)"
         table.append(("privacy of each row", spent))
     used, configured = get("samples_used"), get("samples_configured")
     if used != configured:

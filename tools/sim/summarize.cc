@@ -341,8 +341,11 @@ Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
   if (used) summary["mixing"].erase("aggregation");  // counts of one node; see nodes_detail
   if (Json robust = aggregation(nodes); !robust.is_null())
     summary["aggregation"] = std::move(robust);
-  if (const double epsilon = most<double>(nodes, "epsilon"); epsilon > 0)
-    summary["privacy"] = {{"epsilon", epsilon}, {"delta", cluster.config.shared.privacy.delta}};
+  // If one node has only an estimate, so has the run.
+  const double estimate = most<double>(nodes, "epsilon_estimate");
+  if (const double epsilon = std::max(most<double>(nodes, "epsilon"), estimate); epsilon > 0)
+    summary["privacy"] = {{estimate > 0 ? "epsilon_estimate" : "epsilon", epsilon},
+                          {"delta", cluster.config.shared.privacy.delta}};
   if (const AttackSettings& attack = cluster.config.shared.attack; attack.kind != "none")
     summary["attack"] = {{"kind", attack.kind}, {"nodes", attack.nodes}};
   const WeightNote& note = cluster.parameters.matrix.note;
