@@ -11,6 +11,9 @@ namespace starling::kernels {
 
 inline constexpr std::size_t kRowBlock = 8;
 
+// The length of a stored row in `gram`: a multiple of every tile.
+constexpr std::size_t gram_stride(std::size_t columns) { return (columns + 7) / 8 * 8; }
+
 // The inner loops of the linear models, over up to kRowBlock dense rows at a time. Values that the
 // rows share (x, W, a gradient) are then read and written once per block, not once per row.
 //
@@ -37,6 +40,12 @@ struct RowBlockKernels {
                        const double* w, std::size_t classes, double* z);
   void (*entry_outer)(const std::uint32_t* column, const double* value, std::size_t size,
                       const double* slopes, std::size_t classes, double* g);
+  // H[j][k] += sum_r A[r][j] (weights[r] A[r][k]) for k <= j, over any number of rows. It also
+  // changes some entries above the diagonal.
+  //
+  // Shapes    A: count x columns; scratch: count x 8; H: columns x gram_stride(columns).
+  void (*gram)(const double* a, std::size_t count, std::size_t columns, const double* weights,
+               double* scratch, double* h);
 };
 
 // All versions that this processor runs, the fastest last.

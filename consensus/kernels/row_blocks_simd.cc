@@ -44,14 +44,16 @@ void in_blocks(std::size_t count, Visit visit) {
 
 template <std::size_t kRows>
 void dot_rows(const double* const* rows, std::size_t columns, const double* x, double* out) {
-  Lanes<kDotLanes> lane[kRows] = {};
+  // g++ would keep a vector that is wider than a register in memory.
+  Lanes<kLanes> lane[kRows][kDotLanes / kLanes] = {};
   std::size_t k = 0;
   for (; k + kDotLanes <= columns; k += kDotLanes)
     for (std::size_t r = 0; r < kRows; ++r)
-      lane[r] += at<kDotLanes>(rows[r] + k) * at<kDotLanes>(x + k);
+      for (std::size_t l = 0; l < kDotLanes; l += kLanes)
+        lane[r][l / kLanes] += at<kLanes>(rows[r] + k + l) * at<kLanes>(x + k + l);
   for (std::size_t r = 0; r < kRows; ++r) {
     double sum[kDotLanes];
-    for (std::size_t l = 0; l < kDotLanes; ++l) sum[l] = lane[r][l];
+    for (std::size_t l = 0; l < kDotLanes; ++l) sum[l] = lane[r][l / kLanes][l % kLanes];
     for (std::size_t rest = k, l = 0; rest < columns; ++rest, ++l)
       sum[l] += rows[r][rest] * x[rest];
     out[r] = ((sum[0] + sum[1]) + (sum[2] + sum[3])) + ((sum[4] + sum[5]) + (sum[6] + sum[7]));
@@ -152,9 +154,44 @@ void entry_outer(const std::uint32_t* column, const double* value, std::size_t s
   });
 }
 
+// A tile of H stays in the registers while all rows pass.
+constexpr std::size_t kTileColumns = 8, kTileRows = kLanes;
+
+template <std::size_t kRows>
+void gram_tile(const double* a, std::size_t count, std::size_t columns, const double* strip,
+               double* h, std::size_t stride) {
+  constexpr std::size_t kVectors = kTileColumns / kLanes;
+  Lanes<kLanes> sum[kRows][kVectors] = {};
+  for (std::size_t r = 0; r < count; ++r, a += columns, strip += kTileColumns)
+    for (std::size_t j = 0; j < kRows; ++j)
+      for (std::size_t v = 0; v < kVectors; ++v) sum[j][v] += a[j] * at<kLanes>(strip + v * kLanes);
+  for (std::size_t j = 0; j < kRows; ++j)
+    for (std::size_t v = 0; v < kVectors; ++v) at<kLanes>(h + j * stride + v * kLanes) += sum[j][v];
+}
+
+void gram(const double* a, std::size_t count, std::size_t columns, const double* weights,
+          double* scratch, double* h) {
+  const std::size_t stride = (columns + kTileColumns - 1) / kTileColumns * kTileColumns;
+  for (std::size_t k = 0; k < columns; k += kTileColumns) {
+    for (std::size_t r = 0; r < count; ++r) {
+      const double* const from = a + r * columns + k;
+      double* const to = scratch + r * kTileColumns;
+      if (k + kTileColumns <= columns)
+        for (std::size_t l = 0; l < kTileColumns; l += kLanes)
+          at<kLanes>(to + l) = weights[r] * at<kLanes>(from + l);
+      else
+        for (std::size_t l = 0; l < kTileColumns; ++l)
+          to[l] = k + l < columns ? weights[r] * from[l] : 0;
+    }
+    in_blocks<kTileRows>(columns - k, [&]<std::size_t kRows>(std::size_t j) {
+      gram_tile<kRows>(a + k + j, count, columns, scratch, h + (k + j) * stride + k, stride);
+    });
+  }
+}
+
 }  // namespace
 
-const RowBlockKernels kRowBlocks = {STARLING_SIMD_NAME, dots,       add, scores, outer,
-                                    entry_scores,       entry_outer};
+const RowBlockKernels kRowBlocks = {STARLING_SIMD_NAME, dots,        add, scores, outer,
+                                    entry_scores,       entry_outer, gram};
 
 }  // namespace starling::kernels::STARLING_SIMD

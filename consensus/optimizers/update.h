@@ -7,13 +7,8 @@
 #include <cstddef>
 #include <limits>
 
+#include "consensus/kernels/host_device.h"
 #include "modules.h"
-
-#ifdef __CUDACC__
-#define STARLING_HOST_DEVICE __host__ __device__
-#else
-#define STARLING_HOST_DEVICE
-#endif
 
 namespace starling::optimizers {
 
