@@ -1,8 +1,8 @@
 # tests/cuda also compiles these files, without a GPU. The .cu files are C++17, because CMake 3.25
 # cannot compile CUDA as C++20.
 set(STARLING_CUDA_SOURCES module.cc resident_rows.cc linear_models.cc network_model.cc
-  network_stages.cc)
-set(STARLING_CUDA_KERNELS rows.cu losses.cu vectors.cu images.cu channels.cu)
+  network_stages.cc hessian_model.cc)
+set(STARLING_CUDA_KERNELS rows.cu losses.cu vectors.cu images.cu channels.cu hessian.cu)
 list(TRANSFORM STARLING_CUDA_SOURCES PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 list(TRANSFORM STARLING_CUDA_KERNELS PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 set(STARLING_CUDA_SOURCES ${STARLING_CUDA_SOURCES} PARENT_SCOPE)

@@ -1,6 +1,7 @@
 #include <vector>
 
 #include "consensus/objectives/keys.h"
+#include "cuda/hessian_model.h"
 #include "cuda/model.h"
 
 namespace starling::cuda {
@@ -20,9 +21,11 @@ template <class Real>
 class LinearModel : public Model<Real> {
  public:
   LinearModel(Device& device, const starling_objective_request& request, const char* kind,
-              std::size_t classes)
+              RowLoss loss, std::size_t classes)
       : Model<Real>(device, *request.data, l2_of(kind, request)),
         classes_(classes),
+        loss_(loss),
+        host_rows_(request.data, kind),
         gathered_(device),
         scores_(device),
         partial_(device),
@@ -35,6 +38,11 @@ class LinearModel : public Model<Real> {
     this->penalty_ = penalties_.assign(penalty.data(), penalty.size());
   }
   std::size_t dimension() const override { return this->rows_.columns() * classes_; }
+
+  void derivatives(const starling_derivatives& wanted) override {
+    finish_derivatives(host_rows_, sums_on_device(this->device_, view(), loss_, classes_, wanted),
+                       this->l2_, wanted);
+  }
 
  protected:
   // Replaces scores by slopes. `share` is 1 / m.
@@ -87,6 +95,8 @@ class LinearModel : public Model<Real> {
       add_scaled(stream(), dimension(), static_cast<Real>(this->l2_), x, gradient, this->penalty_);
   }
 
+  const RowLoss loss_;
+  const DataRows host_rows_;
   Buffer<Real> gathered_, scores_, partial_, penalties_;
 };
 
@@ -94,7 +104,8 @@ template <class Real, LinearLoss loss>
 class Regression final : public LinearModel<Real> {
  public:
   Regression(Device& device, const starling_objective_request& request, const char* kind)
-      : LinearModel<Real>(device, request, kind, 1) {}
+      : LinearModel<Real>(device, request, kind,
+                          loss == LinearLoss::squared ? RowLoss::squared : RowLoss::logistic, 1) {}
 
  private:
   void losses(const BatchView& batch, Real share, Real* scores, double* found) override {
@@ -106,7 +117,8 @@ template <class Real>
 class Softmax final : public LinearModel<Real> {
  public:
   Softmax(Device& device, const starling_objective_request& request)
-      : LinearModel<Real>(device, request, "softmax", request.data->classes) {}
+      : LinearModel<Real>(device, request, "softmax", RowLoss::cross_entropy,
+                          request.data->classes) {}
 
  private:
   void losses(const BatchView& batch, Real share, Real* scores, double* found) override {

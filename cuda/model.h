@@ -72,6 +72,10 @@ class Model {
   //           recorded.
   void gradient(const BatchView& batch, std::optional<Draw> draw, const Real* x, Real* gradient);
   double value();  // f_i at the last gradient
+  // Of linear models, with arrays on the host.
+  virtual void derivatives(const starling_derivatives&) {
+    throw DeviceError("this model has no Hessian");
+  }
   virtual std::size_t dimension() const = 0;
   virtual std::size_t parameters() const { return dimension(); }  // the first values of x
 

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 #include "consensus/objectives/keys.h"
 #include "consensus/objectives/objective.h"
@@ -48,6 +49,7 @@ class Twin {
   // Over all rows if batch = 0. `gradient` may be null.
   virtual double gradient(const void* x, std::uint64_t seed, std::uint64_t step,
                           std::uint64_t batch, void* gradient) = 0;
+  virtual void derivatives(const starling_derivatives& wanted) = 0;
   virtual double local_steps(const starling_local_steps& steps, void* x) = 0;
   virtual std::pair<double, double> constants() const = 0;
   virtual std::uint64_t correct(const void* x, const starling_data& data) = 0;
@@ -93,6 +95,15 @@ class TwinOf final : public Twin {
     const double value = model_->value();
     if (gradient) device_.download(gradient, gradient_.data(), dimension() * sizeof(Real));
     return value;
+  }
+
+  void derivatives(const starling_derivatives& wanted) override {
+    device_.make_current();
+    if (wanted.hessian || wanted.basis) return model_->derivatives(wanted);
+    const std::vector<Real> x(wanted.x, wanted.x + dimension());
+    std::vector<Real> slope(dimension());
+    *wanted.value = gradient(x.data(), 0, 0, 0, slope.data());
+    std::copy(slope.begin(), slope.end(), wanted.gradient);
   }
 
   // Copies x and the vectors of the optimizer once in each direction, and no gradient.
@@ -241,6 +252,10 @@ starling_objective_vtable table_of() {
     if (!steps) return 0;
     return guarded(handle, [&](Twin& twin) { *value = twin.local_steps(*steps, x); });
   };
+  if (find_objective(table.name)->has_hessian)
+    table.derivatives = [](starling_objective* handle, const starling_derivatives* wanted) {
+      return guarded(handle, [&](Twin& twin) { twin.derivatives(*wanted); });
+    };
   return table;
 }
 

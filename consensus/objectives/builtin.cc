@@ -105,6 +105,11 @@ int local_steps(starling_objective* handle, const starling_local_steps* steps, v
   });
 }
 
+int derivatives(starling_objective* handle, const starling_derivatives* wanted) {
+  return guarded(handle,
+                 [&](BuiltinInstance& instance) { instance.objective->derivatives(*wanted); });
+}
+
 int initial(starling_objective* handle, void* x) {
   return guarded(handle, [&](BuiltinInstance& instance) {
     std::vector<double> start(instance.objective->dimension());
@@ -167,6 +172,7 @@ RowObjective::RowObjective(const starling_objective_request& request, const Obje
     : name_(entry.name),
       rows_(request.data, name_),
       keys_(entry, request.config),
+      threads_(static_cast<unsigned>(std::atoi(local_value(request, "threads", "1").c_str()))),
       l2_(keys_.number("l2", 0, 0, 1e6)),
       sampler_(rows_.count(), request.node) {}
 
@@ -224,6 +230,7 @@ starling_objective_vtable builtin_table(const ObjectiveEntry& entry) {
   table.local_steps = has_rows ? local_steps : nullptr;
   table.global_constants = global_constants;
   table.initial = initial;
+  table.derivatives = entry.has_hessian ? derivatives : nullptr;
   return table;
 }
 

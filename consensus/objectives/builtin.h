@@ -29,6 +29,10 @@ class BuiltinObjective {
                                      std::uint64_t /*batch*/, double* /*gradient*/) {
     throw ObjectiveError("the objective has no rows to draw from");
   }
+  // For entries with has_hessian.
+  virtual void derivatives(const starling_derivatives&) {
+    throw ObjectiveError("the objective has no Hessian");
+  }
   virtual bool makes_local_steps() const { return false; }
   // Makes all local steps in place. Returns f at the end.
   virtual double local_steps(const starling_local_steps&, double* /*x*/) {
@@ -77,6 +81,7 @@ class RowObjective : public BuiltinObjective {
   const std::string name_;
   const DataRows rows_;
   const ObjectiveKeys keys_;
+  const unsigned threads_;  // local.threads
   const double l2_;
 
  private:

@@ -8,16 +8,10 @@
 #include <string_view>
 #include <vector>
 
+#include "consensus/objectives/row_loss.h"
 #include "consensus/objectives/rows.h"
 
 namespace starling::objectives {
-
-// The loss of one row with scores z_c = a.w_c:
-//
-//   logistic       log(1 + exp(-b z)),  b = 2 label - 1
-//   squared        (z - label)^2 / 2
-//   cross_entropy  log sum_c exp(z_c) - z_label
-enum class RowLoss { logistic, squared, cross_entropy };
 
 // How several threads update the same x.
 enum class Sharing {

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "consensus/objectives/builtin.h"
+#include "consensus/objectives/linear_derivatives.h"
 
 namespace starling::objectives {
 namespace {
@@ -20,7 +21,9 @@ class LeastSquares final : public RowObjective {
                                          .data = DataUse::rows,
                                          .keys = "l2",
                                          .words = "intercept",
-                                         .loss_curvature = 1};
+                                         .loss_curvature = 1,
+                                         .has_hessian = true,
+                                         .smooth = true};
 
   explicit LeastSquares(const starling_objective_request& request) : RowObjective(request, kEntry) {
     allow_row_steps(request, RowLoss::squared);
@@ -40,6 +43,10 @@ class LeastSquares final : public RowObjective {
     });
     const double penalty = rows_.regularize(l2_, 1, x, gradient);
     return sum / (2 * m) + penalty;
+  }
+
+  void derivatives(const starling_derivatives& wanted) override {
+    linear_derivatives(rows_, RowLoss::squared, l2_, threads_, wanted);
   }
 
   Curvature curvature() override {

@@ -3,6 +3,7 @@
 #include <string>
 
 #include "consensus/objectives/builtin.h"
+#include "consensus/objectives/linear_derivatives.h"
 
 namespace starling::objectives {
 namespace {
@@ -17,7 +18,9 @@ class Logistic final : public RowObjective {
                                          .classifies = true,
                                          .keys = "l2",
                                          .words = "intercept",
-                                         .loss_curvature = 0.25};
+                                         .loss_curvature = 0.25,
+                                         .has_hessian = true,
+                                         .smooth = true};
 
   explicit Logistic(const starling_objective_request& request) : RowObjective(request, kEntry) {
     if (rows_.classes() != 2)
@@ -34,6 +37,10 @@ class Logistic final : public RowObjective {
   double gradient_over(const Batch& batch, const double* x, double* gradient) override {
     return logistic_gradient(rows_, batch, l2_, x, gradient);
   }
+  void derivatives(const starling_derivatives& wanted) override {
+    linear_derivatives(rows_, RowLoss::logistic, l2_, threads_, wanted);
+  }
+
   Curvature curvature() override {
     if (rows_.penalized_equally()) return {logistic_smoothness(rows_, l2_), l2_};
     return intercept_curvature(rows_, l2_, {0.25, 0.25, 0.25});

@@ -39,14 +39,17 @@ starling_objective* create(const starling_objective_vtable& table,
 }  // namespace
 
 Objective::Objective(const starling_objective_vtable& vtable,
-                     const starling_objective_request& request)
+                     const starling_objective_request& request, bool needs_constants)
     : vtable_(checked_copy(vtable)),
       instance_(create(vtable_, request), vtable_.destroy),
       dimension_(vtable_.dimension(instance_.get())),
-      rows_(request.data ? request.data->rows : 0),
+      data_(request.data ? *request.data : starling_data{}),
       precision_(request.precision) {
   if (dimension_ == 0) throw ObjectiveError("the objective has dimension 0");
-  check(vtable_.constants(instance_.get(), &smoothness_, &strong_convexity_));
+  if (needs_constants)
+    check(vtable_.constants(instance_.get(), &smoothness_, &strong_convexity_));
+  else
+    smoothness_ = INFINITY;
   if (!(smoothness_ >= strong_convexity_) || !(strong_convexity_ >= 0) || std::isnan(smoothness_) ||
       !std::isfinite(strong_convexity_))
     throw ObjectiveError("the objective has constants L = " + std::to_string(smoothness_) +
@@ -81,6 +84,19 @@ double Objective::stochastic_gradient(const Real* x, std::uint64_t seed, std::ui
   double value = 0;
   check(vtable_.stochastic_gradient(instance_.get(), x, seed, step, batch, gradient, &value));
   return value;
+}
+
+template <class Real>
+void Objective::derivatives(const starling_derivatives& wanted) {
+  if (wanted.hessian) std::fill_n(wanted.hessian, dimension_ * dimension_, 0.0);
+  if (vtable_.derivatives) return check(vtable_.derivatives(instance_.get(), &wanted));
+  if (wanted.basis || (wanted.hessian && !vtable_.hessian))
+    throw ObjectiveError("the objective has no Hessian; use shared.algorithm.kind = \"lbfgs\"");
+  const std::vector<Real> x(wanted.x, wanted.x + dimension_);
+  std::vector<Real> slope(dimension_);
+  *wanted.value = gradient(x.data(), slope.data());
+  std::copy(slope.begin(), slope.end(), wanted.gradient);
+  if (wanted.hessian) check(vtable_.hessian(instance_.get(), x.data(), wanted.hessian));
 }
 
 template <class Real>
@@ -149,6 +165,8 @@ template double Objective::stochastic_gradient<double>(const double*, std::uint6
                                                        std::uint64_t, double*);
 template double Objective::local_steps<float>(const starling_local_steps&, float*);
 template double Objective::local_steps<double>(const starling_local_steps&, double*);
+template void Objective::derivatives<float>(const starling_derivatives&);
+template void Objective::derivatives<double>(const starling_derivatives&);
 template void Objective::initial<float>(float*);
 template void Objective::initial<double>(double*);
 template std::uint64_t Objective::correct<float>(const float*, const starling_data&);

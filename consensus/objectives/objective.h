@@ -29,10 +29,13 @@ class ObjectiveError : public std::runtime_error {
 // Threads   One at a time.
 class Objective {
  public:
-  Objective(const starling_objective_vtable& vtable, const starling_objective_request& request);
+  // L and mu can cost more than a whole fit. Without `needs_constants` they stay unknown.
+  Objective(const starling_objective_vtable& vtable, const starling_objective_request& request,
+            bool needs_constants = true);
 
   std::uint64_t dimension() const { return dimension_; }
-  std::uint64_t rows() const { return rows_; }
+  std::uint64_t rows() const { return data_.rows; }
+  const starling_data& data() const { return data_; }
   starling_precision precision() const { return precision_; }
   double smoothness() const { return smoothness_; }              // L_i
   double strong_convexity() const { return strong_convexity_; }  // mu_i
@@ -40,6 +43,7 @@ class Objective {
   bool has_accuracy() const { return vtable_.accuracy != nullptr; }
   bool has_stochastic_gradient() const { return vtable_.stochastic_gradient != nullptr; }
   bool has_local_steps() const { return has_local_steps_; }
+  bool has_hessian() const { return vtable_.hessian || vtable_.derivatives; }
 
   // Returns f_i(x). Writes the gradient unless `gradient` is null.
   template <class Real>
@@ -48,6 +52,9 @@ class Objective {
   template <class Real>
   double stochastic_gradient(const Real* x, std::uint64_t seed, std::uint64_t step,
                              std::uint64_t batch, Real* gradient);
+  // Requires  the values of x fit into Real.
+  template <class Real>
+  void derivatives(const starling_derivatives& wanted);
   // Makes all local steps in place. Returns f_i at the last gradient.
   template <class Real>
   double local_steps(const starling_local_steps& steps, Real* x);
@@ -73,7 +80,8 @@ class Objective {
 
   starling_objective_vtable vtable_{};  // a copy; entries that an older table lacks are null
   std::unique_ptr<starling_objective, void (*)(starling_objective*)> instance_;
-  std::uint64_t dimension_ = 0, rows_ = 0;
+  std::uint64_t dimension_ = 0;
+  starling_data data_{};
   starling_precision precision_;
   double smoothness_ = 0, strong_convexity_ = 0;
   bool has_optimum_ = false, has_local_steps_ = false;
@@ -100,6 +108,8 @@ struct ObjectiveEntry {
   std::string_view words = {};  // its own keys with text, true or false
   // Linear models: an upper bound of the second derivative of the loss; 0: not a linear model.
   double loss_curvature = 0;
+  bool has_hessian = false;
+  bool smooth = false;  // a fixed function with a continuous gradient, as a line search needs it
 };
 // The built-in objectives (registry.cc).
 std::span<const ObjectiveEntry> all_objectives();

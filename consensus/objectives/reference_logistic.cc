@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "consensus/objectives/builtin.h"
+#include "consensus/objectives/linear_derivatives.h"
 #include "consensus/objectives/logistic.h"
 #include "consensus/objectives/reference_problems.h"
 #include "topology/dense.h"
@@ -39,7 +40,9 @@ class ReferenceLogistic final : public BuiltinObjective {
       .name = "reference_logistic",
       .summary = "generated logistic regression with known optimum",
       .classifies = true,
-      .keys = "samples dimension l2 heterogeneity seed"};
+      .keys = "samples dimension l2 heterogeneity seed",
+      .has_hessian = true,
+      .smooth = true};
 
   explicit ReferenceLogistic(const starling_objective_request& request) : nodes_(request.nodes) {
     refuse_data(request, kEntry);
@@ -56,6 +59,10 @@ class ReferenceLogistic final : public BuiltinObjective {
   double gradient(const double* x, double* gradient) override {
     return logistic_gradient(rows(own_), l2_, x, gradient);
   }
+  void derivatives(const starling_derivatives& wanted) override {
+    linear_derivatives(rows(own_), RowLoss::logistic, l2_, 1, wanted);
+  }
+
   Curvature curvature() override { return {logistic_smoothness(rows(own_), l2_), l2_}; }
 
   // The largest L_i is an upper bound of the global L.

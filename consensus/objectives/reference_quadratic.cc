@@ -131,7 +131,9 @@ class ReferenceQuadratic final : public BuiltinObjective {
   static constexpr ObjectiveEntry kEntry{
       .name = "reference_quadratic",
       .summary = "generated quadratics with known spectrum and optimum",
-      .keys = "dimension kappa heterogeneity spread seed"};
+      .keys = "dimension kappa heterogeneity spread seed",
+      .has_hessian = true,
+      .smooth = true};
 
   explicit ReferenceQuadratic(const starling_objective_request& request) {
     refuse_data(request, kEntry);
@@ -153,6 +155,15 @@ class ReferenceQuadratic final : public BuiltinObjective {
     double* result = gradient ? gradient : work_.data();
     for (std::size_t j = 0; j < work_.size(); ++j) work_[j] = x[j] - center_[j];
     return apply_quadratic(spectrum_, v_, work_.data(), result) / 2;
+  }
+
+  void derivatives(const starling_derivatives& wanted) override {
+    *wanted.value = gradient(wanted.x, wanted.gradient);
+    for (std::size_t j = 0; wanted.hessian && j < work_.size(); ++j) {
+      double* const row = wanted.hessian + j * work_.size();
+      row[j] = 1;
+      apply_quadratic(spectrum_, v_, row, row);
+    }
   }
 
   // Exact values: the computed mu * kappa may differ from 1 by rounding.

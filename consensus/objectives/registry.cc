@@ -33,9 +33,13 @@ const ObjectiveEntry* find_objective(std::string_view name) {
   static const ObjectiveEntry others[] = {
       {.name = "plugin",
        .summary = "your own objective, in a shared library",
-       .data = DataUse::rows_if_given},
+       .data = DataUse::rows_if_given,
+       .smooth = true},
       {.name = "program", .summary = "a program that makes its own steps and mixes its x"},
       {.name = "function", .summary = "a function of a program"},
+      {.name = "smooth_function",
+       .summary = "a function of a program that states no L",
+       .smooth = true},
       {.name = "strongly_convex_function", .summary = "a strongly convex function of a program"}};
   const auto find_in = [&](std::span<const ObjectiveEntry> entries) {
     const auto found = std::ranges::find(entries, name, &ObjectiveEntry::name);

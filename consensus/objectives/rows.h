@@ -13,6 +13,10 @@ namespace starling::objectives {
 
 inline constexpr std::uint64_t kMaxDimension = std::uint64_t{1} << 32;
 
+inline std::uint64_t stored_values(const starling_data& data) {
+  return data.column ? data.row_begin[data.rows] : data.rows * data.columns;
+}
+
 // The rows of one gradient.
 struct Batch {
   const std::uint64_t* rows = nullptr;  // null: the first `size` rows in order
@@ -60,6 +64,7 @@ class DataRows {
   double label(std::uint64_t row) const { return data_.label[row]; }
 
   bool sparse() const { return data_.column != nullptr; }
+  std::uint64_t stored() const { return stored_values(data_); }
   // The stored entries of a sparse row.
   struct Entries {
     const std::uint32_t* column;

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "consensus/objectives/builtin.h"
+#include "consensus/objectives/linear_derivatives.h"
 
 namespace starling::objectives {
 namespace {
@@ -27,7 +28,9 @@ class Softmax final : public RowObjective {
                                          .classifies = true,
                                          .keys = "l2",
                                          .words = "intercept",
-                                         .loss_curvature = 0.5};
+                                         .loss_curvature = 0.5,
+                                         .has_hessian = true,
+                                         .smooth = true};
 
   explicit Softmax(const starling_objective_request& request)
       : RowObjective(request, kEntry), classes_(rows_.classes()) {
@@ -49,6 +52,10 @@ class Softmax final : public RowObjective {
         rows_.sparse() ? sparse_losses(batch, x, gradient) : dense_losses(batch, x, gradient);
     const double penalty = rows_.regularize(l2_, classes_, x, gradient);
     return sum / m + penalty;
+  }
+
+  void derivatives(const starling_derivatives& wanted) override {
+    linear_derivatives(rows_, RowLoss::cross_entropy, l2_, threads_, wanted);
   }
 
   Curvature curvature() override {

@@ -87,6 +87,26 @@ void full_gradients_are_equal(Pair<Real>& pair) {
          found == again && same == twins && alone == twins ? 0 : 1, 0);
 }
 
+// Value, gradient and lower triangle in one vector. With one output, also in a basis.
+template <class Real>
+void hessians_are_equal(Pair<Real>& pair) {
+  const std::size_t d = pair.x.size();
+  if (!pair.builtin.has_hessian() || d > 400) return;
+  const std::vector<double> x(pair.x.begin(), pair.x.end()), basis = random_point(d * d, 7);
+  for (const double* in : {static_cast<const double*>(nullptr), basis.data()}) {
+    if (in && d != pair.view.columns) continue;
+    const auto all_of = [&](Objective& f) {
+      std::vector<double> all(1 + d), hessian(d * d);
+      f.derivatives<Real>({x.data(), in, &all[0], &all[1], hessian.data()});
+      for (std::size_t i = 0; i < d; ++i)
+        all.insert(all.end(), &hessian[i * d], &hessian[i * d + i] + 1);
+      return all;
+    };
+    report(pair.name + (in ? ": Hessian in a basis" : ": Hessian"),
+           distance(all_of(pair.twin), all_of(pair.builtin)), kTolerance<Real>);
+  }
+}
+
 // Covers three epochs. Full gradients in between test that a recording survives the batches.
 template <class Real>
 void batches_are_equal(Pair<Real>& pair) {
@@ -188,6 +208,7 @@ template <class Real>
 void all_of(const starling_cuda_module& module, const ObjectiveCase& from, bool steps) {
   Pair<Real> pair(module, from);
   full_gradients_are_equal(pair);
+  hessians_are_equal(pair);
   batches_are_equal(pair);
   if (!steps) return;
   for (const OptimizerEntry& optimizer : all_optimizers())

@@ -1,0 +1,200 @@
+#include "consensus/objectives/linear_derivatives.h"
+
+#include <algorithm>
+#include <thread>
+
+namespace starling::objectives {
+
+namespace {
+
+// Adds up one range of rows, block by block. A block stays in the cache for all its products.
+class RowPass {
+ public:
+  RowPass(const DataRows& rows, RowLoss loss, const starling_derivatives& wanted)
+      : rows_(rows),
+        loss_(loss),
+        wanted_(wanted),
+        columns_(rows.columns()),
+        outputs_(loss == RowLoss::cross_entropy ? rows.classes() : 1),
+        pairs_(wanted.hessian ? triangle(outputs_) : 0),
+        by_entries_(rows.sparse() && !wanted.basis && (!wanted.hessian || mostly_zeros(rows))),
+        sums_(columns_, outputs_, wanted.hessian != nullptr),
+        scores_(kBlock * outputs_),
+        second_(kBlock * pairs_),
+        strip_(kBlock * gram_stride(1)),
+        dense_(rows.sparse() && !by_entries_ ? kBlock * columns_ : 0),
+        in_basis_(wanted.basis ? kBlock * columns_ : 0) {}
+
+  void add(std::uint64_t begin, std::uint64_t end) {
+    for (std::uint64_t first = begin; first < end; first += kBlock) {
+      const std::size_t count = std::min<std::uint64_t>(kBlock, end - first);
+      by_entries_ ? add_sparse(first, count) : add_dense(first, count);
+    }
+  }
+  RowSums& sums() { return sums_; }
+
+ private:
+  static constexpr std::size_t kBlock = 64;
+
+  // The dense kernel is about 16 times faster per product.
+  static bool mostly_zeros(const DataRows& rows) {
+    return 4 * rows.stored() < rows.count() * rows.columns();
+  }
+  double* block(std::size_t pair) { return &sums_.blocks[pair * columns_ * gram_stride(columns_)]; }
+
+  void add_losses(std::uint64_t first, std::size_t count) {
+    SplitLoss sum;
+    for (std::size_t r = 0; r < count; ++r)
+      sum.add(loss_derivatives(loss_, rows_.label(first + r), outputs_, &scores_[r * outputs_],
+                               pairs_ > 0 ? &second_[r] : nullptr, kBlock));
+    sums_.loss += sum.value();
+  }
+
+  void add_sparse(std::uint64_t first, std::size_t count) {
+    for (std::size_t r = 0; r < count; ++r) {
+      const DataRows::Entries a = rows_.entries(first + r);
+      if (outputs_ == 1)
+        scores_[r] = rows_.dot(first + r, wanted_.x);
+      else
+        row_blocks().entry_scores(a.column, a.value, a.size, wanted_.x, outputs_,
+                                  &scores_[r * outputs_]);
+    }
+    add_losses(first, count);
+    for (std::size_t r = 0; r < count; ++r) {
+      const DataRows::Entries a = rows_.entries(first + r);
+      if (outputs_ == 1)
+        rows_.add(first + r, scores_[r], sums_.gradient.data());
+      else
+        row_blocks().entry_outer(a.column, a.value, a.size, &scores_[r * outputs_], outputs_,
+                                 sums_.gradient.data());
+    }
+    for (std::size_t pair = 0; pair < pairs_; ++pair)
+      for (std::size_t r = 0; r < count; ++r)
+        add_square(rows_.entries(first + r), second_[pair * kBlock + r], block(pair));
+  }
+
+  void add_square(const DataRows::Entries& a, double weight, double* h) const {
+    for (std::size_t j = 0; j < a.size; ++j) {
+      double* const row = h + a.column[j] * gram_stride(columns_);
+      const double factor = weight * a.value[j];
+      for (std::size_t k = 0; k <= j; ++k) row[a.column[k]] += factor * a.value[k];
+    }
+  }
+
+  const double* dense_block(std::uint64_t first, std::size_t count) {
+    if (!rows_.sparse()) {
+      // The kernels read several short rows at once, which the processor does not foresee.
+      for (std::size_t k = 0; k < count * columns_; k += 8)
+        __builtin_prefetch(rows_.values(first) + k, 0, 2);
+      return rows_.values(first);
+    }
+    std::ranges::fill(dense_, 0.0);
+    for (std::size_t r = 0; r < count; ++r) rows_.add(first + r, 1, &dense_[r * columns_]);
+    return dense_.data();
+  }
+
+  void add_dense(std::uint64_t first, std::size_t count) {
+    const RowBlockKernels& kernels = row_blocks();
+    const double* a[kBlock] = {};
+    const auto point_to = [&](const double* values) {
+      for (std::size_t r = 0; r < count; ++r) a[r] = values + r * columns_;
+    };
+    point_to(dense_block(first, count));
+    if (outputs_ == 1)
+      kernels.dots(a, count, columns_, wanted_.x, scores_.data());
+    else
+      kernels.scores(a, count, columns_, wanted_.x, outputs_, scores_.data());
+    add_losses(first, count);
+    if (wanted_.basis) {
+      kernels.scores(a, count, columns_, wanted_.basis, columns_, in_basis_.data());
+      point_to(in_basis_.data());
+    }
+    if (outputs_ == 1)
+      kernels.add(a, count, columns_, scores_.data(), sums_.gradient.data());
+    else
+      kernels.outer(a, count, columns_, scores_.data(), outputs_, sums_.gradient.data());
+    for (std::size_t pair = 0; pair < pairs_; ++pair)
+      kernels.gram(a[0], count, columns_, &second_[pair * kBlock], strip_.data(), block(pair));
+  }
+
+  const DataRows& rows_;
+  const RowLoss loss_;
+  const starling_derivatives& wanted_;
+  const std::size_t columns_, outputs_, pairs_;
+  const bool by_entries_;
+  RowSums sums_;
+  std::vector<double> scores_, second_, strip_, dense_, in_basis_;
+};
+
+// The penalty of column j is like one more row e_j, which becomes row j of the basis.
+void add_penalty(const DataRows& rows, std::size_t outputs, double l2,
+                 const starling_derivatives& wanted) {
+  const std::size_t d = rows.columns() * outputs;
+  double sum = 0;
+  for (std::size_t j = 0, k = 0; j < rows.columns(); ++j)
+    for (const double factor = l2 * rows.penalty(j); k < (j + 1) * outputs; ++k) {
+      sum += factor * wanted.x[k] * wanted.x[k];
+      if (!wanted.basis) {
+        wanted.gradient[k] += factor * wanted.x[k];
+        if (wanted.hessian) wanted.hessian[k * d + k] += factor;
+        continue;
+      }
+      const double* const row = wanted.basis + k * d;
+      add_scaled(wanted.gradient, factor * wanted.x[k], row, d);
+      for (std::size_t i = 0; wanted.hessian && i < d; ++i)
+        add_scaled(wanted.hessian + i * d, factor * row[i], row, i + 1);
+    }
+  *wanted.value += sum / 2;
+}
+
+}  // namespace
+
+RowSums::RowSums(std::size_t columns, std::size_t outputs, bool second_order)
+    : gradient(columns * outputs),
+      blocks(second_order ? triangle(outputs) * columns * gram_stride(columns) : 0) {}
+
+void finish_derivatives(const DataRows& rows, const RowSums& sums, double l2,
+                        const starling_derivatives& wanted) {
+  const std::size_t d = sums.gradient.size(), columns = rows.columns(), outputs = d / columns;
+  const double share = 1 / static_cast<double>(rows.count());
+  *wanted.value = share * sums.loss;
+  for (std::size_t k = 0; k < d; ++k) wanted.gradient[k] = share * sums.gradient[k];
+  for (std::size_t i = 0; wanted.hessian && i < d; ++i) {
+    const std::size_t j = i / outputs, c = i % outputs;
+    for (std::size_t e = 0; e < outputs; ++e) {
+      const std::size_t pair = triangle(std::max(c, e)) + std::min(c, e);
+      const double* const row = &sums.blocks[(pair * columns + j) * gram_stride(columns)];
+      for (std::size_t k = 0; k <= j; ++k) wanted.hessian[i * d + k * outputs + e] = share * row[k];
+    }
+  }
+  if (l2 > 0) add_penalty(rows, outputs, l2, wanted);
+}
+
+void linear_derivatives(const DataRows& rows, RowLoss loss, double l2, unsigned threads,
+                        const starling_derivatives& wanted) {
+  constexpr std::uint64_t kLeastRows = 256;  // that are worth a thread
+  const std::uint64_t m = rows.count();
+  const std::uint64_t parts =
+      std::max<std::uint64_t>(std::min<std::uint64_t>(threads, m / kLeastRows), 1);
+  std::vector<RowPass> passes;
+  passes.reserve(parts);
+  while (passes.size() < parts) passes.emplace_back(rows, loss, wanted);
+  const auto work = [&](std::uint64_t part) {
+    passes[part].add(m * part / parts, m * (part + 1) / parts);
+  };
+  {
+    std::vector<std::jthread> others;
+    for (std::uint64_t part = 1; part < parts; ++part) others.emplace_back(work, part);
+    work(0);
+  }
+  RowSums& total = passes[0].sums();
+  for (std::uint64_t part = 1; part < parts; ++part) {
+    const RowSums& more = passes[part].sums();
+    total.loss += more.loss;
+    add_scaled(total.gradient.data(), 1, more.gradient.data(), more.gradient.size());
+    add_scaled(total.blocks.data(), 1, more.blocks.data(), more.blocks.size());
+  }
+  finish_derivatives(rows, total, l2, wanted);
+}
+
+}  // namespace starling::objectives

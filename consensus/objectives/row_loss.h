@@ -1,0 +1,77 @@
+#pragma once
+
+#include <cmath>
+#include <cstddef>
+
+#include "consensus/kernels/host_device.h"
+#include "modules.h"
+
+namespace starling::objectives {
+
+// The CPU and the GPU share this file, so it is C++17.
+
+// The loss of one row with scores z_c = a.w_c:
+//
+//   logistic       log(1 + exp(-b z)),  b = 2 label - 1
+//   squared        (z - label)^2 / 2
+//   cross_entropy  log sum_c exp(z_c) - z_label
+enum class RowLoss { logistic, squared, cross_entropy };
+
+// The pairs (c, e) of outputs with e <= c, in the order of a lower triangle's rows.
+STARLING_HOST_DEVICE inline std::size_t triangle(std::size_t size) { return size * (size + 1) / 2; }
+
+// linear + log(1 + rest). Many of these add up with a single logarithm.
+struct SplitLoss {
+  double linear = 0, rest = 0;
+
+  STARLING_HOST_DEVICE double value() const { return linear + std::log1p(rest); }
+  void add(const SplitLoss& more) {
+    if (rest > 1e100) *this = {value(), 0};
+    linear += more.linear;
+    rest += more.rest + rest * more.rest;
+  }
+};
+
+STARLING_HOST_DEVICE inline SplitLoss cross_entropy_derivatives(std::size_t label,
+                                                                std::size_t classes, double* z,
+                                                                double* second,
+                                                                std::size_t stride) {
+  std::size_t best = 0;
+  for (std::size_t c = 1; c < classes; ++c) best = z[c] > z[best] ? c : best;
+  const double highest = z[best], behind = highest - z[label];
+  double rest = 0;
+  for (std::size_t c = 0; c < classes; ++c) {
+    z[c] = std::exp(z[c] - highest);
+    if (c != best) rest += z[c];
+  }
+  for (std::size_t c = 0; c < classes; ++c) z[c] /= 1 + rest;
+  const double not_best = rest / (1 + rest);  // 1 - z[best] would lose its digits
+  for (std::size_t c = 0; second && c < classes; ++c) {
+    for (std::size_t e = 0; e < c; ++e) second[(triangle(c) + e) * stride] = -z[c] * z[e];
+    second[(triangle(c) + c) * stride] = z[c] * (c == best ? not_best : 1 - z[c]);
+  }
+  z[label] = label == best ? -not_best : z[label] - 1;
+  return {behind, rest};
+}
+
+// Returns the loss at the scores z, and replaces them by its first derivatives. Unless `second` is
+// null, second[k * stride] receives the second derivative for pair k of the outputs.
+STARLING_HOST_DEVICE inline SplitLoss loss_derivatives(RowLoss loss, double label,
+                                                       std::size_t outputs, double* z,
+                                                       double* second, std::size_t stride) {
+  if (loss == RowLoss::cross_entropy)
+    return cross_entropy_derivatives(static_cast<std::size_t>(label), outputs, z, second, stride);
+  if (loss == RowLoss::squared) {
+    *z -= label;
+    if (second) *second = 1;
+    return {*z * *z / 2, 0};
+  }
+  const double sign = 2 * label - 1, margin = sign * *z;
+  const double e = std::exp(-std::fabs(margin)), likely = 1 / (1 + e);
+  *z = -sign * likely *
+       (e + static_cast<double>(margin < 0) * (1 - e));  // a branch would often be mispredicted
+  if (second) *second = e * likely * likely;
+  return {(std::fabs(margin) - margin) / 2, e};
+}
+
+}  // namespace starling::objectives
