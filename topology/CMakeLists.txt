@@ -3,7 +3,7 @@ add_library(starling_topology STATIC
   # These use Eigen. They are in one translation unit, which parses Eigen once.
   spectrum.cc spectrum/block_iteration.cc spectrum/directed.cc spectrum/ends.cc spectrum/lanczos.cc
   spectrum/multigrid.cc spectrum/multigrid_ends.cc spectrum/shift_invert.cc
-  schedules/laplacian_factors.cc schedules/rate.cc
+  spectrum/distinct_eigenvalues.cc schedules/laplacian_factors.cc schedules/rate.cc
   weights/barrier.cc weights/edge_flows.cc weights/extreme_pairs.cc weights/fastest.cc
   weights/surrogate.cc
   # These do not.

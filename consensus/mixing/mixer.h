@@ -32,6 +32,7 @@ std::string_view to_string(GraphNature nature);
 bool satisfies(GraphNature nature, GraphNeed need);
 
 class Relay;
+struct SumRoute;
 
 // One mix: K gossip steps, each one pass of the kernel (kernels/mix.h).
 //
@@ -45,7 +46,8 @@ struct MixPlan {
   std::vector<double> omega;  // the momentum of each gossip step
   double contraction = 0;     // the largest factor on the disagreement over the whole mix, attained
   double low = 0, high = 0;   // the interval that contains the spectrum of P_K(W) off the mean
-  std::shared_ptr<const Relay> relay;  // its rounds replace W; null: every gossip step uses W
+  std::shared_ptr<const Relay> relay;        // its rounds replace W; null: every gossip step uses W
+  std::shared_ptr<const SumRoute> sum = {};  // replaces the kernel; null: a mean of Real values
 
   int steps() const { return static_cast<int>(omega.size()); }
 };

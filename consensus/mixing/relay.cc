@@ -65,6 +65,13 @@ Relay::Relay(const MixingMatrix& matrix) : height_(matrix.graph.nodes(), 0) {
     for (const NodeId j : up_.sources(i)) shares_.push_back(mass[j] / mass[i]);
 }
 
+std::size_t Relay::largest_degree() const {
+  std::size_t most = 0;
+  for (NodeId i = 0; i < up_.nodes(); ++i)
+    most = std::max(most, up_.sources(i).size() + up_.targets(i).size());
+  return most;
+}
+
 // On the way up, a node waits until all its children have their sums.
 GossipRow Relay::row(std::uint32_t k, NodeId i) const {
   static constexpr double kWhole = 1;

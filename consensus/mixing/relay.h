@@ -27,6 +27,7 @@ class Relay {
   explicit Relay(const MixingMatrix& matrix);
 
   int rounds() const { return 2 * static_cast<int>(height_[center_]); }
+  std::size_t largest_degree() const;  // in the tree
   // From whom node i receives in round k, and to whom it sends.
   GossipRow row(std::uint32_t k, NodeId i) const;
 

@@ -5,62 +5,16 @@
 #include <utility>
 #include <vector>
 
-#include "topology/dense.h"
 #include "topology/graphs/graphs.h"
 #include "topology/schedules/schedules.h"
 #include "topology/spectrum/closed_form.h"
+#include "topology/spectrum/distinct_eigenvalues.h"
 
 namespace starling::topology {
 namespace {
 
 constexpr NodeId kEigenvalueNodes = 2000;  // O(n^3) beyond closed forms
 constexpr std::size_t kFactorsMax = 2000;
-constexpr double kSameEigenvalue = 1e-9;  // of the largest one
-
-std::vector<double> laplacian_eigenvalues(const Graph& graph) {
-  const Eigen::Index n = graph.nodes();
-  DenseMatrix laplacian = DenseMatrix::Zero(n, n);
-  for (NodeId i = 0; i < graph.nodes(); ++i) {
-    laplacian(i, i) = static_cast<double>(graph.degree(i));
-    for (const NodeId j : graph.neighbors(i)) laplacian(i, j) = -1;
-  }
-  const Column values = symmetric_eigenvalues(laplacian);
-  return {values.data() + 1, values.data() + n};  // without the zero, which comes first
-}
-
-// Sorts the values and replaces values that agree by their mean.
-std::vector<double> joined(std::vector<double> values) {
-  std::sort(values.begin(), values.end());
-  const double same = kSameEigenvalue * values.back();
-  std::vector<double> distinct;
-  for (std::size_t first = 0; first < values.size();) {
-    std::size_t last = first;
-    double sum = 0;
-    for (; last < values.size() && values[last] - values[first] <= same; ++last)
-      sum += values[last] - values[first];
-    distinct.push_back(values[first] + sum / static_cast<double>(last - first));
-    first = last;
-  }
-  return distinct;
-}
-
-// The largest value first, then always the one with the largest product of distances to its
-// predecessors. In ascending order the products prod (1 - l / l_k) would pass through huge values
-// before they vanish.
-std::vector<double> leja_order(std::vector<double> values) {
-  std::vector<double> ordered;
-  std::vector<double> distance(values.size(), 0);  // logarithm of the product
-  auto next = values.size() - 1;
-  while (ordered.size() < values.size()) {
-    const double taken = values[next];
-    ordered.push_back(taken);
-    for (std::size_t k = 0; k < values.size(); ++k)
-      distance[k] += std::log(std::abs(values[k] - taken));  // minus infinity for `taken`
-    next = static_cast<std::size_t>(std::max_element(distance.begin(), distance.end()) -
-                                    distance.begin());
-  }
-  return ordered;
-}
 
 // The distinct nonzero eigenvalues of the Laplacian in Leja order.
 // Cost      O(n^3); O(n d) for Cayley graphs that spectrum() recognizes.
@@ -73,8 +27,7 @@ std::vector<double> distinct_eigenvalues(const Graph& graph) {
   if (sides.empty() && n > kEigenvalueNodes)
     refuse(kind, "nodes", std::to_string(n),
            "1.." + std::to_string(kEigenvalueNodes) + " for graphs without a closed form");
-  std::vector<double> values =
-      joined(sides.empty() ? laplacian_eigenvalues(graph) : cayley_eigenvalues(graph, sides));
+  std::vector<double> values = distinct_laplacian_eigenvalues(graph);
   if (values.size() > kFactorsMax)
     throw GraphError("kind " + kind + ": the graph has " + std::to_string(values.size()) +
                      " distinct eigenvalues, one round each; allowed: up to " +
