@@ -17,7 +17,8 @@ namespace objectives { using namespace topology; using namespace kernels; }
 namespace program { using namespace mixing; using namespace objectives; }
 namespace optimizers { using namespace program; }
 namespace robust { using namespace program; }
-namespace algorithms { using namespace optimizers; }
+namespace descent { using namespace program; }
+namespace algorithms { using namespace optimizers; using namespace descent; }
 namespace monitoring { using namespace program; }
 namespace execution {
 using namespace algorithms; using namespace robust; using namespace monitoring;

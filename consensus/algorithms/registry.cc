@@ -17,8 +17,10 @@ namespace starling::algorithms {
   LIST(gt_hsgd)                   \
   LIST(gt_saga)                   \
   LIST(k_gt)                      \
+  LIST(lbfgs)                     \
   LIST(mudag)                     \
   LIST(network_giant)             \
+  LIST(newton)                    \
   LIST(opapc)                     \
   LIST(push_diging)               \
   LIST(push_pull)                 \

@@ -22,6 +22,9 @@ struct AlgorithmEntry {
     any,
   };
 
+  // What it adds up exactly (consensus/descent/). Such an algorithm calls no mix().
+  enum class Sums { nothing, gradients, hessians };
+
   std::string_view name;
   std::string_view summary;
   std::string_view source;
@@ -29,6 +32,7 @@ struct AlgorithmEntry {
   Program (*make_double)(Context<double>&);
   double (*step_size)(const RunParameters&);  // for step_size = "auto"
   GraphNeed needs = GraphNeed::symmetric_static;
+  Sums sums = Sums::nothing;
   bool exact = true;         // converges to the global optimum with a constant step size
   bool mini_batches = true;  // does not amplify the noise of mini-batches
   double Constants::*convexity = nullptr;  // must be above 0; null: the algorithm does not use it
@@ -62,6 +66,8 @@ struct AlgorithmEntry {
 
   // Predict the convergence rate. Exact algorithms with one gradient per step have them.
   std::optional<StepModes> modes = {};
+
+  bool uses_sums() const { return sums != Sums::nothing; }
 
   template <class Real>
   Program make(Context<Real>& context) const {

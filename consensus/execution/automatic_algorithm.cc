@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "consensus/execution/demands.h"
+#include "consensus/mixing/sum_planner.h"
 #include "consensus/objectives/objective.h"
 
 namespace starling::execution {
@@ -59,9 +60,27 @@ std::vector<AlgorithmChoice> candidates(const Settings& settings, GraphNature na
     }
   std::erase_if(list, [&](const AlgorithmChoice& choice) {
     const AlgorithmEntry& entry = *find_algorithm(choice.kind);
+    if (entry.uses_sums())
+      return entry.name != "lbfgs" || !find_objective(settings.objective.kind)->smooth;
     return entry.needs_inputs != vectors || (own_steps && !entry.local_steps);
   });
   return list;
+}
+
+// These keys tune or disturb gossip. Exact sums would run, but make them pointless.
+bool asks_for_gossip(const Settings& s, const Mixing& mixing) {
+  if (s.mixing.steps > 0 || s.mixing.lambda_2 || s.mixing.lambda_n) return true;
+  if (s.synchrony.mode != "bsp" || s.attack.kind != "none") return true;
+  if (mixing.schedule) return !mixing.schedule->period();
+  return way_of(s).way == MixingWay::plain || s.topology.weights != "auto";
+}
+
+bool sums_can_run(Settings settings, const Mixing& mixing) {
+  settings.algorithm.kind = "lbfgs";
+  const GraphNature nature = nature_of(mixing);
+  return find_objective(settings.objective.kind)->smooth && !way_refusal(settings, nature) &&
+         !unmet(demands_of(settings, nature), *find_algorithm("lbfgs")) &&
+         (!mixing.schedule || plan_sum(mixing, SumRoute::Kind::schedule));
 }
 
 const AlgorithmChoice* first_able(const std::vector<AlgorithmChoice>& list,
@@ -74,8 +93,18 @@ const AlgorithmChoice* first_able(const std::vector<AlgorithmChoice>& list,
 }  // namespace
 
 AlgorithmChoice automatic_algorithm(const Settings& settings, const Mixing& mixing) {
+  AlgorithmChoice gossip = automatic_gossip_algorithm(settings, mixing);
+  const bool gossip_runs =
+      !unmet(demands_of(settings, nature_of(mixing)), *find_algorithm(gossip.kind));
+  if ((gossip_runs && asks_for_gossip(settings, mixing)) || !sums_can_run(settings, mixing))
+    return gossip;
+  return {"lbfgs", "full gradients"};
+}
+
+AlgorithmChoice automatic_gossip_algorithm(const Settings& settings, const Mixing& mixing) {
   const GraphNature nature = nature_of(mixing);
-  const auto list = candidates(settings, nature);
+  auto list = candidates(settings, nature);
+  std::erase_if(list, [](const AlgorithmChoice& c) { return find_algorithm(c.kind)->uses_sums(); });
   const AlgorithmChoice* able = first_able(list, demands_of(settings, nature));
   return able ? *able : list.front();
 }

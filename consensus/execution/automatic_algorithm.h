@@ -4,18 +4,16 @@
 #include <string>
 
 #include "consensus/mixing/mixing.h"
-#include "consensus/program/settings.h"
+#include "consensus/program/run_parameters.h"
 
 namespace starling::execution {
-
-struct AlgorithmChoice {
-  std::string kind, reason;
-};
 
 // The algorithm for shared.algorithm.kind = "auto", and the reason in a few words. It depends only
 // on values that all nodes share, so they choose the same one.
 //
 //   average, push_sum    for given vectors
+//   lbfgs                a smooth objective, full gradients, and no key about gossip steps;
+//                        plan_sums() replaces it by newton if the size of the data favors that
 //   mudag                strongly convex, full gradients, a static symmetric graph
 //   opapc                the same if vectors travel compressed
 //   acc_gt               the same on other graphs
@@ -28,6 +26,8 @@ struct AlgorithmChoice {
 // The first one of this list that meets all demands is chosen, else the first such one of the
 // registry. If there is none, require_runnable() names the settings that exclude each other.
 AlgorithmChoice automatic_algorithm(const Settings& settings, const Mixing& mixing);
+// The same without newton and lbfgs.
+AlgorithmChoice automatic_gossip_algorithm(const Settings& settings, const Mixing& mixing);
 
 // One line with settings that no algorithm supports together, each of which is part of the
 // conflict. Nothing if some algorithm meets all demands.

@@ -86,6 +86,9 @@ Demands synchrony_demands(const Settings& settings) {
         [](const AlgorithmEntry& a) { return !a.tracks_gradient.empty(); },
         "does not track the mean gradient; use \"push_diging\" or shared.stop.steps");
   if (!synchrony.late_gradients()) return demands;
+  add(
+      mode, [](const AlgorithmEntry& a) { return !a.uses_sums(); },
+      "needs the gradients of all nodes at one point; use \"bsp\"");
   if (!synchrony.parcels())
     add(
         mode, [](const AlgorithmEntry& a) { return !a.needs_inputs; },

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/execution/sum_method.h"
 #include "consensus/objectives/objective.h"
 #include "consensus/optimizers/optimizer.h"
 #include "consensus/program/step_schedule.h"
@@ -67,6 +68,7 @@ int chosen_steps(const Settings& settings, const Mixing& mixing, const Spectrum&
   const WayEntry& way = way_of(settings);
   const bool one_step = way.allows(Feature::fixed_steps) && !way.allows(Feature::several_steps);
   if (mixing.matrix.graph.nodes() == 1 || one_step) return 1;
+  if (way.way == MixingWay::exact_sums) return 1;  // plan_sums() decides
   const long long steps =
       mixing.schedule
           ? schedule_steps(*mixing.schedule, target)
@@ -211,6 +213,7 @@ NodeRecord propose(const Settings& settings, const Mixing& mixing, const Constan
                              : forced(settings, gossip ? certain_interval(mixing.matrix, self)
                                                        : spectrum(mixing.matrix));
   NodeRecord record{found.gap_2, found.lambda_n, settings.mixing.steps, scaled(own, mixing, self)};
+  if (!uses_sums(settings)) record.constants.size = {};  // it tells something about the rows
   // The configured K suits the graph of all nodes. After a death, it may be too weak.
   int& steps = record.mixing_steps;
   const auto& modes = find_algorithm(settings.algorithm.kind)->modes;
@@ -265,13 +268,23 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
     c.global_smoothness = std::max(c.global_smoothness, record.constants.global_smoothness);
     c.global_strong_convexity =
         std::min(c.global_strong_convexity, record.constants.global_strong_convexity);
+    const ProblemSize& size = record.constants.size;
+    c.size = {std::max(c.size.dimension, size.dimension),
+              std::max(c.size.gradient_work, size.gradient_work),
+              std::max(c.size.hessian_work, size.hessian_work)};
   }
   const AlgorithmEntry& algorithm = require_runnable(settings, parameters);
+  parameters.algorithm = {settings.algorithm.kind, settings.algorithm.why};
+  parameters.diameter = diameter(parameters.matrix.graph);
+  static_cast<LocalWork&>(parameters) = local_work(settings, parameters.matrix.graph.nodes());
+  if (algorithm.uses_sums()) {
+    plan_sums(settings, parameters);
+    parameters.step_size = algorithm.step_size(parameters);
+    return parameters;
+  }
   parameters.mix = parameters.schedule ? schedule_mix(*parameters.schedule, steps)
                                        : mixer_of(settings, nature_of(parameters))
                                              .make(parameters.matrix, parameters.spectrum, steps);
-  parameters.diameter = diameter(parameters.matrix.graph);
-  static_cast<LocalWork&>(parameters) = local_work(settings, parameters.matrix.graph.nodes());
   parameters.codec = make_codec(settings.compression, settings.seed);
   if (settings.stop.gradient_norm > 0 && !std::isfinite(parameters.constants.smoothness))
     throw SettingsError(

@@ -3,6 +3,7 @@
 #include "consensus/objectives/objective.h"
 #include "consensus/optimizers/optimizer.h"
 #include "consensus/program/step_schedule.h"
+#include "topology/text.h"
 
 namespace starling::execution {
 
@@ -67,9 +68,9 @@ void add_optimizer(const OptimizerSettings& optimizer, Demands& demands) {
 }
 
 std::string nonsmooth_setting(const ObjectiveSettings& o) {
-  return o.l1 > 0  ? setting("objective.l1", std::to_string(o.l1))
-         : o.lower ? setting("objective.lower", std::to_string(*o.lower))
-                   : setting("objective.upper", std::to_string(*o.upper));
+  return o.l1 > 0  ? setting("objective.l1", shortest(o.l1))
+         : o.lower ? setting("objective.lower", shortest(*o.lower))
+                   : setting("objective.upper", shortest(*o.upper));
 }
 
 // A proximal step handles the terms without a gradient.
@@ -83,11 +84,41 @@ void require_nonsmooth(const Settings& settings) {
   require_also(settings.algorithm.local_steps == 1, "shared.algorithm.local_steps = 1");
   require_also(settings.optimizer.kind == "sgd" && settings.optimizer.weight_decay == 0,
                "shared.optimizer.kind = \"sgd\" without weight_decay");
-  require_also(!settings.stop.monitors() && settings.stop.relative_error == 0,
-               "shared.stop.steps or seconds; the other targets only see the smooth part");
+  require_also(settings.stop.relative_error == 0,
+               "another target than shared.stop.relative_error, which only sees the smooth part");
+  require_also(!o.lower || !o.upper || *o.lower <= *o.upper, "shared.objective.lower <= upper");
+}
+
+void add_nonsmooth(const Settings& settings, Demands& demands) {
+  const ObjectiveSettings& o = settings.objective;
+  if (!o.nonsmooth()) return;
+  const std::string key = nonsmooth_setting(o);
+  demand([](const AlgorithmEntry& entry) { return entry.nonsmooth; }, demands, key,
+         "needs the gradient of the whole objective");
+  if (settings.stop.monitors())
+    demand(&AlgorithmEntry::uses_sums, demands,
+           key + " with shared.stop." +
+               (settings.stop.gradient_norm > 0 ? "gradient_norm" : "check_every"),
+           "needs shared.stop.steps or seconds, because its checks only see the smooth part");
   const ObjectiveEntry* objective = find_objective(o.kind);
-  require_also(!o.intercept || !objective || objective->loss_curvature == 0,
-               "shared.objective.intercept = false, because it would change the intercept too");
+  if (o.intercept && objective && objective->loss_curvature > 0)
+    demand(&AlgorithmEntry::uses_sums, demands, key + " without shared.objective.intercept = false",
+           "would change the intercept too");
+}
+
+// A line search finds its own step size, and compares values over the same rows.
+void add_line_search(const Settings& settings, Demands& demands) {
+  const auto add = [&](const std::string& key, const char* why) {
+    demands.push_back({key, std::not_fn(&AlgorithmEntry::uses_sums), [=](const AlgorithmEntry& a) {
+                         return key + ": " + in_quotes(a.name) + why;
+                       }});
+  };
+  if (settings.algorithm.batch > 0)
+    add(setting("algorithm.batch", std::to_string(settings.algorithm.batch)),
+        " needs the gradient of all rows; use 0");
+  if (settings.algorithm.step_size > 0)
+    add(setting("algorithm.step_size", shortest(settings.algorithm.step_size)),
+        " finds its steps by a line search; use \"auto\"");
 }
 
 }  // namespace
@@ -120,9 +151,8 @@ Demands local_work_demands(const Settings& settings) {
         demands, setting("privacy.noise", std::to_string(settings.privacy.noise)),
         "needs gradients without noise");
   add_optimizer(optimizer, demands);
-  if (settings.objective.nonsmooth())
-    demand([](const AlgorithmEntry& entry) { return entry.nonsmooth; }, demands,
-           nonsmooth_setting(settings.objective), "needs the gradient of the whole objective");
+  add_nonsmooth(settings, demands);
+  add_line_search(settings, demands);
   if (!schedule.constant())
     demand([](const AlgorithmEntry& entry) { return entry.step_schedules; }, demands,
            setting("step_schedule.kind", in_quotes(schedule.kind)), "needs a constant step size");

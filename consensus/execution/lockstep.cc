@@ -58,7 +58,7 @@ class LockstepExecutor final : public Executor<Real> {
     return true;
   }
   bool objective_takes_steps() const override { return objective_.has_local_steps(); }
-  std::uint64_t rows() const override { return objective_.rows(); }
+  starling_data data() const override { return objective_.data(); }
 
   Queue<MixOperation<Real>*>& begun() { return begun_; }
   const GradientUse& gradient_use() const { return gradient_use_; }
@@ -199,6 +199,8 @@ void Lockstep<Real>::mix(std::uint32_t stream) {
   for (std::uint32_t k = 0; k < static_cast<std::uint32_t>(first.steps); ++k) {
     if (robust)
       robust_->step(gossip_, k, mixes_);
+    else if (first.sum())
+      sum_step(k);
     else
       gossip_step(k);
     if (first.piggyback) merge_piggybacks(k);
@@ -230,6 +232,19 @@ void Lockstep<Real>::gossip_step(std::uint32_t k) {
     Real* out = own.at(k + 1).data();
     mix_row<Real>(y, omega != 0 ? out : nullptr, values_, weights_.data(), static_cast<Real>(omega),
                   static_cast<Real>(row.excess), size, out);
+  }
+}
+
+template <class Real>
+void Lockstep<Real>::sum_step(std::uint32_t k) {
+  std::vector<const void*> sources;
+  for (NodeId i = 0; i < nodes_.size(); ++i) {
+    MixOperation<Real>& own = *mixes_[i];
+    const GossipRow row = gossip_.row(own.round, k, own.plan, i);
+    sources.clear();
+    for (const NodeId j : row.sources) sources.push_back(mixes_[j]->at(k).data());
+    own.sum()->step(k, row.weights, own.at(k).data(), sources,
+                    static_cast<std::size_t>(own.y[0].size()) * sizeof(Real), own.at(k + 1).data());
   }
 }
 

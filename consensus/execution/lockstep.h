@@ -88,6 +88,7 @@ class Lockstep {
   struct Node;
   void mix(std::uint32_t stream);
   void gossip_step(std::uint32_t k);
+  void sum_step(std::uint32_t k);
   void merge_piggybacks(std::uint32_t k);
   void count_frames(std::uint32_t k);
   [[noreturn]] void throw_stalled() const;

@@ -145,6 +145,24 @@ WayEntry robust_way() {
       .local_weights = "a single gossip step on whole vectors needs weights that are not negative"};
 }
 
+WayEntry exact_sums_way() {
+  return {.way = MixingWay::exact_sums,
+          .title = "exact sums",
+          .selected_by =
+              [](const Settings& s) {
+                const AlgorithmEntry* algorithm = find_algorithm(s.algorithm.kind);
+                return given_if(algorithm && algorithm->uses_sums(),
+                                "algorithm.kind = " + in_quotes(s.algorithm.kind), "\"auto\"");
+              },
+          .takes_mixers = true,
+          .limits = {{{Feature::estimated_spectrum},
+                      "all nodes must know the whole graph to plan the same route"},
+                     {{Feature::moving_rows},
+                      "each new division of the rows would restart the method"}},
+          .equal_bits = true,
+          .local_weights = "exact sums have weights of their own"};
+}
+
 Given acceleration_is(const Settings& s, std::string_view mixer) {
   return given_if(s.mixing.acceleration == mixer, "mixing.acceleration = " + in_quotes(mixer),
                   "\"none\"");
@@ -196,7 +214,7 @@ std::optional<std::string_view> WayEntry::why_not(Feature feature) const {
 }
 
 std::span<const WayEntry> all_ways() {
-  static const WayEntry ways[] = {compressed_way(), parcels_way(),   robust_way(),
+  static const WayEntry ways[] = {compressed_way(), parcels_way(),   robust_way(), exact_sums_way(),
                                   relay_way(),      chebyshev_way(), plain_way()};
   return ways;
 }
@@ -217,7 +235,10 @@ std::optional<std::string> way_refusal(const Settings& settings, GraphNature nat
   if (!cause) return std::nullopt;
   for (const WayEntry& other : all_ways()) {
     const Given second = other.selected_by(settings);
-    if (second && other.way != way.way && other.way != MixingWay::plain)
+    // WayEntry::accepts refuses an algorithm on sums, and names others.
+    const bool fits =
+        way.takes_mixers || other.way == MixingWay::plain || other.way == MixingWay::exact_sums;
+    if (second && other.way != way.way && !fits)
       return conflict(*second, *cause, way.excludes_others);
   }
   for (const FeatureEntry& entry : all_features()) {
@@ -226,7 +247,9 @@ std::optional<std::string> way_refusal(const Settings& settings, GraphNature nat
     if (!asked) continue;
     // Users give up an acceleration more easily than their graph.
     const bool blames_mixer = entry.feature == Feature::changing_graphs && way.mixer != "none";
-    return blames_mixer ? conflict(*cause, *asked, *why) : conflict(*asked, *cause, *why);
+    if (!blames_mixer) return conflict(*asked, *cause, *why);
+    return cause->text + ": " + std::string(*why) + "; with " + asked->text + ", use " +
+           cause->instead;
   }
   return std::nullopt;
 }

@@ -13,7 +13,7 @@ namespace starling::execution {
 
 // How the nodes of a run combine their vectors. Several keys select a way, and a run has exactly
 // one. Refusals, `auto` and the table in docs/mixing.md follow from the entries in mixing_way.cc.
-enum class MixingWay { compressed, parcels, robust, relay, chebyshev, plain };
+enum class MixingWay { compressed, parcels, robust, exact_sums, relay, chebyshev, plain };
 
 // What a run may ask of its way of mixing.
 enum class Feature {
@@ -58,7 +58,8 @@ struct WayEntry {
   std::string_view title;
   Given (*selected_by)(const Settings&);
   std::string_view excludes_others = {};  // why it cannot be combined with a later way
-  std::string_view mixer = "none";        // the MixerEntry of its gossip steps
+  bool takes_mixers = false;        // mixing.acceleration selects its route, and no second way
+  std::string_view mixer = "none";  // the MixerEntry of its gossip steps
   std::vector<Limit> limits = {};
 
   // The algorithms that work with it, and why the others do not. Null: all.
@@ -79,6 +80,9 @@ std::span<const FeatureEntry> all_features();
 // The first way that a key selects. Without such a key, Chebyshev where the graph allows it.
 const WayEntry& way_of(const Settings& settings,
                        GraphNature nature = GraphNature::static_symmetric);
+inline bool uses_sums(const Settings& settings) {
+  return way_of(settings).way == MixingWay::exact_sums;
+}
 
 // One line if the settings select a second way, or ask for a feature that their way lacks.
 std::optional<std::string> way_refusal(const Settings& settings, GraphNature nature);

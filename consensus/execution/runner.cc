@@ -37,7 +37,10 @@ Runner<Real>::Runner(const Settings& settings, const RunParameters& parameters, 
       context_(context),
       optimum_(std::move(optimum)),
       before_step_(std::move(before_step)),
-      algorithm_(algorithm ? algorithm : find_algorithm(settings.algorithm.kind)),
+      algorithm_(algorithm ? algorithm
+                           : find_algorithm(settings.algorithm.by_size ? parameters.algorithm.kind
+                                                                       : settings.algorithm.kind)),
+      choice_(parameters.algorithm),
       interval_(parameters.spectrum),
       monitor_(settings.seed, parameters.matrix.graph.nodes(), self),
       promises_nothing_(!way_of(settings).contracts),
@@ -59,12 +62,15 @@ Runner<Real>::Runner(const Settings& settings, const RunParameters& parameters, 
       throw SettingsError("shared.stop.relative_error: the optimum of objective \"" +
                           settings.objective.kind +
                           "\" is not known; use shared.stop.gradient_norm");
-    piggyback_.table.assign(parameters.matrix.graph.nodes(), -1);
+    if (!algorithm_->uses_sums()) piggyback_.table.assign(parameters.matrix.graph.nodes(), -1);
   }
   context_.state("x");
   context_.set_rank(self);
   context_.begin_at(first_step);
-  main_loop_ = own_steps() ? run_own_steps() : run_main_loop();
+  if (algorithm_->uses_sums())
+    main_loop_ = run_on_sums();
+  else
+    main_loop_ = own_steps() ? run_own_steps() : run_main_loop();
   context_.ready().push_back(main_loop_.handle());
 }
 
@@ -159,7 +165,10 @@ MixingReport Runner<Real>::mixing() const {
           estimate_,
           settings_.mixing.aggregator,
           settings_.mixing.max_byzantine_neighbors,
-          context_.tallies()};
+          context_.tallies(),
+          std::string(context_.plan().sum ? context_.plan().sum->name() : ""),
+          context_.fit().sums,
+          context_.masks() != nullptr};
 }
 
 // The number of gossip steps until a value from any node has reached all nodes.
@@ -250,6 +259,14 @@ void Runner<Real>::keep_snapshot() {
 
 template <class Real>
 void Runner<Real>::carry(ScalarArchive& archive) {
+  if (algorithm_->uses_sums()) {  // a resumed run keeps the method that auto chose
+    AlgorithmEntry::Sums sums = algorithm_->sums;
+    archive(sums, context_.fit().sums, start_distance_);
+    if (sums == algorithm_->sums) return;
+    choice_ = {sums == AlgorithmEntry::Sums::hessians ? "newton" : "lbfgs", "as in the checkpoint"};
+    algorithm_ = find_algorithm(choice_.kind);
+    return;
+  }
   piggyback_.carry(archive);
   monitor_.carry(archive);
   archive(entered_value_, entered_disagreement_, entered_drift_, entered_any_value_,
@@ -272,8 +289,6 @@ void Runner<Real>::begin_agreement_round() {
   if (piggyback_.vote) voted_x_ = context_.state("x");
   piggyback_.bound = report_.gradient_bound;
   if (diverged()) requests_ |= Piggyback::kDiverged;
-  piggyback_.requests = requests_ | (context_.take_late() ? Piggyback::kLate : 0);
-  piggyback_.stopper = requests_ & Piggyback::kStop ? self_ + 1 : 0;
   std::fill(piggyback_.table.begin(), piggyback_.table.end(), -1.0);
   if (relative()) piggyback_.table[self_] = squared_distance();
   const double disagreement = report_.change * report_.change;
@@ -288,6 +303,13 @@ void Runner<Real>::begin_agreement_round() {
   entered_disagreement_ = disagreement;
   piggyback_.drift += context_.drift() - entered_drift_;
   entered_drift_ = context_.drift();
+  enter_requests();
+}
+
+template <class Real>
+void Runner<Real>::enter_requests() {
+  piggyback_.requests = requests_ | (context_.take_late() ? Piggyback::kLate : 0);
+  piggyback_.stopper = requests_ & Piggyback::kStop ? self_ + 1 : 0;
   entered_switch_ = next_switch_ ? next_switch_(false) : nullptr;
   piggyback_.switch_least = piggyback_.switch_most = entered_switch_ ? entered_switch_->digest : 0;
 }
@@ -337,7 +359,17 @@ bool Runner<Real>::decide() {
       progress_.step = step_ - static_cast<std::uint64_t>(agreement_round_steps_);
     }
     end(RunStatus::converged);
-  } else if (piggyback_.requests & Piggyback::kDiverged) {
+  } else {
+    end_on_request();
+  }
+  voted_x_.reset();
+  if (status_ == RunStatus::running) make_switch();
+  return status_ != RunStatus::running;
+}
+
+template <class Real>
+void Runner<Real>::end_on_request() {
+  if (piggyback_.requests & Piggyback::kDiverged) {
     end(RunStatus::failed);
   } else if (piggyback_.requests & Piggyback::kOutOfTime) {
     end(settings_.stop.has_target() ? RunStatus::budget : RunStatus::stopped);
@@ -348,9 +380,6 @@ bool Runner<Real>::decide() {
   } else if (own_steps() && !(piggyback_.requests & Piggyback::kStepsLeft)) {
     end(settings_.stop.has_target() ? RunStatus::budget : RunStatus::stopped);
   }
-  voted_x_.reset();
-  if (status_ == RunStatus::running) make_switch();
-  return status_ != RunStatus::running;
 }
 
 template <class Real>

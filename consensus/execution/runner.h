@@ -50,6 +50,9 @@ struct MixingReport {
   std::string aggregator = "none";
   std::uint32_t max_byzantine_neighbors = 0;
   std::vector<NeighborTally> neighbors;  // with an aggregator
+  std::string route = {};                // of exact sums; empty: the run has none
+  std::uint64_t sums = 0;
+  bool masked = false;
 };
 
 // Takes one node's program from step to step, in the same way under every executor.
@@ -63,6 +66,8 @@ struct MixingReport {
 //                     the next round begins with a bound for which all nodes wait.
 //   own steps         With parcels, each node counts its own steps. Agreement rounds are then mixes
 //                     of their own, beside the algorithm (own_steps.cc).
+//   exact sums        All nodes hold the same x, and the algorithm itself tells when it has
+//                     converged. Each step is an agreement round (sum_steps.cc).
 //   mismatch          At the end of a round, all nodes find that a mix does not contract as
 //                     promised. They take a safe interval, derive plan and step size from it, and
 //                     restart the algorithm from the current x. If the mean is not preserved, or
@@ -116,6 +121,7 @@ class Runner {
   // Null without spectrum = "gossip", or until the estimate is finished.
   const SpectrumEstimate* estimate() const { return estimate_ ? &*estimate_ : nullptr; }
   MixingReport mixing() const;
+  const AlgorithmChoice& algorithm() const { return choice_; }
   Piggyback& piggyback() { return piggyback_; }
 
  private:
@@ -128,6 +134,10 @@ class Runner {
 
   Program run_main_loop();
   Program run_own_steps();
+  Program run_on_sums();
+  void enter_requests();
+  void read_fit();
+  void end_on_request();
   Task<MonitorReport> measure_gradient();
   Task<bool> begin_mixing();
   Task<bool> handle_mismatch();
@@ -156,6 +166,7 @@ class Runner {
   const std::vector<double> optimum_;
   const std::function<void(std::uint64_t)> before_step_;
   const AlgorithmEntry* algorithm_;
+  AlgorithmChoice choice_;
   Spectrum interval_;  // for which the current plan was made
   std::optional<SpectrumEstimate> estimate_;
   ContractionMonitor monitor_;

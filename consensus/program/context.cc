@@ -101,6 +101,7 @@ GradientOperation<Real>& Context<Real>::begin_gradient(Eigen::Index size, const 
   operation.steps = steps ? std::optional(*steps) : std::nullopt;
   operation.monitors = monitors_;
   operation.late = false;
+  operation.derivatives.reset();
   if (sampling.batch > 0)
     operation.draw = std::exchange(draws_, draws_ + (steps ? steps->steps : 1));
   return operation;
@@ -119,9 +120,41 @@ Pending<Real> Context<Real>::mix_scalars(int steps, Piggyback& piggyback, const 
 }
 
 template <class Real>
+Pending<Real> Context<Real>::sum(std::span<const std::uint64_t> words) {
+  const SumRoute& route = *plan().sum;
+  const std::size_t size = route.bytes(words.size()) / sizeof(Real);
+  MixOperation<Real>& operation = begin_mix(static_cast<Eigen::Index>(size), route.steps);
+  operation.round = 0;
+  operation.plan = &plan();
+  operation.piggyback = std::exchange(piggyback_, nullptr);
+  route.write(words, operation.y[0].data());
+  ++fit_.sums;
+  Pending<Real> pending(operation);
+  executor_.start_mix(operation);
+  executor_.filled(operation, size);
+  return pending;
+}
+
+template <class Real>
+Pending<Real> Context<Real>::derivatives(const starling_derivatives& wanted) {
+  GradientOperation<Real>& operation = begin_gradient(0, {}, nullptr);
+  operation.may_be_late = false;
+  operation.derivatives = wanted;
+  Pending<Real> pending(operation);
+  executor_.start_gradient(operation);
+  return pending;
+}
+
+template <class Real>
+double Context<Real>::share() const {
+  const std::vector<double>& scale = parameters_->objective_scale;
+  return parameters_->matrix.stationary[rank_] * (scale.empty() ? 1 : scale[rank_]);
+}
+
+template <class Real>
 void Context<Real>::finish(MixOperation<Real>& operation) {
-  if (operation.result.size() > 0) {
-    --open_mixes_;
+  if (operation.result.size() > 0) --open_mixes_;
+  if (operation.result.size() > 0 && !operation.sum()) {
     recorder_.after(operation.stream, span_of(operation.result));
     if (operation.compressed) operation.compressed.finish(operation.y[0], operation.result);
     drift_meter_.after(operation.stream, span_of(operation.result));
@@ -211,6 +244,7 @@ void Context<Real>::save(Snapshot& snapshot, ScalarArchive& archive) {
         std::as_bytes(std::span(state.value.data(), static_cast<std::size_t>(state.value.size())));
     snapshot.states.push_back({state.name, {bytes.begin(), bytes.end()}});
   }
+  fit_.save(snapshot);
 }
 
 template <class Real>
@@ -219,6 +253,7 @@ void Context<Real>::restore(const Snapshot& snapshot, ScalarArchive& archive) {
           has_value_, expects_late_);
   drift_meter_.carry(archive);
   for (const Snapshot::State& saved : snapshot.states) {
+    if (fit_.restore(saved)) continue;
     const std::size_t size = saved.values.size() / sizeof(Real);
     auto& mine = state(saved.name, static_cast<Eigen::Index>(size));
     if (static_cast<std::size_t>(mine.size()) != size)

@@ -11,10 +11,12 @@
 
 #include "consensus/mixing/contraction_recorder.h"
 #include "consensus/mixing/drift_meter.h"
+#include "consensus/program/fit.h"
 #include "consensus/program/operation.h"
 #include "consensus/program/program.h"
 #include "consensus/program/run_parameters.h"
 #include "consensus/program/snapshot.h"
+#include "consensus/program/sum_masks.h"
 
 namespace starling::program {
 
@@ -83,7 +85,8 @@ class Context {
     draws_ = k;  // the first epoch
     return gradient(v, parameters_->sampling);
   }
-  std::uint64_t rows() const { return executor_.rows(); }  // 0: the objective has no data
+  std::uint64_t rows() const { return data().rows; }  // 0: the objective has no data
+  starling_data data() const { return executor_.data(); }
   // grad f_i(v) over all rows. It is never late.
   template <class Expression>
   Pending<Real> full_gradient(const Eigen::MatrixBase<Expression>& v) {
@@ -122,6 +125,16 @@ class Context {
   };
   NextStep next_step() { return NextStep{*this}; }
 
+  // --- for algorithms on exact sums, which use these through consensus/descent/
+
+  // Sends words along the route of plan().sum, which also reads the result.
+  Pending<Real> sum(std::span<const std::uint64_t> words);
+  const SumMasks* masks() const { return masks_; }  // null: the run has no keys
+  // f_i with its derivatives. What `wanted` points to must live until the operation has finished.
+  Pending<Real> derivatives(const starling_derivatives& wanted);
+  double share() const;  // pi_i, the weight of f_i in the global objective
+  Fit& fit() { return fit_; }
+
   // --- for executors
 
   std::uint64_t dimension() const { return dimension_; }
@@ -134,6 +147,7 @@ class Context {
   // Sets the number of the first step, so that no mini-batch is drawn twice in two views.
   void begin_at(std::uint64_t step);
   void set_rank(NodeId rank) { rank_ = rank; }
+  void set_masks(const SumMasks* masks) { masks_ = masks; }
   // How vectors are mixed from now on: by the run parameters, or by the latest tuning.
   const MixPlan& plan() const { return tuning_ ? tuning_->mix : parameters_->mix; }
   // Requires  all nodes call this at the same step, without a mix in flight, and restart the
@@ -243,6 +257,8 @@ class Context {
   double last_value_ = 0;
   bool has_value_ = false;
   bool late_ = false, expects_late_ = false;
+  const SumMasks* masks_ = nullptr;
+  Fit fit_;
   ContractionRecorder recorder_;
   DriftMeter drift_meter_;
   std::vector<NeighborTally> tallies_;

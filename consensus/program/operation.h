@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "consensus/mixing/mixer.h"
+#include "consensus/mixing/sum_route.h"
 #include "consensus/objectives/starling_objective.h"
 #include "consensus/program/compressed_mix.h"
 #include "consensus/program/piggyback.h"
@@ -44,6 +44,8 @@ struct MixOperation : Operation<Real> {
   CompressedMix<Real> compressed;  // with a codec; y[0] is then what its neighbors read
   Piggyback* piggyback = nullptr;  // may be null
 
+  // Not null: an exact sum, whose y hold words or limbs instead of Real values.
+  const SumRoute* sum() const { return plan ? plan->sum.get() : nullptr; }
   // The plan's factor of the w_ij (0 without a plan), and its momentum in gossip step k.
   double scale() const { return plan ? plan->scale : 0; }
   double omega(std::uint32_t k) const {
@@ -57,18 +59,20 @@ template <class Real>
 struct GradientOperation : Operation<Real> {
   Vector<Real> at;  // a copy, because x may change immediately
   Sampling sampling;
-  std::uint64_t draw;                         // index of the mini-batch
-  double value = 0;                           // f_i(at)
-  std::optional<starling_local_steps> steps;  // evaluate() sets draw and scale
-  bool monitors = false;                      // belongs to the monitor, not to the algorithm
-  bool may_be_late = false;                   // the executor may answer with an earlier gradient
-  bool late = false;                          // it has done so
+  std::uint64_t draw;                               // index of the mini-batch
+  double value = 0;                                 // f_i(at)
+  std::optional<starling_local_steps> steps;        // evaluate() sets draw and scale
+  std::optional<starling_derivatives> derivatives;  // replaces `at` and the result; not scaled
+  bool monitors = false;                            // belongs to the monitor, not to the algorithm
+  bool may_be_late = false;  // the executor may answer with an earlier gradient
+  bool late = false;         // it has done so
 };
 
 // Computes a gradient operation for the objective scale * f_i (Mixing::objective_scale).
 template <class Real, class Function>
 void evaluate(Function& objective, double scale, GradientOperation<Real>& operation) {
   const auto& [batch, seed] = operation.sampling;
+  if (operation.derivatives) return objective.template derivatives<Real>(*operation.derivatives);
   if (operation.steps) {
     operation.steps->batch = batch;
     operation.steps->seed = seed;
@@ -109,7 +113,7 @@ class Executor {
   virtual void start_gradient(GradientOperation<Real>& operation) = 0;
   // Whether this node's objective takes the local steps itself.
   virtual bool objective_takes_steps() const { return false; }
-  virtual std::uint64_t rows() const { return 0; }  // of this objective
+  virtual starling_data data() const { return {}; }  // of this objective
   // A value below 64 that depends on the time. A node records it, and a replay returns it again.
   virtual unsigned timed(unsigned value) { return value; }
 };

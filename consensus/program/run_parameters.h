@@ -12,11 +12,20 @@
 
 namespace starling::program {
 
+// What decides between Newton's method and L-BFGS, and between the routes of their sums. Of one
+// node; after the nodes agree, the largest values. Work counts products.
+struct ProblemSize {
+  std::uint64_t dimension = 0, gradient_work = 0;
+  std::uint64_t hessian_work = 0;  // kNoHessian if the objective has none
+  static constexpr std::uint64_t kNoHessian = std::uint64_t{1} << 62;
+};
+
 // The smoothness L and the strong convexity mu. Of one node's f_i; after the nodes agree, the
 // largest L and the smallest mu. global_: those of the mean objective if known, else the same two.
 struct Constants {
   double smoothness = 1, strong_convexity = 0;
   double global_smoothness = 1, global_strong_convexity = 0;
+  ProblemSize size = {};
 };
 
 // What one node computes before a start and sends to all others. Rounding may differ between nodes,
@@ -52,6 +61,18 @@ struct LocalWork {
   double participation = 1;
 };
 
+struct AlgorithmChoice {
+  std::string kind, reason;  // of an automatic choice; else empty
+};
+
+// What algorithms on exact sums know about the problem.
+struct FitSettings {
+  bool linear = false;      // a built-in linear model: f >= 0, and x has the shape of the columns
+  bool classifies = false;  // of a linear model; if not, its Hessian is constant
+  double l2 = 0;
+  StopSettings stop;
+};
+
 // Everything that all nodes of a run agree on.
 struct RunParameters : Mixing, LocalWork {
   Spectrum spectrum;  // the agreed interval; for a changing graph, only its rate
@@ -61,6 +82,8 @@ struct RunParameters : Mixing, LocalWork {
   NodeId diameter = 0;
   double step_size = 0;
   double late_step_factor = 1;  // of the step size, once a gradient has been late
+  AlgorithmChoice algorithm;
+  FitSettings fit;
 };
 
 // What follows from the spectrum. Replaced as a whole when the nodes learn a better interval.

@@ -177,6 +177,7 @@ struct MixingSettings {
 struct AlgorithmSettings {
   std::string kind = "auto";  // load_config() replaces it by an algorithm
   std::string why;            // no key: the reason for an automatic choice
+  bool by_size = false;       // no key: auto has chosen lbfgs, or newton if the data favor it
   double step_size = 0;       // 0: auto
   int local_steps = 1;
   std::uint64_t batch = 0;
@@ -249,13 +250,16 @@ struct StopSettings {
   double gradient_norm = 0, relative_error = 0, seconds = 0;
   std::uint64_t check_every = 0;  // 0: auto
 
-  bool has_target() const { return gradient_norm > 0 || relative_error > 0; }
+  bool to_optimum = false;  // no key: there is no budget, so newton and lbfgs must converge
+  bool names_target() const { return gradient_norm > 0 || relative_error > 0; }
+  bool has_target() const { return names_target() || to_optimum; }
   // Whether the nodes measure the gradient bound and the consensus error.
   bool monitors() const { return gradient_norm > 0 || check_every > 0; }
 
   template <class Keys>
   void list_keys(Keys& key) {
-    key("steps", steps, "budget in steps; auto: 50000 with a target gradient_norm, else 1000")
+    key("steps", steps,
+        "budget in steps; auto: 50000 for newton, lbfgs or a target gradient_norm, else 1000")
         .or_auto();
     key("gradient_norm", gradient_norm,
         "target: certified bound on the norm of the global gradient; 0: off");

@@ -26,11 +26,8 @@ def loss(x):
     return value, -rows.T @ (signs / (1 + np.exp(margins))) + x / hospitals
 
 
-# The second derivative of log(1 + exp(-t)) is at most 1/4.
-smoothness = np.linalg.norm(rows, 2) ** 2 / 4 + 1 / hospitals
 config = pathlib.Path(__file__).with_name("run.toml")
-best = starling.minimize(loss, np.zeros(rows.shape[1]), config, smoothness=smoothness,
-                         convexity=1 / hospitals, id=me, meet="meet")
+best = starling.minimize(loss, np.zeros(rows.shape[1]), config, id=me, meet="meet")
 
 correct = np.mean(signs * (rows @ best.x) > 0)
 print(f"hospital {me}: {best.status}, right for {correct:.1%} of {len(rows)} patients")

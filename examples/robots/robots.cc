@@ -44,8 +44,7 @@ int main(int count, char** arguments) {
       }
     return sum;
   };
-  const double smoothness = static_cast<double>(mine.size()) + 1;  // of a star with these arms
-  x = starling::minimize(folder + "/run.toml", x, {smoothness}, squared_errors, {me, "meet"}).x;
+  x = starling::minimize(folder + "/run.toml", x, squared_errors, {me, "meet"}).x;
 
   std::printf("robot %d is %.2f m east and %.2f m north of robot 0\n", me, x[2 * me] - x[0],
               x[2 * me + 1] - x[1]);

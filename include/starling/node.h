@@ -174,4 +174,11 @@ Minimum minimize(const std::string& config, std::vector<double> x, const Curvatu
   return {std::move(x), node.stats()};
 }
 
+// The same by L-BFGS, which needs no constants and far fewer calls.
+template <class Function>
+Minimum minimize(const std::string& config, std::vector<double> x, Function fun,
+                 const Place& place = {}) {
+  return minimize(config, std::move(x), Curvature{STARLING_MINIMIZE, 0}, std::move(fun), place);
+}
+
 }  // namespace starling

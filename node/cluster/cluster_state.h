@@ -75,6 +75,7 @@ struct Prepared {
   // With rows of its own (own_rows.h): identifies the scaling, which must be equal on all members.
   // A node replaces its record if the scaling changes within a view, and counts these changes.
   std::uint64_t scaling = 0, revision = 0;
+  std::string mask_key{};  // public (mask_keys.h); empty: the run masks no sums
 };
 
 // A text of one node that every node receives: what it says about its data (own_rows.h). It travels

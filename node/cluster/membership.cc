@@ -32,7 +32,10 @@ Membership::Membership(const ParticipantOptions& options, ClusterState& state, N
       network_(network),
       driver_(driver),
       transport_(transport),
-      schedule_(options.schedule) {}
+      schedule_(options.schedule) {
+  if (!options.mask_secret.empty() && uses_sums(options.settings))
+    mask_keys_.emplace(options.mask_secret);
+}
 
 void Membership::process_update() {
   const NetworkUpdate update = network_.take_update();
@@ -229,10 +232,11 @@ void Membership::prepare(std::unique_lock<std::mutex>& lock, const Settings& set
   lock = driver_.lock();
   own_record_ = record;
   estimates_spectrum_ = settings.topology.spectrum == "gossip";
-  state_.merge_prepared(options_.self,
-                        {view.id, age, local.step, local.has_model, record,
-                         local.has_model ? std::vector<HeldSnapshot>{} : local.snapshots, scaling(),
-                         options_.own_rows ? ++num_prepared_ : 0});
+  state_.merge_prepared(
+      options_.self,
+      {view.id, age, local.step, local.has_model, record,
+       local.has_model ? std::vector<HeldSnapshot>{} : local.snapshots, scaling(),
+       options_.own_rows ? ++num_prepared_ : 0, mask_keys_ ? mask_keys_->public_key() : ""});
   network_.expect_view(view.id);
   network_.broadcast_state();
   network_.flush();
@@ -243,6 +247,9 @@ void Membership::prepare(std::unique_lock<std::mutex>& lock, const Settings& set
 bool Membership::agrees(NodeId member, const View& view) const {
   const auto& prepared = state_.prepared(member);
   if (!prepared || prepared->view != view.id || prepared->scaling != scaling()) return false;
+  if (mask_keys_ && MaskKeys::partners(view.rank(options_.self), view.rank(member), view.size()) &&
+      !mask_keys_->usable(member, prepared->mask_key))
+    return false;
   if (!has_model_ || member == options_.self) return true;
   const NodeRecord &own = own_record_, &other = prepared->record;
   const Settings& s = options_.settings;
@@ -276,6 +283,11 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   for (const Prepared& record : records) numbers.push_back(record.record);
   choose_checkpoint(start, view, records);
   start.parameters = execution::agree(settings, std::move(mixing), numbers);
+  if (mask_keys_) {
+    std::vector<std::string> keys;
+    for (const Prepared& record : records) keys.push_back(record.mask_key);
+    masks_ = mask_keys_->begin_view(view.id, view.rank(options_.self), view.members, keys);
+  }
   network_.begin_view(view.id);
   view_ = view;
   started_id_ = view.id;

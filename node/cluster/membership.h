@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "node/cluster/mask_keys.h"
 #include "node/cluster/model_transfer.h"
 #include "node/cluster/network_driver.h"
 #include "node/experiment/adoption.h"
@@ -56,6 +57,7 @@ struct ParticipantOptions {
     return own_rows ? own_rows->classes() : classes.get();
   }
   std::shared_ptr<Checkpoints> checkpoints;  // null: none
+  std::string mask_secret;                   // for MaskKeys; empty: exact sums travel without masks
   // The last signal, or 0. SIGTERM makes this node leave, and SIGKILL ends it without a word to the
   // others. Any other signal stops the whole run.
   std::function<int()> signal = [] { return 0; };
@@ -138,6 +140,7 @@ class Membership {
   const View& view() const { return view_; }
   NodeId rank() const { return view_.rank(options_.self); }
   bool has_all_nodes() const { return view_.size() == num_nodes_; }
+  const SumMasks* masks() const { return masks_.get(); }  // of this view; null: none
 
   // --- while the view runs
   void set_step(std::uint64_t step) { step_ = step; }
@@ -229,6 +232,8 @@ class Membership {
   Instant waits_since_{0}, repaired_at_{0};
   NodeId repair_to_ = 0;
   std::vector<NodeId> reported_missing_;  // in the log
+  std::optional<MaskKeys> mask_keys_;
+  std::unique_ptr<const SumMasks> masks_;
   ModelDonor donor_;
   ModelFetch fetch_;
   Proposal refused_switch_;  // it claims to be in force, but nobody can make it

@@ -4,6 +4,8 @@
 #include <limits>
 #include <nlohmann/json.hpp>
 
+#include "node/transport/curve.h"
+
 namespace starling::cluster {
 
 namespace {
@@ -54,13 +56,16 @@ bool boolean(const Json& json) {
 const std::string& text_of(const Json& json) { return json.get_ref<const std::string&>(); }
 
 Json record_json(const NodeRecord& r) {
-  return Json::array({r.gap_2, r.lambda_n, static_cast<std::uint64_t>(r.mixing_steps),
-                      r.constants.smoothness, r.constants.strong_convexity,
-                      r.constants.global_smoothness, r.constants.global_strong_convexity});
+  Json json = Json::array({r.gap_2, r.lambda_n, static_cast<std::uint64_t>(r.mixing_steps),
+                           r.constants.smoothness, r.constants.strong_convexity,
+                           r.constants.global_smoothness, r.constants.global_strong_convexity});
+  if (const ProblemSize& size = r.constants.size; size.dimension > 0)
+    json.push_back({size.dimension, size.gradient_work, size.hessian_work});
+  return json;
 }
 
 NodeRecord record_of(const Json& json) {
-  if (!json.is_array() || json.size() != 7)
+  if (!json.is_array() || json.size() < 7 || json.size() > 8)
     throw Json::type_error::create(302, "not a record", &json);
   NodeRecord r;
   r.gap_2 = number(json[0]);
@@ -68,6 +73,9 @@ NodeRecord record_of(const Json& json) {
   r.mixing_steps = whole<std::uint16_t>(json[2]);
   r.constants = {number_or_infinite(json[3]), number(json[4]), number_or_infinite(json[5]),
                  number(json[6])};
+  if (json.size() == 8)
+    r.constants.size = {whole<std::uint64_t>(json[7].at(0)), whole<std::uint64_t>(json[7].at(1)),
+                        whole<std::uint64_t>(json[7].at(2))};
   return r;
 }
 
@@ -77,6 +85,7 @@ Json prepared_json(const Prepared& p) {
   Json json{{"view", p.view},       {"age", p.age},      {"step", p.step},
             {"begun", p.has_model}, {"held", snapshots}, {"record", record_json(p.record)}};
   if (p.scaling != 0) json["scaling"] = {p.scaling, p.revision};
+  if (!p.mask_key.empty()) json["mask"] = p.mask_key;
   return json;
 }
 
@@ -89,6 +98,10 @@ Prepared prepared_of(const Json& json) {
     throw Json::out_of_range::create(406, "too many snapshots", &snapshots);
   for (const Json& h : snapshots)
     p.snapshots.push_back({whole<std::uint64_t>(h.at(0)), whole<std::uint64_t>(h.at(1))});
+  if (json.contains("mask")) {
+    p.mask_key = text_of(json.at("mask"));
+    if (!is_curve_key(p.mask_key)) throw Json::type_error::create(302, "not a key", &json);
+  }
   if (json.contains("scaling")) {
     p.scaling = whole<std::uint64_t>(json.at("scaling").at(0));
     p.revision = whole<std::uint64_t>(json.at("scaling").at(1));

@@ -43,6 +43,11 @@ void complete_steps(Config& config) {
     config.shared.stop.steps = std::numeric_limits<std::uint64_t>::max();
     return;
   }
+  if (uses_sums(config.shared)) {  // the word stays: a number would be a budget of the user
+    config.shared.stop.steps = 50'000;
+    config.shared.stop.to_optimum = config.shared.stop.seconds == 0;
+    return;
+  }
   if (config.shared.stop.gradient_norm > 0) config.shared.stop.steps = 50'000;
   steps.text = steps.toml = std::to_string(config.shared.stop.steps);
 }
@@ -58,6 +63,7 @@ void choose_algorithm(Config& config) {
   AlgorithmChoice choice = automatic_algorithm(config.shared, mixing);
   algorithm.kind = std::move(choice.kind);
   algorithm.why = std::move(choice.reason);
+  algorithm.by_size = uses_sums(config.shared);
 }
 
 // Replaces synchrony.mode = "auto", as above. With patience 2, nothing changes unless a node takes
@@ -75,8 +81,8 @@ void choose_synchrony(Config& config) {
 
 void resolve_automatic_values(Config& config) {
   complete_topology(config);
-  complete_steps(config);
   choose_algorithm(config);
+  complete_steps(config);
   choose_synchrony(config);
 }
 

@@ -34,7 +34,9 @@ struct LocalSettings {
     key("tensor_cores", tensor_cores, "on a GPU: faster matrix products with less precision")
         .one_of("none tf32 bf16");
     key("cpus", cpus, "the CPUs that this process may use: any, a list such as 0-3,8, or numa:N");
-    key("threads", threads, "threads of the solver; more than 1 is not reproducible").from(1, 1024);
+    key("threads", threads,
+        "threads of newton, lbfgs or the solver; a solver with more than 1 is not reproducible")
+        .from(1, 1024);
     key("solver", solver, "how local steps are computed")
         .one_of("gradient hogwild atomic striped locked");
     key("grace", grace, "seconds of silence after which a link may count as dead").above(0, kDay);

@@ -111,9 +111,11 @@ void check_balance(const Config& config) {
 void check_solver(const Config& config) {
   const Settings& s = config.shared;
   if (config.local.solver == "gradient") {
-    if (config.local.threads > 1)
+    if (config.local.threads > 1 &&
+        !(uses_sums(s) && find_objective(s.objective.kind)->loss_curvature > 0))
       throw ConfigError(shown(config, "local.threads") +
-                        "local.solver = \"gradient\" uses one thread; set 1, or another solver");
+                        "local.solver = \"gradient\" uses one thread, except for linear models "
+                        "with newton or lbfgs; set 1, or another solver");
     return;
   }
   const auto require = [&](bool met, const std::string& key, const std::string& expected) {

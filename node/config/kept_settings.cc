@@ -1,6 +1,7 @@
 #include "node/config/kept_settings.h"
 
 #include "consensus/execution/late_gradients.h"
+#include "consensus/execution/mixing_way.h"
 #include "consensus/optimizers/optimizer.h"
 #include "node/config/options.h"
 #include "topology/text.h"
@@ -45,7 +46,10 @@ StoredSettings settings_to_store(const Config& config,
     settings[key].text.clear();
     append_shortest(settings[key].text, number);
   };
-  settings["shared.algorithm.kind"].text = s.algorithm.kind;
+  // Each view chooses between these two, so the snapshot itself says which one it has.
+  settings["shared.algorithm.kind"].text =
+      s.algorithm.by_size ? "newton or lbfgs" : s.algorithm.kind;
+  if (uses_sums(s)) settings["shared.stop.steps"].text = std::to_string(s.stop.steps);
   settings["shared.synchrony.mode"].text = s.synchrony.mode;
   if (s.synchrony.late_gradients()) {
     store_number("shared.synchrony.patience", s.synchrony.patience);

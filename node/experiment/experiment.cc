@@ -8,6 +8,7 @@
 #include <numeric>
 
 #include "consensus/execution/requirements.h"
+#include "consensus/execution/sum_method.h"
 #include "node/config/configured_graph.h"
 #include "node/config/options.h"
 #include "node/data/schema.h"
@@ -308,13 +309,15 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
   request.local = local_keys.c_str();
   request.program = experiment.program;
   try {
-    local->objective = std::make_unique<Objective>(*experiment.table, request);
+    local->objective =
+        std::make_unique<Objective>(*experiment.table, request, !uses_sums(config.shared));
   } catch (const ObjectiveError& error) {
     throw ConfigError(with_full_keys(error.what()));
   }
   set_start(config, experiment, *local->objective);
   if (const Settings& s = config.shared; s.privacy.on())
     local->objective->make_private({s.privacy, noise_source(experiment, s.seed, node)});
+  require_hessian(config.shared, *local->objective);
   if (config.shared.stop.relative_error > 0 && !local->objective->has_optimum())
     throw ConfigError("shared.stop.relative_error = " +
                       config.values.at("shared.stop.relative_error").toml + ": the optimum of " +
@@ -369,7 +372,7 @@ std::unique_ptr<LocalObjective> make_objective(const Config& config, const Exper
 
 Constants constants_of(Objective& objective) {
   const double l = objective.smoothness(), mu = objective.strong_convexity();
-  Constants constants{l, mu, l, mu};
+  Constants constants{l, mu, l, mu, size_of(objective)};
   if (const auto global = objective.global_constants()) {
     constants.global_smoothness = global->first;
     constants.global_strong_convexity = global->second;

@@ -290,6 +290,8 @@ nlohmann::ordered_json mixing_json(const MixingReport& mixing) {
   json["mismatches"] = Json::array();
   for (const Mismatch& mismatch : mixing.mismatches)
     json["mismatches"].push_back({{"step", mismatch.step}, {"what", mismatch.what}});
+  if (!mixing.route.empty())
+    json["sums"] = {{"count", mixing.sums}, {"route", mixing.route}, {"masked", mixing.masked}};
   if (mixing.aggregator != "none") {
     Json neighbors = Json::array();
     for (const NeighborTally& t : mixing.neighbors)

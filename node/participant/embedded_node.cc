@@ -170,6 +170,7 @@ std::string EmbeddedNode::stats() const {
   nlohmann::ordered_json json = progress_json(now.id, now.report);
   json["step"] = now.step;
   json["status"] = now.status;
+  if (!now.warning.empty()) json["warning"] = now.warning;
   return json.dump();
 }
 
@@ -182,11 +183,14 @@ Config EmbeddedNode::load() const {
   sources.set = options_.set;
   sources.environment = environment_of_process();
   if (!options_.id) sources.size = find_identity().size;
+  const bool searches =
+      std::isinf(options_.smoothness);  // without L, only a line search finds steps
   sources.program = !has_function()           ? "program"
+                    : searches                ? "smooth_function"
                     : options_.convexity == 0 ? "function"
                                               : "strongly_convex_function";
   sources.program_defaults = {{"shared.precision", precision}};
-  if (has_function())
+  if (has_function() && !searches)
     sources.program_defaults["shared.stop.gradient_norm"] =
         options_.precision == STARLING_FLOAT32 ? "1e-4" : "1e-8";
   Config config = load_config(sources);
@@ -268,6 +272,7 @@ void EmbeddedNode::on_end(std::span<const std::byte> x, const ParticipantResult&
   {
     const std::lock_guard lock(mutex_);
     figures_.status = to_string(result.status);
+    figures_.warning = result.warning;
     figures_.report.progress = result.progress;
     figures_.step = result.steps;
     figures_.report.elapsed_s = result.wall_seconds;

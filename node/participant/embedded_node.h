@@ -59,7 +59,7 @@ class EmbeddedNode {
     std::vector<std::uint32_t> members;
     std::uint64_t step = 0;
     ParticipantReport report;
-    std::string status = "starting";
+    std::string status = "starting", warning;
   };
   Figures figures() const;
   std::string stats() const;  // starling_stats()

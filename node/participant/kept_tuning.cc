@@ -38,6 +38,7 @@ StoredTuning tuning_to_store(const Settings& settings, const RunParameters& para
 
 bool keep_tuning(const StoredTuning& stored, const Settings& settings,
                  std::span<const double> samples, RunParameters& parameters) {
+  if (uses_sums(settings)) return false;  // every route gives the same bits
   const StoredTuning now = tuning_to_store(settings, parameters);
   if (stored.graph != now.graph) return false;
   const bool other_mix = stored.weights != now.weights || stored.acceleration != now.acceleration ||

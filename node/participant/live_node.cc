@@ -75,6 +75,7 @@ struct Run {  // the parts of a running node
         ledger->begin_at(start.step);
         then(start);
       };
+    if (keys) p.mask_secret = make_key_pair().secret_key;
     p.signal = options.signal;
     p.store_events = [&folder](std::string_view events) { folder.append_events(events); };
     participant.emplace(std::move(p), state, network, driver, transport, pool);
@@ -100,10 +101,12 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
                                   const HostProgram* program, spdlog::logger& log) {
   const RunParameters parameters = run.participant->join(local ? local->objective.get() : nullptr);
   const Settings& settings = config.shared;
-  const std::string& why = settings.algorithm.why;
+  const std::string& why = parameters.algorithm.reason;
   log.info("running with {} of {} nodes, algorithm {}{}", parameters.matrix.graph.nodes(),
-           settings.topology.nodes, settings.algorithm.kind,
+           settings.topology.nodes, parameters.algorithm.kind,
            why.empty() ? "" : " (auto: " + why + ")");
+  if (const auto& route = parameters.mix.sum)
+    log.info("exact sums: route {}, gossip steps {}", route->name(), route->steps);
   log.debug(
       "running: nodes={} mixing_steps={} contraction={:.4g} step_size={:.6g} smoothness={:.6g} "
       "strong_convexity={:.6g}",
@@ -237,6 +240,9 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
     const std::string status(to_string(result.status));
     const int code = exit_code(exit_code_of_status(status));
     if (code == 1) log->error("{}", result.reason);
+    if (!result.warning.empty())  // a launcher shows it once, in its table
+      log->log(options.progress_lines ? spdlog::level::info : spdlog::level::warn, "warning: {}",
+               result.warning);
     const SampleCount samples = count_samples(config, experiment, run.state, result);
     report.finish(result, run.drops(), code, result.reason, samples);
     log->debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);

@@ -101,8 +101,12 @@ bool MixStream<Real>::advance() {
       const double omega = operation_->omega(k);
       const Real* own = operation_->at(k).data() + begin;
       Real* out = operation_->at(k + 1).data() + begin;
-      if (!mix_row<Real>(own, omega != 0 ? out : nullptr, values_, now.weights.data(),
-                         static_cast<Real>(omega), static_cast<Real>(now.excess), count, out)) {
+      if (const SumRoute* route = operation_->sum()) {
+        route->step(rows_differ_ ? now.k : k, now.piggyback_weights, own,
+                    {values_.begin(), values_.end()}, count * sizeof(Real), out);
+      } else if (!mix_row<Real>(own, omega != 0 ? out : nullptr, values_, now.weights.data(),
+                                static_cast<Real>(omega), static_cast<Real>(now.excess), count,
+                                out)) {
         setup_.check_finite(setup_.id, own, count);
         for (std::size_t j = 0; j < values_.size(); ++j)
           setup_.check_finite(setup_.links[now.sources[j]]->peer(), values_[j], count);

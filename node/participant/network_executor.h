@@ -34,7 +34,7 @@ class NetworkExecutor final : public Executor<Real> {
   void filled(MixOperation<Real>& operation, std::size_t count) override;
   void start_gradient(GradientOperation<Real>& operation) override;
   bool objective_takes_steps() const override { return objective_.has_local_steps(); }
-  std::uint64_t rows() const override { return objective_.rows(); }
+  starling_data data() const override { return objective_.data(); }
   unsigned timed(unsigned value) override {
     record_event(events_, Event::round, value);
     return value;

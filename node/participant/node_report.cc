@@ -123,12 +123,13 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
                   const DropCounts& drops, int exit_code, const std::string& reason,
                   const SampleCount& samples) {
   const GradientUse& use = result.gradient_use;
+  const bool ran = !result.algorithm.kind.empty();
   Json summary{{"id", self},
                {"status", std::string(to_string(result.status))},
                {"exit_code", exit_code},
                {"reason", reason},
-               {"algorithm", settings.algorithm.kind},
-               {"algorithm_reason", settings.algorithm.why},
+               {"algorithm", ran ? result.algorithm.kind : settings.algorithm.kind},
+               {"algorithm_reason", ran ? result.algorithm.reason : settings.algorithm.why},
                {"step", result.steps},
                {"steps", result.steps},
                {"gossip_steps", result.gossip_steps.algorithm},
@@ -153,6 +154,7 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
   summary["samples_configured"] = samples.configured > 0 ? Json(samples.configured) : Json(nullptr);
   if (result.epsilon)
     summary[result.epsilon_is_complete ? "epsilon" : "epsilon_estimate"] = *result.epsilon;
+  if (!result.warning.empty()) summary["warning"] = result.warning;
   summary["switches"] = Json::array();
   for (const auto& s : result.switches)
     summary["switches"].push_back(

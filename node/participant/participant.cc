@@ -112,6 +112,7 @@ std::unique_ptr<Participant::ViewRun<Real>> Participant::next_view(ViewRun<Real>
   Membership::Start start = agree();
   local_.may_have_ended = nullptr;
   totals.gossip_steps += last.context().gossip_steps();
+  totals.sums += last.context().fit().sums;
   totals.result.gradient_use += last.executor().gradient_use();
   options_.log("from step " + std::to_string(start.step) + ": " +
                membership_.describe_change(before) +
@@ -167,6 +168,10 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   }
   result.progress = view->runner().progress();
   result.mixing = view->runner().mixing();
+  result.mixing.sums += totals.sums;
+  result.algorithm = view->runner().algorithm();
+  if (const std::string& note = view->context().fit().note; !note.empty())
+    (result.status == RunStatus::failed ? result.reason : result.warning) = note;
   deliver(view->context(), result);
   if (options_.checkpoints && result.status == RunStatus::converged)
     options_.checkpoints->forget_all();

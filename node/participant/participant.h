@@ -47,6 +47,8 @@ struct ParticipantResult {
   bool epsilon_is_complete = true;  // false: earlier gradients may be missing
   std::string events;  // of the last view (events.h), without those passed to store_events
   MixingReport mixing;
+  AlgorithmChoice algorithm;       // of the last view; empty before the first
+  std::string warning;             // about a result
   std::string reason;              // of a failure
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended
 };
@@ -90,6 +92,7 @@ class Participant {
   struct RunTotals {
     ParticipantResult result;
     CostShares gossip_steps;  // of earlier views
+    std::uint64_t sums = 0;
     Instant last_step{0};
   };
   template <class Real>

@@ -45,6 +45,7 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
           optimum_of(settings_, objective_), [this](std::uint64_t step) { before_step(step); },
           nullptr, first_step) {
   executor_.bind(context_);
+  context_.set_masks(node.membership_.masks());
   Vector<Real>& model = context_.state("x");
   const std::size_t bytes = static_cast<std::size_t>(model.size()) * sizeof(Real);
   if (!x.empty() && x.size() != bytes)

@@ -87,6 +87,8 @@ void SimNode::live() {
       participant_setup.own_rows =
           std::make_shared<OwnRows>(config_, own, options_.self, std::nullopt, options_.instance);
     }
+    // Not secret, so that a seed repeats its frames. Masks that do not cancel fail the run.
+    participant_setup.mask_secret = proof_of(options_.instance, std::to_string(options_.self));
     options_.customize(network_setup, participant_setup);
     participant_setup.signal = [this] { return static_cast<int>(signal_); };
     participant_setup.on_view_start = [this](const ViewStart& view) { begins(view); };

@@ -154,6 +154,18 @@ std::string proof_of(std::string_view secret, std::string_view text) {
   return z85_of(proof);
 }
 
+void add_random(std::string_view secret, std::uint64_t nonce, bool subtract,
+                std::span<std::uint64_t> words) {
+  if (sodium_init() < 0) throw std::runtime_error("cannot initialize libsodium");
+  Number key{};
+  crypto_generichash(key.data(), key.size(), reinterpret_cast<const std::uint8_t*>(secret.data()),
+                     secret.size(), nullptr, 0);
+  std::vector<std::uint64_t> random(words.size());
+  crypto_stream_chacha20(reinterpret_cast<std::uint8_t*>(random.data()), words.size_bytes(),
+                         reinterpret_cast<const std::uint8_t*>(&nonce), key.data());
+  for (std::size_t k = 0; k < words.size(); ++k) words[k] += subtract ? -random[k] : random[k];
+}
+
 const KeyBook::Entry* KeyBook::at(const std::string& endpoint) const {
   const auto found = std::ranges::find(nodes, endpoint, &Entry::endpoint);
   return found == nodes.end() ? nullptr : &*found;

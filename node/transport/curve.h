@@ -46,6 +46,13 @@ std::string sign(const std::string& secret_key, std::string_view text);
 // The public key that has signed this text; empty if the signature is wrong.
 std::string signer_of(std::string_view text, std::string_view signature);
 
+// Adds random numbers to the words modulo 2^64, or subtracts them. Only somebody with this secret
+// can compute them.
+// nonce     Equal numbers give equal words, so use each number once for each secret.
+// Source    ChaCha20 of libsodium, with the BLAKE2b hash of the secret as its key.
+void add_random(std::string_view secret, std::uint64_t nonce, bool subtract,
+                std::span<std::uint64_t> words);
+
 // A code that only somebody with this secret can compute.
 // Source    BLAKE2b with a key, RFC 7693.
 std::string proof_of(std::string_view secret, std::string_view text);

@@ -242,19 +242,39 @@ class Minimum(NamedTuple):
     status: str
     stats: dict
 
+    @property
+    def fun(self) -> float:
+        """The mean of all functions at x, as in SciPy."""
+        return self.value
 
-def minimize(fun, x0, config, *, smoothness, convexity=0.0, **node):
+    @property
+    def success(self) -> bool:
+        return self.status == "converged"
+
+    @property
+    def nit(self) -> int:
+        """The number of steps."""
+        return int(self.stats["step"])
+
+
+def minimize(fun, x0, config, *, jac=True, smoothness=None, convexity=0.0, **node):
     """Minimizes the mean of one function per node, exactly, over the network.
 
     fun         fun(x) -> (f(x), gradient) of this node, on numpy arrays
     x0          the start value, equal on all nodes
-    smoothness  L of this node's function: |grad f(x) - grad f(y)| <= L |x - y|
-    convexity   mu >= 0: f(x) - mu/2 |x|^2 is convex
-    node        id, meet, out and set, as for Node. Without shared.stop.gradient_norm the target is
-                1e-8 (float32: 1e-4).
+    jac         True, or jac(x) -> gradient; then fun returns only f(x)
+    smoothness  None: L-BFGS. A number: gradient steps of a fixed size, for a function with
+                |grad f(x) - grad f(y)| <= smoothness |x - y|. Their target is
+                shared.stop.gradient_norm, by default 1e-8 (float32: 1e-4).
+    convexity   with smoothness: mu >= 0, f(x) - mu/2 |x|^2 is convex
+    node        id, meet, out and set, as for Node
     """
     import numpy
 
+    if jac is not True and not callable(jac):
+        raise Refused(f"jac = {jac!r}: expected True, or a function that returns the gradient")
+    if smoothness is None:
+        smoothness = float("inf")
     if not smoothness > 0:
         raise Refused(f"smoothness = {smoothness}: expected a number above 0")
     x = numpy.array(x0, order="C")
@@ -262,7 +282,7 @@ def minimize(fun, x0, config, *, smoothness, convexity=0.0, **node):
         x = x.astype(numpy.float64)
     run = _FunctionNode(config, x, smoothness, convexity, **node)
     with run:
-        run.evaluate(fun, x)
+        run.evaluate(fun if jac is True else lambda at: (fun(at.copy()), jac(at)), x)
         stats = run.stats()
     return Minimum(x, stats["objective"], stats["status"], stats)
 
@@ -277,7 +297,10 @@ class _FunctionNode(Node):
         import numpy
 
         while True:
-            value, gradient = fun(x.copy())
+            both = fun(x.copy())
+            if numpy.isscalar(both):
+                raise Refused("fun returned one number; return (value, gradient), or pass jac=")
+            value, gradient = both
             gradient = numpy.ascontiguousarray(gradient, x.dtype)
             if gradient.shape != x.shape:
                 raise Refused(f"the gradient has shape {gradient.shape}, but x has {x.shape}")

@@ -5,6 +5,7 @@
 #include <string>
 
 #include "consensus/algorithms/registry.h"
+#include "consensus/execution/mixing_way.h"
 
 namespace starling::tests::algorithm_table_test {
 namespace {
@@ -17,24 +18,20 @@ std::string documented(const AlgorithmEntry& a) {
   row += a.needs == GraphNeed::symmetric_static    ? " undirected |"
          : a.needs == GraphNeed::doubly_stochastic ? " also changing or balanced directed |"
                                                    : " also directed, not balanced |";
-  row += " " + std::to_string(a.mixes_in_flight) + " | " + std::to_string(a.keeps) + " |";
+  const std::string end = a.sums == AlgorithmEntry::Sums::hessians ? " and a Hessian |" : " |";
+  row += " " + std::to_string(a.mixes_in_flight) + end + " " + std::to_string(a.keeps) + end;
   row += yes(a.mini_batches && !a.needs_inputs);
   row += yes(a.local_steps);
-  row += a.optimizers == Takes::any      ? " all |"
-         : a.optimizers == Takes::linear ? " `sgd`, `momentum`, `nesterov` |"
-         : a.needs_inputs                ? " none |"
-                                         : " plain steps |";
+  row += a.optimizers == Takes::any        ? " all |"
+         : a.optimizers == Takes::linear   ? " `sgd`, `momentum`, `nesterov` |"
+         : a.needs_inputs || a.uses_sums() ? " none |"
+                                           : " plain steps |";
   return row + yes(a.convexity) + "\n";
 }
 
 // STARLING_UPDATE_DOCS=1 writes the table instead of comparing it.
-TEST(Registry, IsTheTableOfTheDocumentation) {
-  const std::string path = STARLING_SOURCE_DIR "/docs/algorithms.md", begin = "<!-- registry -->\n";
-  std::string table =
-      "| algorithm | reaches the optimum | graph | sends | keeps | mini-batches | `local_steps` > "
-      "1 "
-      "| optimizers | needs mu > 0 |\n|---|---|---|---:|---:|---|---|---|---|\n";
-  for (const AlgorithmEntry& entry : all_algorithms()) table += documented(entry);
+void expect_in_page(const std::string& name, const std::string& table) {
+  const std::string path = STARLING_SOURCE_DIR "/docs/" + name, begin = "<!-- registry -->\n";
   std::ifstream in(path);
   std::string page{std::istreambuf_iterator<char>(in), {}};
   const auto from = page.find(begin) + begin.size(), to = page.find("<!-- /registry -->");
@@ -45,6 +42,32 @@ TEST(Registry, IsTheTableOfTheDocumentation) {
     EXPECT_TRUE(page.substr(from, to - from) == table)
         << "update it with: STARLING_UPDATE_DOCS=1 build/release/bin/consensus_tests "
            "--gtest_filter=Registry.*";
+}
+
+TEST(Registry, IsTheTableOfTheDocumentation) {
+  std::string table =
+      "| algorithm | reaches the optimum | graph | sends | keeps | mini-batches | `local_steps` > "
+      "1 "
+      "| optimizers | needs mu > 0 |\n|---|---|---|---:|---:|---|---|---|---|\n";
+  for (const AlgorithmEntry& entry : all_algorithms()) table += documented(entry);
+  expect_in_page("algorithms.md", table);
+}
+
+TEST(Registry, OfTheWaysOfMixingIsTheTableOfTheDocumentation) {
+  std::string table;
+  const auto add_row = [&](std::string_view title, auto cell) {
+    table += "| " + std::string(title) + " |";
+    for (const WayEntry& way : all_ways()) table += " " + std::string(cell(way)) + " |";
+    table += "\n";
+  };
+  add_row("", [](const WayEntry& way) { return way.title; });
+  add_row("---", [](const WayEntry&) { return "---"; });
+  add_row("equal bits on all nodes",
+          [](const WayEntry& way) { return way.equal_bits ? "yes" : "no"; });
+  for (const FeatureEntry& entry : all_features())
+    add_row(entry.title,
+            [&](const WayEntry& way) { return way.allows(entry.feature) ? "yes" : "no"; });
+  expect_in_page("mixing.md", table);
 }
 
 }  // namespace

@@ -11,7 +11,7 @@ namespace {
 template <class Has>
 auto algorithms(Has has) {
   std::vector<AlgorithmEntry> found;
-  for (const AlgorithmEntry& entry : all_algorithms())
+  for (const AlgorithmEntry& entry : gossip_algorithms())
     if (has(entry)) found.push_back(entry);
   return ::testing::ValuesIn(found);
 }

@@ -40,10 +40,60 @@ void expect(const char* kind, Settings settings, const Mixing& mixing) {
   EXPECT_NO_THROW(require_runnable(settings, mixing));
 }
 
+// A step size is for gradient steps.
+Settings with_step_size(Settings settings) {
+  settings.algorithm.step_size = 0.1;
+  return settings;
+}
+
+std::string refusal_of(Settings settings) {
+  const AlgorithmChoice choice = automatic_algorithm(settings, ring());
+  settings.algorithm.kind = choice.kind;
+  settings.algorithm.why = choice.reason;
+  return refusal(settings, *find_algorithm(choice.kind), nature_of(ring())).value_or("accepted");
+}
+
+TEST(AutomaticAlgorithm, TakesExactSumsForFullGradients) {
+  for (const Mixing& mixing : {ring(), changing()})
+    for (const double l2 : {0.0, 1e-3}) expect("lbfgs", linear(l2), mixing);
+  for (const auto& [mixer, kind] :
+       {std::pair("chebyshev", "lbfgs"), {"relay", "lbfgs"}, {"none", "mudag"}}) {
+    Settings settings = linear();
+    settings.mixing.acceleration = mixer;
+    expect(kind, settings, ring());
+  }
+  for (const char* mode : {"ssp", "auto"}) {
+    Settings settings = linear();
+    settings.synchrony.mode = mode;
+    expect("mudag", settings, ring());
+  }
+}
+
+TEST(AutomaticAlgorithm, TriesTheWholeRegistry) {
+  Settings settings = linear();
+  settings.synchrony.mode = "async";
+  expect("push_diging", settings, ring());
+  settings.algorithm.local_steps = 4;
+  expect("gradient_push", settings, ring());
+  settings.algorithm.local_steps = 1;
+  settings.optimizer.kind = "adam";
+  expect("gradient_push", settings, ring());
+}
+
+TEST(AutomaticAlgorithm, NamesOnlyTheSettingsThatConflict) {
+  Settings settings = linear();
+  settings.synchrony.mode = "async";
+  settings.algorithm.local_steps = 4;
+  settings.outer.kind = "nesterov";
+  EXPECT_EQ(refusal_of(settings),
+            "shared.outer.kind = \"nesterov\" and shared.synchrony.mode = \"async\": no algorithm "
+            "for \"logistic\" supports these settings together; change one of them");
+}
+
 TEST(AutomaticAlgorithm, AcceleratesStronglyConvexObjectives) {
-  expect("mudag", linear(), ring());
-  expect("mudag", linear(0, true), ring());
-  expect("exact_diffusion", linear(0), ring());
+  expect("mudag", with_step_size(linear()), ring());
+  expect("mudag", with_step_size(linear(0, true)), ring());
+  expect("exact_diffusion", with_step_size(linear(0)), ring());
   Settings network = linear();
   network.objective.kind = "mlp";
   expect("exact_diffusion", network, ring());
@@ -83,21 +133,17 @@ TEST(AutomaticAlgorithm, FollowsTheCodec) {
 TEST(AutomaticAlgorithm, FollowsTheTermsWithoutAGradient) {
   Settings settings = linear();
   settings.objective.l1 = 0.1;
-  expect("exact_diffusion", settings, ring());
+  expect("exact_diffusion", with_step_size(settings), ring());
   settings.objective.intercept = true;
-  settings.algorithm.kind = automatic_algorithm(settings, ring()).kind;
-  try {
-    require_runnable(settings, ring());
-    FAIL() << "accepted";
-  } catch (const SettingsError& error) {  // not that the chosen algorithm is the wrong one
-    EXPECT_NE(std::string(error.what()).find("intercept = false"), std::string::npos)
-        << error.what();
-  }
+  expect("lbfgs", settings, ring());
+  const std::string text = refusal_of(with_step_size(settings));
+  EXPECT_NE(text.find("intercept = false"), std::string::npos) << text;
+  EXPECT_NE(text.find("step_size = 0.1"), std::string::npos) << text;
 }
 
 TEST(AutomaticAlgorithm, FollowsTheMixes) {
-  expect("acc_gt", linear(), changing());
-  expect("gradient_tracking", linear(0), changing());
+  expect("acc_gt", with_step_size(linear()), changing());
+  expect("gradient_tracking", with_step_size(linear(0)), changing());
   Settings weak = linear();
   weak.mixing.steps = 1;
   expect("exact_diffusion", weak, ring());

@@ -77,7 +77,7 @@ TEST_P(EveryRecordedMixer, MeasuredContractionInTheWorstDirectionIsThePredictedO
 
 TEST_P(EveryRecordedMixer, MeasuredContractionNeverExceedsThePredictedOne) {
   for (const auto& [name, graph] : spread_of_graphs())
-    for (const AlgorithmEntry& algorithm : all_algorithms()) {
+    for (const AlgorithmEntry& algorithm : gossip_algorithms()) {
       Scenario<double> scenario(settings_of(algorithm.name, 0, GetParam().name, 4), graph,
                                 kQuadratic, uneven_samples(graph.nodes()));
       const auto executor = scenario.after(60);

@@ -76,7 +76,7 @@ struct Alone {
 
 class EveryAlgorithmCoroutine : public ::testing::TestWithParam<AlgorithmEntry> {};
 INSTANTIATE_TEST_SUITE_P(Registry, EveryAlgorithmCoroutine,
-                         ::testing::ValuesIn(all_algorithms().begin(), all_algorithms().end()),
+                         ::testing::ValuesIn(gossip_algorithms()),
                          [](const auto& entry) { return std::string(entry.param.name); });
 
 // Destroys a program after this number of events, twice with the same pool. The second time needs

@@ -54,8 +54,7 @@ void allocates_nothing(const AlgorithmEntry& entry, double relative_error) {
 }
 
 class EveryAlgorithmMemory : public ::testing::TestWithParam<AlgorithmEntry> {};
-INSTANTIATE_TEST_SUITE_P(Registry, EveryAlgorithmMemory,
-                         ::testing::ValuesIn(all_algorithms().begin(), all_algorithms().end()),
+INSTANTIATE_TEST_SUITE_P(Registry, EveryAlgorithmMemory, ::testing::ValuesIn(gossip_algorithms()),
                          [](const auto& entry) { return std::string(entry.param.name); });
 
 TEST_P(EveryAlgorithmMemory, AllocatesNothingAfterTheFirstSteps) {

@@ -44,6 +44,8 @@ TEST(Requirements, LetAlgorithmsRunWhereTheirTheoryHolds) {
                                                                    {"exact_diffusion", symmetric},
                                                                    {"extra", symmetric},
                                                                    {"k_gt", doubly},
+                                                                   {"lbfgs", doubly},
+                                                                   {"newton", doubly},
                                                                    {"gt_hsgd", doubly},
                                                                    {"gt_saga", doubly},
                                                                    {"d_amsgrad", doubly},
@@ -68,6 +70,7 @@ TEST(Requirements, ChebyshevRunsOnAStaticSymmetricGraphOnly) {
   for (const GraphNature nature : kNatures)
     for (const AlgorithmEntry& algorithm : all_algorithms()) {
       if (!satisfies(nature, algorithm.needs)) continue;
+      if (algorithm.uses_sums()) continue;  // the route of a sum replaces the mixer
       const auto text = refusal(algorithm, *find_mixer("chebyshev"), nature);
       EXPECT_EQ(!text, nature == static_symmetric) << to_string(nature);
       if (text) {
@@ -166,7 +169,8 @@ TEST(Requirements, LateGradientsAreRefusedWhereTheyCannotHelp) {
   const auto batch = [](Settings& s) { s.algorithm.batch = 10; };
   const auto uncorrected = [](Settings& s) { s.synchrony.correction = "none"; };
   for (const AlgorithmEntry& algorithm : all_algorithms())
-    EXPECT_EQ(text(algorithm.name.data(), nothing) == "accepted", !algorithm.needs_inputs)
+    EXPECT_EQ(text(algorithm.name.data(), nothing) == "accepted",
+              !algorithm.needs_inputs && !algorithm.uses_sums())
         << algorithm.name;
   EXPECT_TRUE(text("average", nothing).ends_with("use \"bsp\""));
   EXPECT_EQ(text("average", [](Settings& s) { s.synchrony.bound = 0; }), "accepted");

@@ -224,7 +224,10 @@ TEST(RobustMixing, RefusesWhatNeedsALinearMix) {
   for (const AlgorithmEntry& entry : all_algorithms()) {
     if (entry.needs_inputs || entry.mixes_models || entry.needs == GraphNeed::column_stochastic)
       continue;
-    const std::string text = with([&](Settings& s) { s.algorithm.kind = std::string(entry.name); });
+    const std::string text = with([&](Settings& s) {
+      s.algorithm.kind = std::string(entry.name);
+      s.algorithm.step_size = 0;
+    });
     EXPECT_TRUE(has(text, "use \"dgd_atc\" or \"dgd_cta\"")) << entry.name << ": " << text;
   }
   EXPECT_TRUE(has(with([](Settings& s) { s.stop.gradient_norm = 1e-6; }), "shared.stop.steps"));

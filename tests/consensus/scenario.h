@@ -27,6 +27,14 @@ namespace starling::tests {
 
 using Rows = Eigen::Matrix<double, Eigen::Dynamic, Eigen::Dynamic, Eigen::RowMajor>;
 
+// The algorithms that mix and have a step size. fits_test.cc has the properties of the others.
+inline std::vector<AlgorithmEntry> gossip_algorithms() {
+  std::vector<AlgorithmEntry> found;
+  for (const AlgorithmEntry& entry : all_algorithms())
+    if (!entry.uses_sums()) found.push_back(entry);
+  return found;
+}
+
 inline Graph graph_of(std::string_view kind, std::uint32_t nodes) {
   GraphParameters parameters;
   parameters.nodes = nodes;

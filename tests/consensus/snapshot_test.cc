@@ -9,8 +9,7 @@ namespace starling::tests::snapshot_test {
 namespace {
 
 class EveryAlgorithmSnapshot : public ::testing::TestWithParam<AlgorithmEntry> {};
-INSTANTIATE_TEST_SUITE_P(Registry, EveryAlgorithmSnapshot,
-                         ::testing::ValuesIn(all_algorithms().begin(), all_algorithms().end()),
+INSTANTIATE_TEST_SUITE_P(Registry, EveryAlgorithmSnapshot, ::testing::ValuesIn(gossip_algorithms()),
                          [](const auto& entry) { return std::string(entry.param.name); });
 
 Rows inputs() {

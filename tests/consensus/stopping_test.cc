@@ -21,8 +21,7 @@ void expect_alike(Lockstep<double>& executor, NodeId nodes) {
 }
 
 class EveryAlgorithmStop : public ::testing::TestWithParam<AlgorithmEntry> {};
-INSTANTIATE_TEST_SUITE_P(Registry, EveryAlgorithmStop,
-                         ::testing::ValuesIn(all_algorithms().begin(), all_algorithms().end()),
+INSTANTIATE_TEST_SUITE_P(Registry, EveryAlgorithmStop, ::testing::ValuesIn(gossip_algorithms()),
                          [](const auto& entry) { return std::string(entry.param.name); });
 
 // The bound that a node knows at step k holds for the x of one agreement round earlier.

@@ -80,7 +80,7 @@ TEST(ASwitch, ChangesTheContractionToThatOfTheNewGraph) {
 
 // Algorithms continue, and their invariants still hold.
 TEST(ASwitch, LetsEveryExactAlgorithmReachTheOptimum) {
-  for (const AlgorithmEntry& entry : all_algorithms()) {
+  for (const AlgorithmEntry& entry : gossip_algorithms()) {
     if (!entry.exact || entry.needs_inputs || entry.needs == GraphNeed::column_stochastic) continue;
     Settings settings;
     settings.algorithm.kind = entry.name;

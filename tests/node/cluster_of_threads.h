@@ -62,6 +62,12 @@ inline const starling_objective_vtable& bowl_vtable() {
               : bowl_gradient(bowl, static_cast<const double*>(x), static_cast<double*>(gradient));
       return 0;
     };
+    v.hessian = [](starling_objective* o, const void*, double* hessian) {
+      const auto& bowl = *reinterpret_cast<const Bowl*>(o);
+      for (std::uint64_t k = 0; k < bowl.dimension; ++k)
+        hessian[k * (bowl.dimension + 1)] = bowl.curvature[k];
+      return 0;
+    };
     v.constants = [](starling_objective*, double* smoothness, double* strong_convexity) {
       *smoothness = 1;
       *strong_convexity = 0.25;

@@ -66,7 +66,7 @@ TEST(Config, DefaultsAreThoseOfTheSettings) {
   EXPECT_EQ(config.shared.mixing.steps, standard.mixing.steps);
   EXPECT_EQ(standard.algorithm.kind, "auto");
   EXPECT_EQ(config.shared.algorithm.step_size, standard.algorithm.step_size);
-  EXPECT_EQ(config.shared.stop.steps, standard.stop.steps);
+  EXPECT_EQ(load(kSmall, {"shared.algorithm.kind=mudag"}).shared.stop.steps, standard.stop.steps);
   EXPECT_EQ(config.shared.synchrony.mode, standard.synchrony.mode);
   EXPECT_EQ(config.shared.membership.on_death, standard.membership.on_death);
   EXPECT_EQ(config.local.grace, LocalSettings{}.grace);
@@ -75,8 +75,11 @@ TEST(Config, DefaultsAreThoseOfTheSettings) {
 }
 
 TEST(Config, ATargetForTheGradientRaisesTheDefaultBudget) {
-  EXPECT_EQ(load(kSmall).shared.stop.steps, 1000u);
-  const Config config = load(kSmall, {"shared.stop.gradient_norm=1e-6"});
+  EXPECT_TRUE(load(kSmall).shared.stop.to_optimum);
+  EXPECT_FALSE(load(kSmall, {"shared.stop.steps=7"}).shared.stop.to_optimum);
+  EXPECT_EQ(load(kSmall, {"shared.algorithm.kind=mudag"}).shared.stop.steps, 1000u);
+  const Config config =
+      load(kSmall, {"shared.algorithm.kind=mudag", "shared.stop.gradient_norm=1e-6"});
   EXPECT_EQ(config.shared.stop.steps, 50'000u);
   EXPECT_EQ(config.values.at("shared.stop.steps").toml, "50000");
   EXPECT_EQ(

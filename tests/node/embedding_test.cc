@@ -143,6 +143,19 @@ TEST(Embedding, TheMeanOfFunctionsIsMinimized) {
   }
 }
 
+TEST(Embedding, MinimizeNeedsNoConstants) {
+  const Mesh run(3);
+  run.start([&](unsigned id) {  // the mean of exp(x) - 2 i x
+    const auto fun = [id](const double* x, double* gradient) {
+      gradient[0] = std::exp(x[0]) - 2 * id;
+      return std::exp(x[0]) - 2 * id * x[0];
+    };
+    const starling::Minimum minimum = starling::minimize(run.config(), {5.0}, fun, run.place(id));
+    EXPECT_NE(minimum.stats.find("\"converged\""), std::string::npos) << minimum.stats;
+    EXPECT_NEAR(minimum.x[0], std::log(2), 1e-8);
+  });
+}
+
 volatile std::sig_atomic_t hangups = 0;
 
 // The first CPU that this process may use.

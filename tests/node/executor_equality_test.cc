@@ -35,7 +35,8 @@ std::vector<Case> cases() {
   std::vector<Case> all;
 #ifndef STARLING_LARGE_DIMENSION
   for (const AlgorithmEntry& entry : all_algorithms())
-    if (!entry.needs_inputs) all.push_back({entry.name.data(), "auto", Precision::float64, 4, 58});
+    if (!entry.needs_inputs && !entry.uses_sums())  // masked_sums_test.cc has these
+      all.push_back({entry.name.data(), "auto", Precision::float64, 4, 58});
 #endif
   for (const char* algorithm : {"gradient_tracking", "exact_diffusion", "mudag"})
     for (const char* acceleration : {"none", "chebyshev", "relay"})

@@ -19,6 +19,7 @@ const std::vector<std::string> kQuadratic = {"shared.objective.kind=reference_qu
 
 std::map<std::string, std::string> values_with(const std::string& item) {
   auto set = kQuadratic;
+  set.emplace_back("shared.stop.steps=1000");  // the default depends on the algorithm
   if (!item.empty()) set.push_back(item);
   return shared_values(load(set));
 }

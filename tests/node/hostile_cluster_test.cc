@@ -11,7 +11,8 @@ class Members : public ::testing::Test {
  protected:
   SimOutcome run(const std::vector<std::string>& set) {
     ConfigSources sources;
-    sources.set = {"shared.objective.kind=reference_quadratic", "shared.topology.nodes=6"};
+    sources.set = {"shared.objective.kind=reference_quadratic", "shared.topology.nodes=6",
+                   "shared.topology.weights=metropolis"};  // auto then takes a gossip algorithm
     sources.set.insert(sources.set.end(), set.begin(), set.end());
     const auto cluster = make_cluster(load_config(sources));
     std::vector<Objective*> objectives;
@@ -36,6 +37,10 @@ TEST_F(Members, NameTheSenderOfNaN) {
       EXPECT_EQ(outcome.nodes[neighbor].code, 1);
       expect_in(outcome.nodes[neighbor].reason, "node 3 sent the first one");
     }
+  for (const SimEnding& end : run({"shared.algorithm.kind=newton"}).nodes) {
+    EXPECT_EQ(end.code, 1);
+    expect_in(end.reason, "not finite at the start");
+  }
 }
 
 // Node 3 returns with a record of zeros: no spectral gap, and no strong convexity for mudag.

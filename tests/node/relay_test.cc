@@ -22,6 +22,8 @@ kind = "ring"
 nodes = 8
 [shared.mixing]
 acceleration = "relay"
+[shared.algorithm]
+kind = "mudag"
 )";
   sources.set = set;
   return make_cluster(load_config(sources));

@@ -191,6 +191,8 @@ kind = "reference_quadratic"
 [shared.topology]
 kind = "exponential"
 nodes = 8
+[shared.algorithm]
+kind = "mudag"
 [shared.stop]
 steps = 10
 )");

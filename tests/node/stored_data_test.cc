@@ -64,7 +64,8 @@ TEST_F(StoredChoices, OutrankTodaysDefaultsAlsoInThePrintedFileOfALauncher) {
   write();
   for (Config config :
        {quadratic(), load_config(folder_.write("run.toml", print_config(quadratic())))}) {
-    EXPECT_EQ(pin(config).warnings.size(), 2u);
+    EXPECT_EQ(pin(config).warnings.size(), 3u);  // extra would have another budget
+    EXPECT_EQ(config.shared.stop.steps, 50'000u);
     EXPECT_EQ(config.shared.seed, 7u);
     EXPECT_EQ(config.shared.algorithm.kind, "extra");
     EXPECT_EQ(shared_values(config).at("shared.algorithm.kind"), "extra");

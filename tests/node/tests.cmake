@@ -10,6 +10,7 @@ starling_tests(node_tests FOLDER node LABELS unit
 starling_tests(threads_tests FOLDER node LABELS threads
   SOURCES changing_graphs_test contraction_monitor_live_test encryption_test executor_equality_test
     resume_test robust_equality_test silence_test switching_test zmq_transport_test
+    masked_sums_test
   LIBRARIES starling::participant cppzmq)
 starling_tests(executor_equality_large_test FOLDER node SOURCES executor_equality_test LABELS slow
   LIBRARIES starling::participant)

@@ -85,7 +85,8 @@ class BeyondMemory(Stores):
     def test_data_larger_than_the_allowed_memory_gives_the_same_model_from_a_store(self):
         folder = scratch(self)
         steps = {"shared.stop.steps": 20}
-        small = Cluster(self, {**write_set(folder, 2), "shared.stop.steps": 1_000_000_000}).start()
+        endless = {"shared.algorithm.kind": "mudag", "shared.stop.steps": 1_000_000_000}
+        small = Cluster(self, {**write_set(folder, 2), **endless}).start()
         small.reach(1)
         least = max(allocated(node.pid) for node in small.nodes.values())
         small.close()

@@ -189,8 +189,8 @@ class OwnRows(unittest.TestCase):
 
     def test_a_host_that_is_killed_returns_with_its_rows(self):
         cluster = self.cluster([self.rows[i::4] for i in range(4)])
-        options = {i: (*self.own(i), "--await", "2@40") for i in range(4)}
-        options[2] += ("--kill-at", "20")
+        options = {i: (*self.own(i), "--await", "2@3") for i in range(4)}
+        options[2] += ("--kill-at", "1")
         cluster.start(options=options)
         cluster.wait(60, [cluster.nodes[2]])
         cluster.restart(2, options=self.own(2))
@@ -200,6 +200,7 @@ class OwnRows(unittest.TestCase):
     def test_a_class_that_the_run_does_not_know_refuses_only_the_late_host(self):
         late = [[*row[:-1], "unclear"] for row in self.rows[2::3]]
         endless = {"shared.stop.gradient_norm": 0, "shared.stop.steps": 1_000_000_000}
+        endless["shared.algorithm.kind"] = "mudag"
         limits = {"shared.membership.min_nodes": 2, "local.start_limit": 2.0}
         cluster = self.cluster([self.rows[0::3], self.rows[1::3], late], **endless, **limits)
         self.start(cluster, [0, 1]).reach(10)

@@ -70,6 +70,7 @@ class Packages(unittest.TestCase):
         ssh.chmod(0o755)
         (folder / "hosts.txt").write_text("a\nb\n", "utf-8")
         (folder / "run.toml").write_text('shared.objective.kind = "reference_quadratic"\n'
+                                         'shared.algorithm.kind = "lbfgs"\n'
                                          "shared.stop.steps = 5\n", "utf-8")
         words = ["--hosts", "hosts.txt", "--ssh", ssh, "run.toml", "--json"]
         text = output_of(self.root / "usr/bin/starling", "launch", *words, folder=folder)

@@ -1,7 +1,11 @@
 # Real starling-node processes over TCP, driven by scripts: Python 3.11 and its standard library.
 # starling_process_test(name script [SLOW] [ARGUMENTS ...]); `ctest -LE slow` leaves out the slow.
+# With NUMPY, the script runs in the Python of the system, which has the packages of install-deps.
 function(starling_process_test name script)
-  cmake_parse_arguments(T "SLOW" "" "ARGUMENTS" ${ARGN})
+  cmake_parse_arguments(T "SLOW;NUMPY" "" "ARGUMENTS" ${ARGN})
+  if(T_NUMPY)
+    set(Python3_EXECUTABLE /usr/bin/python3)
+  endif()
   add_test(NAME processes.${name}
     COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tests/processes/${script} ${T_ARGUMENTS})
   set(environment "STARLING_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}"
@@ -21,6 +25,8 @@ endfunction()
 
 starling_process_test(optimum optimum_test.py)
 starling_process_test(softmax softmax_test.py)
+starling_process_test(fits fits_test.py NUMPY)
+starling_process_test(sums sums_test.py)
 starling_process_test(intercept intercept_test.py)
 starling_process_test(reference_steps reference_steps_test.py)
 starling_process_test(contraction contraction_test.py)
@@ -72,6 +78,7 @@ starling_process_test(slurm slurm_test.py SLOW)
 starling_process_test(deploy deploy_test.py)
 if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load such a library
   starling_process_test(embedding embedding_test.py)
+  starling_process_test(minimize minimize_test.py NUMPY)
   starling_process_test(examples examples_test.py)
   starling_process_test(package package_test.py)
   starling_process_test(package_fresh_root package_test.py SLOW ARGUMENTS --fresh-root)

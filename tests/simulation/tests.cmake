@@ -2,7 +2,10 @@
 set(simulation ${CMAKE_CURRENT_SOURCE_DIR}/simulation)
 
 function(simulation_seeds name faults seeds)
-  cmake_parse_arguments(T "" "LABELS;NODES" "SET" ${ARGN})
+  cmake_parse_arguments(T "" "CONFIG;LABELS;NODES" "SET" ${ARGN})
+  if(NOT T_CONFIG)
+    set(T_CONFIG faults)
+  endif()
   if(NOT T_NODES)
     set(T_NODES 3..10)
   endif()
@@ -10,7 +13,7 @@ function(simulation_seeds name faults seeds)
     set(T_LABELS simulation)
   endif()
   add_test(NAME simulation.${name}
-    COMMAND starling-sim --config ${simulation}/faults.toml --executor network
+    COMMAND starling-sim --config ${simulation}/${T_CONFIG}.toml --executor network
             --nodes ${T_NODES} --faults ${faults} --seeds ${seeds} ${T_SET})
   set_tests_properties(simulation.${name} PROPERTIES LABELS "${T_LABELS}" TIMEOUT 3600)
 endfunction()
@@ -25,6 +28,15 @@ simulation_seeds(swizzles swizzles 1..60)
 simulation_seeds(broken broken 1..60)
 foreach(algorithm exact_diffusion extra k_gt)
   simulation_seeds(mixed_${algorithm} mixed 1..60 SET --set shared.algorithm.kind=${algorithm})
+endforeach()
+# On a quadratic, Newton's method would end before the first fault.
+foreach(method newton lbfgs)
+  foreach(faults mixed outages switches lies)
+    simulation_seeds(${method}_${faults} ${faults} 1..40 NODES 4..8 CONFIG sums
+      SET --set shared.algorithm.kind=${method})
+  endforeach()
+  simulation_seeds(many_${method} mixed 1..2000 LABELS slow CONFIG sums
+    SET --set shared.algorithm.kind=${method})
 endforeach()
 simulation_seeds(relay mixed 1..100
   SET --set shared.mixing.acceleration=relay --set shared.mixing.steps=auto)

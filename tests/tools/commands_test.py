@@ -47,15 +47,15 @@ class Subcommands(Commands):
         starling = self.copy_what_the_quickstart_builds()
         shutil.copy(ROOT / "data/heart_scale.libsvm", self.folder / "rows.libsvm")
         self.write("run.toml", 'shared.objective = {kind = "logistic", data = "rows.libsvm"}\n'
-                   "shared.topology.nodes = 2\nshared.stop.steps = 20\nlocal.grace = 30.0\n")
+                   "shared.topology.nodes = 2\nshared.stop.steps = 2\nlocal.grace = 30.0\n")
         self.write("ssh", f'#!/bin/sh\nshift\nHOME={self.folder} exec sh -c "$1"\n').chmod(0o755)
         self.write("hosts.txt", "a\nb\n")
         alone = "--config run.toml --id 0 --set shared.topology.nodes=1"
         expected = {
-            "run --config run.toml --out run --json": r'"steps": 20\b',
-            "launch --hosts hosts.txt --ssh ./ssh run.toml --json": r'"steps": 20\b',
+            "run --config run.toml --out run --json": r'"steps": 2\b',
+            "launch --hosts hosts.txt --ssh ./ssh run.toml --json": r'"steps": 2\b',
             "compare run.toml --algorithms extra,dgd_atc": "dgd_atc",
-            "collect run --out merged --json": r'"steps": 20\b',
+            "collect run --out merged --json": r'"steps": 2\b',
             f"node {alone} --meet meet --progress json": '"step"',
             f"check {alone}": "configuration OK",
             "keygen --nodes 2 --output keys": "public_keys.toml",
@@ -63,7 +63,7 @@ class Subcommands(Commands):
             "predict run/node-0/model.safetensors rows.libsvm": r"([-+]?1\n){270}",
             "evaluate run/node-0/model.safetensors rows.libsvm": "accuracy",
             "list codecs": "top_k",
-            "sim --config run.toml --json": r'"steps": 20\b',
+            "sim --config run.toml --json": r'"steps": 2\b',
             "sim --config run.toml --executor network": "trace=",
             "completion bash": "_starling",
             "help keys": "shared.algorithm.kind",

@@ -90,6 +90,8 @@ def figures_of_nodes(out: pathlib.Path, config: dict) -> dict:
             "measured": mixing.get("contraction_measured"),
             "predicted": mixing.get("contraction_promised"),
         },
+        "mixing": mixing,
+        **{key: last[key] for key in ("warning", "reason") if last.get(key)},
         "views": views,
         "nodes_detail": [found.get(i, {"id": i, "status": "missing"}) for i in range(nodes)],
     }

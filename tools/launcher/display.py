@@ -44,7 +44,7 @@ class Display:
 
     def __init__(self, steps: int | None, stream=None, quiet: bool = False):
         self._stream = stream or sys.stderr
-        self._steps = steps
+        self._steps = steps if isinstance(steps, int) else None  # "auto": to the optimum
         self._live = self._stream.isatty() and os.environ.get("TERM", "") != "dumb"
         self._quiet = quiet
         self._rates: dict[int, _Rate] = {}

@@ -1,5 +1,6 @@
-"""tools/quickstart: a first run on real data, and the cost of the same run with plain gossip."""
+"""tools/quickstart: a first run on real data, and its cost by three methods."""
 
+import argparse
 import json
 import sys
 
@@ -14,41 +15,39 @@ Eight processes fit one logistic regression without a server. Each process holds
 breast cancer data (569 samples) and exchanges parameters with its two neighbors on a ring.
 """
 
+# The cluster runs the second one; the simulator counts the others.
+METHODS = {
+    "plain gossip": "shared.mixing.acceleration=none",
+    "Chebyshev gossip": None,
+    "Newton on exact sums": "shared.algorithm.kind=newton",
+}
 
-def plain_run(given) -> dict:
-    """The summary of the same experiment with plain gossip, from the simulator.
 
-    The number of gossip steps and the step size follow their "auto" rules, as in a cluster.
-    """
+def simulated(given: argparse.Namespace, setting: str) -> dict:
+    """The summary of the same experiment with one other setting, from the simulator."""
     simulator = find_program(given.bin, "starling-sim")
-    command = [simulator, "--config", given.out / "config.toml", "--json"]
-    command += ["--set", "shared.mixing.acceleration=none"]
+    command = [simulator, "--config", given.out / "config.toml", "--json", "--set", setting]
     try:
         return json.loads(output_of(command, accept=(0, 3)))  # 3: it spent its budget
     except ValueError:
         raise RunError("starling-sim --json did not print JSON") from None
 
 
-def comparison(accelerated: dict, plain: dict) -> list[tuple[str, str]]:
-    """Rows for the table. If the plain run missed the target, its numbers are lower bounds."""
-    missed = plain.get("status") not in ("converged", "stopped")
-    bound = "more than " if missed else ""
-    gossip, ours = plain.get("gossip_steps"), accelerated.get("gossip_steps")
-    known = isinstance(gossip, int) and ours
-    ratio = f" ({gossip / ours:.2g} times as many)" if known else ""
-    table = [
-        ("with plain gossip: steps", f"{bound}{count(plain.get('steps'))}"),
-        ("with plain gossip: gossip steps", f"{bound}{count(gossip)}{ratio}"),
-    ]
-    table.append(("with plain gossip: bytes", f"{bound}{size(plain.get('bytes_sent'))}"))
-    return table
+def costs(summary: dict) -> str:
+    """If the run missed the target, its numbers are lower bounds."""
+    bound = "" if summary.get("status") in ("converged", "stopped") else "more than "
+    steps, gossip = count(summary.get("steps")), count(summary.get("gossip_steps"))
+    return f"{bound}{steps} steps, {gossip} gossip steps, {size(summary.get('bytes_sent'))}"
 
 
 def more_rows(given, summary: dict) -> list[tuple[str, str]]:
-    try:
-        return comparison(summary, plain_run(given))
-    except (RunError, UsageError) as error:
-        return [("with plain gossip", f"not measured: {error}")]
+    table = []
+    for name, setting in METHODS.items():
+        try:
+            table.append((name, costs(simulated(given, setting) if setting else summary)))
+        except (RunError, UsageError) as error:
+            table.append((name, f"not measured: {error}"))
+    return table
 
 
 def main() -> int:

@@ -36,6 +36,8 @@ def known_optimum(config: dict) -> float | None:
             and objective.get("intercept", True) == problem["intercept"]
             and float(objective.get("l2", 0.0)) == problem["l2"]
             and objective.get("weighting", "samples") == "samples"
+            and not objective.get("l1")
+            and not {"lower", "upper"} & set(objective)
         )
         if same:
             return float(problem["f_star"])
@@ -102,11 +104,23 @@ def _contraction(contraction: dict) -> str:
     return f"measured {measured}, predicted {predicted} at worst, {mean_square} in mean square"
 
 
+def _mixing(summary: dict) -> tuple[str, str]:
+    """How the exact sums traveled, or how well the mixes contracted."""
+    mixing = summary.get("mixing") or {}
+    if "sums" not in mixing:
+        return ("contraction of a mix", _contraction(summary.get("contraction") or {}))
+    sums, steps = mixing["sums"], mixing["steps"]
+    route = f"{sums['route']}, {steps} gossip step{'s' if steps > 1 else ''} each"
+    masks = "masked" if sums["masked"] else "not masked: no keys"
+    return ("exact sums", f"{count(sums['count'])} ({route}; {masks})")
+
+
 def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
     """The table as pairs of a name and a value. It leaves out what the run does not have."""
     get = summary.get
     table = [
         ("status", str(get("outcome") or get("status", "-"))),
+        *([("warning", str(get("warning")))] if get("warning") else []),
         ("algorithm", _algorithm(summary)),
         ("nodes", _nodes(summary)),
         ("global objective f(mean)", number(get("objective"), 12)),
@@ -142,7 +156,7 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
         ("gossip steps", count(get("gossip_steps"))),
         ("bytes sent, all nodes", size(get("bytes_sent"))),
         *_monitor(summary),
-        ("contraction of a mix", _contraction(get("contraction") or {})),
+        _mixing(summary),
         ("wall time", f"{number(get('wall_seconds'))} s"),
     ]
 

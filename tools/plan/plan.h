@@ -168,6 +168,8 @@ RelayComparison compare_relay(const PlanRanking& ranking);
 
 // The first `lines` of the ranking as a table, with the reason and the comparison below it.
 std::string plan_table(const PlanRanking& ranking, std::size_t lines = 12);
+// The fastest exact sums on the same graphs.
+std::string sums_text(const PlanQuestion& question, const PlanRanking& ranking);
 
 // {"nodes", "accuracy", "reason", "without_convergence", "ranking": [{...} best first]}.
 nlohmann::ordered_json plan_json(const PlanQuestion& question, const PlanRanking& ranking);

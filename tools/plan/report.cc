@@ -5,6 +5,7 @@
 
 #include "consensus/mixing/relay.h"
 #include "tools/plan/plan.h"
+#include "tools/plan/sums.h"
 #include "topology/text.h"
 
 namespace starling::tools {
@@ -158,6 +159,21 @@ std::string plan_table(const PlanRanking& ranking, std::size_t lines) {
   return text + "\n";
 }
 
+std::string sums_text(const PlanQuestion& question, const PlanRanking& ranking) {
+  const std::vector<PlannedSum> sums = planned_sums(question, ranking);
+  std::string text =
+      "\nWith full gradients, auto takes newton (about 10 exact sums) or lbfgs (tens to "
+      "hundreds).\n";
+  for (const char* method : {"newton", "lbfgs"})
+    if (const auto best = std::ranges::find(sums, method, &PlannedSum::algorithm);
+        best != sums.end())
+      text += "One sum of " + best->algorithm + " on " + best->topology + ": " +
+              duration(best->seconds) + "; route " + best->route + ", gossip steps " +
+              std::to_string(best->gossip_steps) + ", " + amount(best->busiest_bytes) +
+              " from the busiest node.\n";
+  return sums.empty() ? "" : text;
+}
+
 nlohmann::ordered_json plan_json(const PlanQuestion& question, const PlanRanking& ranking) {
   nlohmann::ordered_json report{{"nodes", question.nodes},
                                 {"parameters", question.parameters},
@@ -171,6 +187,13 @@ nlohmann::ordered_json plan_json(const PlanQuestion& question, const PlanRanking
                        {"mixing_steps", steps},
                        {"chebyshev_vectors_per_mix", best->traffic.sends()},
                        {"chebyshev_mixing_steps", best->choice.mixing_steps}};
+  for (const PlannedSum& sum : planned_sums(question, ranking))
+    report["exact_sums"].push_back({{"algorithm", sum.algorithm},
+                                    {"topology", sum.topology},
+                                    {"route", sum.route},
+                                    {"gossip_steps", sum.gossip_steps},
+                                    {"busiest_bytes", sum.busiest_bytes},
+                                    {"seconds", sum.seconds}});
   for (const Prediction& p : ranking.best_first) report["ranking"].push_back(entry_json(p));
   return report;
 }

@@ -40,6 +40,8 @@ Json list_algorithms() {
                     {"graph", graphs(a.needs)},
                     {"vectors_per_step", a.mixes_in_flight},
                     {"vectors_kept", a.keeps},
+                    {"exact_sums", a.uses_sums()},
+                    {"hessian", a.sums == AlgorithmEntry::Sums::hessians},
                     {"mini_batches", a.mini_batches && !a.needs_inputs},
                     {"local_steps", a.local_steps},
                     {"optimizers", to_string(a.optimizers)},
@@ -129,6 +131,7 @@ std::string card(const Json& a) {
   std::string text = a["exact"] ? "exact" : "biased";
   if (a["needs_inputs"]) text = "averages";
   text += "; sends " + a["vectors_per_step"].dump() + ", keeps " + a["vectors_kept"].dump();
+  if (a["hessian"]) text += ", both with a Hessian";
   text += "; " + a["graph"].get<std::string>();
   if (a["mini_batches"]) text += "; mini-batches";
   if (a["local_steps"]) text += "; local steps";

@@ -80,9 +80,13 @@ int run(const Arguments& arguments) {
   const Json summary = simulate(config, options);
   print(arguments, summary);
   const std::string status = summary["status"];
+  if (summary.contains("warning"))
+    std::fprintf(stderr, "starling-sim: warning: %s\n", summary.value("warning", "").c_str());
   if (status == "failed")
-    std::fputs("starling-sim: the run diverged; try a smaller shared.algorithm.step_size\n",
-               stderr);
+    std::fprintf(
+        stderr, "starling-sim: %s\n",
+        summary.value("reason", "the run diverged; try a smaller shared.algorithm.step_size")
+            .c_str());
   return exit_code(exit_code_of_status(status));
 }
 

@@ -184,6 +184,8 @@ class Simulation {
     summary["mixing"] = mixing_json(mixing);
     summary["reason"] =
         executor_.runner(i).mixing_failed() ? Json(mixing.mismatches.back().what) : Json("");
+    if (const std::string& note = executor_.context(i).fit().note; !note.empty())
+      summary[status_ == RunStatus::failed ? "reason" : "warning"] = note;
     summary["status"] = std::string(to_string(status_));
     summary["steps"] = summary["step"];
     summary["wall_seconds"] = elapsed_;

@@ -101,6 +101,7 @@ SoakCase draw_case(std::uint64_t seed, const std::string& data) {
   maybe(0.1, "shared.mixing.aggregator", names(all_aggregators()));
   maybe(0.15, "shared.compression.codec", names(all_codecs()));
   maybe(0.9, "shared.algorithm.kind", names(all_algorithms()));
+  maybe(0.1, "shared.algorithm.kind", {"newton", "lbfgs"});
   maybe(0.2, "shared.mixing.acceleration", {"relay"});
   maybe(0.6, "shared.mixing.steps", {"1", "2", "3"});
   maybe(0.3, "shared.algorithm.batch", {"8"});

@@ -6,6 +6,7 @@
 #include <numeric>
 #include <utility>
 
+#include "consensus/descent/problem.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/mixing/mixing.h"
 #include "consensus/program/vector.h"
@@ -72,6 +73,16 @@ double objective_at(Cluster& cluster, const Members& members, const Values& x,
         share * cluster.objective(i).gradient<double>(x.data(), gradient ? part.data() : nullptr);
     if (!gradient) continue;
     for (std::size_t k = 0; k < x.size(); ++k) (*gradient)[k] += share * part[k];
+  }
+  if (!cluster.parameters.mix.sum) return value;
+  // Like newton and lbfgs themselves, with l1 and the bounds.
+  const Problem problem(cluster.parameters, cluster.objective(0).data(), std::ssize(x),
+                        cluster.ran_in);
+  const Column at = Eigen::Map<const Column>(x.data(), std::ssize(x));
+  value += problem.penalty(at);
+  if (gradient) {
+    Eigen::Map<Column> slope(gradient->data(), at.size());
+    slope = problem.subgradient(at, slope);
   }
   return value;
 }
@@ -170,8 +181,8 @@ Json switches(std::span<const NodeResult> nodes) {
 Json contraction(Cluster& cluster, std::span<const NodeResult> nodes, const Members& members) {
   const RunParameters& parameters = cluster.parameters;
   Json result{{"measured", nullptr}, {"predicted", nullptr}};
-  if (mixes_whole_vectors(cluster.config.shared)) return result;
   const Json* used = mixing(nodes);
+  if (mixes_whole_vectors(cluster.config.shared) || (used && used->contains("sums"))) return result;
   if (switches(nodes).empty()) {
     if (!satisfies(nature_of(parameters), GraphNeed::doubly_stochastic)) return result;
     if (parameters.schedule && !parameters.schedule->period())
@@ -302,6 +313,15 @@ Json aggregation(std::span<const NodeResult> nodes) {
   return total;
 }
 
+// What the members say counts: an earlier version, or a checkpoint, may have chosen another
+// algorithm than the configuration does now.
+void add_words(Json& summary, std::span<const NodeResult> nodes, const Members& members) {
+  for (const std::uint32_t i : members)
+    for (const char* key : {"algorithm", "algorithm_reason", "warning", "reason"})
+      if (nodes[i].summary && !nodes[i].summary->value(key, "").empty())
+        summary[key] = nodes[i].summary->at(key);
+}
+
 Json details(std::span<const NodeResult> nodes) {
   Json list = Json::array();
   for (std::size_t i = 0; i < nodes.size(); ++i) {
@@ -316,17 +336,19 @@ Json details(std::span<const NodeResult> nodes) {
 
 Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
   const Members members = last_members(nodes);
-  const AlgorithmSettings& algorithm = cluster.config.shared.algorithm;
-  Json summary{{"name", cluster.config.shared.name},
-               {"status", status(nodes, members)},
-               {"outcome", nullptr},
-               {"algorithm", algorithm.kind},
-               {"algorithm_reason", algorithm.why.empty() ? Json(nullptr) : Json(algorithm.why)},
-               {"nodes", cluster.nodes()},
-               {"members", members},
-               {"steps", most<std::uint64_t>(nodes, "steps")},
-               {"gossip_steps", most<std::uint64_t>(nodes, "gossip_steps")},
-               {"monitor_gossip_steps", most<std::uint64_t>(nodes, "monitor_gossip_steps")}};
+  const AlgorithmChoice& algorithm = cluster.parameters.algorithm;
+  Json summary{
+      {"name", cluster.config.shared.name},
+      {"status", status(nodes, members)},
+      {"outcome", nullptr},
+      {"algorithm", algorithm.kind},
+      {"algorithm_reason", algorithm.reason.empty() ? Json(nullptr) : Json(algorithm.reason)},
+      {"nodes", cluster.nodes()},
+      {"members", members},
+      {"steps", most<std::uint64_t>(nodes, "steps")},
+      {"gossip_steps", most<std::uint64_t>(nodes, "gossip_steps")},
+      {"monitor_gossip_steps", most<std::uint64_t>(nodes, "monitor_gossip_steps")}};
+  add_words(summary, nodes, members);
   add_models(summary, cluster, nodes, members);
   summary["bytes_sent"] = sum(nodes, "bytes_sent");
   summary["monitor_bytes_sent"] = sum(nodes, "monitor_bytes_sent");

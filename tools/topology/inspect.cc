@@ -2,6 +2,7 @@
 #include <cmath>
 #include <optional>
 
+#include "tools/plan/sums.h"
 #include "tools/topology/commands.h"
 #include "topology/directed_matrix.h"
 #include "topology/spectrum.h"
@@ -45,6 +46,16 @@ std::pair<std::size_t, std::size_t> degree_range(NodeId nodes, Degree degree) {
     most = std::max(most, degree(i));
   }
   return {least, most};
+}
+
+// Planning a sum runs the rounds, so larger schedules go without.
+Json schedule_sums(const Schedule& schedule) {
+  constexpr NodeId kMostNodes = 256;
+  if (schedule.nodes() > kMostNodes) return nullptr;
+  Mixing mixing;
+  mixing.matrix.graph = schedule.links();
+  mixing.schedule = {std::shared_ptr<void>(), &schedule};
+  return sum_routes_json(mixing);
 }
 
 // The largest number of sources or targets of a node in one round.
@@ -96,6 +107,7 @@ Json inspect(const MixingMatrix& matrix, const std::string& weights) {
   report["mixing_steps"] = steps([&] { return chebyshev_steps(found, kAutoContraction); });
   report["steps_to_1e-6"] = {{"plain", steps([&] { return plain_steps(found, 1e-6); })},
                              {"chebyshev", steps([&] { return chebyshev_steps(found, 1e-6); })}};
+  report["exact_sum"] = sum_routes_json(matrix);
   if (n > 1 && (n <= kLaplacianNodes || laplacian_closed_form(graph))) {
     const LaplacianSpectrum laplacian = laplacian_spectrum(graph);
     report["laplacian"] = {{"l_2", laplacian.l_2}, {"l_n", laplacian.l_n}};
@@ -131,6 +143,7 @@ Json inspect(const DirectedMatrix& matrix, const std::string& weights) {
   report["norm"] = or_null(found.norm);
   report["perron"] = {{"min", *least}, {"max", *most}};
   report["steps_to_1e-6"] = {{"plain", rounds_to(found, 1e-6)}};
+  report["exact_sum"] = schedule_sums(StaticSchedule(matrix));
   report["method"] = found.method;
   report["residual"] = found.residual;
   return report;
@@ -158,6 +171,7 @@ Json inspect(const Schedule& schedule, const std::string& name) {
   report["exact_from_any"] = or_null(rate.exact_from_any);
   report["rate"] = converged ? Json(rate.per_round) : Json(nullptr);
   report["steps_to_1e-6"] = {{"plain", steps}, {"chebyshev", nullptr}};
+  report["exact_sum"] = converged ? schedule_sums(schedule) : Json(nullptr);
   report["degree_round_max"] = round_degree_max(schedule);
   report["links"] = links;
   report["connected"] = links == n * (n - 1) / 2 || connected(schedule.links());

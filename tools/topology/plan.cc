@@ -200,7 +200,7 @@ int plan(const Arguments& arguments) {
   if (arguments.has("json"))
     std::cout << plan_json(question, ranking).dump(2) << "\n";
   else
-    std::cout << plan_table(ranking);
+    std::cout << plan_table(ranking) << sums_text(question, ranking);
   if (const auto folder = arguments.value("output"))
     write_winner(*folder, question, ranking.best_first[0]);
   return 0;

@@ -1,0 +1,61 @@
+#pragma once
+
+#include <cmath>
+#include <cstddef>
+
+#include "consensus/kernels/row_blocks.h"
+#include "topology/dense.h"
+
+namespace starling::descent {
+
+// All nodes must compute the same step from the same sum. So this module uses Eigen only entry by
+// entry, and these functions for sums: their order does not depend on the processor.
+
+using Index = Eigen::Index;
+
+inline double inner(const double* a, const double* b, Index size) {
+  double sum = 0;
+  row_blocks().dots(&a, 1, static_cast<std::size_t>(size), b, &sum);
+  return sum;
+}
+inline double inner(const Column& a, const Column& b) {
+  return inner(a.data(), b.data(), a.size());
+}
+
+// y += factor x
+inline void add_multiple(double factor, const double* x, Index size, double* y) {
+  row_blocks().add(&x, 1, static_cast<std::size_t>(size), &factor, y);
+}
+inline void add_multiple(double factor, const Column& x, Column& y) {
+  add_multiple(factor, x.data(), x.size(), y.data());
+}
+
+inline double largest_entry(const Column& v) { return v.size() > 0 ? v.cwiseAbs().maxCoeff() : 0; }
+
+// |v|, also where its square is out of range.
+inline double length_of(const Column& v) {
+  const double square = inner(v, v);
+  if (std::isnormal(square)) return std::sqrt(square);
+  const double unit = largest_entry(v);
+  return unit > 0 ? unit * std::sqrt(inner(v / unit, v / unit)) : 0;
+}
+
+// A symmetric matrix is stored as the rows of its lower triangle.
+inline Index packed_size(Index d) { return d * (d + 1) / 2; }
+inline Index packed_at(Index i, Index j) { return i < j ? packed_size(j) + i : packed_size(i) + j; }
+
+inline Column packed_diagonal(const Column& matrix, Index d) {
+  Column diagonal(d);
+  for (Index j = 0; j < d; ++j) diagonal[j] = matrix[packed_at(j, j)];
+  return diagonal;
+}
+
+// A <- diag(s) A diag(s)
+inline void scale_packed(Column& matrix, const Column& s) {
+  for (Index i = 0; i < s.size(); ++i) {
+    auto row = matrix.segment(packed_size(i), i + 1);
+    row = (row * s[i]).cwiseProduct(s.head(i + 1));
+  }
+}
+
+}  // namespace starling::descent

@@ -1,0 +1,56 @@
+#pragma once
+
+#include <cstdint>
+#include <stdexcept>
+#include <vector>
+
+#include "consensus/descent/columns.h"
+#include "consensus/program/context.h"
+
+namespace starling::descent {
+
+// A sum has failed its check, and no node uses it.
+class WrongSum : public std::runtime_error {
+  using std::runtime_error::runtime_error;
+};
+
+// The sum of the words of all nodes modulo 2^64. With keys, only masked words leave a node.
+//
+// Each node appends a linear checksum of its words, so the sum of the checksums must be the
+// checksum of the sum.
+//
+// Requires  an algorithm whose entry has `sums`. All nodes pass equally many words.
+// Errors    WrongSum.
+template <class Real>
+Task<std::vector<std::uint64_t>> sum_words(Context<Real>& self, std::vector<std::uint64_t> words);
+
+// Values that share one power of two.
+struct Summand {
+  Column values;        // of this node, and then the sum
+  double exponent = 6;  // the next sum is expected below 2^exponent
+};
+
+struct SumOutcome {
+  bool finite = true;       // false: some node had a value that is not, and there is no sum
+  bool same_digest = true;  // on all nodes
+};
+
+// Replaces the values of each part by their sum over the nodes, with the same bits on all of them.
+//
+// Values travel as multiples of 2^(exponent - 62). Beside them travels the sum of the nodes' orders
+// of magnitude, which sets the next exponent. If the values did not fit, or kept fewer than 46 bits
+// below that sum, the nodes add them a second time. A value other than 0 is never rounded to 0.
+//
+// digest    of something that should be equal on all nodes
+// Errors    WrongSum.
+template <class Real>
+Task<SumOutcome> exact_sum(Context<Real>& self, const std::vector<Summand*>& parts,
+                           std::uint64_t digest = 0);
+
+// The words that exact_sum() sends for this number of values in this number of parts.
+std::uint64_t words_of_sum(std::uint64_t values, std::uint64_t parts);
+
+// A hash of the bits.
+std::uint64_t digest_of_values(const Column& values);
+
+}  // namespace starling::descent

@@ -1,0 +1,187 @@
+#include "consensus/descent/global_objective.h"
+
+#include <limits>
+
+#include "consensus/objectives/rows.h"
+
+namespace starling::descent {
+
+namespace {
+
+// The mean of each column, or of its squares.
+Column column_means(const starling_data& data, bool squares) {
+  const DataRows rows(&data, "lbfgs");
+  Column sums = Column::Zero(static_cast<Index>(rows.columns()));
+  for (std::uint64_t row = 0; row < rows.count(); ++row)
+    rows.for_each(row, [&](std::uint64_t j, double a) {
+      sums[static_cast<Index>(j)] += squares ? a * a : a;
+    });
+  return sums / static_cast<double>(rows.count());
+}
+
+double unit_of(double diagonal) {
+  return std::ldexp(1.0, -std::max(std::ilogb(diagonal), -900) / 2);
+}
+
+}  // namespace
+
+template <class Real>
+GlobalObjective<Real>::GlobalObjective(Context<Real>& self)
+    : self_(self),
+      problem_(self.parameters(), self.data(), static_cast<Index>(self.dimension()),
+               sizeof(Real) == sizeof(float) ? Precision::float32 : Precision::float64) {
+  Fit& fit = self.fit();
+  fit.keep("exponent.value", value_.exponent);
+  fit.keep("exponent.gradient", gradient_.exponent);
+  fit.keep("exponent.hessian", hessian_.exponent);
+  fit.keep("exponent.basis_gradient", basis_gradient_.exponent);
+  fit.keep("units", units_);
+  fit.keep("first_size", first_size_);
+}
+
+template <class Real>
+Task<Iterate> GlobalObjective<Real>::start(Order order) {
+  auto& model = self_.state("x");
+  Iterate point;
+  point.x = problem_.feasible(model.template cast<double>());
+  const bool same = co_await evaluate(point, order);
+  if (!same) {
+    Summand mean;
+    mean.values = self_.share() * point.x;
+    const std::vector<Summand*> parts(1, &mean);
+    const SumOutcome outcome = co_await exact_sum(self_, parts);
+    if (!outcome.finite) co_return std::move(point);
+    const Column x = problem_.feasible(mean.values);
+    point = co_await at(x, order);
+  }
+  first_size_ = point.size;
+  co_return std::move(point);
+}
+
+template <class Real>
+Task<Iterate> GlobalObjective<Real>::at(const Column& x, Order order) {
+  auto& self = self_;
+  Iterate point;
+  point.x = x;
+  const bool same = co_await evaluate(point, order);
+  if (!same)
+    throw WrongSum("the nodes have computed different models in step " +
+                   std::to_string(self.step()) + "; use the same version of Starling on all hosts");
+  co_return std::move(point);
+}
+
+// pi_i f_i with its derivatives.
+template <class Real>
+Task<bool> GlobalObjective<Real>::evaluate_locally(Iterate& own, Order order) {
+  auto& d = problem_.dimension;
+  Column square(order == Order::hessian ? d * d : 0);
+  own.gradient.resize(d);
+  starling_derivatives wanted = {own.x.data(), nullptr, &own.value, own.gradient.data(), nullptr};
+  if (has_basis()) {
+    co_await self_.derivatives(wanted);
+    own.basis_gradient.resize(d);
+    wanted.basis = basis_->data();
+    wanted.gradient = own.basis_gradient.data();
+  }
+  if (order == Order::hessian) wanted.hessian = square.data();
+  co_await self_.derivatives(wanted);
+  const double share = self_.share();
+  own.value *= share;
+  own.gradient *= share;
+  own.basis_gradient *= share;
+  own.hessian.resize(order == Order::hessian ? packed_size(d) : 0);
+  for (Index i = 0; order == Order::hessian && i < d; ++i)
+    own.hessian.segment(packed_size(i), i + 1) = share * square.segment(i * d, i + 1);
+  co_return true;
+}
+
+// Returns whether all nodes have evaluated the same x.
+template <class Real>
+Task<bool> GlobalObjective<Real>::evaluate(Iterate& point, Order order) {
+  auto& x = point.x;
+  constexpr int kMostSums = 8;  // each one reaches 2^56 further down the diagonal
+  Iterate own;
+  own.x = x;
+  co_await evaluate_locally(own, order);
+  std::vector<Summand*> parts;
+  parts.push_back(&value_);
+  parts.push_back(&gradient_);
+  if (order == Order::hessian) parts.push_back(&hessian_);
+  if (has_basis()) parts.push_back(&basis_gradient_);
+  const bool plain_hessian = order == Order::hessian && !has_basis();
+  for (int sums = 1;; ++sums) {
+    value_.values = Eigen::Vector2d(own.value, std::abs(own.value));
+    gradient_.values = own.gradient;
+    hessian_.values = own.hessian;
+    basis_gradient_.values = own.basis_gradient;
+    if (units_.size() > 0) gradient_.values.array() *= units_.array();
+    if (plain_hessian) scale_packed(hessian_.values, units_);
+    const SumOutcome outcome = co_await exact_sum(self_, parts, digest_of_values(x));
+    point.value = std::numeric_limits<double>::infinity();
+    if (!outcome.finite || !outcome.same_digest) co_return outcome.same_digest;
+    point.value = value_.values[0];
+    point.size = value_.values[1];
+    point.gradient.swap(gradient_.values);
+    point.hessian.swap(hessian_.values);
+    point.basis_gradient.swap(basis_gradient_.values);
+    if (units_.size() > 0) point.gradient.array() /= units_.array();
+    if (plain_hessian) scale_packed(point.hessian, units_.cwiseInverse());
+    if (!plain_hessian || update_units(point.hessian) || sums == kMostSums) co_return true;
+  }
+}
+
+// Returns whether the old units have left enough digits to each row of the Hessian.
+template <class Real>
+bool GlobalObjective<Real>::update_units(const Column& hessian) {
+  constexpr double kWidestRange = 0x1p12;
+  if (units_.size() == 0) units_ = Column::Ones(problem_.dimension);
+  double least = std::numeric_limits<double>::infinity(), most = 0;
+  for (Index j = 0; j < units_.size(); ++j) {
+    const double entry = std::abs(hessian[packed_at(j, j)]);
+    if (entry == 0) continue;
+    least = std::min(least, entry * units_[j] * units_[j]);
+    most = std::max(most, entry * units_[j] * units_[j]);
+    units_[j] = unit_of(entry);
+  }
+  hessian_.exponent = Summand().exponent + 2;
+  return most <= kWidestRange * least;
+}
+
+// With an intercept, the columns already have a mean square of 1, penalty included.
+template <class Real>
+Task<ColumnScales> GlobalObjective<Real>::column_scales() {
+  auto& problem = problem_;
+  const starling_data data = self_.data();
+  const bool intercept = data.penalty != nullptr;
+  ColumnScales scales;
+  scales.diagonal = Column::Ones(problem.dimension);
+  if (!problem.linear || (intercept && !data.column)) co_return scales;
+  Summand sum;
+  sum.values = column_means(data, !intercept);
+  if (!intercept)
+    sum.values = (sum.values.array() + problem.l2).sqrt();  // a root needs half the bits
+  sum.values *= self_.share();
+  const std::vector<Summand*> parts(1, &sum);
+  const SumOutcome outcome = co_await exact_sum(self_, parts);
+  if (!outcome.finite) co_return scales;
+  const Index columns = sum.values.size() - intercept;
+  for (Index k = 0; k < columns * problem.outputs; ++k)
+    if (const double mean = sum.values[k / problem.outputs]; mean != 0)
+      scales.diagonal[k] = intercept ? std::max(1 - mean * mean, 0.5) : mean * mean;
+  if (intercept)
+    scales.means = sum.values.head(columns);
+  else
+    units_ = scales.diagonal.unaryExpr(&unit_of);
+  co_return scales;
+}
+
+// Cancellation inside f can cost many digits, and near f = 0 all of them.
+template <class Real>
+double GlobalObjective<Real>::noise(const Iterate& here) const {
+  return problem_.by_precision(1e-7, 1e-4) * here.size + 4 * problem_.epsilon() * first_size_;
+}
+
+template class GlobalObjective<float>;
+template class GlobalObjective<double>;
+
+}  // namespace starling::descent

@@ -1,0 +1,53 @@
+#pragma once
+
+#include "consensus/descent/exact_sum.h"
+#include "consensus/descent/problem.h"
+
+namespace starling::descent {
+
+enum class Order { gradient, hessian };
+
+// f = sum_i pi_i f_i as if one machine had all the data. An evaluation costs one exact sum.
+//
+// Errors    WrongSum, also if the nodes evaluate different points.
+template <class Real>
+class GlobalObjective {
+ public:
+  explicit GlobalObjective(Context<Real>& self);
+  GlobalObjective(const GlobalObjective&) = delete;
+  GlobalObjective& operator=(const GlobalObjective&) = delete;
+
+  const Problem& problem() const { return problem_; }
+
+  // At the model of the nodes. After a change of members their models may differ; then at the mean.
+  Task<Iterate> start(Order order);
+  Task<Iterate> at(const Column& x, Order order);
+
+  // From now on, Hessians come in this basis (starling_derivatives). It must outlive this object,
+  // and counts as long as it is not empty.
+  void use_basis(const Column& basis) { basis_ = &basis; }
+
+  // One sum if f is a linear model whose columns have their own units, or are sparse and therefore
+  // not centered. Otherwise the identity, without a sum.
+  Task<ColumnScales> column_scales();
+
+  // How far the values of two points can differ by rounding alone.
+  double noise(const Iterate& here) const;
+
+ private:
+  Task<bool> evaluate_locally(Iterate& own, Order order);
+  Task<bool> evaluate(Iterate& point, Order order);
+  bool update_units(const Column& hessian);
+  bool has_basis() const { return basis_ && basis_->size() > 0; }
+
+  Context<Real>& self_;
+  const Problem problem_;
+  const Column* basis_ = nullptr;
+  Summand value_, gradient_, hessian_, basis_gradient_;
+  // Powers of two that bring the diagonal of the Hessian near 1. Gradient and Hessian travel in
+  // these units, so that small columns keep their digits. Empty: 1.
+  Column units_;
+  double first_size_ = 0;
+};
+
+}  // namespace starling::descent

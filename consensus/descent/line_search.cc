@@ -1,0 +1,113 @@
+#include "consensus/descent/line_search.h"
+
+#include <algorithm>
+#include <optional>
+
+namespace starling::descent {
+
+namespace {
+
+// F along the segment from x to a trial point.
+struct Segment {
+  double first_slope = 0, last_slope = 0, change = INFINITY;
+
+  bool descends() const { return change <= 1e-4 * first_slope; }
+  bool steep() const { return last_slope < 0.9 * first_slope; }
+  bool overshoots() const { return last_slope > -0.8 * first_slope; }
+  bool curves() const { return std::isfinite(change) && last_slope > first_slope; }
+  // The minimum of a parabola, as a multiple of the segment.
+  double minimum_by_slopes() const { return first_slope / (first_slope - last_slope); }
+  double minimum_by_values() const { return first_slope / (2 * (first_slope - change)); }
+};
+
+// The step lengths between one that is too short and one that is too long.
+class Bracket {
+ public:
+  explicit Bracket(double first) : length_(first) {}
+  double length() const { return length_; }
+  bool open() const { return too_long_ == 0; }
+
+  void lengthen(double factor) {
+    too_short_ = length_;
+    length_ = open() ? length_ * std::clamp(factor, 2.0, 100.0) : middle();
+  }
+  // After three failures the scale is far off, and the cuts become larger.
+  void shorten(double factor) {
+    too_long_ = length_;
+    factor = ++cuts_ > 3 ? std::clamp(factor, 1e-3, 0.1) : std::clamp(factor, 0.1, 0.5);
+    length_ = too_short_ > 0 ? middle() : length_ * factor;
+  }
+
+ private:
+  double middle() const { return std::sqrt(too_short_) * std::sqrt(too_long_); }
+  double length_, too_short_ = 0, too_long_ = 0;
+  int cuts_ = 0;
+};
+
+// The loss of a linear model cannot fall below 0, whatever an almost flat Hessian promises.
+double first_length(const Problem& problem, const Iterate& here, const Direction& direction) {
+  const double most = 10 * (here.value + problem.penalty(here.x));
+  return problem.linear && direction.decrement > most ? most / direction.decrement : 1;
+}
+
+}  // namespace
+
+template <class Real>
+Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direction, Order order,
+                       Acceptance acceptance) {
+  auto& problem = f.problem();
+  constexpr int kMostTrials = 40;
+  const bool wolfe = acceptance == Acceptance::wolfe;
+  Bracket bracket(first_length(problem, here, direction));
+  std::optional<Iterate> found;
+  double suggested = 0;
+  for (int trial = 0; trial < kMostTrials; ++trial) {
+    const Column unrounded = direction.from(here.x, bracket.length());
+    const bool at_bound =
+        !problem.smooth() && unrounded != here.x + bracket.length() * direction.step;
+    const Column x = problem.feasible(unrounded), s = x - here.x;
+    if (x == here.x) {
+      if (!wolfe || !bracket.open()) break;
+      bracket.lengthen(10);
+      continue;
+    }
+    const double penalty = problem.penalty_change(here.x, x);
+    Segment segment;
+    segment.first_slope = inner(here.gradient, s) + penalty;
+    Iterate there;
+    there.value = INFINITY;
+    if (segment.first_slope < 0 && std::isfinite(segment.first_slope))
+      there = co_await f.at(x, order);
+    if (!std::isfinite(there.value)) {
+      bracket.shorten(0.3);
+      continue;
+    }
+    segment.change = there.value - here.value + penalty;
+    segment.last_slope = inner(there.gradient, s) + penalty;
+    if (suggested == 0 && segment.curves())
+      suggested = bracket.length() * segment.minimum_by_slopes();
+    const bool level = segment.change <= f.noise(here) && !segment.overshoots();
+    if (!segment.descends() && !level) {
+      bracket.shorten(segment.minimum_by_values());
+      continue;
+    }
+    const bool long_enough = !segment.steep() || at_bound;
+    if (segment.descends() || long_enough) found = std::move(there);
+    if (long_enough || !wolfe) break;
+    bracket.lengthen(segment.curves() ? segment.minimum_by_slopes() : 4);
+  }
+  if (found) {
+    if (order == Order::gradient) found->hessian.swap(here.hessian);
+    here = std::move(*found);
+  } else if (!direction.scaled && suggested > 0) {
+    direction.step *= suggested;
+    direction.decrement *= suggested;
+    direction.scaled = true;
+  }
+  co_return found.has_value();
+}
+
+template Task<bool> line_search(GlobalObjective<float>&, Iterate&, Direction&, Order, Acceptance);
+template Task<bool> line_search(GlobalObjective<double>&, Iterate&, Direction&, Order, Acceptance);
+
+}  // namespace starling::descent

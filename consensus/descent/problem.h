@@ -1,0 +1,77 @@
+#pragma once
+
+#include "consensus/descent/columns.h"
+#include "consensus/objectives/starling_objective.h"
+#include "consensus/program/fit.h"
+#include "consensus/program/run_parameters.h"
+
+namespace starling::descent {
+
+// The smooth part f of the global objective at x.
+struct Iterate {
+  Column x, gradient;
+  double value = 0;       // infinite where f or a derivative is not finite
+  double size = 0;        // sum_i pi_i |f_i|, on which the rounding error of the value depends
+  Column hessian;         // packed; with a basis B, of B^T H B
+  Column basis_gradient;  // B^T gradient
+
+  void keep_in(Fit& fit);
+};
+
+// Where a method wants to go from an iterate.
+struct Direction {
+  Column step;
+  Column lower, upper;     // trial points are projected into this box; empty: there is none
+  double decrement = 0;    // -gradient . step: about twice the distance of the value to its minimum
+  double rounding = 0;     // the decrement that rounding x can cause
+  bool scaled = true;      // false: no curvature is known yet, so the length is a guess
+  Index undetermined = 0;  // directions that were left out, because f does not curve along them
+  bool ill_conditioned = false;  // the decrement may be far too small
+
+  Column from(const Column& x, double length) const;
+};
+
+// A guess of the Hessian from the columns of a linear model, as if they did not correlate.
+struct ColumnScales {
+  Column diagonal;  // of the centered columns, for each parameter
+  Column means;     // of the columns before the intercept; empty: 0
+
+  Column solve(Column v) const;  // the inverse of the guess times v
+};
+
+// What all nodes know about the problem without asking each other:
+//
+//   minimize  f(x) + sum_k l1_k |x_k|   with  lower_k <= x_k <= upper_k
+//
+// A linear model with an intercept scales its columns inside. The terms here undo that, so that
+// they apply to the user's coefficients. The intercept has none.
+struct Problem : FitSettings {
+  Problem(const RunParameters& parameters, const starling_data& data, Index size, Precision type);
+
+  Index dimension, outputs = 1;
+  Precision precision;
+  bool costly_hessian;      // it takes longer than a further sum between sites
+  Column l1, lower, upper;  // empty for a smooth problem
+
+  bool smooth() const { return l1.size() == 0; }
+  // The first number for float64, the second for float32.
+  double by_precision(double wide, double narrow) const {
+    return precision == Precision::float64 ? wide : narrow;
+  }
+  double epsilon() const { return by_precision(0x1p-52, 0x1p-23); }
+
+  // The nearest x within the bounds that the model can hold.
+  Column feasible(Column x) const;
+  double penalty(const Column& x) const { return smooth() ? 0 : inner(l1, x.cwiseAbs()); }
+  double penalty_change(const Column& from, const Column& to) const {
+    return smooth() ? 0 : inner(l1, to.cwiseAbs() - from.cwiseAbs());
+  }
+  // The shortest subgradient of the whole objective. It is 0 at the optimum.
+  Column subgradient(const Column& x, const Column& gradient) const;
+  // The interval around x_k in which the objective is smooth, on the side away from `slope` at 0.
+  std::pair<double, double> smooth_range(Index k, double x, double slope) const;
+  // Direction::rounding for a Hessian with this diagonal.
+  double rounding(const Column& x, const Column& diagonal) const;
+};
+
+}  // namespace starling::descent

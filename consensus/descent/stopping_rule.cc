@@ -1,0 +1,175 @@
+#include "consensus/descent/stopping_rule.h"
+
+#include <algorithm>
+#include <cstdio>
+
+namespace starling::descent {
+
+namespace {
+
+// Toward an optimum at infinity, each step of Newton's method divides the decrement by e.
+constexpr double kLinearSteps = 6, kSeparatedLoss = 1e-10;
+constexpr const char* kSeparated =
+    "no finite optimum: some columns separate the classes, so their coefficients would grow "
+    "without limit; set shared.objective.l2 > 0";
+
+std::string two_digits(double value) {
+  char text[32];
+  std::snprintf(text, sizeof text, "%.2g", value);
+  return text;
+}
+
+}  // namespace
+
+StoppingRule::StoppingRule(const Problem& problem, Fit& fit, Order order)
+    : problem_(problem), fit_(fit), newton_(order == Order::hessian) {
+  fit.keep("stop.value", fit.value);
+  fit.keep("stop.gradient_norm", fit.gradient_norm);
+  fit.keep("stop.first_x", first_x_);
+  fit.keep("stop.largest_x", largest_x_);
+  fit.keep("stop.first_value", first_value_);
+  fit.keep("stop.largest_norm", largest_norm_);
+  fit.keep("stop.least_value", least_value_);
+  fit.keep("stop.least_norm", least_norm_);
+  fit.keep("stop.last_decrement", last_decrement_);
+  fit.keep("stop.rate", rate_);
+  fit.keep("stop.close", close_);
+  fit.keep("stop.idle", idle_);
+  fit.keep("stop.linear", linear_);
+}
+
+void StoppingRule::observe(const Iterate& here, const Direction& next) {
+  const double value = fit_.value = here.value + problem_.penalty(here.x);
+  const double norm = fit_.gradient_norm = length_of(problem_.subgradient(here.x, here.gradient));
+  if (first_x_.size() == 0) {
+    first_x_ = largest_x_ = here.x;
+    first_value_ = value;
+    least_value_ = least_norm_ = INFINITY;
+  }
+  largest_x_ = largest_x_.cwiseMax(here.x.cwiseAbs());
+  largest_norm_ = std::max(largest_norm_, norm);
+  ++idle_;
+  if (value < least_value_ - 16 * problem_.epsilon() * size(here)) {
+    least_value_ = value;
+    idle_ = 0;
+  }
+  if (norm < 0.9 * least_norm_) {
+    least_norm_ = norm;
+    idle_ = 0;
+  }
+  rate_ = last_decrement_ > 0 ? next.decrement / last_decrement_ : 1;
+  linear_ = newton_ && rate_ > 0.2 && rate_ < 0.6 ? linear_ + 1 : 0;
+  last_decrement_ = next.decrement;
+}
+
+// A general function may have its optimum at x = 0 with F = 0, where nothing is small in relation.
+bool StoppingRule::negligible(const Direction& direction) const {
+  if (!direction.scaled) return false;
+  const double part =
+      problem_.stop.names_target() ? 2 * problem_.epsilon() : problem_.by_precision(1e-12, 1e-6);
+  return direction.decrement <= direction.rounding ||
+         (!problem_.linear && (direction.step.array().abs() <= part * largest_x_.array()).all());
+}
+
+// At a kink the steps become short, too, but the gradient stays large. A fit that begins at the
+// optimum has no larger gradient to compare with.
+bool StoppingRule::gradient_has_fallen(const Iterate& here) const {
+  const double little = problem_.by_precision(1e-6, 1e-3);
+  return problem_.linear || fit_.gradient_norm <= 1e-2 * largest_norm_ ||
+         first_value_ - fit_.value <= little * size(here) ||
+         length_of(here.x - first_x_) <= little * length_of(here.x);
+}
+
+// Small units make every gradient small. So the target must also hold in units of the residual,
+// and for the decrement in units of F.
+bool StoppingRule::meets_gradient_norm(const Iterate& here, const Direction& next) const {
+  const double target = problem_.stop.gradient_norm;
+  if (!(fit_.gradient_norm <= target)) return false;
+  if (!problem_.linear || negligible(next)) return true;
+  return next.decrement <= target * size(here) &&
+         (problem_.classifies || fit_.gradient_norm <= target * std::sqrt(2 * size(here)));
+}
+
+bool StoppingRule::may_separate() const {
+  return problem_.classifies && problem_.l2 == 0 && largest_entry(problem_.l1) == 0;
+}
+
+bool StoppingRule::near_optimum(const Iterate& here, const Direction& direction) const {
+  const double explained =
+      std::max(problem_.by_precision(1e-10, 1e-5) * size(here), 100 * direction.rounding);
+  return direction.scaled && (direction.decrement <= explained || negligible(direction)) &&
+         gradient_has_fallen(here);
+}
+
+bool StoppingRule::in_last_steps(const Iterate& here, const Direction& direction) const {
+  return problem_.linear && rate_ < 1e-2 &&
+         direction.decrement <= (problem_.costly_hessian ? 1e-4 : 1e-10) * size(here);
+}
+
+void StoppingRule::converge(const Direction& direction, std::string note) {
+  fit_.verdict = Fit::Verdict::converged;
+  fit_.note = std::move(note);
+  if (direction.ill_conditioned && fit_.note != kSeparated)
+    fit_.note =
+        "the problem is too ill-conditioned for lbfgs, so coefficients may be far from the "
+        "optimum; use \"newton\", or a larger shared.objective.l2";
+  if (direction.undetermined == 0) return;
+  fit_.note += (fit_.note.empty() ? "" : "; ") + std::string("the optimum is not unique in ") +
+               std::to_string(direction.undetermined) +
+               (direction.undetermined > 1 ? " directions" : " direction") +
+               ": columns are collinear, or the problem is too ill-conditioned; leave columns out, "
+               "or set shared.objective.l2 > 0";
+}
+
+void StoppingRule::judge(Iterate& here, const Direction& next) {
+  if (!std::isfinite(here.value)) {
+    fit_.verdict = Fit::Verdict::failed;
+    fit_.note =
+        "on some node, the objective or a derivative is not finite at the start; use another start "
+        "value, or smaller units";
+    return;
+  }
+  observe(here, next);
+  if (may_separate()) {
+    // Only further steps tell whether a linear rate lasts.
+    const bool escapes = linear_ >= kLinearSteps && next.decrement <= kSeparatedLoss;
+    if (escapes || here.value <= kSeparatedLoss) return converge(next, kSeparated);
+    if (linear_ >= 2) return;
+  }
+  if (meets_gradient_norm(here, next)) return converge(next);
+
+  // A general function may contain a large constant. The loss of a classifier has no unit.
+  double scale = problem_.linear ? size(here) : std::min(size(here), first_value_ - fit_.value);
+  if (problem_.classifies) scale = 1;
+  const double ratio =
+      newton_ ? problem_.by_precision(1e-18, 1e-11) : problem_.by_precision(1e-13, 1e-10);
+  const bool own_target = !problem_.stop.names_target();
+  const bool small = own_target && next.scaled && next.decrement <= ratio * scale;
+  close_ = (small || negligible(next)) && gradient_has_fallen(here) ? close_ + 1 : 0;
+  if (own_target && close_ >= (newton_ ? 1 : 3)) {
+    if (newton_ && problem_.linear) here.x = problem_.feasible(next.from(here.x, 1));
+    converge(next);
+  } else if (close_ >= 3 || idle_ >= (newton_ ? 4 : 100)) {
+    give_up(here, next);
+  }
+}
+
+void StoppingRule::give_up(const Iterate& here, const Direction& tried) {
+  const std::string norm = "gradient norm " + two_digits(fit_.gradient_norm);
+  if (near_optimum(here, tried)) {
+    const bool missed =
+        problem_.stop.names_target() && fit_.gradient_norm > problem_.stop.gradient_norm;
+    return converge(tried, missed ? "the fit is as precise as rounding allows (" + norm +
+                                        "); the target of shared.stop is smaller"
+                                  : "");
+  }
+  fit_.verdict = Fit::Verdict::failed;
+  fit_.note =
+      "no step lowers the objective, but this is no optimum (" + norm + "): " +
+      (problem_.linear
+           ? "the problem is too ill-conditioned; leave columns out, or set shared.objective.l2 > 0"
+           : "the function must be smooth, bounded below and free of noise, and the gradient must "
+             "belong to its value");
+}
+
+}  // namespace starling::descent

@@ -1,0 +1,109 @@
+#include "consensus/execution/sum_method.h"
+
+#include <algorithm>
+#include <bit>
+
+#include "consensus/descent/curvature_pairs.h"
+#include "consensus/descent/exact_sum.h"
+#include "consensus/objectives/rows.h"
+
+namespace starling::execution {
+
+namespace {
+
+// Typical counts on real tables, and the products per second of one core.
+constexpr double kNewtonSums = 10, kLbfgsSums = 150;
+constexpr double kGradientRate = 2e9, kHessianRate = 1.6e10, kCholeskyRate = 4e9;
+constexpr double kSparseSlowdown = 16;
+
+// Newton's method is more precise and its count more certain, which is worth this time.
+constexpr double kNewtonBonusSeconds = 1;
+constexpr double kMostAutomaticBytes = 1 << 30;
+
+// Rounded up to a power of two, because the other nodes learn this number.
+std::uint64_t rough_work(double products) {
+  return std::bit_ceil(static_cast<std::uint64_t>(std::min(products, 0x1p60)));
+}
+
+AlgorithmChoice choose_by_size(const ProblemSize& size, const std::vector<MixPlan>& plans) {
+  const std::string full = "full gradients; ";
+  if (size.hessian_work >= ProblemSize::kNoHessian) return {"lbfgs", full + "no Hessian"};
+  const std::string hessian =
+      full + "a Hessian of " + std::to_string(size.dimension) + " parameters ";
+  const SumCosts newton = predict_sums(*find_algorithm("newton"), size, plans);
+  if (newton.memory_bytes > kMostAutomaticBytes)
+    return {"lbfgs", hessian + "needs too much memory"};
+  if (newton.seconds >
+      predict_sums(*find_algorithm("lbfgs"), size, plans).seconds + kNewtonBonusSeconds)
+    return {"lbfgs", hessian + "costs more time than it saves"};
+  return {"newton", hessian + "saves time"};
+}
+
+}  // namespace
+
+void require_hessian(const Settings& settings, const Objective& objective) {
+  if (find_algorithm(settings.algorithm.kind)->sums != AlgorithmEntry::Sums::hessians) return;
+  const std::string key = "shared.algorithm.kind = \"" + settings.algorithm.kind + "\": ";
+  if (!objective.has_hessian())
+    throw SettingsError(key + "this objective has no Hessian; use \"lbfgs\"");
+  if (objective.dimension() > kMostNewtonParameters)
+    throw SettingsError(key + "a Hessian of " + std::to_string(objective.dimension()) +
+                        " parameters is too large, the limit is " +
+                        std::to_string(kMostNewtonParameters) + "; use \"lbfgs\"");
+}
+
+ProblemSize size_of(const Objective& objective) {
+  const starling_data& data = objective.data();
+  const auto d = static_cast<double>(objective.dimension());
+  double gradient = d, hessian = d * d;
+  if (data.rows > 0) {
+    const auto rows = static_cast<double>(data.rows), columns = static_cast<double>(data.columns);
+    const double outputs = std::max(d / columns, 1.0),
+                 entries = static_cast<double>(stored_values(data)) / rows;
+    gradient = 2 * rows * entries * outputs;
+    hessian = rows * outputs * (outputs + 1) / 4 *
+              std::min(columns * columns, kSparseSlowdown * entries * entries);
+  }
+  return {objective.dimension(), rough_work(gradient),
+          objective.has_hessian() ? rough_work(hessian) : ProblemSize::kNoHessian};
+}
+
+SumCosts predict_sums(const AlgorithmEntry& method, const ProblemSize& size,
+                      const std::vector<MixPlan>& plans) {
+  const bool newton = method.sums == AlgorithmEntry::Sums::hessians;
+  const auto d = static_cast<double>(size.dimension);
+  const double pairs = 2 * d * static_cast<double>(CurvaturePairs::capacity(size.dimension));
+  const auto values =
+      static_cast<std::uint64_t>(std::min(2 + d + (newton ? d * (d + 1) / 2 : 0), 0x1p56));
+  SumCosts costs;
+  costs.words = words_of_sum(values, newton ? 3 : 2);
+  costs.plan = fastest_sum(plans, costs.words);
+  const SumRoute& route = *costs.plan.sum;
+  const double step =
+      newton ? static_cast<double>(size.hessian_work) / kHessianRate + d * d * d / 6 / kCholeskyRate
+             : 2 * pairs / kGradientRate;
+  costs.sums = newton ? kNewtonSums : kLbfgsSums;
+  costs.seconds = costs.sums * (static_cast<double>(size.gradient_work) / kGradientRate + step +
+                                sum_seconds(route, costs.words));
+  // The buffers of two sums exist at the same time. A schedule has one for each round.
+  const int buffers = 2 * (route.kind == SumRoute::Kind::schedule ? route.steps + 1 : 2);
+  costs.memory_bytes = sizeof(double) * (newton ? 3 * d * d : pairs) +
+                       buffers * static_cast<double>(route.bytes(costs.words));
+  return costs;
+}
+
+void plan_sums(const Settings& settings, RunParameters& parameters) {
+  const std::vector<MixPlan> plans = sum_plans(parameters, settings.mixing.acceleration);
+  if (plans.empty())
+    throw SettingsError(
+        "shared.topology: the rounds of this graph reach no exact sum, which newton and lbfgs "
+        "need; use an undirected graph or \"base_graph\"");
+  const ProblemSize& size = parameters.constants.size;
+  if (settings.algorithm.by_size) parameters.algorithm = choose_by_size(size, plans);
+  parameters.mix = predict_sums(*find_algorithm(parameters.algorithm.kind), size, plans).plan;
+  const ObjectiveEntry* objective = find_objective(settings.objective.kind);
+  const bool linear = objective && objective->loss_curvature > 0;
+  parameters.fit = {linear, linear && objective->classifies, settings.objective.l2, settings.stop};
+}
+
+}  // namespace starling::execution

@@ -1,0 +1,34 @@
+#pragma once
+
+#include <optional>
+
+#include "consensus/algorithms/registry.h"
+#include "consensus/mixing/sum_planner.h"
+#include "consensus/objectives/objective.h"
+
+namespace starling::execution {
+
+// Newton's method or L-BFGS, and the route of its sums, by predicted time and memory.
+
+inline constexpr std::uint64_t kMostNewtonParameters = 8192;  // a node then needs about 4 GiB
+
+// Errors    SettingsError if the algorithm needs a Hessian that is missing or too large.
+void require_hessian(const Settings& settings, const Objective& objective);
+
+ProblemSize size_of(const Objective& objective);
+
+// What one of the two methods is expected to cost on the slowest node.
+struct SumCosts {
+  MixPlan plan;             // of the fastest route
+  std::uint64_t words = 0;  // of one sum
+  double sums = 0, seconds = 0, memory_bytes = 0;
+};
+SumCosts predict_sums(const AlgorithmEntry& method, const ProblemSize& size,
+                      const std::vector<MixPlan>& plans);
+
+// Sets algorithm, mix and fit of the parameters, from their graph and their constants.
+//
+// Errors    SettingsError if the graph has no exact sum.
+void plan_sums(const Settings& settings, RunParameters& parameters);
+
+}  // namespace starling::execution

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <Eigen/Core>
+#include <cstdint>
+#include <functional>
+#include <limits>
+#include <map>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "consensus/program/snapshot.h"
+
+namespace starling::program {
+
+// What an algorithm on exact sums shares with its executor. All nodes hold the same values.
+class Fit {
+ public:
+  enum class Verdict { running, converged, failed };
+  Verdict verdict = Verdict::running;
+  std::string note;  // why it has failed, or what the user must know about the result
+  double value = std::numeric_limits<double>::quiet_NaN();  // of the global objective at x
+  double gradient_norm = -1;
+  std::uint64_t sums = 0;  // in this view
+
+  // Makes a variable of the program part of every snapshot, in double whatever the precision of
+  // the run. After restore(), the variable first receives its saved value.
+  //
+  // Requires  the variable lives as long as the program.
+  void keep(const std::string& name, Eigen::VectorXd& values);
+  void keep(const std::string& name, double& number);
+
+  void save(Snapshot& snapshot) const;
+  // Returns false if this state was not saved by a Fit.
+  bool restore(const Snapshot::State& state);
+
+ private:
+  std::map<std::string, std::function<std::span<const double>()>> kept_;
+  std::map<std::string, Eigen::VectorXd> restored_;
+};
+
+}  // namespace starling::program
