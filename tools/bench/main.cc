@@ -20,6 +20,8 @@ constexpr const char* kUsage =
 
   kernel      the mixing kernel beside the memory bandwidth; takes options of Google Benchmark
   exchange    a gossip step beside raw TCP, OpenMPI and Gloo
+  rounds      newton over slow links, beside mudag and Newton's method around a server
+  fit         a fit on two processes beside scikit-learn       [--sparse FILE]
   schedules   changing graphs of 10^6 nodes: time and memory  [--nodes N] [--kind KIND]
   spectra     spectra of 10^6 nodes: time and memory          [--nodes N] [--kind KIND]
   hogwild     steps of several threads beside LIBLINEAR       --data FILE
@@ -35,9 +37,9 @@ example: starling-bench kernel --benchmark_filter=float/1e6
 )";
 
 // Replaces this process by a Python script, which starts programs in the folder of this one.
-int script(const char* file, int argc, char** argv) {
+int script(const char* file, int argc, char** argv, const char* python = "python3") {
   const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe");
-  std::vector<std::string> words = {"python3", std::string(STARLING_BENCH_SCRIPTS) + file, "--bin",
+  std::vector<std::string> words = {python, std::string(STARLING_BENCH_SCRIPTS) + file, "--bin",
                                     self.parent_path().string()};
   words.insert(words.end(), argv, argv + argc);
   std::vector<char*> pointers;
@@ -51,7 +53,7 @@ int script(const char* file, int argc, char** argv) {
 int refuse(const std::string& command) {
   std::fprintf(stderr,
                "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
-               "spectra hogwild gradient training slow-node slow-link waiting bounds\n",
+               "spectra hogwild gradient training slow-node slow-link waiting bounds rounds fit\n",
                command.c_str());
   return 2;
 }
@@ -82,6 +84,9 @@ int main(int argc, char** argv) try {
   if (command == "slow-node") return script("/slow_node.py", count - 1, words + 1);
   if (command == "waiting") return script("/waiting.py", count - 1, words + 1);
   if (command == "bounds") return script("/bounds.py", count - 1, words + 1);
+  // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
+  if (command == "rounds") return script("/rounds.py", count - 1, words + 1, "/usr/bin/python3");
+  if (command == "fit") return script("/fit.py", count - 1, words + 1, "/usr/bin/python3");
   return refuse(command);
 } catch (const starling::cli::UnknownOption& error) {
   return refuse(error.option);

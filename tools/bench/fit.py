@@ -1,0 +1,168 @@
+"""Times a logistic regression on two processes beside scikit-learn: `starling-bench fit`.
+
+Starling has keys. Each solver of scikit-learn gets the pooled rows, and the better of one and two
+threads. Both sides get the largest tolerance, in powers of ten, with which they come within 1e-10
+of the optimum. Starling also runs to its default target. No time includes reading the rows.
+
+Writes  a Markdown table to stdout.
+Exits   with 1 if Starling misses that accuracy.
+"""
+
+import argparse
+import itertools
+import json
+import math
+import pathlib
+import sys
+import tempfile
+import time
+import warnings
+from typing import Any
+
+import numpy as np
+import threadpoolctl
+from scipy.special import expit
+from sklearn.datasets import load_svmlight_file
+from sklearn.linear_model import LogisticRegression
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+
+from exchange_report import header  # noqa: E402 (after the path is set)
+from launcher.addresses import Keys, TcpAddresses, address_book  # noqa: E402
+from launcher.processes import Process, as_they_end, end  # noqa: E402
+from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
+
+NAME = "starling-bench fit"
+L2, ACCURACY, COLUMNS = 1e-4, 1e-10, 100
+
+
+def random_table(count: int, correlation: float) -> tuple[Any, Any]:
+    """Standard normal columns, each with this correlation to the one before."""
+    random = np.random.default_rng(1)
+    slopes = random.normal(size=COLUMNS) * 0.15
+    columns = random.normal(size=(COLUMNS, count))
+    for j in range(1, COLUMNS):
+        columns[j] = correlation * columns[j - 1] + math.sqrt(1 - correlation**2) * columns[j]
+    rows = np.ascontiguousarray(columns.T)
+    return rows, (random.uniform(size=count) < expit(rows @ slopes + 0.3)).astype(float)
+
+
+def peak_bytes(process: Process) -> int:
+    """0 once the process has ended."""
+    words = pathlib.Path(f"/proc/{process.pid}/status").read_text("utf-8").split()
+    return 1024 * int(words[words.index("VmHWM:") + 1]) if "VmHWM:" in words else 0
+
+
+def starling(programs: pathlib.Path, folder: pathlib.Path, data: str) -> dict[str, Any]:
+    """The summary of the node that finished loading last, and the peak memory of a node."""
+    book, keys = TcpAddresses(2), Keys(programs / "starling-topology", 2)
+    book.release()
+    config = f'[shared]\ntopology = {{ kind = "path", nodes = 2 }}\nobjective.l2 = {L2}\n{data}'
+    (folder / "run.toml").write_text(config + address_book(book.addresses, keys.public), "utf-8")
+    nodes: list[Process] = []
+    peak = 0
+    try:
+        for i in (1, 0):  # node 0 dials, so it starts when node 1 listens
+            log = folder / f"run/node-{i}/log.txt"
+            log.unlink(missing_ok=True)
+            node = Process([programs / "starling-node", "--config", folder / "run.toml", "--id", i,
+                            "--out", folder / "run", *keys.options(i)], nodes)
+            while node.poll() is None and not (i and log.exists() and log.stat().st_size):
+                peak = max(peak, peak_bytes(node))
+                time.sleep(0.05)
+        list(as_they_end(nodes, 60))
+        if any(node.poll() for node in nodes):
+            raise RunError("a node has failed")
+    finally:
+        end(nodes, seconds=0)
+        keys.close()
+        book.close()
+    return {**json.loads((folder / "run/node-0/summary.json").read_text("utf-8")), "peak": peak}
+
+
+def scikit_learn(rows: Any, labels: Any, solver: str, tolerance: float) -> tuple[float, float]:
+    """Seconds and objective."""
+    model = LogisticRegression(C=1 / (L2 * len(labels)), solver=solver, tol=tolerance,
+                               max_iter=2000)
+    begin = time.perf_counter()
+    model.fit(rows, labels)
+    seconds = time.perf_counter() - begin
+    scores = model.decision_function(rows)
+    loss = np.mean(np.logaddexp(0, scores) - labels * scores)
+    return seconds, loss + L2 / 2 * (model.coef_**2).sum()
+
+
+def time_solver(rows: Any, labels: Any, solver: str, optimum: float) -> tuple[float, float]:
+    """Seconds and objective at the first tolerance that is enough, or at the last one tried."""
+    # The tolerance of these two applies to the sum of the losses, not to their mean.
+    unit = len(labels) if solver in ("lbfgs", "newton-cg") else 1
+    before = math.inf
+    for exponent in range(4, 9):
+        seconds, value = scikit_learn(rows, labels, solver, unit * 10.0**-exponent)
+        if value <= optimum + ACCURACY or (solver == "lbfgs" and value == before):
+            break  # lbfgs has a second test, which no option changes
+        before = value
+    with threadpoolctl.threadpool_limits(1):
+        return min(seconds, scikit_learn(rows, labels, solver, unit * 10.0**-exponent)[0]), value
+
+
+def compare(given: argparse.Namespace, folder: pathlib.Path, title: str, data: str, rows: Any,
+            labels: Any) -> bool:
+    """Prints one row. A solver that stops short of the accuracy still counts with its time."""
+    def median_run(keys: str) -> dict[str, Any]:
+        runs = [starling(given.bin, folder, data + keys) for _ in range(3)]
+        return sorted(runs, key=lambda one: one["wall_seconds"])[1]
+
+    ours = median_run("")
+    for exponent in range(4, 9):
+        equal = median_run(f"stop.gradient_norm = 1e-{exponent}\n")
+        if equal["objective"] <= ours["objective"] + ACCURACY:
+            break
+    solvers = [s for s in given.solvers.split(",") if rows.shape[1] < 2000 or "cholesky" not in s]
+    peers = {solver: time_solver(rows, labels, solver, ours["objective"]) for solver in solvers}
+    for solver, (took, value) in peers.items():
+        print(f"{solver}: {took:.2f} s, {value - ours['objective']:.0e} above", file=sys.stderr)
+    best = min(peers, key=peers.__getitem__)
+    cells = [f"{one['wall_seconds']:.2f} s, {one['mixing']['sums']['count']} sums |"
+             f" {one['wall_seconds'] / peers[best][0]:.2f}" for one in (equal, ours)]
+    print(f"| {title} | {peers[best][0]:.2f} s, {best} | `{ours['algorithm']}` |"
+          f" {' | '.join(cells)} | {ours['peak'] / 1e6:,.0f} |", flush=True)
+    return all(ours["objective"] <= value + ACCURACY for _, value in peers.values())
+
+
+def run(words: list[str]) -> int:
+    parser = ArgumentParser(NAME, description="Times a fit on two processes beside scikit-learn.")
+    add = parser.add_argument
+    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
+    add("--rows", metavar="N", type=int, nargs="*", default=[100_000, 1_000_000],
+        help="of the random tables (default: 100000 1000000)")
+    add("--sparse", metavar="FILE", type=pathlib.Path, help="also this LIBSVM file of two classes")
+    add("--solvers", metavar="A,B", default="lbfgs,newton-cholesky,newton-cg",
+        help="of scikit-learn (default: %(default)s)")
+    given = parser.parse_args(words)
+    warnings.simplefilter("ignore")
+    blas = [f"{pool['internal_api']} {pool.get('architecture')}"
+            for pool in threadpoolctl.threadpool_info() if pool["user_api"] == "blas"]
+    print(f"{header()}; BLAS: {', '.join(blas) or 'unknown'}\n")
+    print("| rows | scikit-learn | `auto` | same accuracy | ratio | default target | ratio |"
+          " peak of a node, MB |\n|---|---|---|---|---:|---|---:|---:|")
+    right = True
+    with tempfile.TemporaryDirectory() as name:
+        folder = pathlib.Path(name)
+        for correlation, count in itertools.product((0, 0.9), given.rows):
+            rows, labels = random_table(count, correlation)
+            np.save(folder / "rows.npy", rows)
+            np.save(folder / "labels.npy", labels)
+            data = 'objective.data = "rows.npy"\nobjective.labels = "labels.npy"\n'
+            title = f"{count:,} x {COLUMNS}, correlation {correlation}"
+            right &= compare(given, folder, title, data, rows, labels)
+        if given.sparse:
+            rows, labels = load_svmlight_file(str(given.sparse))
+            data = f"objective.data = {json.dumps(str(given.sparse.absolute()))}\n"
+            title = f"{rows.shape[0]:,} x {rows.shape[1]:,}, sparse"
+            right &= compare(given, folder, title, data, rows, (labels == labels.max()) * 1.0)
+    return 0 if right else 1
+
+
+if __name__ == "__main__":
+    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))
