@@ -254,8 +254,10 @@ class Failure(ClusterCase):
     def test_after_a_wrong_call_the_users_own_files_stay_in_the_run_folder(self):
         self.assertEqual(self.run_cluster().returncode, 0)
         (self.out / "notes.txt").write_text("mine", encoding="utf-8")
+        before = {path: path.read_bytes() for path in self.out.rglob("*") if path.is_file()}
         self.run_cluster(behaviors={str(i): "exit:2:shared.seed: differs" for i in range(3)})
-        self.assertEqual([path.name for path in self.out.iterdir()], ["notes.txt"])
+        after = {path: path.read_bytes() for path in self.out.rglob("*") if path.is_file()}
+        self.assertEqual(after, before)
 
 
 class Signals(ClusterCase):

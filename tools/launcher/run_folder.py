@@ -5,11 +5,14 @@ import os
 import pathlib
 import re
 import tomllib
+from collections.abc import Callable
 
 from launcher.addresses import address_book
 from launcher.processes import output_of
 from launcher.project import RunError, UsageError
+from launcher.set_aside import SetAside
 
+Remove = Callable[[pathlib.Path], None]
 FILES = (
     "config.toml", "summary.json", "report.html", "topology.edges", "graph.svg", "launch.json",
 )
@@ -103,7 +106,7 @@ class RunFolder:
 
     Of an earlier run in it, we remove what a run writes: its models must not be taken for results
     of this run. Checkpoints stay if this run writes checkpoints too, because it may resume there.
-    Other files always stay.
+    Other files always stay. If the run is refused, `discard` brings the earlier one back.
 
     Errors  UsageError if another run is using the folder, or if it has files but is no run folder.
     """
@@ -114,6 +117,12 @@ class RunFolder:
         self._new = [folder for folder in (path, *path.parents) if not folder.exists()]
         membership = config.get("shared", {}).get("membership", {})
         resumes = membership.get("checkpoint_every", 0) > 0
+        start = pathlib.Path(config.get("shared", {}).get("objective", {}).get("start", ""))
+        if start.name in NODE_FILES and start.resolve().parent.parent == path.resolve():
+            raise UsageError(
+                f"shared.objective.start: this run would replace '{start}'; choose another --out"
+            )
+        self._earlier = SetAside(path)
         try:
             path.mkdir(parents=True, exist_ok=True)
             own = [entry for entry in path.iterdir() if not entry.name.startswith(".")]
@@ -124,26 +133,26 @@ class RunFolder:
             self._lock = lock(path)
             for folder in path.glob("node-*/"):  # of nodes that somebody started by hand
                 os.close(lock(folder))
-            self._clear(keep_checkpoints=resumes)
+            self._clear(resumes, self._earlier.take)
         except OSError as error:
             raise RunError(f"--out: {error.strerror}: '{error.filename}'") from None
 
-    def _clear(self, keep_checkpoints: bool) -> None:
+    def _clear(self, keep_checkpoints: bool, remove: Remove) -> None:
         for entry in self.path.iterdir():
             if entry.name in FILES:
-                entry.unlink()
+                remove(entry)
             if entry.is_symlink() or not entry.is_dir():
                 continue
             if entry.name == "faults":
-                _remove(entry, [*entry.glob("node-*.toml"), entry / "report.json"])
+                _remove(entry, [*entry.glob("node-*.toml"), entry / "report.json"], remove)
             elif re.fullmatch(r"node-\d+", entry.name):
                 written = [entry / name for name in NODE_FILES]
                 checkpoints = entry / "checkpoints"
                 if keep_checkpoints and any(checkpoints.glob("step-*.safetensors")):
                     written.remove(entry / "config.toml")  # it explains a refused checkpoint
                 else:
-                    _remove(checkpoints, checkpoints.glob("step-*.safetensors"))
-                _remove(entry, written)
+                    _remove(checkpoints, checkpoints.glob("step-*.safetensors"), remove)
+                _remove(entry, written, remove)
 
     def write_config(
         self, text: str, addresses: list[str], public_keys: list[str] | None = None
@@ -167,16 +176,17 @@ class RunFolder:
 
     def discard(self) -> None:
         """Removes what this run wrote. A wrong call leaves no folder behind."""
-        self._clear(keep_checkpoints=True)
+        self._clear(keep_checkpoints=True, remove=pathlib.Path.unlink)
+        self._earlier.bring_back()
         for folder in self._new:
             if any(folder.iterdir()):
                 return
             folder.rmdir()
 
 
-def _remove(folder: pathlib.Path, files) -> None:
+def _remove(folder: pathlib.Path, files, remove: Remove) -> None:
     """Removes these files, and the folder if nothing else is in it."""
-    for file in files:
-        file.unlink(missing_ok=True)
+    for file in list(filter(os.path.lexists, files)):
+        remove(file)
     if folder.is_dir() and not any(folder.iterdir()):
         folder.rmdir()
