@@ -103,7 +103,8 @@ MixPlan schedule_mix(const Schedule& schedule, int steps) {
 }
 
 long long schedule_steps(const Schedule& schedule, double target) {
-  if (schedule_rate(schedule).exact_after) return static_cast<long long>(*schedule.period());
+  if (const auto exact = schedule_rate(schedule).exact_after)  // two random nodes have no period
+    return static_cast<long long>(schedule.period().value_or(*exact));
   return plain_steps(rate_of(schedule), target);
 }
 

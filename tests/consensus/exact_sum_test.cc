@@ -209,6 +209,10 @@ TEST(SumPlanner, TakesFewStepsForShortVectorsAndFewBytesForLongOnes) {
   EXPECT_EQ(route("erdos_renyi", 60, 500, "chebyshev"), "chebyshev");
 }
 
+TEST(ScheduleSteps, OfTwoRandomlyMatchedNodesAreOne) {
+  EXPECT_EQ(schedule_steps(*changing("random_matching", 2).schedule, 0.05), 1);
+}
+
 TEST(SumMethod, IsNewtonUnlessTheHessianCostsTooMuch) {
   const auto method = [](const ProblemSize& size) {
     Settings settings = settings_of("lbfgs");
