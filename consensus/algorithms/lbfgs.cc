@@ -39,16 +39,20 @@ Program global_lbfgs(Context<Real>& self) {
   while (co_await self.next_step()) {
     const Iterate before = here;
     const bool moved = co_await line_search(f, here, p, Order::gradient, Acceptance::wolfe);
-    if (!moved && (pairs.empty() || stop.near_optimum(here, p))) {
-      stop.give_up(here, p);
-      continue;
-    }
-    if (moved)
+    if (moved) {
       pairs.add(here.x - before.x, here.gradient - before.gradient);
-    else
+      p = pairs.direction(here);
+      stop.judge(here, p);
+    } else if (pairs.empty() || stop.near_optimum(here, p)) {
+      stop.give_up(here, p);
+    } else {
       pairs.clear();  // they may mislead: try the gradient alone
-    p = pairs.direction(here);
-    stop.judge(here, p);
+      p = pairs.direction(here);
+    }
+    if (const Column units = stop.take_units(); units.size() > 0) {
+      pairs.restart_in(units);
+      p = pairs.direction(here);
+    }
     x = here.x.cast<Real>();
   }
 }

@@ -44,6 +44,7 @@ Program newton(Context<Real>& self) {
       stop.give_up(here, p);
       continue;
     }
+    if (order == Order::hessian && model.choose_basis(here)) here = co_await f.at(here.x, order);
     p = model.direction(here);
     stop.judge(here, p);
     x = here.x.cast<Real>();

@@ -25,6 +25,11 @@ std::size_t CurvaturePairs::capacity(std::uint64_t dimension) {
 
 void CurvaturePairs::clear() { std::ranges::fill(pairs_, Pair()); }
 
+void CurvaturePairs::restart_in(const Column& units) {
+  clear();
+  scales_.diagonal = units.cwiseAbs2().cwiseInverse();
+}
+
 void CurvaturePairs::add(Column s, Column y) {
   const double product = inner(s, y);
   if (!std::isnormal(product) || product < 0) return;
@@ -81,7 +86,8 @@ Direction CurvaturePairs::direction(const Iterate& here) const {
   const Column slope = problem_.subgradient(here.x, here.gradient);
   direction.scaled = !empty() || problem_.linear;
   double factor = empty() ? 1 : factor_;
-  if (!direction.scaled && largest_entry(slope) > 0) factor = 1 / length_of(slope);
+  if (!direction.scaled && largest_entry(slope) > 0)
+    factor = 1 / length_of(slope.cwiseQuotient(scales_.diagonal.cwiseSqrt()));
   const auto guess = [&](Column v) -> Column { return factor * scales_.solve(std::move(v)); };
   if (problem_.smooth())
     direction.step = -two_loops(pairs_, guess, slope);
@@ -89,7 +95,7 @@ Direction CurvaturePairs::direction(const Iterate& here) const {
     step_within_ranges(here.x, slope, factor, direction);
   direction.decrement = -inner(slope, direction.step);
   if (problem_.linear) direction.rounding = problem_.rounding(here.x, scales_.diagonal);
-  direction.ill_conditioned = problem_.linear && problem_.smooth() && least_curvature_ < 1e-7;
+  direction.ill_conditioned = problem_.linear && least_curvature_ < 1e-7;
   return direction;
 }
 

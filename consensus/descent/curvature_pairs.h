@@ -25,6 +25,7 @@ class CurvaturePairs {
   void set_scales(ColumnScales scales) { scales_ = std::move(scales); }
   bool empty() const { return pairs_.front().s.size() == 0; }
   void clear();
+  void restart_in(const Column& units);  // the usual size of each variable
   // Ignores a pair along which f does not curve upward.
   void add(Column s, Column y);
 

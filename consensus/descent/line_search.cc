@@ -94,6 +94,7 @@ Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direc
     const bool long_enough = !segment.steep() || at_bound;
     if (segment.descends() || long_enough) found = std::move(there);
     if (long_enough || !wolfe) break;
+    if (trial + 1 == kMostTrials && bracket.open()) co_return false;  // F falls without an end
     bracket.lengthen(segment.curves() ? segment.minimum_by_slopes() : 4);
   }
   if (found) {

@@ -1,7 +1,10 @@
 #include "consensus/descent/newton_model.h"
 
 #include <algorithm>
+#include <bit>
+#include <optional>
 
+#include "consensus/descent/class_means.h"
 #include "consensus/descent/proximal_step.h"
 
 namespace starling::descent {
@@ -15,19 +18,21 @@ constexpr double kLeastPivot = 1e-12, kLeastPivotInBasis = 1e-10, kWeakPivot = 1
 // A basis makes the rows dense, and a Hessian three times as expensive.
 constexpr Index kMostBasisColumns = 512;
 
-void remove_components(std::vector<Column> vectors, Column& step) {
-  for (std::size_t k = 0; k < vectors.size(); ++k) {
-    Column& v = vectors[k];
-    for (std::size_t j = 0; j < k; ++j) add_multiple(-inner(vectors[j], v), vectors[j], v);
-    if (const double length = length_of(v); length > 0) v /= length;
-    add_multiple(-inner(v, step), v, step);
-  }
-}
-
-// Softmax does not change if all classes get the same coefficient for a column without penalty.
-Index expected_nullity(const Problem& problem) {
-  if (problem.outputs == 1) return 0;
-  return problem.l2 > 0 ? 1 : problem.dimension / problem.outputs;
+// A classifier that is far worse than guessing is sure of its errors, so its Hessian is almost 0
+// and says nothing. The way to x = 0 descends instead. Classes that a view leaves out stay out.
+std::optional<Direction> retreat(const Problem& problem, const Iterate& here) {
+  const auto bits =
+      std::bit_width(static_cast<std::uint64_t>(problem.outputs));  // above log(classes)
+  if (!problem.classifies || here.value <= 2 * static_cast<double>(bits) ||
+      largest_entry(problem.feasible(Column::Zero(problem.dimension))) > 0)
+    return std::nullopt;
+  Direction direction;
+  direction.step = -here.x;
+  for (Index k = problem.dimension - problem.outputs; problem.outputs > 1 && k < problem.dimension;
+       ++k)
+    if (here.gradient[k] == 0 && here.x[k] < 0) direction.step[k] = 0;
+  direction.decrement = here.value;
+  return direction;
 }
 
 }  // namespace
@@ -47,18 +52,43 @@ Column NewtonModel::scales_of(const Column& diagonal) const {
 
 Column NewtonModel::from_basis(const Column& v) const {
   Column x = v;
-  for (Index j = 0; basis_.size() > 0 && j < v.size(); ++j)
-    x[j] = inner(basis_.data() + j * v.size(), v.data(), v.size());
+  const Index d = problem_.columns(), outputs = problem_.outputs;
+  for (Index c = 0; basis_.size() > 0 && c < outputs; ++c) {
+    const Column own = v(Eigen::seqN(c, d, outputs));
+    for (Index j = 0; j < d; ++j) x[j * outputs + c] = inner(&basis_[j * d], own.data(), d);
+  }
   return x;
 }
 
-bool NewtonModel::choose_basis(const Iterate& here) {
+// The solution as a step in x, without its parts along the null space. If columns differ much in
+// scale, removing these is a long way in the scaled variables, along which rounding errors count.
+// So they stay if that way is longer than `flat_range`.
+Column NewtonModel::shortest_step(const PivotedCholesky& factor, const Column& scales,
+                                  const Column& solution, double flat_range) const {
   const Index d = problem_.dimension;
-  if (!problem_.linear || !problem_.smooth() || problem_.outputs > 1 || d > kMostBasisColumns ||
-      !std::isfinite(here.value))
+  std::vector<Column> vectors = factor.null_space();
+  vectors.push_back(solution);
+  for (std::size_t k = 0; k < vectors.size(); ++k) {
+    Column v(2 * d);  // in x, then in the scaled variables
+    v << from_basis(scales.cwiseProduct(vectors[k])), vectors[k];
+    for (std::size_t j = 0; j < k; ++j)
+      add_multiple(-inner(vectors[j].data(), v.data(), d), vectors[j], v);
+    if (k + 1 < vectors.size()) v /= length_of(v.head(d));
+    vectors[k] = std::move(v);
+  }
+  const Column& shortest = vectors.back();
+  if (shortest.allFinite() && length_of(shortest.tail(d) - solution) <= flat_range)
+    return shortest.head(d);
+  return from_basis(scales.cwiseProduct(solution));
+}
+
+bool NewtonModel::choose_basis(const Iterate& here) {
+  const Index d = problem_.columns();
+  if (basis_.size() > 0 || !problem_.linear || !problem_.smooth() || d > kMostBasisColumns ||
+      !std::isfinite(here.value) || retreat(problem_, here))
     return false;
-  const Column diagonal = packed_diagonal(here.hessian, d), scales = scales_of(diagonal);
-  Column hessian = here.hessian;
+  Column hessian = column_hessian(problem_, here.hessian);
+  const Column diagonal = packed_diagonal(hessian, d), scales = scales_of(diagonal);
   scale_packed(hessian, scales);
   if (PivotedCholesky(hessian, d, 0, kWeakPivot).rank() == (diagonal.array() > 0).count())
     return false;
@@ -68,7 +98,7 @@ bool NewtonModel::choose_basis(const Iterate& here) {
     basis_.resize(d * d);
     for (Index k = 0; k < d; ++k)
       basis_(Eigen::seqN(k, d, d)) = scales.cwiseProduct(factor.inverse_root(k));
-    diagonal_ = diagonal;
+    diagonal_ = packed_diagonal(here.hessian, problem_.dimension);
     return true;
   }
   return false;
@@ -77,12 +107,15 @@ bool NewtonModel::choose_basis(const Iterate& here) {
 Direction NewtonModel::direction(const Iterate& here) const {
   Direction direction;
   if (!std::isfinite(here.value)) return direction;
+  if (auto back = retreat(problem_, here)) return *back;
   const Index d = problem_.dimension;
   const bool in_basis = basis_.size() > 0;
-  const Column diagonal = packed_diagonal(here.hessian, d), scales = scales_of(diagonal);
+  Column hessian = here.hessian;
+  stiffen_class_means(problem_, hessian);
+  const Column diagonal = packed_diagonal(here.hessian, d),
+               scales = scales_of(packed_diagonal(hessian, d));
   const Column downhill = -scales.cwiseProduct(in_basis ? here.basis_gradient : here.gradient);
   const double least = in_basis ? kLeastPivotInBasis : kLeastPivot;
-  Column hessian = here.hessian;
   scale_packed(hessian, scales);
   direction.rounding = problem_.rounding(here.x, in_basis ? diagonal_ : diagonal);
   direction.step = scales.cwiseProduct(downhill);  // if no shift helps
@@ -98,17 +131,15 @@ Direction NewtonModel::direction(const Iterate& here) const {
         4 * least * std::max({here.size, direction.decrement, direction.rounding});
     if (solution.residual * solution.residual > explained) continue;
     if (!problem_.smooth()) {
-      direction.step = proximal_step(problem_, here, hessian, scales, std::max(shift, least));
+      direction.step = proximal_step(problem_, here, hessian, scales, std::max(shift, least / 100));
       direction.decrement = -inner(here.gradient, direction.step) -
                             problem_.penalty_change(here.x, here.x + direction.step);
       break;
     }
-    std::vector<Column> flat = factor.null_space();
-    for (Column& v : flat) v = from_basis(scales.cwiseProduct(v));
-    direction.step = from_basis(scales.cwiseProduct(solution.x));
-    remove_components(std::move(flat), direction.step);
-    direction.undetermined = std::max<Index>(
-        (diagonal.array() != 0).count() - factor.rank() - expected_nullity(problem_), 0);
+    direction.step =
+        shortest_step(factor, scales, solution.x, std::sqrt(1e-4 * direction.decrement / least));
+    set_class_means(problem_, here, direction);
+    direction.undetermined = std::max<Index>((diagonal.array() != 0).count() - factor.rank(), 0);
     break;
   }
   return direction;

@@ -7,9 +7,8 @@ namespace starling::descent {
 
 // Minimizes the quadratic model  g . p + p^T H p / 2  of f, with the terms of the problem.
 //
-// If H is singular, p is the shortest solution: equal columns share their coefficient, and the
-// intercepts of softmax keep their sum. If the model has no minimum, a multiple of H's diagonal is
-// added until it has one.
+// If H is singular, p is the shortest solution: equal columns share their coefficient. If the
+// model has no minimum, a multiple of H's diagonal is added until it has one.
 class NewtonModel {
  public:
   NewtonModel(const Problem& problem, Fit& fit);
@@ -19,13 +18,15 @@ class NewtonModel {
   // A Hessian squares the condition number of the data. If this one has lost more than half of its
   // digits, its inverse root becomes the basis of all later ones. Returns whether it has.
   bool choose_basis(const Iterate& here);
-  const Column& basis() const { return basis_; }  // d x d, row by row; empty: none
+  const Column& basis() const { return basis_; }  // columns x columns, row by row; empty: none
 
   Direction direction(const Iterate& here) const;
 
  private:
   Column scales_of(const Column& diagonal) const;
   Column from_basis(const Column& v) const;
+  Column shortest_step(const PivotedCholesky& factor, const Column& scales, const Column& solution,
+                       double flat_range) const;
 
   const Problem& problem_;
   Column basis_, diagonal_;  // of the last Hessian without the basis

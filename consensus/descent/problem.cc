@@ -45,6 +45,7 @@ Problem::Problem(const RunParameters& parameters, const starling_data& data, Ind
     : FitSettings(parameters.fit),
       dimension(size),
       precision(type),
+      intercept(linear && data.penalty),
       costly_hessian(parameters.constants.size.hessian_work >= std::uint64_t{1} << 30) {
   constexpr double kFree = std::numeric_limits<double>::infinity();
   if (linear) outputs = dimension / static_cast<Index>(data.columns);

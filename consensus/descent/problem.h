@@ -50,9 +50,11 @@ struct Problem : FitSettings {
 
   Index dimension, outputs = 1;
   Precision precision;
+  bool intercept;           // of a linear model: its last column
   bool costly_hessian;      // it takes longer than a further sum between sites
   Column l1, lower, upper;  // empty for a smooth problem
 
+  Index columns() const { return dimension / outputs; }
   bool smooth() const { return l1.size() == 0; }
   // The first number for float64, the second for float32.
   double by_precision(double wide, double narrow) const {

@@ -33,6 +33,7 @@ StoppingRule::StoppingRule(const Problem& problem, Fit& fit, Order order)
   fit.keep("stop.least_norm", least_norm_);
   fit.keep("stop.last_decrement", last_decrement_);
   fit.keep("stop.rate", rate_);
+  fit.keep("stop.doubted_value", doubted_value_);
   fit.keep("stop.close", close_);
   fit.keep("stop.idle", idle_);
   fit.keep("stop.linear", linear_);
@@ -90,8 +91,21 @@ bool StoppingRule::meets_gradient_norm(const Iterate& here, const Direction& nex
          (problem_.classifies || fit_.gradient_norm <= target * std::sqrt(2 * size(here)));
 }
 
+bool StoppingRule::doubts(const Iterate& here) {
+  if (newton_ || problem_.linear) return false;
+  const double much =
+      problem_.by_precision(1e-4, 1e-2) * std::max(size(here), 1e-2 * (first_value_ - fit_.value));
+  const double promise = inner(problem_.subgradient(here.x, here.gradient).cwiseAbs(), largest_x_);
+  if (promise <= much || doubted_value_ - fit_.value <= much) return false;
+  doubted_value_ = fit_.value;
+  units_ = (largest_x_.array() > 1e-100).select(largest_x_, 1);
+  close_ = idle_ = 0;
+  return true;
+}
+
 bool StoppingRule::may_separate() const {
-  return problem_.classifies && problem_.l2 == 0 && largest_entry(problem_.l1) == 0;
+  const bool bounded = !problem_.smooth() && std::isfinite(problem_.upper[0] - problem_.lower[0]);
+  return problem_.classifies && !bounded && problem_.l2 == 0 && largest_entry(problem_.l1) == 0;
 }
 
 bool StoppingRule::near_optimum(const Iterate& here, const Direction& direction) const {
@@ -106,19 +120,25 @@ bool StoppingRule::in_last_steps(const Iterate& here, const Direction& direction
          direction.decrement <= (problem_.costly_hessian ? 1e-4 : 1e-10) * size(here);
 }
 
-void StoppingRule::converge(const Direction& direction, std::string note) {
+void StoppingRule::converge(const Iterate& here, const Direction& direction, std::string note) {
   fit_.verdict = Fit::Verdict::converged;
   fit_.note = std::move(note);
-  if (direction.ill_conditioned && fit_.note != kSeparated)
+  if (fit_.note == kSeparated) return;  // that explains the following, too
+  if (direction.ill_conditioned)
     fit_.note =
         "the problem is too ill-conditioned for lbfgs, so coefficients may be far from the "
         "optimum; use \"newton\", or a larger shared.objective.l2";
-  if (direction.undetermined == 0) return;
-  fit_.note += (fit_.note.empty() ? "" : "; ") + std::string("the optimum is not unique in ") +
-               std::to_string(direction.undetermined) +
-               (direction.undetermined > 1 ? " directions" : " direction") +
-               ": columns are collinear, or the problem is too ill-conditioned; leave columns out, "
-               "or set shared.objective.l2 > 0";
+  if (problem_.linear && problem_.precision == Precision::float32 &&
+      direction.rounding > 1e-3 * size(here))
+    fit_.note =
+        "the fit is as precise as rounding allows in float32, which costs a visible part of the "
+        "objective; use shared.precision = \"float64\"";
+  if (direction.undetermined > 0)
+    fit_.note = "the data do not determine the coefficients in " +
+                std::to_string(direction.undetermined) +
+                (direction.undetermined > 1 ? " directions" : " direction") +
+                ": columns are collinear, or the problem is too ill-conditioned; leave columns "
+                "out, or use a larger shared.objective.l2";
 }
 
 void StoppingRule::judge(Iterate& here, const Direction& next) {
@@ -133,35 +153,38 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
   if (may_separate()) {
     // Only further steps tell whether a linear rate lasts.
     const bool escapes = linear_ >= kLinearSteps && next.decrement <= kSeparatedLoss;
-    if (escapes || here.value <= kSeparatedLoss) return converge(next, kSeparated);
+    if (escapes || here.value <= kSeparatedLoss) return converge(here, next, kSeparated);
     if (linear_ >= 2) return;
   }
-  if (meets_gradient_norm(here, next)) return converge(next);
+  if (meets_gradient_norm(here, next)) return converge(here, next);
 
   // A general function may contain a large constant. The loss of a classifier has no unit.
   double scale = problem_.linear ? size(here) : std::min(size(here), first_value_ - fit_.value);
   if (problem_.classifies) scale = 1;
   const double ratio =
-      newton_ ? problem_.by_precision(1e-18, 1e-11) : problem_.by_precision(1e-13, 1e-10);
+      newton_ ? problem_.by_precision(1e-18, 1e-11) : problem_.by_precision(1e-13, 1e-12);
   const bool own_target = !problem_.stop.names_target();
   const bool small = own_target && next.scaled && next.decrement <= ratio * scale;
   close_ = (small || negligible(next)) && gradient_has_fallen(here) ? close_ + 1 : 0;
   if (own_target && close_ >= (newton_ ? 1 : 3)) {
+    if (doubts(here)) return;
     if (newton_ && problem_.linear) here.x = problem_.feasible(next.from(here.x, 1));
-    converge(next);
+    converge(here, next);
   } else if (close_ >= 3 || idle_ >= (newton_ ? 4 : 100)) {
     give_up(here, next);
   }
 }
 
 void StoppingRule::give_up(const Iterate& here, const Direction& tried) {
+  if (doubts(here)) return;
   const std::string norm = "gradient norm " + two_digits(fit_.gradient_norm);
   if (near_optimum(here, tried)) {
     const bool missed =
         problem_.stop.names_target() && fit_.gradient_norm > problem_.stop.gradient_norm;
-    return converge(tried, missed ? "the fit is as precise as rounding allows (" + norm +
-                                        "); the target of shared.stop is smaller"
-                                  : "");
+    return converge(here, tried,
+                    missed ? "the fit is as precise as rounding allows (" + norm +
+                                 "); the target of shared.stop is smaller"
+                           : "");
   }
   fit_.verdict = Fit::Verdict::failed;
   fit_.note =

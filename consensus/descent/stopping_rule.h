@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <utility>
 
 #include "consensus/descent/global_objective.h"
 
@@ -27,6 +28,11 @@ class StoppingRule {
   // After a line search that has found nothing.
   void give_up(const Iterate& here, const Direction& tried);
 
+  // If variables differ much in size, L-BFGS can overlook the large ones. So it does not end while
+  // a small relative change of x still promises much. It starts again in the units that this
+  // returns once; empty: there is no such doubt.
+  Column take_units() { return std::exchange(units_, {}); }
+
   // Whether rounding can explain that this direction leads to no better point.
   bool near_optimum(const Iterate& here, const Direction& direction) const;
   // Whether the step is so short that the Hessian will hardly change. A costly Hessian may
@@ -38,14 +44,16 @@ class StoppingRule {
   bool negligible(const Direction& direction) const;
   bool gradient_has_fallen(const Iterate& here) const;
   bool meets_gradient_norm(const Iterate& here, const Direction& next) const;
+  bool doubts(const Iterate& here);
   bool may_separate() const;
   double size(const Iterate& here) const { return here.size + problem_.penalty(here.x); }
-  void converge(const Direction& direction, std::string note = {});
+  void converge(const Iterate& here, const Direction& direction, std::string note = {});
 
   const Problem& problem_;
   Fit& fit_;
   const bool newton_;
-  Column first_x_, largest_x_;
+  Column first_x_, largest_x_, units_;
+  double doubted_value_ = INFINITY;
   double first_value_ = 0, largest_norm_ = 0, least_value_ = 0, least_norm_ = 0,
          last_decrement_ = 0;
   double rate_ = 1;  // the ratio of the last two decrements

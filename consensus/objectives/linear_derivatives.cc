@@ -139,10 +139,12 @@ void add_penalty(const DataRows& rows, std::size_t outputs, double l2,
         if (wanted.hessian) wanted.hessian[k * d + k] += factor;
         continue;
       }
-      const double* const row = wanted.basis + k * d;
-      add_scaled(wanted.gradient, factor * wanted.x[k], row, d);
-      for (std::size_t i = 0; wanted.hessian && i < d; ++i)
-        add_scaled(wanted.hessian + i * d, factor * row[i], row, i + 1);
+      const double* const row = wanted.basis + j * rows.columns();
+      for (std::size_t a = 0, c = k % outputs; a < rows.columns(); ++a) {
+        wanted.gradient[a * outputs + c] += factor * wanted.x[k] * row[a];
+        for (std::size_t b = 0; wanted.hessian && b <= a; ++b)
+          wanted.hessian[(a * outputs + c) * d + b * outputs + c] += factor * row[a] * row[b];
+      }
     }
   *wanted.value += sum / 2;
 }

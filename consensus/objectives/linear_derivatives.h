@@ -15,7 +15,7 @@ namespace starling::objectives {
 // With a basis B, each row becomes B^T a before the products. B^T H B then has digits that H lacks.
 // The bits depend on the number of threads, but not on the instruction set.
 //
-// Requires  C = 1 if there is a basis.
+// Shapes    B: columns x columns, the same for each output.
 // Cost      m C (C + 1) / 2 times half the square of the entries in a row.
 void linear_derivatives(const DataRows& rows, RowLoss loss, double l2, unsigned threads,
                         const starling_derivatives& wanted);

@@ -243,12 +243,16 @@ TEST(LinearDerivatives, AreThoseOfTheGradient) {
         expected.row(k) = (gradient_at(x + 1e-5 * Column::Unit(d, k)) -
                            gradient_at(x - 1e-5 * Column::Unit(d, k))) /
                           2e-5;
-      for (const bool in_basis : {false, classes < 3}) {
-        if (in_basis) basis.rowwise() += x.transpose();
+      for (const bool in_basis : {false, true}) {
+        const Eigen::Index outputs = classes == 3 ? 3 : 1, columns = d / outputs;
+        const Rows of_columns =
+            Rows::Identity(columns, columns).rowwise() + x.head(columns).transpose();
+        for (Eigen::Index c = 0; in_basis && c < outputs; ++c)
+          basis(Eigen::seqN(c, columns, outputs), Eigen::seqN(c, columns, outputs)) = of_columns;
         double value = 0;
         Column g(d);
         f.derivatives<double>(
-            {x.data(), in_basis ? basis.data() : nullptr, &value, g.data(), found.data()});
+            {x.data(), in_basis ? of_columns.data() : nullptr, &value, g.data(), found.data()});
         EXPECT_NEAR(value, f.gradient<double>(x.data(), nullptr), 1e-13);
         EXPECT_LT((g - basis.transpose() * gradient_at(x)).norm(), 1e-13);
         found -= basis.transpose() * expected * basis;

@@ -87,14 +87,13 @@ void full_gradients_are_equal(Pair<Real>& pair) {
          found == again && same == twins && alone == twins ? 0 : 1, 0);
 }
 
-// Value, gradient and lower triangle in one vector. With one output, also in a basis.
+// Value, gradient and lower triangle in one vector, also in a basis.
 template <class Real>
 void hessians_are_equal(Pair<Real>& pair) {
   const std::size_t d = pair.x.size();
   if (!pair.builtin.has_hessian() || d > 400) return;
   const std::vector<double> x(pair.x.begin(), pair.x.end()), basis = random_point(d * d, 7);
   for (const double* in : {static_cast<const double*>(nullptr), basis.data()}) {
-    if (in && d != pair.view.columns) continue;
     const auto all_of = [&](Objective& f) {
       std::vector<double> all(1 + d), hessian(d * d);
       f.derivatives<Real>({x.data(), in, &all[0], &all[1], hessian.data()});

@@ -39,8 +39,8 @@ class Fits(unittest.TestCase):
         self.out = scratch(self) / "run"
         keys = {"topology__nodes": 3, "partition": "contiguous", **keys}
         for key, value in keys.items():
-            name = key.replace("__", ".") if "__" in key else f"objective.{key}"
-            words += ("--set", f"shared.{name}={value}")
+            name = key if "__" in key or key == "precision" else f"objective.{key}"
+            words += ("--set", f"shared.{name.replace('__', '.')}={value}")
         done = run("starling-sim", "--json", "--out", self.out, *words, seconds=500)
         self.assertEqual(done.returncode, code, done.stderr)
         self.errors = done.stderr
@@ -150,6 +150,31 @@ class Digits(Fits):
         expected = exact_least_squares(rows, labels)
         found = self.fit(np.column_stack([rows, rows[:, -1]]), labels, warns="collinear")
         np.testing.assert_allclose(found, [*expected[:-1], *[expected[-1] / 2] * 2], rtol=1e-8)
+
+    def test_classifiers_reach_one_loss_however_the_columns_are_written(self):
+        rows, score = correlated(8)
+        stamps = rows.copy()  # start and end of something, instead of start and duration
+        stamps[:, 0] = 1.7e9 + 1e7 * rows[:, 0]
+        stamps[:, 1] = stamps[:, 0] + rows[:, 1]
+        units = 10.0 ** np.array([-9, 9, 0, 3, -6, 1])
+        for kind, cuts in (("logistic", [1]), ("softmax", [-1, 1])):
+            labels = np.digitize(score, cuts)
+            self.fit(rows, labels, kind=kind)
+            loss, model = self.summary["objective"], self.out / "node-0/model.safetensors"
+            for table, keys in (
+                (stamps, {}),
+                (np.column_stack([rows * units, np.ones(len(rows))]), {"intercept": "false"}),
+                (rows * 1e7, {"l2": 1e-3}),
+                (rows * 300, {"start": model}),
+            ):
+                with self.subTest(kind=kind, **keys):
+                    self.fit(table, labels, kind=kind, **keys)
+                    self.assertAlmostEqual(self.summary["objective"], loss, delta=1e-6)
+
+    def test_float32_says_when_it_cannot_hold_the_intercept(self):
+        rows, labels = correlated(9)
+        self.fit(rows, labels, precision="float32")
+        self.fit(rows, labels + 1.7e9, precision="float32", warns="float64")
 
     def test_separated_classes_get_a_warning(self):
         rows, score = correlated(6)

@@ -2,7 +2,7 @@
 
 import unittest
 
-from harness import DATA, Cluster
+from harness import DATA, Cluster, programs, run
 
 OPTIMUM = 0.059827937271089  # by Newton's method in NumPy
 METHODS = {"auto": "newton", "lbfgs": "lbfgs"}
@@ -56,6 +56,23 @@ class Sums(unittest.TestCase):
             self.expect_optimum(cluster.start().finish(), method)
             self.assertEqual(cluster.summary(0)["views"][0]["step"], 4)
             cluster.expect_models(cluster.lockstep(0))
+
+    def test_a_refused_run_leaves_the_earlier_one_as_it_was(self):
+        keys = {"shared.membership.checkpoint_every": 1, "shared.stop.steps": 3}
+        cluster = self.cluster("auto", False, **keys)
+        words = ["--bin", programs(), "--config", cluster.config_file, "--out", cluster.out]
+
+        def files():
+            return {path: path.read_bytes() for path in cluster.out.rglob("*") if path.is_file()}
+
+        self.assertEqual(run("tools/cluster", *words).returncode, 0)
+        before, model = files(), cluster.out / "node-0/model.safetensors"
+        self.assertLess({model, cluster.out / "node-0/checkpoints/step-2.safetensors"}, set(before))
+        for key, value in (("shared.objective.l2", 0.02), ("shared.objective.start", model)):
+            done = run("tools/cluster", *words, "--set", f"{key}={value}")
+            self.assertEqual(done.returncode, 2, done.stderr)
+            self.assertIn(key, done.stderr)
+            self.assertTrue(files() == before, key)
 
 
 if __name__ == "__main__":
