@@ -53,7 +53,11 @@ def cluster(given: argparse.Namespace, folder: pathlib.Path, method: str, graph:
 
 
 def receive(link: socket.socket, values: int) -> Any:
-    return np.frombuffer(link.recv(8 * values, socket.MSG_WAITALL))
+    """Empty once the link has ended. The proxy ends its links with a reset."""
+    try:
+        return np.frombuffer(link.recv(8 * values, socket.MSG_WAITALL))
+    except ConnectionResetError:
+        return np.empty(0)
 
 
 def answer_server(link: socket.socket, rows: Any, labels: Any) -> None:
