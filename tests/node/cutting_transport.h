@@ -6,26 +6,18 @@
 #include <memory>
 #include <set>
 
-#include "node/transport/transport.h"
+#include "tests/node/forwarding_transport.h"
 
 namespace starling::tests {
 
 // Cuts each connection after a number of sent frames, like a router that forgets its connections.
 // It stops after kMaxCuts: a burst of more frames could otherwise repeat forever.
-class CuttingTransport final : public Transport {
+class CuttingTransport final : public ForwardingTransport {
  public:
   CuttingTransport(std::unique_ptr<Transport> inner, int frames_per_connection,
                    std::atomic<int>& cuts)
-      : inner_(std::move(inner)), frames_(frames_per_connection), cuts_(cuts) {}
+      : ForwardingTransport(std::move(inner)), frames_(frames_per_connection), cuts_(cuts) {}
 
-  Instant now() const override { return inner_->now(); }
-  ConnectionId dial(const std::string& endpoint) override { return inner_->dial(endpoint); }
-  void close(ConnectionId connection) override { inner_->close(connection); }
-  bool authenticated_as(ConnectionId connection, std::uint32_t node) const override {
-    return inner_->authenticated_as(connection, node);
-  }
-  void trust(ConnectionId connection) override { inner_->trust(connection); }
-  void use_keys(const KeyBook& book) override { inner_->use_keys(book); }
   bool send(ConnectionId connection, std::span<const std::byte> head,
             const SharedBytes* payload) override {
     if (num_cuts_ == kMaxCuts)
@@ -47,10 +39,8 @@ class CuttingTransport final : public Transport {
     }
     inner_->poll(timeout, events);
   }
-  void wake() override { inner_->wake(); }
 
  private:
-  std::unique_ptr<Transport> inner_;
   const int frames_;
   std::atomic<int>& cuts_;
   static constexpr int kMaxCuts = 30;

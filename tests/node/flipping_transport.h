@@ -6,29 +6,22 @@
 #include <vector>
 
 #include "node/cluster/messages.h"
-#include "node/transport/transport.h"
+#include "tests/node/forwarding_transport.h"
 #include "topology/random.h"
 
 namespace starling::tests {
 
 // Flips a bit in the header of some frames, on average one in `one_in`. TCP does not notice it. It
 // stops after kMaxFlips, because it may also hit repeated frames.
-class FlippingTransport final : public Transport {
+class FlippingTransport final : public ForwardingTransport {
  public:
   FlippingTransport(std::unique_ptr<Transport> inner, NodeId node, int one_in,
                     std::atomic<int>& flips)
-      : inner_(std::move(inner)), draw_(1, Purpose::test, node), one_in_(one_in), flips_(flips) {}
+      : ForwardingTransport(std::move(inner)),
+        draw_(1, Purpose::test, node),
+        one_in_(one_in),
+        flips_(flips) {}
 
-  Instant now() const override { return inner_->now(); }
-  ConnectionId dial(const std::string& endpoint) override { return inner_->dial(endpoint); }
-  void close(ConnectionId connection) override { inner_->close(connection); }
-  bool authenticated_as(ConnectionId connection, std::uint32_t node) const override {
-    return inner_->authenticated_as(connection, node);
-  }
-  void trust(ConnectionId connection) override { inner_->trust(connection); }
-  void use_keys(const KeyBook& book) override { inner_->use_keys(book); }
-  void poll(Instant timeout, TransportEvents& events) override { inner_->poll(timeout, events); }
-  void wake() override { inner_->wake(); }
   bool send(ConnectionId connection, std::span<const std::byte> head,
             const SharedBytes* payload) override {
     const auto type = static_cast<FrameType>(head[5]);
@@ -45,7 +38,6 @@ class FlippingTransport final : public Transport {
   }
 
  private:
-  std::unique_ptr<Transport> inner_;
   RandomStream draw_;
   const int one_in_;
   std::atomic<int>& flips_;

@@ -5,6 +5,7 @@
 #include <set>
 
 #include "tests/node/cluster_of_threads.h"
+#include "tests/node/forwarding_transport.h"
 #include "topology/dense.h"
 
 namespace starling::tests::masked_sums_test {
@@ -14,21 +15,11 @@ namespace {
 using Frames = std::vector<std::vector<std::uint64_t>>;
 
 // Keeps the values of all DATA frames as the receiver sees them after decryption.
-class TappedTransport final : public Transport {
+class TappedTransport final : public ForwardingTransport {
  public:
   TappedTransport(std::unique_ptr<Transport> inner, Frames& frames)
-      : inner_(std::move(inner)), frames_(frames) {}
+      : ForwardingTransport(std::move(inner)), frames_(frames) {}
 
-  Instant now() const override { return inner_->now(); }
-  ConnectionId dial(const std::string& endpoint) override { return inner_->dial(endpoint); }
-  void close(ConnectionId connection) override { inner_->close(connection); }
-  bool authenticated_as(ConnectionId connection, std::uint32_t node) const override {
-    return inner_->authenticated_as(connection, node);
-  }
-  void trust(ConnectionId connection) override { inner_->trust(connection); }
-  void use_keys(const KeyBook& book) override { inner_->use_keys(book); }
-  void poll(Instant timeout, TransportEvents& events) override { inner_->poll(timeout, events); }
-  void wake() override { inner_->wake(); }
   bool send(ConnectionId connection, std::span<const std::byte> head,
             const SharedBytes* payload) override {
     const DecodedFrame frame = cluster::decode(head, {});
@@ -39,7 +30,6 @@ class TappedTransport final : public Transport {
   }
 
  private:
-  std::unique_ptr<Transport> inner_;
   Frames& frames_;
 };
 
@@ -95,7 +85,7 @@ Frames run(const Settings& settings, const Graph& graph, std::uint64_t dimension
   return frames;
 }
 
-Settings settings_of(const char* method, const char* acceleration) {
+Settings settings_of(std::string_view method, const char* acceleration) {
   Settings settings;
   settings.objective.kind = "plugin";
   settings.topology.nodes = kNodes;
@@ -124,14 +114,17 @@ TEST(MaskedSums, NoFrameContainsTheGradientOrHessianOfAHost) {
 }
 
 TEST(MaskedSums, HaveTheBytesOfLockstepInManyChunks) {
-  for (const auto& [method, dimension] : {std::pair("newton", 201u), {"lbfgs", 20'003u}})
+  for (const AlgorithmEntry& method : all_algorithms()) {
+    if (!method.uses_sums()) continue;
+    const unsigned dimension = method.sums == AlgorithmEntry::Sums::hessians ? 201 : 20'003;
     for (const char* acceleration : {"chebyshev", "relay"})
       for (const Precision precision : {Precision::float32, Precision::float64}) {
-        Settings settings = settings_of(method, acceleration);
+        Settings settings = settings_of(method.name, acceleration);
         settings.precision = precision;
         settings.chunk = 64 * 1024;
         run(settings, graph_of("path"), dimension, true);
       }
+  }
 }
 
 // 40 nodes have more members than partners.

@@ -153,6 +153,21 @@ TEST(PrivacyLedger, AddsUpUntilARunHasUsedItsBudget) {
   EXPECT_THROW(run(4, 40), RunError);
 }
 
+TEST(PrivacyLedger, ContinuesAFileOfFormat1) {
+  const TemporaryFolder folder;
+  Settings settings;
+  settings.privacy.noise = 4;
+  settings.algorithm.batch = 3;
+  PrivacyLedger ledger(settings, 9);
+  ledger.open(folder.write("privacy.json",
+                           R"({"complete":true,"finished":false,"spent":[{"batch":3,)"
+                           R"("gradients":70,"noise":4.0,"rows":9}],"starling_privacy":1})"));
+  ledger.begin_at(50);
+  ledger.count_gradient();
+  EXPECT_NEAR(ledger.close(51), privacy_epsilon({.noise = 4}, 3, 9, 71), 1e-12);
+  EXPECT_TRUE(ledger.complete());
+}
+
 TEST(Features, WidenOnlySparseRowsAndCutNone) {
   const TemporaryFolder folder;
   const auto columns = [&](const char* rows, std::uint64_t features) {

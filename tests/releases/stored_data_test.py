@@ -6,8 +6,8 @@ import shutil
 import subprocess
 import unittest
 
-from stored_runs import CHECKPOINT, COMMON, HERE, LAST_STEP, STORED_STEP
-from stored_runs import complete, restored, runs_of, stored
+from stored_runs import COMMON, HERE, LAST_STEP, STORED_STEP
+from stored_runs import checkpoint_of, complete, restored, runs_of, stored
 
 import oracles
 from harness import Cluster, scratch
@@ -46,6 +46,16 @@ class StoredData(unittest.TestCase):
                         self.assertEqual(summary["steps"], LAST_STEP)
                         self.assert_close(cluster.models()[0], expected)
 
+    def test_checkpoints_of_newton_and_lbfgs_lead_to_their_models(self) -> None:
+        """The budget ends before the optimum, so a lost Hessian or pair changes the model."""
+        for method in ("newton", "lbfgs"):
+            cluster = complete(restored(self, "format-2/fits", method))
+            summary = cluster.summary(0)
+            self.assertEqual((summary["algorithm"], summary["status"]), (method, "stopped"))
+            self.assertEqual((summary["views"][0]["step"], summary["steps"]), (2, 3))
+            expected = oracles.read_model(stored("format-2/fits", method, "model"))
+            self.assert_close(cluster.models()[0], expected)
+
     def test_a_kept_default_and_an_old_name_give_warnings(self) -> None:
         errors = complete(restored(self, "56be1a8", "robust")).nodes[0].errors()
         self.assertIn("keeping shared.objective.intercept = false", errors)
@@ -78,7 +88,7 @@ class StoredData(unittest.TestCase):
     def test_the_checkpoint_of_another_node_is_refused(self) -> None:
         for release in RELEASES:
             cluster = restored(self, release, "defaults")
-            target = cluster.node_folder(0) / CHECKPOINT
+            target = checkpoint_of(cluster, 0)
             shutil.copyfile(stored(release, "defaults", "node-1"), target)
             self.assert_refused(cluster, "the node id")
 

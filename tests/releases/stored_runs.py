@@ -16,7 +16,6 @@ from harness import Cluster  # noqa: E402
 NODES = 3
 STORED_STEP = 10
 LAST_STEP = 25
-CHECKPOINT = f"checkpoints/step-{STORED_STEP}.safetensors"
 COMMON = {
     "shared.objective.data": str(HERE / "rows.libsvm"),
     "shared.topology.kind": "path",
@@ -39,6 +38,12 @@ def stored(release: str, name: str, part: str) -> pathlib.Path:
     return HERE / release / "runs" / name / f"{part}.safetensors"
 
 
+def checkpoint_of(cluster: Cluster, node: int) -> pathlib.Path:
+    """The first checkpoint of a run is the one that is stored."""
+    step = cluster.config["shared.membership.checkpoint_every"]
+    return cluster.node_folder(node) / f"checkpoints/step-{step}.safetensors"
+
+
 def complete(cluster: Cluster) -> Cluster:
     """Runs all nodes to the end of their budget."""
     code = 3 if "shared.stop.gradient_norm" in cluster.config else 0
@@ -50,7 +55,7 @@ def restored(case: unittest.TestCase, release: str, name: str, **changed: Any) -
     """A cluster whose run folder has the stored checkpoints."""
     cluster = Cluster(case, {**runs_of(release)[name], **changed})
     for i in range(NODES):
-        target = cluster.node_folder(i) / CHECKPOINT
+        target = checkpoint_of(cluster, i)
         target.parent.mkdir(parents=True)
         shutil.copyfile(stored(release, name, f"node-{i}"), target)
     return cluster
@@ -65,7 +70,7 @@ def write(release: str) -> None:
             model.parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(cluster.node_folder(0) / "model.safetensors", model)
             for i in range(NODES):
-                written = cluster.node_folder(i) / CHECKPOINT
+                written = checkpoint_of(cluster, i)
                 shutil.copyfile(written, stored(release, name, f"node-{i}"))
     finally:
         case.doCleanups()

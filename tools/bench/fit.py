@@ -127,7 +127,8 @@ def compare(given: argparse.Namespace, folder: pathlib.Path, title: str, data: s
              f" {one['wall_seconds'] / peers[best][0]:.2f}" for one in (equal, ours)]
     print(f"| {title} | {peers[best][0]:.2f} s, {best} | `{ours['algorithm']}` |"
           f" {' | '.join(cells)} | {ours['peak'] / 1e6:,.0f} |", flush=True)
-    return all(ours["objective"] <= value + ACCURACY for _, value in peers.values())
+    least = min(ours["objective"], *(value for _, value in peers.values()))
+    return all(one["objective"] <= least + ACCURACY for one in (equal, ours))
 
 
 def run(words: list[str]) -> int:
@@ -137,7 +138,7 @@ def run(words: list[str]) -> int:
     add("--rows", metavar="N", type=int, nargs="*", default=[100_000, 1_000_000],
         help="of the random tables (default: 100000 1000000)")
     add("--sparse", metavar="FILE", type=pathlib.Path, help="also this LIBSVM file of two classes")
-    add("--solvers", metavar="A,B", default="lbfgs,newton-cholesky,newton-cg",
+    add("--solvers", metavar="A,B", default="lbfgs,newton-cholesky,newton-cg,liblinear",
         help="of scikit-learn (default: %(default)s)")
     given = parser.parse_args(words)
     warnings.simplefilter("ignore")
