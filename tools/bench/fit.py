@@ -34,6 +34,7 @@ from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  #
 
 NAME = "starling-bench fit"
 L2, ACCURACY, COLUMNS = 1e-4, 1e-10, 100
+DENSE_SOLVERS, SPARSE_SOLVERS = "lbfgs,newton-cholesky", "lbfgs,newton-cg,liblinear"
 
 
 def random_table(count: int, correlation: float) -> tuple[Any, Any]:
@@ -118,7 +119,8 @@ def compare(given: argparse.Namespace, folder: pathlib.Path, title: str, data: s
         equal = median_run(f"stop.gradient_norm = 1e-{exponent}\n")
         if equal["objective"] <= ours["objective"] + ACCURACY:
             break
-    solvers = [s for s in given.solvers.split(",") if rows.shape[1] < 2000 or "cholesky" not in s]
+    usual = DENSE_SOLVERS if isinstance(rows, np.ndarray) else SPARSE_SOLVERS
+    solvers = (given.solvers or usual).split(",")
     peers = {solver: time_solver(rows, labels, solver, ours["objective"]) for solver in solvers}
     for solver, (took, value) in peers.items():
         print(f"{solver}: {took:.2f} s, {value - ours['objective']:.0e} above", file=sys.stderr)
@@ -138,8 +140,8 @@ def run(words: list[str]) -> int:
     add("--rows", metavar="N", type=int, nargs="*", default=[100_000, 1_000_000],
         help="of the random tables (default: 100000 1000000)")
     add("--sparse", metavar="FILE", type=pathlib.Path, help="also this LIBSVM file of two classes")
-    add("--solvers", metavar="A,B", default="lbfgs,newton-cholesky,newton-cg,liblinear",
-        help="of scikit-learn (default: %(default)s)")
+    add("--solvers", metavar="A,B",
+        help=f"of scikit-learn (default: {DENSE_SOLVERS}; for --sparse: {SPARSE_SOLVERS})")
     given = parser.parse_args(words)
     warnings.simplefilter("ignore")
     blas = [f"{pool['internal_api']} {pool.get('architecture')}"
