@@ -113,7 +113,10 @@ class Compare(unittest.TestCase):
             while endless is None and time.monotonic() < deadline:
                 children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
                 for child in children.read_text().split():
-                    words = pathlib.Path(f"/proc/{child}/cmdline").read_bytes()
+                    try:
+                        words = pathlib.Path(f"/proc/{child}/cmdline").read_bytes()
+                    except (FileNotFoundError, ProcessLookupError):  # the short run has just ended
+                        continue
                     if b"--curve" in words and b"steps=1000000000" in words:
                         endless = pathlib.Path(f"/proc/{child}")
                 time.sleep(0.01)
