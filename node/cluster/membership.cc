@@ -83,6 +83,10 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
         !may_prepare(view) || !agree_on_data(lock, view))
       continue;
     if (const std::pair next{view.id, scaling()}; prepared != next) {
+      // This node has dropped the streams of a view that it has left, while others may still run it.
+      const bool left =
+          !prepared_ids_.insert(view.id).second && (!prepared || prepared->first != view.id);
+      if (left && network_.renew_view()) continue;
       prepare(lock, settings, own, local, view, mixing);
       prepared = next;
       prepared_at_ = transport_.now();

@@ -222,6 +222,7 @@ class Membership {
   View view_;                                 // the last one that started
   std::uint64_t started_id_ = 0;              // its id at the start; switches change view_.id
   std::map<Edge, std::uint32_t> started_counters_;
+  std::set<std::uint64_t> prepared_ids_;
   std::uint64_t generation_ = 0;  // of the state at the last changed()
   bool switched_to_dead_edge_ = false;
   std::uint64_t step_ = 0;

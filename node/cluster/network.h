@@ -128,6 +128,9 @@ class Network final : public TransportEvents {
   // Streams belong to this view from now on. Their frames may arrive before begin_view().
   void expect_view(std::uint64_t view);
   void begin_view(std::uint64_t view);
+  // Gives the view of this node a new id, with the same members and edges. Returns false if this
+  // node has never had an edge.
+  bool renew_view();
   // Connects to the neighbors in a future graph and keeps the current ones. Closes connections for
   // an earlier future graph. Requires that the cluster state knows the edges.
   void prepare(const Graph& graph);

@@ -77,6 +77,21 @@ void Network::begin_view(std::uint64_t view) {
   set_has_model();
 }
 
+bool Network::renew_view() {
+  const Edge* chosen = nullptr;
+  for (const auto& edge : edges_)
+    if (state_of(*edge).counter > 1 &&
+        state_.required().adjacent(options_.self, edge->link.peer()) &&
+        (!chosen || state_of(*edge).up()))
+      chosen = edge.get();
+  if (!chosen) return false;
+  EdgeState state = state_of(*chosen);
+  state.counter += 2;
+  state_.merge_edge(state_.edge_index(options_.self, chosen->link.peer()), state);
+  broadcast_state();
+  return true;
+}
+
 // --- switches
 
 void Network::prepare(const Graph& graph) {
