@@ -7,7 +7,7 @@ namespace starling::cluster {
 namespace {
 constexpr Instant kMinBackoff = std::chrono::milliseconds(50),
                   kMaxBackoff = std::chrono::seconds(5);
-constexpr Instant kHandshakeTimeout = std::chrono::seconds(3);
+constexpr Instant kHandshakeTimeout = std::chrono::seconds(8);
 }  // namespace
 
 // Pauses between attempts double. While the edge is up, attempts and pauses stay short, so that
@@ -17,7 +17,8 @@ ConnectionId Dialer::dial(Transport& transport, const std::string& endpoint, boo
   dialing_ = transport.dial(endpoint);
   const Instant most = up ? grace / 8 : kMaxBackoff;
   backoff_ = std::clamp(2 * backoff_, kMinBackoff, std::max(kMinBackoff, most));
-  const Instant now = transport.now();
+  const Instant now = dialed_at_ = transport.now();
+  opened_at_.reset();
   dial_ends_ = now + (up ? std::min(kHandshakeTimeout, grace / 2) : kHandshakeTimeout);
   redial_at_ = now + std::chrono::duration_cast<Instant>(backoff_ * (0.75 + 0.5 * jitter));
   return dialing_;

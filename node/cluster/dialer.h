@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -26,6 +27,10 @@ class Dialer {
   // Requires  no current attempt.
   ConnectionId dial(Transport& transport, const std::string& endpoint, bool up, Instant grace,
                     double jitter);
+  // The connection of the attempt is ready for HELLO.
+  void open(Instant now) { opened_at_ = now; }
+  bool is_open() const { return dialing_ != 0 && opened_at_.has_value(); }
+  Instant set_up() const { return opened_at_.value_or(dialed_at_) - dialed_at_; }
   // Ends the attempt, whose connection now carries a session. This end dials also after a failure.
   ConnectionId succeed();
   // Ends the attempt. Its connection is left to the caller.
@@ -40,7 +45,8 @@ class Dialer {
  private:
   bool we_dial_;
   ConnectionId dialing_ = 0;
-  Instant dial_ends_{0}, redial_at_{0}, backoff_{0};
+  std::optional<Instant> opened_at_;
+  Instant dialed_at_{0}, dial_ends_{0}, redial_at_{0}, backoff_{0};
 };
 
 }  // namespace starling::cluster

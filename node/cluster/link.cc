@@ -55,8 +55,23 @@ void Link::forget_source(std::uint32_t stream) {
   if (stream < finished_here_) streams_.erase(found);
 }
 
+// Acknowledgments wait behind the data of the other direction, so one product is not enough. While
+// the window is the limit, it grows by this factor in each round trip.
+void Link::fit_window(Instant now, Instant round_trip) {
+  using Seconds = std::chrono::duration<double>;
+  constexpr double kProducts = 4;
+  const Instant span = now - counts_since_;
+  if (span < round_trip || span == Instant(0)) return;
+  counts_since_ = now;
+  const auto positions = static_cast<double>(std::exchange(acknowledged_since_, 0));
+  best_rate_ = std::max(best_rate_, positions / Seconds(span).count());
+  needed_window_ = static_cast<std::uint32_t>(
+      std::min<double>(kProducts * best_rate_ * Seconds(round_trip).count(), limits_.window));
+}
+
 bool Link::send(Transport& transport, ConnectionId connection, std::uint32_t session) {
-  const std::uint32_t window = std::min(limits_.window, peer_window_);
+  const std::uint32_t window =
+      std::min({limits_.window, peer_window_, std::max(limits_.first_window, needed_window_)});
   // On a changing or directed graph, this node may be ahead of the neighbor by more streams than
   // the neighbor keeps open.
   const std::uint32_t end = std::max(finished_there_, first_stream_) + limits_.streams;
@@ -139,7 +154,9 @@ void Link::acknowledge(const FrameHeader& header) {
   const auto found = streams_.find(header.stream);
   if (found == streams_.end()) return;
   Stream& stream = found->second;
-  stream.acknowledged = std::max(stream.acknowledged, std::min(header.consumed, stream.sent));
+  const std::uint32_t before = stream.acknowledged;
+  stream.acknowledged = std::max(before, std::min(header.consumed, stream.sent));
+  acknowledged_since_ += stream.acknowledged - before;
 }
 
 std::vector<Greeting::Expected> Link::expected() const {
@@ -171,7 +188,8 @@ bool Link::all_sent() const {
 
 // Half a window. A neighbor waits as soon as it knows of no taken parcel among its last two.
 std::uint32_t Link::unacknowledged_limit(std::uint32_t stream) const {
-  const std::uint32_t half = std::max(std::min(limits_.window, peer_window_) / 2, 1u);
+  const std::uint32_t half =
+      std::max(std::min({limits_.window, peer_window_, limits_.first_window}) / 2, 1u);
   return stream == kParcels ? std::min(half, kParcelsInFlight) : half;
 }
 

@@ -50,6 +50,7 @@ class Link {
     std::uint32_t window = 4;   // of this node; the smaller window of both ends counts
     std::uint32_t streams = 8;  // open at the same time
     bool header_checksum = false;
+    std::uint32_t first_window = 4;  // until the link shows that it needs more; equal on all nodes
   };
   Link(NodeId self, NodeId peer, Limits limits) : self_(self), peer_(peer), limits_(limits) {}
 
@@ -89,6 +90,8 @@ class Link {
   // Continues at the positions that the neighbor expects.
   void resume(const Greeting& peer);
   void set_peer_window(std::uint32_t window) { peer_window_ = std::max(window, 1u); }
+  // Lets the positions in flight follow the product of bandwidth and delay, within the credit.
+  void fit_window(Instant now, Instant round_trip);
   // Sends everything that the credit allows. Returns false if the connection is closed.
   bool send(Transport& transport, ConnectionId connection, std::uint32_t session);
   bool all_sent() const;
@@ -134,6 +137,10 @@ class Link {
   Limits limits_;
   std::uint64_t view_ = 0;
   std::uint32_t peer_window_ = 1;
+  std::uint32_t needed_window_ = 0;
+  std::uint64_t acknowledged_since_ = 0;  // positions
+  Instant counts_since_{0};
+  double best_rate_ = 0;  // positions per second
   std::uint32_t finished_here_ = 0, announced_finished_ = 0, finished_there_ = 0;
   std::uint32_t first_stream_ = 0;
   bool active_ = true;

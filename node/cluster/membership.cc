@@ -48,7 +48,11 @@ void Membership::process_update() {
     throw LostError(update.gave_up->reason);
   }
   for (const auto& request : update.asks) donor_.add_request(request, now);
-  if (update.part) fetch_.receive(*update.part, network_, now);
+  for (const auto& part : update.parts) fetch_.receive(part, network_, now);
+  // A long transfer of the model uses up no limit, at either end.
+  if (!update.parts.empty() ||
+      std::ranges::any_of(update.asks, [](const auto& ask) { return ask.offset > 0; }))
+    waits_since_ = now;
 }
 
 Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, LocalState& local) {

@@ -205,6 +205,7 @@ class Membership {
   bool may_start(const View& view, const std::vector<Prepared>& records) const;
 
   [[noreturn]] void give_up_start(const View& view, bool large_enough) const;
+  double idle_seconds(Instant since) const;
   void report_waiting(const LocalState& local, const View& view);
   void check_deadlines(const LocalState& local, const View& view);
   std::string describe_missing(const View& view) const;

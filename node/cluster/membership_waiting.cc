@@ -99,6 +99,13 @@ bool Membership::awaits_restart(const View& view, std::uint64_t step) const {
 
 // --- waiting
 
+// Records wait behind the vectors of the last view. A member may lie about such vectors, so they
+// excuse only some minutes.
+double Membership::idle_seconds(Instant since) const {
+  const Instant moved = std::clamp(network_.moved_at(), since, since + std::chrono::minutes(10));
+  return std::chrono::duration<double>(transport_.now() - moved).count();
+}
+
 // Between two views: a neighbor that has ended the run takes no part in the next one. If every
 // neighbor has ended, this node may have missed the request to stop. Then nobody offers it a repair
 // edge either.
@@ -120,8 +127,7 @@ void Membership::judge_endings(const LocalState& local) {
 // Everybody waits for the record of each member. A member that does not send one must not stop the
 // others.
 void Membership::expel_undecided(const View& view) {
-  const double waited = std::chrono::duration<double>(transport_.now() - prepared_at_).count();
-  if (waited < options_.grace_s + kAnswerLimit) return;
+  if (idle_seconds(prepared_at_) < options_.grace_s + kAnswerLimit) return;
   const auto prepared = [&](NodeId i) {
     return state_.prepared(i) && state_.prepared(i)->view == view.id;
   };
@@ -193,7 +199,8 @@ void Membership::check_deadlines(const LocalState& local, const View& view) {
                                  : !large_enough(view);
   // With enough nodes, members agree within moments. A longer wait is an error, too.
   const double agreement = nodes_missing ? 0 : 2 * options_.grace_s + 10;
-  if (waited > limit + settling + agreement) throw LostError(describe_lost(view));
+  if ((nodes_missing ? waited : idle_seconds(waits_since_)) > limit + settling + agreement)
+    throw LostError(describe_lost(view));
 }
 
 // The first node that gives up tells the others why, so all of them report the same.

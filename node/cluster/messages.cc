@@ -147,6 +147,7 @@ std::string encode(const Greeting& body) {
             {"begun", body.has_model}, {"heals", body.is_repair},      {"shared", body.shared},
             {"expected", expected},    {"done", body.finished_streams}};
   if (!body.proof.empty()) json["proof"] = body.proof;
+  if (body.set_up_ms > 0) json["set_up"] = body.set_up_ms;
   return json.dump(-1, ' ', true, Json::error_handler_t::replace);
 }
 
@@ -165,6 +166,7 @@ std::optional<Greeting> decode_greeting(std::span<const std::byte> bytes) {
       body.expected.push_back({whole<std::uint32_t>(e.at(0)), whole<std::uint32_t>(e.at(1))});
     body.finished_streams = whole<std::uint32_t>(json.at("done"));
     if (json.contains("proof")) body.proof = text_of(json.at("proof"));
+    if (json.contains("set_up")) body.set_up_ms = whole<std::uint32_t>(json.at("set_up"));
   });
 }
 
@@ -181,9 +183,9 @@ std::optional<Refusal> decode_refusal(std::span<const std::byte> bytes) {
 }
 
 std::string encode(const ProbeBody& body) {
-  return Json{{"id", body.id},           {"number", body.number},   {"answer", body.is_answer},
-              {"running", body.running}, {"clock_s", body.clock_s}, {"shared", body.shared},
-              {"filler", body.filler}}
+  return Json{{"id", body.id},           {"number", body.number},    {"answer", body.is_answer},
+              {"running", body.running}, {"clock_s", body.clock_s},  {"shared", body.shared},
+              {"filler", body.filler},   {"contacts", body.contacts}}
       .dump(-1, ' ', true, Json::error_handler_t::replace);
 }
 
@@ -196,6 +198,8 @@ std::optional<ProbeBody> decode_probe(std::span<const std::byte> bytes) {
     body.clock_s = number(json.at("clock_s"));
     for (const auto& [key, value] : json.at("shared").items()) body.shared[key] = text_of(value);
     body.filler = text_of(json.at("filler"));
+    if (json.contains("contacts"))
+      for (const Json& id : json.at("contacts")) body.contacts.push_back(whole<NodeId>(id));
   });
 }
 
@@ -297,12 +301,18 @@ std::string encode(const BeatBody& body) {
   Json json{{"step", body.step}, {"waiting_s", body.waiting_s}, {"computing_s", body.computing_s}};
   if (body.waiting_for) json["waiting_for"] = *body.waiting_for;
   if (body.keys != 0) json["keys"] = body.keys;
+  if (body.motion != 0) json["motion"] = body.motion;
   return json.dump();
 }
 
-std::optional<std::uint64_t> decode_keys_of_beat(std::span<const std::byte> bytes) {
-  return parse<std::uint64_t>(bytes, [](const Json& json, std::uint64_t& keys) {
-    keys = whole<std::uint64_t>(json.at("keys"));
+std::optional<BeatBody> decode_beat(std::span<const std::byte> bytes) {
+  return parse<BeatBody>(bytes, [](const Json& json, BeatBody& body) {
+    body.step = whole<std::uint64_t>(json.at("step"));
+    body.waiting_s = number(json.at("waiting_s"));
+    body.computing_s = number(json.at("computing_s"));
+    if (json.contains("waiting_for")) body.waiting_for = whole<NodeId>(json.at("waiting_for"));
+    if (json.contains("keys")) body.keys = whole<std::uint64_t>(json.at("keys"));
+    if (json.contains("motion")) body.motion = whole<std::uint64_t>(json.at("motion"));
   });
 }
 

@@ -48,7 +48,8 @@ struct Greeting {
   };
   std::vector<Expected> expected;  // the next position of each open stream
   std::uint32_t finished_streams = 0;
-  std::string proof{};  // prove()
+  std::string proof{};          // prove()
+  std::uint32_t set_up_ms = 0;  // in HELLO: how long the connection took to open
 };
 
 struct Refusal {
@@ -64,7 +65,8 @@ struct ProbeBody {
   bool running = false;  // the sender is in a run
   double clock_s = 0;    // wall clock of the sender, since 1970
   std::map<std::string, std::string> shared;
-  std::string filler;  // makes some requests large, to measure the bandwidth
+  std::string filler;              // makes some requests large, to measure the bandwidth
+  std::vector<NodeId> contacts{};  // nodes to which the sender has a path
 };
 
 // Entries of the cluster state that the receiver does not know yet.
@@ -114,10 +116,11 @@ struct BeatBody {
   std::uint64_t step = 0;
   std::optional<NodeId> waiting_for;
   double waiting_s = 0, computing_s = 0;
-  std::uint64_t keys = 0;  // digest of the keys in its address book; 0: none
+  std::uint64_t keys = 0;    // digest of the keys in its address book; 0: none
+  std::uint64_t motion = 0;  // grows while any node receives vectors
 };
 
-// Requests a part of the receiver's model, from this byte on.
+// Requests the receiver's model from this byte on, and so acknowledges the bytes before it.
 struct AskBody {
   std::uint64_t offset = 0;
 };
@@ -139,7 +142,7 @@ std::optional<Greeting> decode_greeting(std::span<const std::byte> bytes);
 std::optional<Refusal> decode_refusal(std::span<const std::byte> bytes);
 std::optional<ProbeBody> decode_probe(std::span<const std::byte> bytes);
 std::optional<StateBody> decode_state(std::span<const std::byte> bytes);
-std::optional<std::uint64_t> decode_keys_of_beat(std::span<const std::byte> bytes);
+std::optional<BeatBody> decode_beat(std::span<const std::byte> bytes);
 std::optional<DoneBody> decode_done(std::span<const std::byte> bytes);
 std::optional<AskBody> decode_ask(std::span<const std::byte> bytes);
 std::optional<PartBody> decode_part(std::span<const std::byte> bytes);  // refers to `bytes`

@@ -9,26 +9,27 @@ constexpr std::uint64_t kMaxModelBytes = std::uint64_t{1} << 40;
 }  // namespace
 
 void ModelDonor::add_request(const NetworkUpdate::Ask& request, Instant now) {
-  if (request.offset == 0 && (model_.empty() || now - copied_at_ > kCopyLifetime))
-    needs_copy_ = true;
+  if (request.offset == 0 && (model_.empty() || now - used_at_ > kCopyLifetime)) needs_copy_ = true;
+  used_at_ = now;  // a new copy would make a slow guest begin again
   requests_.push_back(request);
 }
 
 void ModelDonor::keep(std::span<const std::byte> model, std::uint64_t step, Instant now) {
   model_.assign(model.begin(), model.end());
   step_ = step;
-  copied_at_ = now;
+  used_at_ = now;
   needs_copy_ = false;
 }
 
 void ModelDonor::send_parts(Network& network) {
   if (needs_copy_) return;
-  for (const auto& request : requests_) {
-    if (request.offset >= model_.size()) continue;
-    const auto rest = std::span<const std::byte>(model_).subspan(request.offset);
-    network.send_part(request.from, {step_, request.offset, model_.size(),
-                                     rest.first(std::min(network.part_bytes(), rest.size()))});
-  }
+  for (const auto& request : requests_)
+    while (const auto offset = network.next_part(request.from)) {
+      if (*offset >= model_.size()) break;
+      const auto rest = std::span<const std::byte>(model_).subspan(*offset);
+      network.send_part(request.from, {step_, *offset, model_.size(),
+                                       rest.first(std::min(network.part_bytes(), rest.size()))});
+    }
   requests_.clear();
 }
 
@@ -54,8 +55,8 @@ void ModelFetch::receive(const NetworkUpdate::Part& part, Network& network, Inst
     model_.clear();
     step_ = part.step;
   }
-  if (part.step != step_) return begin(part.from, network, now);
   if (part.offset != model_.size()) return;
+  if (part.step != step_) return begin(part.from, network, now);
   model_.insert(model_.end(), part.bytes.begin(), part.bytes.end());
   requested_at_ = now;
   complete_ = model_.size() == part.total;

@@ -20,7 +20,7 @@ class ModelDonor {
   std::vector<NetworkUpdate::Ask> requests_;
   std::vector<std::byte> model_;
   std::uint64_t step_ = 0;
-  Instant copied_at_{0};
+  Instant used_at_{0};
   bool needs_copy_ = false;
 };
 

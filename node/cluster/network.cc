@@ -72,18 +72,19 @@ void Network::poll(Instant timeout) {
   const Instant paused = transport_.now() - last_poll_ - wait;
   last_poll_ = transport_.now();
   if (paused > kPaused)
-    for (auto& edge : edges_) edge->silence.exclude(paused, last_poll_);
+    for (auto& edge : edges_) {
+      edge->silence.exclude(paused, last_poll_);
+      edge->gauge.end_frame();
+    }
   if (!started_) return;
+  measure_links();
   check_silence();
   close_retired_edges();
   dial_edges();
   if (last_poll_ >= next_beat_) {
     next_beat_ = last_poll_ + options_.beat;
     report_drops();
-    status_.keys = signatures_.digest();
-    const std::string body = encode(status_);
-    for (auto& edge : edges_)
-      if (edge->session) send(*edge, FrameType::BEAT, body, edge->link.first_open());
+    send_beats();
   }
   flush();
 }
@@ -151,7 +152,7 @@ void Network::dial(Edge& edge) {
                       static_cast<std::uint32_t>(++num_nonces_));
   const ConnectionId attempt =
       edge.dialer.dial(transport_, options_.endpoints[edge.link.peer()], state_of(edge).up(),
-                       options_.grace, jitter.uniform());
+                       grace_of(edge), jitter.uniform());
   by_connection_[attempt] = &edge;
 }
 
@@ -190,22 +191,6 @@ void Network::drop_session(Edge& edge, const std::string& reason) {
 void Network::end_session(NodeId peer, const std::string& reason) {
   count_drop("a session ended: " + reason);
   if (Edge* edge = edge_to(peer)) drop_session(*edge, reason);
-}
-
-void Network::check_silence() {
-  for (auto& edge : edges_) {
-    const bool up = state_of(*edge).up();
-    if ((!up && !edge->session) || edge->done || edge->retired) continue;
-    const Instant silent = edge->silence.silent_for(last_poll_);
-    if (silent < options_.grace / 2) continue;
-    // Perhaps only the connection is broken, so try another one while there is time.
-    if (edge->session && silent >= edge->silence.limit(options_.grace / 2, options_.grace_max)) {
-      end_session(edge->link.peer(), "silent");
-      edge->fell_silent = true;
-    }
-    if (silent < edge->silence.limit(options_.grace, options_.grace_max)) continue;
-    mark_down(*edge, edge->fell_silent ? Cause::silent : Cause::closed);
-  }
 }
 
 void Network::mark_down(Edge& edge, Cause cause, const std::string& reason) {
@@ -313,9 +298,7 @@ bool Network::finished() const {
       if (edge->done && (!edge->dialer.we_dial() || edge->over)) continue;
       if (!state_of(*edge).up() && !edge->dialer.attempt()) continue;
     }
-    if (edge->silence.silent_for(last_poll_) >
-        edge->silence.limit(options_.grace, options_.grace_max))
-      continue;
+    if (is_silent(*edge)) continue;
     return false;
   }
   return true;

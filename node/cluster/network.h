@@ -13,6 +13,7 @@
 #include "node/cluster/admission.h"
 #include "node/cluster/dialer.h"
 #include "node/cluster/link.h"
+#include "node/cluster/link_gauge.h"
 #include "node/cluster/messages.h"
 #include "node/cluster/signatures.h"
 #include "node/cluster/silence_detector.h"
@@ -80,7 +81,7 @@ struct NetworkUpdate {
     std::vector<std::byte> bytes;
   };
   std::vector<Ask> asks;  // at most one per neighbor
-  std::optional<Part> part;
+  std::vector<Part> parts;
 };
 
 // The edges of this node. The network dials, makes and resumes sessions, sends heartbeats, notices
@@ -91,6 +92,7 @@ struct NetworkUpdate {
 //   network_handshake.cc  how a session begins
 //   network_frames.cc     what each frame means
 //   network_graphs.cc     views, switches and repair edges
+//   network_timing.cc     heartbeats, silence and the speed of links
 //
 // Threads   One at a time, under the lock of NetworkDriver. Only poll() waits.
 // Source    docs/protocol.md
@@ -119,6 +121,10 @@ class Network final : public TransportEvents {
   // The cluster state of this node has changed: sends the changes to all neighbors.
   void broadcast_state();
   void set_status(const BeatBody& status) { status_ = status; }
+  // When vectors last arrived at any node to which this one has a path.
+  Instant moved_at() const { return moved_at_; }
+  // When the last DATA frame of this neighbor arrived, and whether it says that it waits itself.
+  std::pair<Instant, bool> last_data_of(NodeId peer) const;
 
   // --- views and graphs
   // All links by ascending node id, including those of future and past graphs.
@@ -145,6 +151,8 @@ class Network final : public TransportEvents {
   bool is_donor(NodeId peer) const;
   void ask(NodeId peer, std::uint64_t offset);
   std::size_t part_bytes() const { return options_.part_bytes; }
+  // Where the next part for this guest begins. Nothing: enough parts are on their way.
+  std::optional<std::uint64_t> next_part(NodeId peer) const;
   void send_part(NodeId peer, const PartBody& part);
 
   // --- separated parts
@@ -189,8 +197,13 @@ class Network final : public TransportEvents {
     bool other_keys = false;  // in the address book of the peer
     std::string refusal;      // why one of the two ends refuses the other
 
-    std::uint64_t parts_end = 0;  // of the latest part of x that the peer has received
+    // Bytes of x that a guest has acknowledged in this session, and that were sent to it.
+    std::optional<std::uint64_t> parts_acknowledged;
+    std::uint64_t parts_end = 0;
 
+    LinkGauge gauge;
+    Instant data_at{0};
+    bool peer_waits = false;
     SilenceDetector silence;
     bool fell_silent = false;  // the last session ended because of silence
 
@@ -224,7 +237,6 @@ class Network final : public TransportEvents {
   void take_addresses(AddressUpdate update);
   void drop_session(Edge& edge, const std::string& reason);
   void report_drops();
-  void check_silence();
   void mark_down(Edge& edge, Cause cause, const std::string& reason = {});
   void explain(Edge& edge, const std::string& reason);
   void count_change(Edge& edge, Admission::Change change,
@@ -237,6 +249,15 @@ class Network final : public TransportEvents {
   void send_without_session(ConnectionId connection, FrameType type, std::string_view body);
   bool send_frame(ConnectionId connection, const FrameHeader& header, std::string_view body);
   void count_drop(const std::string& reason) { ++drops_[reason]; }
+
+  // network_timing.cc
+  void measure_links();
+  Instant grace_of(const Edge& edge) const;
+  bool is_silent(const Edge& edge) const;  // for longer than its grace
+  void check_silence();
+  void send_beats();
+  void ping(Edge& edge);
+  void on_beat(Edge& edge, const DecodedFrame& frame);
 
   // network_handshake.cc
   Greeting greeting(const Edge& edge) const;
@@ -255,6 +276,7 @@ class Network final : public TransportEvents {
   void on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
                         ReceivedBytes payload);
   void on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head, ReceivedBytes payload);
+  void on_ask(Edge& edge, std::uint64_t offset);
   void compare_keys(Edge& edge, std::uint64_t digest);
   void await_welcome(Edge& edge);
   void on_state(Edge& edge, StateBody body);
@@ -291,6 +313,10 @@ class Network final : public TransportEvents {
   std::set<NodeId> blocked_;
   bool started_ = false;
   Instant started_at_{0}, last_poll_{0}, next_beat_{0}, probes_since_{0};
+  Instant measured_at_{0}, moved_at_{0};
+  Instant grace_for_speed_{0};  // of the slowest edge, because all share the line of this host
+  std::uint64_t motion_ = 0;    // BeatBody::motion
+  bool moved_here_ = false;     // since the last heartbeat
   int num_probes_ = 0;
   std::uint64_t control_bytes_ = 0;
   std::uint64_t num_nonces_ = 0;

@@ -54,6 +54,8 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
   const NodeId from = edge.link.peer();
   const FrameHeader& header = frame.header;
   edge.silence.reset(transport_.now());
+  edge.gauge.end_frame();
+  moved_here_ |= header.type == FrameType::DATA || header.type == FrameType::PART;
   if (header.type == FrameType::DATA)
     return on_data(edge, frame, std::move(head), std::move(payload));
   if (verify(frame, head.bytes()) != FrameError::none) return end_session(from, "a bad checksum");
@@ -69,26 +71,31 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
     case FrameType::ASK: {
       const auto ask = decode_ask(frame.payload);
       if (!ask) return end_session(from, "an unreadable ASK");
-      if (!edge.is_guest) return count_drop("an ASK of a node that has a model");
-      std::erase_if(update_.asks, [&](const NetworkUpdate::Ask& old) { return old.from == from; });
-      update_.asks.push_back({from, ask->offset});
-      if (ask->offset != edge.parts_end)
-        count_change(edge, Admission::Change::request, "it asks for the model too often");
-      return;
+      return on_ask(edge, ask->offset);
     }
     case FrameType::PART: {
       const auto part = decode_part(frame.payload);
       if (!part) return end_session(from, "an unreadable PART");
+      if (has_model_ || !edge.is_guest) return count_drop("a PART that nobody has asked for");
       std::vector<std::byte> bytes(part->bytes.begin(), part->bytes.end());
-      update_.part = {from, part->step, part->offset, part->total, std::move(bytes)};
+      update_.parts.push_back({from, part->step, part->offset, part->total, std::move(bytes)});
       return;
     }
-    default:  // BEAT
-      if (header.view == expected_view_) edge.link.acknowledge(header);
-      if (done_ && (header.flags & kFlagDoneAcknowledged)) edge.done_acknowledged = true;
-      if (signatures_.digest() == 0 || frame.payload.empty()) return;
-      if (const auto digest = decode_keys_of_beat(frame.payload)) compare_keys(edge, *digest);
+    default:
+      return on_beat(edge, frame);
   }
+}
+
+void Network::on_ask(Edge& edge, std::uint64_t offset) {
+  if (!edge.is_guest) return count_drop("an ASK of a node that has a model");
+  const NodeId from = edge.link.peer();
+  std::erase_if(update_.asks, [&](const NetworkUpdate::Ask& old) { return old.from == from; });
+  update_.asks.push_back({from, offset});
+  const auto before = std::exchange(edge.parts_acknowledged, offset);
+  const bool continues = before && *before <= offset && offset <= edge.parts_end;
+  if (!continues) edge.parts_end = offset;
+  if (!continues || before == offset)
+    count_change(edge, Admission::Change::request, "it asks for the model too often");
 }
 
 // An operator who replaces a key may forget a host.
@@ -106,6 +113,7 @@ void Network::compare_keys(Edge& edge, std::uint64_t digest) {
 void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
                       ReceivedBytes payload) {
   edge.link.count_data_frame();
+  edge.data_at = edge.silence.last_frame_at();
   if (frame.header.view != expected_view_) {
     if (verify(frame, head.bytes()) != FrameError::none)
       return end_session(edge.link.peer(), "a bad checksum");
@@ -123,7 +131,7 @@ void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
 void Network::await_welcome(Edge& edge) {
   const Instant now = transport_.now();
   edge.silence.restart(now);
-  edge.dialer.expect_answer_by(now + options_.grace / 2);
+  edge.dialer.expect_answer_by(now + grace_of(edge) / 2);
 }
 
 void Network::on_state(Edge& from, StateBody body) {

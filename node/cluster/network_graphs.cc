@@ -134,12 +134,10 @@ void Network::close_retired_edges() {
   for (auto& edge : edges_) {
     if (!edge->retired || edge->over) continue;
     const Link& link = edge->link;
-    const bool silent = edge->silence.silent_for(last_poll_) >
-                        edge->silence.limit(options_.grace, options_.grace_max);
     const bool is_repair = state_.is_repair_edge(options_.self, link.peer());
     const auto finished =
         is_repair ? std::min(link.finished_here(), link.finished_there()) : link.finished_there();
-    if (finished <= edge->retired_at && !silent) continue;
+    if (finished <= edge->retired_at && !is_silent(*edge)) continue;
     if (is_repair) {  // it belongs to every graph, so its failure must be noticed
       edge->retired = false;
       edge->link.drop_streams();
@@ -181,6 +179,17 @@ bool Network::is_donor(NodeId peer) const {
 void Network::ask(NodeId peer, std::uint64_t offset) {
   Edge* edge = edge_to(peer);
   if (edge && edge->session) send(*edge, FrameType::ASK, encode(AskBody{offset}));
+}
+
+// The parts in flight grow with those that have arrived, so they double in each round trip.
+std::optional<std::uint64_t> Network::next_part(NodeId peer) const {
+  constexpr std::uint64_t kFirstParts = 8, kMostParts = 512;
+  const Edge* edge = edge_to(peer);
+  if (!edge || !edge->session || !edge->parts_acknowledged) return std::nullopt;
+  const std::uint64_t arrived = *edge->parts_acknowledged;
+  const std::uint64_t window = std::min(kFirstParts + arrived / part_bytes(), kMostParts);
+  if (edge->parts_end - arrived >= window * part_bytes()) return std::nullopt;
+  return edge->parts_end;
 }
 
 void Network::send_part(NodeId peer, const PartBody& part) {

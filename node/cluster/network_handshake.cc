@@ -116,6 +116,10 @@ void Network::opened(ConnectionId connection) {
   if (!edge || edge->dialer.attempt() != connection) return;
   edge->nonce = new_nonce(options_.instance, ++num_nonces_);
   Greeting hello = greeting(*edge);
+  edge->dialer.open(transport_.now());
+  hello.set_up_ms =
+      static_cast<std::uint32_t>(edge->dialer.set_up() / std::chrono::milliseconds(1));
+  edge->gauge.begin_session(edge->dialer.set_up());
   prove(hello, options_.secret, edge->link.peer(), 0);
   send_without_session(connection, FrameType::HELLO, encode(hello));
 }
@@ -212,6 +216,7 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
   welcome.edge_counter = counter;
   prove(welcome, options_.secret, hello->id, hello->nonce);
   send_without_session(connection, FrameType::WELCOME, encode(welcome));
+  edge->gauge.begin_session(std::chrono::milliseconds(hello->set_up_ms));
   begin_session(*edge, connection, *hello, counter, is_guest);
 }
 
@@ -275,6 +280,8 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   edge.start_version = 0;
   edge.spared = !has_model_ && counter == 2 && !edge.is_repair && !in_start_tree(peer.id);
   edge.done_sent = false;
+  edge.parts_acknowledged.reset();
+  ping(edge);
   if (changes && view_ != 0) count_change(edge, Admission::Change::session);
 }
 

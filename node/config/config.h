@@ -22,7 +22,7 @@ struct LocalSettings {
   int threads = 1;
   std::string solver = "gradient";
   double grace = 1, grace_max = 30;
-  std::uint64_t link_window = 1024 * 1024;
+  std::uint64_t link_window = 128 << 20;
   double start_limit = 60, hold_limit = 60;
   std::string data, labels;
   std::string data_store, test_data, test_labels, switch_file, secret_key_file, bind;
@@ -39,10 +39,14 @@ struct LocalSettings {
         .from(1, 1024);
     key("solver", solver, "how local steps are computed")
         .one_of("gradient hogwild atomic striped locked");
-    key("grace", grace, "seconds of silence after which a link may count as dead").above(0, kDay);
+    key("grace", grace,
+        "seconds of silence after which a link may count as dead; slow links get more")
+        .above(0, kDay);
     key("grace_max", grace_max, "seconds of silence after which a link always counts as dead")
         .above(0, kDay);
-    key("link_window", link_window, "most bytes in flight, per stream and link").from(64, 1e12);
+    key("link_window", link_window,
+        "most bytes in flight, per stream and link; beyond 1 MiB only as bandwidth and delay need")
+        .from(64, 1e12);
     key("start_limit", start_limit,
         "seconds to wait for all nodes at the first start; then the run ends, or starts without "
         "them if min_nodes allows it")

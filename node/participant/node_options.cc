@@ -6,6 +6,16 @@
 
 namespace starling::participant {
 
+namespace {
+
+// Each frame costs memory beside its bytes, so their number has a limit, too.
+std::uint32_t chunks_in(std::uint64_t bytes, const Config& config) {
+  return static_cast<std::uint32_t>(
+      std::clamp<std::uint64_t>(bytes / config.shared.chunk, 1, 1 << 16));
+}
+
+}  // namespace
+
 std::vector<std::string> endpoints_of(const Config& config) {
   std::vector<std::string> endpoints(config.shared.topology.nodes);
   for (const NodeAddress& node : config.nodes) {
@@ -21,8 +31,8 @@ NetworkOptions network_options(const Config& config, std::uint32_t id, std::stri
   options.instance = std::move(instance);
   options.shared = shared_values(config);
   options.endpoints = endpoints_of(config);
-  options.limits.window = static_cast<std::uint32_t>(
-      std::max<std::uint64_t>(config.local.link_window / config.shared.chunk, 1));
+  options.limits.window = chunks_in(config.local.link_window, config);
+  options.limits.first_window = chunks_in(1 << 20, config);
   options.limits.header_checksum = config.shared.checksum == "header";
   const auto duration = [](double s) {
     return std::chrono::duration_cast<Instant>(std::chrono::duration<double>(s));
@@ -41,8 +51,7 @@ ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys) {
   // Far more than the credit allows, so a full queue is an error. A chunk has up to two parts.
   const Link::Limits limits;
   options.high_water = static_cast<int>(std::clamp<std::uint64_t>(
-      2 * limits.streams * (config.local.link_window / config.shared.chunk + 1) + 256, 4096,
-      1 << 24));
+      2 * limits.streams * (chunks_in(config.local.link_window, config) + 1) + 256, 4096, 1 << 24));
   return options;
 }
 

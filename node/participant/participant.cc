@@ -188,7 +188,8 @@ void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool
   const std::string status(code == 1 ? kFailedTogether : to_string(result.status));
   network_.finish({result.steps, code, status, result.reason}, abandon);
   Instant signaled_at = transport_.now();
-  while (!network_.finished() && transport_.now() - signaled_at <= kLastWait) {
+  while (!network_.finished() &&
+         transport_.now() - std::max(signaled_at, network_.moved_at()) <= kLastWait) {
     if (options_.signal() == 0) signaled_at = transport_.now();
     network_.poll(milliseconds(50));
     view.executor().advance();

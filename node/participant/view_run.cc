@@ -241,12 +241,13 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
   return false;
 }
 
-// A node that was asked to end waits for its neighbors, but not forever.
+// A node that was asked to end waits for its neighbors while vectors travel.
 template <class Real>
 void Participant::ViewRun<Real>::require_progress() {
   const Instant now = node_.transport_.now();
   if (signaled_at_ == Instant(0)) signaled_at_ = now;
-  if (waiting_for_ && now - std::max(signaled_at_, waiting_since_) > kLastWait)
+  if (waiting_for_ &&
+      now - std::max({signaled_at_, waiting_since_, node_.network_.moved_at()}) > kLastWait)
     throw LostError("stopped by a signal while waiting for node " + std::to_string(*waiting_for_));
 }
 

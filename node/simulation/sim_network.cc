@@ -29,6 +29,7 @@ Instant LinkModel::draw(RandomStream& stream, bool& lost) const {
 
 namespace {
 constexpr std::string_view kScheme = "sim://";
+constexpr Instant kConnectTimeout = std::chrono::seconds(3);
 }  // namespace
 
 SimNetwork::SimNetwork(EventQueue& events, const LinkModel& model, std::uint64_t seed, NodeId nodes,
@@ -114,6 +115,18 @@ bool SimNetwork::send(ConnectionId connection, std::span<const std::byte> head,
   return true;
 }
 
+std::uint64_t SimNetwork::bytes_received(ConnectionId connection) const {
+  const auto [c, end] = find(connection);
+  if (!c) return 0;
+  const Pipe& pipe = c->pipes[static_cast<std::size_t>(1 - end)];
+  if (pipe.items.empty()) return pipe.delivered_bytes;
+  const Item& next = pipe.items.front();
+  const double left_s = std::chrono::duration<double>(next.arrives - events_.now()).count();
+  const auto bytes = static_cast<double>(next.bytes());
+  return pipe.delivered_bytes +
+         static_cast<std::uint64_t>(std::clamp(bytes - left_s * model_.bandwidth, 0.0, bytes));
+}
+
 Instant SimNetwork::draw_delay(const Connection& c, Pipe& pipe) const {
   const Instant normal = model_.draw(pipe.stream, pipe.lost);
   const auto slow = model_.slow.find(std::minmax({c.host[0], c.host[1]}));
@@ -123,9 +136,8 @@ Instant SimNetwork::draw_delay(const Connection& c, Pipe& pipe) const {
 
 void SimNetwork::put(const Shared& c, int from, Item item) {
   Pipe& pipe = c->pipes[static_cast<std::size_t>(from)];
-  const std::size_t bytes = item.head.size() + (item.payload ? item.payload->size : 0);
   item.leaves = std::max(events_.now(), pipe.free);
-  pipe.free = item.leaves + seconds_of(static_cast<double>(bytes) / model_.bandwidth);
+  pipe.free = item.leaves + seconds_of(static_cast<double>(item.bytes()) / model_.bandwidth);
   item.arrives = std::max(pipe.last, pipe.free + draw_delay(*c, pipe));
   pipe.last = item.arrives;
   pipe.items.push_back(std::move(item));
@@ -149,6 +161,7 @@ void SimNetwork::arrive(const Shared& c, int from) {
   }
   Item item = std::move(pipe.items.front());
   pipe.items.pop_front();
+  pipe.delivered_bytes += item.bytes();
   if (!pipe.items.empty()) schedule(c, from);
   deliver(c, from, std::move(item));
 }
@@ -167,8 +180,10 @@ void SimNetwork::deliver(const Shared& c, int from, Item item) {
 
 void SimNetwork::accept(const Shared& c) {
   Host& host = hosts_[c->host[1]];
-  if (c->end[0] == End::closed || c->end[1] == End::closed || host.unreachable)
-    return;  // no answer: the caller times out
+  if (c->end[0] == End::closed) return;
+  if (c->end[1] == End::closed || host.unreachable)
+    return events_.at(events_.now() + kConnectTimeout,
+                      [this, c] { notify_closed(c, 0, "no connection in time"); });
   if (!host.transport || host.refuses_until > events_.now()) {
     c->end[1] = End::closed;
     return put(c, 1, {Item::Kind::end, {}, {}, {}, {}, "connection refused"});

@@ -101,6 +101,7 @@ class SimNetwork {
   ConnectionId dial(NodeId from, const std::string& endpoint);
   void close(ConnectionId connection);
   bool send(ConnectionId connection, std::span<const std::byte> head, const SharedBytes* payload);
+  std::uint64_t bytes_received(ConnectionId connection) const;  // also of half a frame
 
   // --- faults
   // Resets every connection between two hosts; frames on their way are lost.
@@ -129,6 +130,7 @@ class SimNetwork {
     std::vector<std::byte> head;
     std::optional<SharedBytes> payload;  // the sender's own buffer, until the frame arrives
     std::string reason;
+    std::size_t bytes() const { return head.size() + (payload ? payload->size : 0); }
   };
   // One direction: what one end of a connection has sent.
   struct Pipe {
@@ -138,6 +140,7 @@ class SimNetwork {
     Instant free{0}, last{0};
     RandomStream stream;
     bool lost = false;
+    std::uint64_t delivered_bytes = 0;
   };
   enum class End { opening, open, closed };
   struct Connection {
@@ -229,6 +232,9 @@ class SimTransport final : public Transport {
             const SharedBytes* payload) override;
   void poll(Instant timeout, TransportEvents& events) override;
   void wake() override;
+  Traffic traffic(ConnectionId connection) const override {
+    return {network_.bytes_received(connection)};
+  }
   void wake_after(Instant span);
 
   // --- called by the network

@@ -45,6 +45,12 @@ class ReceivedBytes {
 // Dropped frames and ended sessions, by reason. They become part of summary.json.
 using DropCounts = std::map<std::string, std::uint64_t>;
 
+// What the system knows about a connection, also in the middle of a frame. 0: not known.
+struct Traffic {
+  std::uint64_t bytes_received = 0;
+  Instant round_trip{0};  // with the time in queues
+};
+
 // What a transport reports to its user while poll() runs.
 struct TransportEvents {
   virtual ~TransportEvents() = default;
@@ -71,6 +77,7 @@ class Transport {
   // The address of the other end and its proven key, for the log.
   virtual std::string describe(ConnectionId) const { return {}; }
   virtual DropCounts drops() const { return {}; }
+  virtual Traffic traffic(ConnectionId) const { return {}; }
   // This connection has a session now, so the limits for strangers no longer apply to it.
   virtual void trust(ConnectionId) {}
   // Replaces the address book and closes connections whose key is not in the new one.

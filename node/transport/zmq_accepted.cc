@@ -197,6 +197,12 @@ Remote AcceptedConnections::remote(ConnectionId connection) const {
   return known == connections_.end() ? Remote() : known->second.remote;
 }
 
+Traffic AcceptedConnections::traffic(ConnectionId connection) const {
+  if (!is_open(connection)) return {};
+  const auto socket = sockets_.find(connections_.at(static_cast<std::uint32_t>(connection)).fd);
+  return socket == sockets_.end() ? Traffic() : socket->second.inflow.traffic();
+}
+
 void AcceptedConnections::close_unless(const std::function<bool(const std::string&)>& allowed) {
   std::vector<int> refused;
   for (const auto& [counter, connection] : connections_)

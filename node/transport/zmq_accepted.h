@@ -88,6 +88,7 @@ class AcceptedConnections {
   void close(ConnectionId connection);
   void trust(ConnectionId connection);
   Remote remote(ConnectionId connection) const;
+  Traffic traffic(ConnectionId connection) const;
   // Shuts down all connections whose key is not allowed. take_closed() reports them.
   void close_unless(const std::function<bool(const std::string& public_key)>& allowed);
 

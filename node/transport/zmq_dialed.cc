@@ -3,8 +3,6 @@
 #include <cerrno>
 #include <utility>
 
-#include "topology/text.h"
-
 namespace starling::transport {
 namespace {
 
@@ -15,20 +13,20 @@ constexpr int kDialedEvents = ZMQ_EVENT_CONNECTED | ZMQ_EVENT_HANDSHAKE_SUCCEEDE
 
 }  // namespace
 
-DialTarget DialHistory::next(const std::string& endpoints,
+DialTarget DialHistory::next(const std::string& endpoints, Addresses addresses,
                              const std::vector<std::string>& keys) const {
-  std::vector<std::string_view> choices;
-  for (std::string_view rest = endpoints; !rest.empty();) choices.push_back(next_word(rest));
+  std::vector<std::string>& choices = addresses.found;
   if (choices.empty()) choices.push_back("");  // libzmq refuses it
   const std::size_t all = choices.size() * keys.size();
   std::size_t choice = worked_.value_or(num_failed_);
   if (worked_ && num_failed_ % 2 == 1 && all > 1) choice += 1 + num_failed_ / 2 % (all - 1);
   choice %= all;
-  return {endpoints, choice, std::string(choices[choice % choices.size()]),
-          keys[choice / choices.size()]};
+  return {endpoints, choice, choices[choice % choices.size()], keys[choice / choices.size()],
+          addresses.error};
 }
 
 void DialHistory::ended(const DialTarget& target, bool was_open) {
+  if (!target.error.empty()) return;
   num_failed_ = was_open ? 0 : num_failed_ + 1;
   if (was_open) worked_ = target.choice;
 }
@@ -37,6 +35,10 @@ DialedConnection::DialedConnection(ConnectionId id, zmq::context_t& context,
                                    const ZmqOptions& options, const DialTarget& target,
                                    Instant deadline)
     : id_(id), deadline_(deadline), target_(target), slack_(endless_slack(options)) {
+  if (!target.error.empty()) {
+    ending_ = target.error;
+    return;
+  }
   const std::string& endpoint = target.endpoint;
   try {
     socket_ = make_dealer(context, options, is_ipv6(endpoint), target.server_key);

@@ -8,6 +8,7 @@
 #include <vector>
 #include <zmq.hpp>
 
+#include "node/transport/name_cache.h"
 #include "node/transport/transport.h"
 #include "node/transport/zmq_socket.h"
 #include "node/transport/zmq_transport.h"
@@ -19,13 +20,15 @@ struct DialTarget {
   std::string node;        // all its endpoints, as in dial()
   std::size_t choice = 0;  // the number of this combination
   std::string endpoint, server_key;
+  std::string error;  // why its names have no address
 };
 
 // Finds the endpoint and the key of a node that work. Each failure leads to the next combination.
 // After a success, every other attempt repeats it, because that link may only be interrupted.
 class DialHistory {
  public:
-  DialTarget next(const std::string& endpoints, const std::vector<std::string>& keys) const;
+  DialTarget next(const std::string& endpoints, Addresses addresses,
+                  const std::vector<std::string>& keys) const;
   void ended(const DialTarget& target, bool was_open);
 
  private:
@@ -66,6 +69,7 @@ class DialedConnection {
   SendResult send(std::span<const std::byte> head, const SharedBytes* payload);
   // Samples the inflow. The next read() without a message checks it.
   void audit();
+  Traffic traffic() const { return inflow_.traffic(); }
   // Ends the connection after everything that has arrived.
   void end(const std::string& reason);
   void close();

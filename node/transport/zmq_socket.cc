@@ -1,9 +1,7 @@
 #include "node/transport/zmq_socket.h"
 
-#include <arpa/inet.h>
 #include <linux/tcp.h>
 #include <net/if.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <sys/un.h>
@@ -16,6 +14,8 @@
 #include <cstring>
 #include <memory>
 #include <vector>
+
+#include "node/transport/name_cache.h"
 
 namespace starling::transport {
 namespace {
@@ -42,6 +42,8 @@ zmq::socket_t make_socket(zmq::context_t& context, zmq::socket_type type, const 
   socket.set(zmq::sockopt::rcvhwm, options.high_water);
   socket.set(zmq::sockopt::handshake_ivl, milliseconds(options.handshake_timeout));
   socket.set(zmq::sockopt::heartbeat_ivl, milliseconds(options.heartbeat));
+  // The answer to a ping waits behind all frames, which takes minutes on a slow link.
+  socket.set(zmq::sockopt::heartbeat_timeout, 20 * milliseconds(options.heartbeat));
   return socket;
 }
 
@@ -69,33 +71,6 @@ bool ipc_path_in_use(const std::string& path) {
   const bool answered = ::connect(fd, reinterpret_cast<const sockaddr*>(&address), length) == 0;
   ::close(fd);
   return answered;
-}
-
-// The host name in tcp://NAME:PORT. Empty for an address, an interface, "*" and ipc.
-std::string host_name_in(const std::string& endpoint) {
-  if (!endpoint.starts_with(kTcp)) return {};
-  const std::string host = endpoint.substr(kTcp.size(), endpoint.rfind(':') - kTcp.size());
-  in_addr address{};
-  const bool known_to_libzmq = host.empty() || host == "*" || host[0] == '[' ||
-                               ::inet_pton(AF_INET, host.c_str(), &address) == 1 ||
-                               ::if_nametoindex(host.c_str()) != 0;
-  return known_to_libzmq ? std::string() : host;
-}
-
-// IPv4 only, as libzmq resolves a name that it dials.
-std::vector<in_addr> resolve(const std::string& name, const std::string& endpoint) {
-  addrinfo hints{};
-  hints.ai_family = AF_INET;
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* list = nullptr;
-  if (const int error = ::getaddrinfo(name.c_str(), nullptr, &hints, &list); error != 0)
-    cannot_listen(endpoint, "cannot resolve the name \"" + name + "\" (" + ::gai_strerror(error) +
-                                "); use an address of this host, or 0.0.0.0 for all of them");
-  std::vector<in_addr> addresses;
-  for (const addrinfo* entry = list; entry; entry = entry->ai_next)
-    addresses.push_back(reinterpret_cast<const sockaddr_in*>(entry->ai_addr)->sin_addr);
-  ::freeaddrinfo(list);
-  return addresses;
 }
 
 // What keeps a payload alive inside libzmq. `done` tells ThreadSanitizer, which cannot see into
@@ -145,7 +120,9 @@ void Inflow::sample(int fd) {
   constexpr std::size_t kNeeded = offsetof(tcp_info, tcpi_bytes_received) + sizeof(std::uint64_t);
   sampled_ = fd >= 0 && ::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) == 0 &&
              length >= kNeeded;  // older kernels fill in less
-  if (sampled_) received_bytes_ = info.tcpi_bytes_received;
+  if (!sampled_) return;
+  received_bytes_ = info.tcpi_bytes_received;
+  round_trip_ = std::chrono::microseconds(info.tcpi_rtt);
 }
 
 bool Inflow::endless(std::uint64_t num_messages, std::size_t slack) {
@@ -243,28 +220,35 @@ zmq::socket_t make_dealer(zmq::context_t& context, const ZmqOptions& options, bo
 
 Bound listen_on(zmq::socket_t& socket, const std::string& endpoint) {
   const auto bind = [&](const std::string& to) {
+    socket.set(zmq::sockopt::ipv6, is_ipv6(to));
     if (zmq_bind(socket.handle(), to.c_str()) == 0) return true;
-    if (zmq_errno() != EADDRNOTAVAIL || to == endpoint)
-      cannot_listen(endpoint, zmq_strerror(zmq_errno()));
+    if (zmq_errno() != EADDRNOTAVAIL) cannot_listen(endpoint, zmq_strerror(zmq_errno()));
     return false;
   };
   const auto bound = [&] { return socket.get(zmq::sockopt::last_endpoint); };
   if (endpoint.starts_with(kIpc) && ipc_path_in_use(endpoint.substr(kIpc.size())))
     cannot_listen(endpoint, zmq_strerror(EADDRINUSE));
   const std::string name = host_name_in(endpoint);
-  if (name.empty()) {
-    bind(endpoint);
-    return {bound(), ""};
+  const std::string port = endpoint.substr(std::min(endpoint.rfind(':'), endpoint.size()));
+  if (name.empty() || ::if_nametoindex(name.c_str()) != 0) {
+    if (bind(endpoint)) return {bound(), ""};
+    cannot_listen(endpoint,
+                  std::string(zmq_strerror(EADDRNOTAVAIL)) +
+                      "; if a router forwards this port, set local.bind = \"tcp://0.0.0.0" + port +
+                      "\"");
   }
-  const std::string port = endpoint.substr(endpoint.rfind(':'));
-  for (const in_addr address : resolve(name, endpoint)) {
-    const bool loopback = ntohl(address.s_addr) >> 24 == 127;
+  const Addresses host = look_up_name(name);
+  if (host.found.empty())
+    cannot_listen(endpoint,
+                  host.error + "; use an address of this host, or 0.0.0.0 for all of them");
+  const bool only_ipv6 = is_ipv6(host.found[0]);
+  for (const std::string& address : host.found) {
+    const bool loopback = address.starts_with("127.") || address == "[::1]";
     if (loopback && name != "localhost") continue;  // other hosts know another address
-    char text[INET_ADDRSTRLEN];
-    ::inet_ntop(AF_INET, &address, text, sizeof text);
-    if (bind(std::string(kTcp) + text + port)) return {bound(), ""};
+    if (is_ipv6(address) == only_ipv6 && bind(std::string(kTcp) + address + port))
+      return {bound(), ""};
   }
-  bind("tcp://0.0.0.0" + port);
+  bind((only_ipv6 ? "tcp://[::]" : "tcp://0.0.0.0") + port);
   return {bound(), "all addresses, because \"" + name + "\" is not a network address of this host"};
 }
 

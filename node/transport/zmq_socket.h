@@ -29,12 +29,14 @@ class Inflow {
   void sample(int fd);
   // num_messages: read from this connection so far.
   bool endless(std::uint64_t num_messages, std::size_t slack);
+  Traffic traffic() const { return {received_bytes_, round_trip_}; }
 
  private:
   bool sampled_ = false;
   std::uint64_t received_bytes_ = 0;  // at the last sample
   std::uint64_t base_bytes_ = 0;      // at the last sample with a new message
   std::uint64_t num_messages_at_base_ = 0;
+  Instant round_trip_{0};
 };
 std::size_t endless_slack(const ZmqOptions& options);
 
@@ -80,7 +82,7 @@ struct Bound {
 };
 
 // Binds a socket. libzmq accepts addresses and interfaces but no host names, so this function
-// resolves a name to an IPv4 address of this host. Sometimes only other hosts know that address
+// resolves a name to an address of this host. Sometimes only other hosts know that address
 // (NAT, containers, a name that /etc/hosts maps to 127.0.1.1). Then the socket listens on all
 // addresses, and neighbors can still dial the name.
 //

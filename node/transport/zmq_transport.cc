@@ -61,6 +61,7 @@ class ZmqTransport::Impl {
   void poll(Instant timeout, TransportEvents& events);
   bool authenticated_as(ConnectionId connection, std::uint32_t node) const;
   Remote remote(ConnectionId connection) const;
+  Traffic traffic(ConnectionId connection) const;
   void use_keys(const KeyBook& book);
   void trust(ConnectionId connection) {
     if (listener_ && AcceptedConnections::is_accepted(connection))
@@ -119,6 +120,7 @@ class ZmqTransport::Impl {
   std::optional<Authenticator> authenticator_;  // must exist before the listener
   std::optional<Listener> listener_;
   std::map<std::string, DialHistory> history_;  // by the argument of dial()
+  NameCache names_;
   ConnectionId next_id_ = 1;
   std::unordered_map<ConnectionId, std::unique_ptr<DialedConnection>> dials_;
   std::vector<std::unique_ptr<DialedConnection>> retired_;  // see retire()
@@ -144,11 +146,11 @@ ConnectionId ZmqTransport::Impl::dial(const std::string& endpoint) {
 
 DialTarget ZmqTransport::Impl::next_target(const std::string& endpoints) {
   const std::vector<std::string> no_key{""};
-  if (!options_.keys) return history_[endpoints].next(endpoints, no_key);
+  if (!options_.keys) return history_[endpoints].next(endpoints, names_.expand(endpoints), no_key);
   const KeyBook::Entry* const entry = options_.keys->at(endpoints);
   if (!entry || entry->public_keys.empty())
     throw TransportError("cannot dial \"" + endpoints + "\": the address book has no key for it");
-  return history_[endpoints].next(endpoints, entry->public_keys);
+  return history_[endpoints].next(endpoints, names_.expand(endpoints), entry->public_keys);
 }
 
 void ZmqTransport::Impl::close(ConnectionId connection) {
@@ -312,6 +314,13 @@ Remote ZmqTransport::Impl::remote(ConnectionId connection) const {
   return {found->second->target().endpoint, found->second->server_key()};
 }
 
+Traffic ZmqTransport::Impl::traffic(ConnectionId connection) const {
+  if (AcceptedConnections::is_accepted(connection))
+    return listener_ ? listener_->accepted.traffic(connection) : Traffic();
+  const auto found = dials_.find(connection);
+  return found == dials_.end() ? Traffic() : found->second->traffic();
+}
+
 bool ZmqTransport::Impl::authenticated_as(ConnectionId connection, std::uint32_t node) const {
   if (!options_.keys) return true;
   const KeyBook::Entry* const owner = options_.keys->owner_of(remote(connection).public_key);
@@ -334,7 +343,7 @@ Instant ZmqTransport::Impl::next_deadline() const {
   return first;
 }
 
-// Sometimes libzmq reports no event, for example if it cannot resolve a name.
+// Sometimes libzmq reports no event.
 void ZmqTransport::Impl::expire(Instant now, TransportEvents& events) {
   for (DialedConnection* const dialed : polled_) {
     if (dialed->is_open() || dialed->is_closed() || now < dialed->deadline()) continue;
@@ -378,6 +387,7 @@ std::string ZmqTransport::describe(ConnectionId connection) const {
   const auto [address, key] = impl_->remote(connection);
   return "address " + address + (key.empty() ? ", no key" : ", key " + key);
 }
+Traffic ZmqTransport::traffic(ConnectionId connection) const { return impl_->traffic(connection); }
 void ZmqTransport::trust(ConnectionId connection) { impl_->trust(connection); }
 bool ZmqTransport::send(ConnectionId connection, std::span<const std::byte> head,
                         const SharedBytes* payload) {

@@ -44,7 +44,7 @@ struct ZmqOptions {
   std::size_t max_strangers = 256;
   std::chrono::milliseconds stranger_timeout{10000};
   std::chrono::milliseconds connect_timeout{3000};
-  std::chrono::milliseconds handshake_timeout{3000};
+  std::chrono::milliseconds handshake_timeout{8000};  // it takes four round trips
   // ZMTP pings. They only remove accepted connections whose host has vanished.
   std::chrono::milliseconds heartbeat{30000};
   // With keys, CURVE encrypts every connection.
@@ -75,7 +75,8 @@ struct ZmqCounters {
 // Keys      A connection is accepted only if it proves a key of the address book. A dialed node
 //           receives nothing before it proves its key.
 // Addresses dial() takes one endpoint, or several of one node separated by spaces. Each failed dial
-//           switches to the next endpoint, and then to the next key of the node.
+//           switches to the next endpoint, and then to the next key of the node. A name stands
+//           for all its addresses; dials fail until its first lookup has ended (name_cache.h).
 // Threads   One at a time; any thread may call wake(). libzmq releases payloads on its own thread.
 // Errors    TransportError from the constructor and from dial().
 class ZmqTransport final : public Transport {
@@ -96,6 +97,7 @@ class ZmqTransport final : public Transport {
   void close(ConnectionId connection) override;
   bool authenticated_as(ConnectionId connection, std::uint32_t node) const override;
   std::string describe(ConnectionId connection) const override;
+  Traffic traffic(ConnectionId connection) const override;
   DropCounts drops() const override {
     DropCounts all;
     const ZmqCounters counted = counters();

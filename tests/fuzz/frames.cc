@@ -56,9 +56,10 @@ void check_body(Bytes bytes, Decode decode) {
 
 void check_beat(Bytes bytes) {
   BeatBody body;
-  body.keys = decode_keys_of_beat(bytes).value_or(0);
+  body.keys = decode_beat(bytes).value_or(BeatBody{}).keys;
   const std::string text = encode(body);
-  if (decode_keys_of_beat(std::as_bytes(std::span(text))).value_or(0) != body.keys) std::abort();
+  if (decode_beat(std::as_bytes(std::span(text))).value_or(BeatBody{}).keys != body.keys)
+    std::abort();
 }
 
 void check_piggyback(Bytes bytes) {

@@ -18,6 +18,7 @@ class ForwardingTransport : public Transport {
   bool authenticated_as(ConnectionId connection, std::uint32_t node) const override {
     return inner_->authenticated_as(connection, node);
   }
+  Traffic traffic(ConnectionId connection) const override { return inner_->traffic(connection); }
   void trust(ConnectionId connection) override { inner_->trust(connection); }
   void use_keys(const KeyBook& book) override { inner_->use_keys(book); }
   void poll(Instant timeout, TransportEvents& events) override { inner_->poll(timeout, events); }

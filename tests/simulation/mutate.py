@@ -150,7 +150,7 @@ BUGS = {
         "own = experiment_.rows[shards_of(members)[rank].back()];",
     ),
     "death_noticed_late": (
-        "node/cluster/network.cc",
+        "node/cluster/network_timing.cc",
         "silent < options_.grace / 2",
         "silent < options_.grace * 10",
     ),
@@ -161,8 +161,8 @@ BUGS = {
     ),
     "first_part_sent_again": (
         "node/cluster/model_transfer.cc",
-        "std::span<const std::byte>(model_).subspan(request.offset)",
-        "std::span<const std::byte>(model_).first(model_.size() - request.offset)",
+        "std::span<const std::byte>(model_).subspan(*offset)",
+        "std::span<const std::byte>(model_).first(model_.size() - *offset)",
     ),
     "old_request_repeated": (
         "node/participant/view_run.cc",

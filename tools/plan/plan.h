@@ -29,7 +29,7 @@ struct PlanQuestion {
   Links links;
   Machines machines;
   double step_s = 30e-6;  // a node's own work per step besides mixes and gradient
-  std::uint64_t chunk_bytes = 256 * 1024, link_window = 1024 * 1024;
+  std::uint64_t chunk_bytes = 256 * 1024, link_window = 128 << 20;
   std::uint64_t seed = 1;  // of random graphs
   // Empty: all that make sense for this number of nodes.
   std::vector<std::string> topologies, weights, algorithms;

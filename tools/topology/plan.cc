@@ -185,7 +185,7 @@ std::vector<CliOption> plan_options() {
           {"byte-time", "T", "its work per byte of a message (0.4ns)"},
           {"step-time", "T", "its work per step (30us)"},
           {"chunk", "BYTES", "shared.chunk (262144)"},
-          {"link-window", "BYTES", "local.link_window (1048576)"},
+          {"link-window", "BYTES", "local.link_window (134217728)"},
           {"output", "DIR", "write the winner's topology.edges and config.toml there"},
           {"json", "", "one JSON object"}};
 }

@@ -1,0 +1,90 @@
+// Whether a neighbor is alive: heartbeats, silence, and limits that follow the speed of the link.
+
+#include <algorithm>
+
+#include "node/cluster/network.h"
+
+namespace starling::cluster {
+
+void Network::measure_links() {
+  if (last_poll_ - measured_at_ < std::chrono::milliseconds(25)) return;
+  measured_at_ = last_poll_;
+  grace_for_speed_ = Instant(0);
+  for (auto& edge : edges_) {
+    grace_for_speed_ = std::max(grace_for_speed_, edge->gauge.grace_for_speed(last_poll_));
+    if (!edge->session) continue;
+    edge->link.fit_window(last_poll_, edge->gauge.round_trip());
+    if (!edge->gauge.observe(transport_.traffic(edge->connection), last_poll_)) continue;
+    edge->silence.restart(last_poll_);
+    // Only a long frame holds back the heartbeats.
+    moved_here_ |= last_poll_ - edge->silence.last_frame_at() > 2 * options_.beat;
+  }
+}
+
+Instant Network::grace_of(const Edge& edge) const {
+  const Instant needed = std::max(edge.gauge.grace_for_delay(), grace_for_speed_);
+  return std::max(options_.grace, std::min(needed, options_.grace_max));
+}
+
+bool Network::is_silent(const Edge& edge) const {
+  return edge.silence.silent_for(last_poll_) >=
+         edge.silence.limit(grace_of(edge), options_.grace_max);
+}
+
+void Network::check_silence() {
+  for (auto& edge : edges_) {
+    const bool up = state_of(*edge).up();
+    if ((!up && !edge->session) || edge->done || edge->retired) continue;
+    const Instant silent = edge->silence.silent_for(last_poll_);
+    if (silent < options_.grace / 2) continue;
+    // Perhaps only the connection is broken, so try another one while there is time.
+    if (edge->session && silent >= edge->silence.limit(grace_of(*edge) / 2, options_.grace_max)) {
+      end_session(edge->link.peer(), "silent");
+      edge->fell_silent = true;
+    }
+    if (!is_silent(*edge)) continue;
+    mark_down(*edge, edge->fell_silent ? Cause::silent : Cause::closed);
+  }
+}
+
+void Network::send_beats() {
+  if (std::exchange(moved_here_, false)) {
+    ++motion_;
+    moved_at_ = last_poll_;
+  }
+  status_.keys = signatures_.digest();
+  status_.motion = motion_;
+  const std::string body = encode(status_);
+  for (auto& edge : edges_)
+    if (edge->session)
+      send(*edge, FrameType::BEAT, body, edge->link.first_open(),
+           edge->gauge.starts_ping(last_poll_) ? kFlagPing : 0);
+}
+
+void Network::ping(Edge& edge) {
+  if (edge.session && edge.gauge.starts_ping(transport_.now()))
+    send(edge, FrameType::BEAT, {}, edge.link.first_open(), kFlagPing);
+}
+
+void Network::on_beat(Edge& edge, const DecodedFrame& frame) {
+  const FrameHeader& header = frame.header;
+  if (header.view == expected_view_) edge.link.acknowledge(header);
+  if (done_ && (header.flags & kFlagDoneAcknowledged)) edge.done_acknowledged = true;
+  if (header.flags & kFlagPing) send(edge, FrameType::BEAT, {}, edge.link.first_open(), kFlagPong);
+  if (header.flags & kFlagPong) edge.gauge.end_ping(transport_.now());
+  const auto beat = frame.payload.empty() ? std::nullopt : decode_beat(frame.payload);
+  if (!beat) return;
+  edge.peer_waits = beat->waiting_for.has_value();
+  if (beat->motion > motion_) {
+    motion_ = beat->motion;
+    moved_at_ = transport_.now();
+  }
+  if (signatures_.digest() != 0 && beat->keys != 0) compare_keys(edge, beat->keys);
+}
+
+std::pair<Instant, bool> Network::last_data_of(NodeId peer) const {
+  const Edge& edge = *edge_to(peer);
+  return {edge.data_at, edge.peer_waits};
+}
+
+}  // namespace starling::cluster

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "modules.h"
+
+namespace starling::transport {
+
+// What a host name, or a list of endpoints, stands for.
+struct Addresses {
+  std::vector<std::string> found;  // IPv4 first; IPv6 in brackets
+  std::string error;               // why there is none
+};
+
+// Asks the resolver of the system, which may take many seconds.
+Addresses look_up_name(const std::string& name);
+
+// The host name in tcp://NAME:PORT. Empty for an address, "*" and ipc.
+std::string host_name_in(const std::string& endpoint);
+
+// Looks names up on threads of their own. libzmq would do it on its I/O thread, where one slow name
+// stops every connection.
+class NameCache {
+ public:
+  using LookUp = std::function<Addresses(const std::string& name)>;
+  explicit NameCache(LookUp look_up = look_up_name) : look_up_(std::move(look_up)) {}
+
+  // These endpoints, separated by spaces, with each name replaced by its last known addresses.
+  // Never waits. It starts a new lookup, so a later call follows a host that has moved.
+  Addresses expand(const std::string& endpoints);
+
+ private:
+  struct Entry;
+  Addresses addresses_of(const std::string& name);
+
+  LookUp look_up_;
+  std::map<std::string, std::shared_ptr<Entry>> entries_;
+};
+
+}  // namespace starling::transport
