@@ -7,7 +7,8 @@ starling_module(files SMALL USES cli execution LIBRARIES nlohmann_json::nlohmann
 starling_module(data USES cli objectives LIBRARIES ZLIB::ZLIB libcsv)
 starling_module(transport USES cli LIBRARIES cppzmq PkgConfig::sodium)
 starling_module(config SMALL USES files transport
-  LIBRARIES tomlplusplus::tomlplusplus nlohmann_json::nlohmann_json PkgConfig::xxhash)
+  LIBRARIES tomlplusplus::tomlplusplus nlohmann_json::nlohmann_json PkgConfig::xxhash cppzmq
+    PkgConfig::sodium)
 starling_module(discovery SMALL USES config
   LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(experiment SMALL USES config data

@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include "node/cli/cli.h"
 #include "node/config/identity.h"
+#include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/experiment/objective_library.h"
 #include "node/participant/connectivity_check.h"
@@ -39,6 +40,7 @@ CliProgram describe() {
   for (const CliOption& option : std::vector<CliOption>{
            {"id", "I", "the id of this node (default: from srun, mpirun, ...)"},
            {"meet", "DIR", "shared folder in which the nodes find each other"},
+           {"sites", "FILE", "the lines that `starling keygen --id` printed at all sites"},
            {"out", "DIR", "run folder (default: runs/<name>)"},
            {"progress", "FORMAT", "json: print status lines, about 5 per second"},
            {"kill-at", "STEP", "raise SIGKILL at the start of this step", false, true},
@@ -86,12 +88,16 @@ ParticipantOptions::Isolation parse_apart(std::string_view text, std::uint32_t n
 }
 
 int body(const Arguments& arguments) {
-  const Identity identity = arguments.has("id") ? Identity{} : find_identity();
+  const Identity identity =
+      arguments.has("id") || arguments.has("sites") ? Identity{} : find_identity();
   const auto load = [&] { return load_config(arguments, identity); };
   if (print_asked(arguments, load)) return 0;
   Config config = load();
   const std::uint32_t nodes = config.shared.topology.nodes;
-  const Identity::Value id = require_id(arguments.integer("id", 0, nodes - 1), identity, nodes);
+  const Identity::Value id =
+      arguments.has("sites") && !arguments.has("id")
+          ? owner_of_secret(config)
+          : require_id(arguments.integer("id", 0, nodes - 1), identity, nodes);
   const auto progress = arguments.value("progress");
   if (progress && *progress != "json")
     throw ConfigError("--progress = \"" + *progress + "\": expected json");

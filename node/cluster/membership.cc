@@ -57,7 +57,7 @@ void Membership::process_update() {
 
 Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, LocalState& local) {
   auto lock = driver_.lock();
-  waits_since_ = transport_.now();
+  waits_since_ = incomplete_at_ = transport_.now();
   starts_late_ = false;
   reported_missing_.clear();
   has_model_ = local.has_model;
@@ -76,7 +76,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     const bool fetching = !local.has_model && fetch_model(local);
     if (local.has_model) offer_model(local.model, local.step);
     donor_.send_parts(network_);
-    if (local.has_model || starts_late_) repair(view);
+    local.has_model || starts_late_ ? repair(view) : find_paths(view);
     if (std::exchange(generation, state_.generation()) != generation)
       view = state_.view(options_.self);
     members_leave_ &= view.id == started_id_;
@@ -296,6 +296,7 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
     for (const Prepared& record : records) keys.push_back(record.mask_key);
     masks_ = mask_keys_->begin_view(view.id, view.rank(options_.self), view.members, keys);
   }
+  if (started_id_ == 0 && !has_model_) report_detours(view);
   network_.begin_view(view.id);
   view_ = view;
   started_id_ = view.id;
@@ -335,19 +336,6 @@ void Membership::choose_checkpoint(Start& start, const View& view,
   const auto& own = records[view.rank(options_.self)].snapshots;
   if (!own.empty()) start.checkpoint = own.back();
   start.step = newest;
-}
-
-// The lowest node of a component dials the missing nodes in turn. This makes a new path between
-// parts that have lost their last one.
-void Membership::repair(const View& view) {
-  if (view.size() == num_nodes_ || view.members[0] != options_.self)
-    return network_.dial_for_repair(std::nullopt);
-  const Instant now = transport_.now();
-  if (now - repaired_at_ < std::chrono::duration<double>(options_.grace_s)) return;
-  repaired_at_ = now;
-  do repair_to_ = (repair_to_ + 1) % num_nodes_;
-  while (view.holds(repair_to_));
-  network_.dial_for_repair(repair_to_);
 }
 
 bool Membership::changed(const MayHaveEnded& may_have_ended) {

@@ -46,6 +46,7 @@ struct ParticipantOptions {
   std::function<std::string()> switch_request;
   std::function<void(const std::string&)> log = [](const std::string&) {};
   std::function<void(const std::string&)> audit = log;  // for the log file only
+  std::function<void(const std::string&)> warn = log;
   std::function<void(const ViewStart&)> on_view_start = [](const ViewStart&) {};
   // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
   std::function<void(std::string_view)> store_events;
@@ -189,7 +190,13 @@ class Membership {
               Mixing mixing);
   void choose_checkpoint(Start& start, const View& view,
                          const std::vector<Prepared>& records) const;
+
+  // membership_paths.cc
   void repair(const View& view);
+  void find_paths(const View& view);
+  bool cannot_connect(const Edge& edge) const;
+  bool has_first_graph(const View& view) const;
+  void report_detours(const View& view) const;
 
   // membership_waiting.cc
   bool is_whole(const View& view) const;
@@ -200,6 +207,7 @@ class Membership {
     return large_enough(view.size(), view.holds(0)) &&
            (!options_.class_presence() || options_.class_presence()->enough(view.members));
   }
+  bool has_begun(const View& view) const;
   bool may_prepare(const View& view) const;
   bool start_needs_all() const;
   bool may_start(const View& view, const std::vector<Prepared>& records) const;
@@ -232,6 +240,8 @@ class Membership {
   bool gave_up_restarts_ = false;
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
   Instant waits_since_{0}, repaired_at_{0};
+  Instant incomplete_at_{0};  // when a node was last missing, before the first view
+  std::optional<Instant> fetched_at_;
   NodeId repair_to_ = 0;
   std::vector<NodeId> reported_missing_;  // in the log
   std::optional<MaskKeys> mask_keys_;

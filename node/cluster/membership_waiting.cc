@@ -63,18 +63,20 @@ bool Membership::large_enough(std::size_t members, bool holds_lowest) const {
   return 2 * members > num_nodes_ || (2 * members == num_nodes_ && holds_lowest);
 }
 
-// The first start waits for all nodes and edges, so that every run begins on the configured graph.
+bool Membership::has_begun(const View& view) const {
+  return std::any_of(view.members.begin(), view.members.end(),
+                     [&](NodeId i) { return state_.prepared(i) && state_.prepared(i)->has_model; });
+}
+
+// The first start waits for all nodes, and for all edges that can work.
 // Only min_nodes, or checkpoints of an earlier start, allow a smaller view (check_deadlines). One
 // node alone cannot decide that start_limit is over: this node must have waited half as long.
 bool Membership::may_prepare(const View& view) const {
-  const bool running = std::any_of(view.members.begin(), view.members.end(), [&](NodeId i) {
-    return state_.prepared(i) && state_.prepared(i)->has_model;
-  });
   const auto& membership = options_.settings.membership;
   const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
   const bool smaller = (membership.min_nodes > 0 || membership.checkpoint_every > 0) &&
                        state_.start_overdue() && waited > options_.start_limit_s / 2;
-  return running || has_model_ || smaller || is_whole(view);
+  return has_model_ || has_begun(view) || smaller || has_first_graph(view);
 }
 
 bool Membership::may_start(const View& view, const std::vector<Prepared>& records) const {
@@ -203,9 +205,11 @@ void Membership::check_deadlines(const LocalState& local, const View& view) {
     throw LostError(describe_lost(view));
 }
 
-// The first node that gives up tells the others why, so all of them report the same.
+// The first node that gives up tells the others why, so all with its limit report the same.
 void Membership::give_up_start(const View& view, bool large_enough) const {
-  const std::string limit = "start_limit = ";
+  const std::string limit = std::string(kStartLimitOver) +
+                            std::to_string(static_cast<int>(options_.start_limit_s)) +
+                            " s has passed: ";
   for (std::size_t e = 0; e < state_.edges().size(); ++e)
     if (const EdgeState& state = state_.edge(e); is_mismatch({2, state.reason}))
       throw ConfigError(state.reason);
@@ -213,8 +217,7 @@ void Membership::give_up_start(const View& view, bool large_enough) const {
     if (const EdgeState& state = state_.edge(e); state.reason.starts_with(limit))
       throw LostError(state.reason);
   throw LostError(
-      limit + std::to_string(static_cast<int>(options_.start_limit_s)) +
-      " s has passed: " + describe_missing(view) +
+      limit + describe_missing(view) +
       (large_enough ? "; to start with fewer nodes, set shared.membership.min_nodes" : ""));
 }
 
@@ -225,7 +228,8 @@ std::string Membership::describe_missing(const View& view) const {
   if (missing.empty()) return "not every node has agreed on the start" + describe_undecided(view);
   std::string text = list(missing) + (missing.size() == 1 ? " is missing" : " are missing");
   for (NodeId j : state_.graph().neighbors(options_.self))
-    if (!view.holds(j) && !network_.last_error(j).empty())
+    if (!view.holds(j) && !network_.last_error(j).empty() &&
+        (view.size() == 1 || !state_.is_repair_edge(options_.self, j)))
       text += "; last error from node " + std::to_string(j) + ": " + network_.last_error(j);
   return text;
 }
@@ -234,7 +238,9 @@ std::string Membership::describe_missing(const View& view) const {
 std::string Membership::describe_undecided(const View& view) const {
   std::string edges;
   for (std::size_t e = 0; e < state_.edges().size(); ++e)
-    if (!state_.edge(e).up()) append(edges, state_.edges()[e]);
+    if (const Edge& edge = state_.edges()[e];
+        !state_.edge(e).up() && !state_.is_repair_edge(edge.u, edge.v))
+      append(edges, edge);
   if (!edges.empty()) return "; no connection on edge " + edges;
   std::vector<NodeId> undecided;
   for (const NodeId i : view.members)

@@ -103,6 +103,8 @@ struct StateBody {
 inline constexpr std::string_view kFailedTogether = "failed together";  // all agreed to fail
 inline constexpr std::string_view kLeft = "left";                       // only the sender stops
 inline constexpr std::string_view kRefused = "refused";  // another process may take its place
+// The reason of a node that has only run out of patience begins with this.
+inline constexpr std::string_view kStartLimitOver = "start_limit = ";
 
 struct DoneBody {
   std::uint64_t step = 0;

@@ -47,6 +47,7 @@ struct NetworkOptions {
   std::string instance;                       // 32 random hex digits, new for each start
   std::map<std::string, std::string> shared;  // [shared] values, compared in the handshake
   std::vector<std::string> endpoints;         // by node id; empty: not known yet
+  std::set<NodeId> dial_only;                 // nodes that do not listen
   Link::Limits limits;
   Instant grace{std::chrono::seconds(1)}, grace_max{std::chrono::seconds(30)};
   Instant beat{std::chrono::milliseconds(200)};  // between two heartbeats
@@ -156,6 +157,9 @@ class Network final : public TransportEvents {
   void send_part(NodeId peer, const PartBody& part);
 
   // --- separated parts
+  bool listens(NodeId node) const { return !options_.dial_only.contains(node); }
+  // Marks the repair edges of this node as down.
+  void drop_repair_edges();
   // Also dials this node, although no edge may lead to it. Nothing: stops that.
   void dial_for_repair(std::optional<NodeId> peer);
   // Simulates a broken connection to exactly these nodes (for tests).

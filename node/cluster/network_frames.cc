@@ -216,7 +216,8 @@ void Network::on_done(Edge& edge, const DoneBody& body, const FrameHeader& heade
   // A node that fails by itself is a lost node for the others.
   note("node " + std::to_string(edge.link.peer()) + " has ended: " + body.reason);
   edge.last_error = "it has ended: " + body.reason;
-  if (!has_model_ && (body.code == 2 || body.code == 4) && body.status != kRefused)
+  if (!has_model_ && (body.code == 2 || body.code == 4) && body.status != kRefused &&
+      !body.reason.starts_with(kStartLimitOver))
     update_.gave_up = Refusal{body.code, body.reason};
   if (!has_model_ && body.code == 1)
     update_.gave_up = Refusal{4, "lost node " + std::to_string(edge.link.peer()) + " at step " +

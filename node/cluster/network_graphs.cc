@@ -203,16 +203,17 @@ void Network::send_part(NodeId peer, const PartBody& part) {
 
 bool Network::may_dial(const Edge& edge) const {
   const NodeId peer = edge.link.peer();
-  if (blocked_.contains(peer)) return false;
+  if (blocked_.contains(peer) || !listens(peer)) return false;
   if (repair_to_ == peer) return true;
   if (edge.is_repair && !state_of(edge).up()) return false;
   return edge.dialer.we_dial() || peer_is_late(edge);
 }
 
-// The peer should dial, but it has not. It may already talk to another process with the id of this
-// node. To find out, this node dials as well: then the peer answers with the reason, or not at all.
+// The peer should dial, but it has not. A firewall may stop its calls. Or it talks to another process
+// with the id of this node, and then it answers our call with that reason.
 bool Network::peer_is_late(const Edge& edge) const {
-  return view_ == 0 && edge.peer_instance.empty() && last_poll_ > started_at_ + kLate;
+  if (edge.retired || edge.done || done_) return false;
+  return !listens(options_.self) || edge.silence.silent_for(last_poll_) > kLate;
 }
 
 void Network::block_peers(std::set<NodeId> nodes) {
@@ -229,6 +230,16 @@ void Network::block_peers(std::set<NodeId> nodes) {
 void Network::dial_for_repair(std::optional<NodeId> peer) {
   repair_to_ = peer;
   if (peer) repair_edge_to(*peer).dialer.redial_at(transport_.now());
+}
+
+void Network::drop_repair_edges() {
+  repair_to_.reset();
+  for (auto& edge : edges_) {
+    if (!edge->is_repair) continue;
+    stop_dialing(*edge);
+    drop_session(*edge, "the configured graph is complete");
+    mark_down(*edge, Cause::none);
+  }
 }
 
 // The edge to this node in the current graph, or else a repair edge: a new one, or an edge of a

@@ -199,8 +199,10 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
   }
   // An honest neighbor never repeats a nonce.
   if (edge->session && edge->peer_nonce == hello->nonce) return ignore("a repeated HELLO");
-  // If both ends dial, the call of the lower id counts.
-  if (options_.self < hello->id && may_dial(*edge)) return;
+  // If the calls of both ends get through, that of the lower id counts.
+  if (options_.self < hello->id &&
+      (edge->dialer.is_open() || (edge->session && edge->dialer.we_dial())))
+    return;
 
   edge->dialer.leave_to_peer();
   stop_dialing(*edge);
@@ -334,8 +336,9 @@ void Network::on_probe(ConnectionId connection, const DecodedFrame& frame) {
   if (!transport_.authenticated_as(connection, request->id))
     return send_without_session(connection, FrameType::REFUSE,
                                 encode(wrong_key(options_.self, request->id)));
-  send_without_session(connection, FrameType::PROBE,
-                       encode(answer_to(*request, options_.self, true, options_.shared)));
+  ProbeBody answer = answer_to(*request, options_.self, true, options_.shared);
+  answer.contacts = state_.view(options_.self).members;
+  send_without_session(connection, FrameType::PROBE, encode(answer));
 }
 
 }  // namespace starling::cluster

@@ -14,7 +14,6 @@ namespace {
 constexpr std::size_t kMaxIpcPath = 107;  // of sockaddr_un::sun_path
 constexpr std::size_t kMostKeys = 2;      // an old key and its replacement
 constexpr std::uint64_t kMaxKeyListBytes = 1 << 20;
-constexpr const char* kNoAddress = "tcp://localhost:1";  // stands where only the key counts
 
 std::optional<std::uint32_t> parse_port(std::string_view text) {
   std::uint32_t port = 0;
@@ -96,8 +95,6 @@ NodeAddress read_node(const RawNode& raw) {
   for (const std::string& address : raw.addresses) add_address(node, address, raw.place);
   if (!raw.public_keys.empty()) node.public_key = raw.public_keys;
   if (!has_id) throw ConfigError(raw.place + ": this [[node]] has no id");
-  if (node.listen.empty())
-    throw ConfigError(raw.place + ": node " + std::to_string(node.id) + " has no listen address");
   if (node.public_key.size() > kMostKeys)
     throw ConfigError(raw.place + ": node.public_key: " + std::to_string(node.public_key.size()) +
                       " keys; expected one, or [\"old\", \"new\"] while you replace a key");
@@ -181,6 +178,11 @@ std::string listen_address(const Config& config, std::uint32_t id) {
 void check_address_book(const std::vector<NodeAddress>& nodes, std::uint32_t count,
                         std::string_view security) {
   check_keys(nodes, security);
+  if (count > 1 && !nodes.empty() &&
+      std::ranges::all_of(nodes, &std::string::empty, &NodeAddress::listen))
+    throw ConfigError(
+        nodes[0].origin + ": node " + std::to_string(nodes[0].id) +
+        " has no listen address, and no other node has one; at least one host must be reachable");
   for (const NodeAddress& node : nodes) {
     if (node.id >= count)
       throw ConfigError("node.id = " + std::to_string(node.id) + ": the graph has nodes 0 to " +
@@ -230,7 +232,6 @@ std::vector<NodeAddress> expand(const AddressPattern& pattern, std::uint32_t cou
   if (pattern.public_keys.empty()) return read_address_book(nodes);
   const std::string text = read_text_file(pattern.public_keys, key, kMaxKeyListBytes);
   for (RawNode& given : parse_toml(text, pattern.public_keys, "").nodes) {
-    given.entries.push_back({"node.listen", {RawValue::Type::untyped, kNoAddress}, "", ""});
     const NodeAddress node = read_node(given);
     if (node.id < count) nodes[node.id].public_keys = node.public_key;
   }

@@ -26,13 +26,13 @@ bool on_this_host(const Endpoint& endpoint);
 
 // Reads the [[node]] tables, in ascending order of ids. `listen` may be a list.
 //
-// Errors  ConfigError with the place: an id or an address that is missing, malformed or given
+// Errors  ConfigError with the place: a missing id; an id or address that is malformed or given
 //         twice; a malformed public key, or more than two for a node.
 std::vector<NodeAddress> read_address_book(const std::vector<RawNode>& nodes);
 
-// Where node `id` listens: local.bind, or its address in the address book.
+// Where node `id` listens: local.bind, or its address in the address book. Empty: it only dials.
 //
-// Errors  ConfigError: it has no address or several, or others could connect without encryption.
+// Errors  ConfigError: it has no entry or several addresses, or others could connect without encryption.
 std::string listen_address(const Config& config, std::uint32_t id);
 
 // Checks the address book against the rest of the configuration.

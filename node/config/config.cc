@@ -11,6 +11,7 @@
 #include "node/config/address_book.h"
 #include "node/config/old_names.h"
 #include "node/config/options.h"
+#include "node/config/site_lines.h"
 #include "node/files/file.h"
 #include "topology/text.h"
 
@@ -125,6 +126,16 @@ Config load_config(const ConfigSources& sources) {
   FlatToml file = read_file(config.sources);
   const auto marked = marked_defaults(config.sources);
   const AddressPattern pattern = take_address_pattern(file.entries);
+  std::map<std::string, std::string> site_defaults;
+  auto size = sources.size;
+  if (!sources.sites.empty()) {
+    if (!file.nodes.empty() || !pattern.origin.empty())
+      throw ConfigError("--sites replaces the address book of " + sources.file + "; remove either");
+    file.nodes = read_site_lines(sources.sites);
+    size = Identity::Value{static_cast<std::uint32_t>(read_address_book(file.nodes).size()),
+                           "sites in " + sources.sites};
+    site_defaults = {{"local.secret_key_file", kSiteSecret}, {"local.start_limit", "2592000"}};
+  }
   const auto command_line = command_line_entries(sources.set);
   const auto table =
       option_table(config, !sources.program.empty()
@@ -134,7 +145,8 @@ Config load_config(const ConfigSources& sources) {
   // Weaker sources are checked, too, but do not replace a value.
   for (const auto& source : {entries_from(sources.kept, "the checkpoint"), command_line,
                              environment_entries(sources.environment, table), file.entries,
-                             entries_from(sources.program_defaults, "the program")})
+                             entries_from(sources.program_defaults, "the program"),
+                             entries_from(site_defaults, "--sites")})
     for (const RawEntry& entry : with_new_names(source, config.warnings)) {
       if (entry.key == kObjectiveKind && !sources.program.empty()) {
         if (entry.value.text == sources.program) continue;
@@ -151,10 +163,9 @@ Config load_config(const ConfigSources& sources) {
     }
   if (!sources.program.empty())
     config.values[kObjectiveKind] = {toml_quoted(sources.program), "the program", sources.program};
-  if (sources.size && !config.values.contains("shared.topology.file")) {
-    const std::string nodes = std::to_string(sources.size->number);
-    config.values.try_emplace("shared.topology.nodes",
-                              ConfigValue{nodes, sources.size->source, nodes});
+  if (size && !config.values.contains("shared.topology.file")) {
+    const std::string nodes = std::to_string(size->number);
+    config.values.try_emplace("shared.topology.nodes", ConfigValue{nodes, size->source, nodes});
   }
   for (const Option& option : table) {
     const auto value = config.values.find(option.key);
@@ -177,8 +188,8 @@ Config load_config(const ConfigSources& sources) {
     config.nodes = expand(pattern, config.shared.topology.nodes);
   }
   const std::uint32_t nodes = config.shared.topology.nodes;
-  if (sources.size && sources.size->number != nodes)
-    throw ConfigError(sources.size->source + " = " + std::to_string(sources.size->number) +
+  if (size && size->number != nodes)
+    throw ConfigError(size->source + " = " + std::to_string(size->number) +
                       ": shared.topology.nodes is " + std::to_string(nodes) +
                       "; start as many nodes, or change the key");
   check_address_book(config.nodes, nodes, config.shared.security);
@@ -258,7 +269,7 @@ std::string print_config(const Config& config) {
   for (const NodeAddress& node : config.nodes) {
     text += "\n[[node]]\n";
     print_line(text, "id", std::to_string(node.id), node.origin);
-    print_line(text, "listen", toml_quoted(node.listen), node.origin);
+    if (!node.listen.empty()) print_line(text, "listen", toml_quoted(node.listen), node.origin);
     if (!node.public_key.empty()) print_line(text, "public_key", public_keys(node), node.origin);
   }
   return text;

@@ -23,7 +23,7 @@ struct LocalSettings {
   std::string solver = "gradient";
   double grace = 1, grace_max = 30;
   std::uint64_t link_window = 128 << 20;
-  double start_limit = 60, hold_limit = 60;
+  double start_limit = 60, hold_limit = 60, stall_limit = 3600;
   std::string data, labels;
   std::string data_store, test_data, test_labels, switch_file, secret_key_file, bind;
 
@@ -50,10 +50,14 @@ struct LocalSettings {
     key("start_limit", start_limit,
         "seconds to wait for all nodes at the first start; then the run ends, or starts without "
         "them if min_nodes allows it")
-        .above(0, kDay);
+        .above(0, 1e9);
     key("hold_limit", hold_limit,
-        "seconds to wait while too few nodes are present; 0: give up at once")
-        .from(0, kDay);
+        "seconds to wait while too few nodes are present, or for lost private rows; 0: give up at "
+        "once")
+        .from(0, 1e9);
+    key("stall_limit", stall_limit,
+        "seconds to wait for a neighbor that is alive but sends no vector; 0: no limit")
+        .from(0, 1e9);
     key("data", data, "samples of this node only, instead of shared.objective.data; {id} is its id")
         .file();
     key("labels", labels, "labels of an IDX or NPY file in local.data").file();
@@ -74,7 +78,7 @@ struct LocalSettings {
 struct NodeAddress {
   std::uint32_t id = 0;
   // tcp://host:port or ipc://path. Of several, separated by spaces, neighbors use the first that
-  // answers. Empty: not known yet.
+  // answers. Empty: the node only dials.
   std::string listen;
   std::vector<std::string> public_key;  // none, one, or two while a key is replaced
   std::string origin = {};              // "FILE:12"
@@ -102,6 +106,7 @@ struct ConfigSources {
   // By full key: what defaults and "auto" gave when the run began (kept_settings.h).
   std::map<std::string, std::string> kept;
   bool quiet = false;  // no warnings on stderr
+  std::string sites;   // a file that replaces the address book (site_lines.h); empty: none
 };
 
 struct Config {

@@ -75,6 +75,7 @@ Config load_config(const Arguments& arguments, const Identity& identity) {
   sources.set = arguments.values("set");
   sources.environment = environment_of_process();
   sources.size = identity.size;
+  sources.sites = arguments.value("sites").value_or("");
   return load_config(sources);
 }
 

@@ -104,6 +104,14 @@ std::optional<KeyBook> key_book(const Config& config, std::uint32_t id) {
   return book;
 }
 
+Identity::Value owner_of_secret(const Config& config) {
+  const std::string& file = config.local.secret_key_file;
+  const std::string own = read_key_file(file, kKey).public_key;
+  for (const NodeAddress& node : config.nodes)
+    if (std::ranges::count(node.public_key, own) > 0) return {node.id, file};
+  refuse(file, kKey, "no site has this key; add the line that `starling keygen --id` prints here");
+}
+
 std::string describe_keys(const Config& config, std::uint32_t id) {
   const auto book = key_book(config, id);
   if (!book)

@@ -25,6 +25,11 @@ KeyPair read_key_file(const std::string& path, const std::string& key);
 // Errors  ConfigError: the secret key is missing, unusable, or belongs to another node.
 std::optional<KeyBook> key_book(const Config& config, std::uint32_t id);
 
+// The node whose secret key this host has.
+//
+// Errors  as key_book().
+Identity::Value owner_of_secret(const Config& config);
+
 // One line about the keys, for --check.
 //
 // Errors  as key_book().

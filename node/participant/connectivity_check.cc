@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
 #include "node/config/address_book.h"
 #include "node/discovery/keys.h"
@@ -20,6 +21,8 @@ constexpr std::uint32_t kSmallRequests = 8, kAllRequests = 12;
 constexpr std::size_t kFillerBytes = kMaxControlBytes / 2;
 constexpr Instant kRedialEvery = milliseconds(250);
 
+bool is_large(std::uint32_t request) { return request > kSmallRequests && request <= kAllRequests; }
+
 std::vector<std::byte> probe_frame(NodeId self, const ProbeBody& body) {
   FrameHeader header;
   header.type = FrameType::PROBE;
@@ -31,37 +34,59 @@ std::vector<std::byte> probe_frame(NodeId self, const ProbeBody& body) {
 
 ConnectivityCheck::ConnectivityCheck(Options options, Transport& transport)
     : options_(std::move(options)), transport_(transport) {
-  for (const NodeId peer : options_.neighbors) {
-    Probe probe;
-    probe.result.peer = peer;
-    probe.result.endpoint = options_.endpoints[peer];
-    probe.result.dialed_by_us = options_.self < peer;
-    probes_.push_back(std::move(probe));
-  }
+  for (const NodeId peer : options_.neighbors) add_probe(peer);
+}
+
+void ConnectivityCheck::add_probe(NodeId peer) {
+  ProbeResult& result = probes_.emplace_back().result;
+  result.peer = peer;
+  result.endpoint = options_.endpoints[peer];
+  result.dialed_by_us = options_.self < peer || options_.endpoints[options_.self].empty();
 }
 
 std::vector<ProbeResult> ConnectivityCheck::run() {
-  const Instant end = transport_.now() + Instant(static_cast<Instant::rep>(options_.limit_s * 1e9));
-  const auto all_complete = [&] {
-    return std::all_of(probes_.begin(), probes_.end(),
-                       [&](const Probe& probe) { return complete(probe); });
+  const Instant begin = transport_.now(), limit(static_cast<Instant::rep>(options_.limit_s * 1e9));
+  const Instant end = begin + limit;
+  const auto neighbors = [&] { return std::span(probes_).first(options_.neighbors.size()); };
+  const auto all = [&](bool (ConnectivityCheck::*test)(const Probe&) const) {
+    return std::ranges::all_of(neighbors(),
+                               [&](const Probe& probe) { return (this->*test)(probe); });
   };
-  while (!all_complete() && transport_.now() < end) {
+  bool searches = false;
+  while (!all(&ConnectivityCheck::complete) && transport_.now() < end) {
+    const bool cut_off = !all(&ConnectivityCheck::has_path) && transport_.now() > begin + limit / 5;
+    if (cut_off && !std::exchange(searches, true))
+      for (NodeId i = 0; i < options_.endpoints.size(); ++i)
+        if (i != options_.self && std::ranges::count(options_.neighbors, i) == 0) add_probe(i);
+    for (Probe& probe : probes_)  // others may have met the missing neighbor since
+      if (!all(&ConnectivityCheck::has_path) && probe.connection && probe.answers >= kAllRequests &&
+          probe.answers == probe.requests && transport_.now() > probe.requested_at + kRedialEvery)
+        send_request(probe);
     dial();
     transport_.poll(milliseconds(50), *this);
   }
-  // The neighbors may still need our answers.
-  const Instant last = std::min(end, transport_.now() + 2 * kRedialEvery);
-  while (transport_.now() < last) transport_.poll(milliseconds(50), *this);
+  // The others may still need our answers.
+  asked_at_ = transport_.now();
+  while (transport_.now() < std::min(end, asked_at_ + 4 * kRedialEvery))
+    transport_.poll(milliseconds(50), *this);
   std::vector<ProbeResult> results;
-  for (const Probe& probe : probes_) results.push_back(probe.result);
+  for (const Probe& probe : neighbors())
+    results.emplace_back(probe.result).has_path = has_path(probe);
   return results;
+}
+
+bool ConnectivityCheck::has_path(const Probe& probe) const {
+  const ProbeResult& result = probe.result;
+  if (result.reached) return true;
+  if (result.error.starts_with("handshake failed")) return false;  // a wrong key ends every path
+  return result.reached_us || (!options_.needs_every_edge && contacts_.contains(result.peer));
 }
 
 bool ConnectivityCheck::complete(const Probe& probe) const {
   const ProbeResult& result = probe.result;
   if (!result.difference.empty()) return true;
-  return probe.answers == kAllRequests &&
+  if (result.endpoint.empty()) return has_path(probe);
+  return probe.answers >= kAllRequests &&
          (result.reached_us || result.dialed_by_us || !result.running);
 }
 
@@ -74,7 +99,7 @@ ConnectivityCheck::Probe* ConnectivityCheck::probe_of(ConnectionId connection) {
 void ConnectivityCheck::dial() {
   const Instant now = transport_.now();
   for (Probe& probe : probes_) {
-    if (probe.connection || complete(probe)) continue;
+    if (probe.connection || probe.result.endpoint.empty() || complete(probe)) continue;
     if (probe.dialed_at > Instant(0) && now < probe.dialed_at + kRedialEvery) continue;
     probe.dialed_at = now;
     probe.connection = transport_.dial(probe.result.endpoint);
@@ -96,12 +121,12 @@ void ConnectivityCheck::closed(ConnectionId connection, const std::string& reaso
 }
 
 void ConnectivityCheck::send_request(Probe& probe) {
-  if (probe.requests == kAllRequests) return;
   ProbeBody request;
   request.id = options_.self;
   request.number = ++probe.requests;
   request.shared = options_.shared;
-  if (probe.requests > kSmallRequests) request.filler.assign(kFillerBytes, 'x');
+  request.contacts.assign(contacts_.begin(), contacts_.end());
+  if (is_large(probe.requests)) request.filler.assign(kFillerBytes, 'x');
   probe.requested_at = transport_.now();
   transport_.send(probe.connection, probe_frame(options_.self, request), nullptr);
 }
@@ -119,17 +144,19 @@ void ConnectivityCheck::on_answer(Probe& probe, const ProbeBody& answer) {
     result.round_trip_s = time_s;
     result.clock_offset_s = answer.clock_s - (wall_clock_s() - time_s / 2);
   }
-  if (answer.number > kSmallRequests)
+  if (is_large(answer.number))
     result.bytes_per_second =
         std::max(result.bytes_per_second, static_cast<double>(kFillerBytes) / time_s);
   result.reached = true;
-  send_request(probe);
+  contacts_.insert(result.peer);
+  if (probe.requests < kAllRequests) send_request(probe);
 }
 
 void ConnectivityCheck::on_dialed_by(NodeId node, ConnectionId connection) {
+  if (node >= options_.endpoints.size() || !transport_.authenticated_as(connection, node)) return;
+  contacts_.insert(node);
   for (Probe& probe : probes_)
-    if (probe.result.peer == node && transport_.authenticated_as(connection, node))
-      probe.result.reached_us = true;
+    if (probe.result.peer == node) probe.result.reached_us = true;
 }
 
 void ConnectivityCheck::received(ConnectionId connection, ReceivedBytes head,
@@ -150,19 +177,28 @@ void ConnectivityCheck::received(ConnectionId connection, ReceivedBytes head,
   const auto body =
       frame.header.type == FrameType::PROBE ? decode_probe(frame.payload) : std::nullopt;
   if (!body) return transport_.close(connection);
+  for (const NodeId node : body->contacts)
+    if (node < options_.endpoints.size()) contacts_.insert(node);
   if (body->is_answer) {
     if (probe) on_answer(*probe, *body);
     return;
   }
   on_dialed_by(body->id, connection);
-  const ProbeBody answer = answer_to(*body, options_.self, false, options_.shared);
+  asked_at_ = transport_.now();
+  for (Probe& caller : probes_)  // this node cannot ask it
+    if (caller.result.peer == body->id && caller.result.endpoint.empty())
+      if (const auto refusal = compare_answer(options_.self, options_.shared, *body))
+        caller.result.difference = refusal->reason;
+  ProbeBody answer = answer_to(*body, options_.self, false, options_.shared);
+  answer.contacts.assign(contacts_.begin(), contacts_.end());
   transport_.send(connection, probe_frame(options_.self, answer), nullptr);
 }
 
 std::string describe(const ProbeResult& result) {
   const std::string id = std::to_string(result.peer);
   const std::string entry = "[[node]] id = " + id;
-  std::string text = "node " + id + " at " + result.endpoint + ": ";
+  std::string text =
+      "node " + id + (result.endpoint.empty() ? "" : " at " + result.endpoint) + ": ";
   if (!result.difference.empty())
     return text + result.difference + "; use the same configuration on all nodes";
   if (result.reached) {
@@ -173,16 +209,21 @@ std::string describe(const ProbeResult& result) {
                   result.bytes_per_second / 1e6, 1e3 * result.clock_offset_s);
     text += figures;
   } else {
-    text += result.error.empty() ? "no answer" : result.error;
+    text += result.endpoint.empty() ? "it only dials"
+            : result.error.empty()  ? "no answer"
+                                    : result.error;
+    if (result.has_path)
+      return text + (result.reached_us ? "; it reaches this node, which is enough"
+                                       : "; the run reaches it through other nodes");
+    if (result.endpoint.empty())
+      return text + ", and has not called; start node " + id + ", in a run or with --check";
     if (result.error.starts_with("handshake failed"))
       text += "; compare public_key of " + entry + " with the key file of node " + id;
     else
       text += "; start node " + id + ", in a run or with --check; if it runs, correct listen of " +
               entry + " or open its port in the firewall";
   }
-  if (result.reached_us) return text + "; it reaches this node";
-  if (result.dialed_by_us) return text;  // in a run it does not need to dial
-  return text + "; no incoming connection from it yet: run --check on node " + id + " as well";
+  return result.reached_us ? text + "; it reaches this node" : text;
 }
 
 int check_node(const Config& config, std::uint32_t id) {
@@ -194,15 +235,17 @@ int check_node(const Config& config, std::uint32_t id) {
   std::fflush(stdout);
   ZmqTransport transport(listen_address(config, id), zmq_options(config, key_book(config, id)));
   const auto neighbors = experiment.graph.neighbors(id);
-  ConnectivityCheck check(
-      {id, shared_values(config), endpoints_of(config), {neighbors.begin(), neighbors.end()}},
-      transport);
+  ConnectivityCheck::Options options{
+      id, shared_values(config), endpoints_of(config), {neighbors.begin(), neighbors.end()}};
+  options.needs_every_edge =
+      experiment.schedule || !way_of(config.shared).allows(Feature::smaller_views);
+  ConnectivityCheck check(std::move(options), transport);
   ExitCode code = ExitCode::done;
   for (const ProbeResult& result : check.run()) {
     std::puts(describe(result).c_str());
     if (!result.difference.empty())
       code = ExitCode::usage;
-    else if (!result.reached && code != ExitCode::usage)
+    else if (!result.has_path && code != ExitCode::usage)
       code = ExitCode::lost;
   }
   return exit_code(code);

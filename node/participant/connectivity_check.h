@@ -1,6 +1,7 @@
 #pragma once
 
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -17,6 +18,7 @@ struct ProbeResult {
   bool dialed_by_us = false;    // in a run, this node dials and not the neighbor
   bool reached = false;         // the neighbor has answered
   bool reached_us = false;      // the neighbor has dialed this node, for a run or for a check
+  bool has_path = false;        // directly, or through other nodes
   bool running = false;         // the neighbor is in a run
   std::string error;            // why it has not answered
   std::string difference;       // between the configurations: the key and both values
@@ -37,6 +39,7 @@ class ConnectivityCheck final : public TransportEvents {
     std::vector<std::string> endpoints;  // by node id
     std::vector<NodeId> neighbors;
     double limit_s = 5;
+    bool needs_every_edge = false;
   };
   ConnectivityCheck(Options options, Transport& transport);
 
@@ -56,6 +59,8 @@ class ConnectivityCheck final : public TransportEvents {
     std::uint32_t requests = 0, answers = 0;
   };
   void dial();
+  void add_probe(NodeId peer);
+  bool has_path(const Probe& probe) const;
   void send_request(Probe& probe);
   void on_answer(Probe& probe, const ProbeBody& answer);
   void on_dialed_by(NodeId node, ConnectionId connection);
@@ -64,7 +69,9 @@ class ConnectivityCheck final : public TransportEvents {
 
   const Options options_;
   Transport& transport_;
-  std::vector<Probe> probes_;
+  std::vector<Probe> probes_;  // of the neighbors, then of nodes that may lead to them
+  std::set<NodeId> contacts_;
+  Instant asked_at_{0};  // by another check
 };
 
 // One line for the user. For an error, it says what to change.

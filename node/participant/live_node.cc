@@ -62,6 +62,7 @@ struct Run {  // the parts of a running node
       own_rows = p.own_rows =
           std::make_shared<OwnRows>(config, experiment, options.id, keys, random_instance());
     p.log = [&log](const std::string& text) { log.info("{}", text); };
+    p.warn = [&log](const std::string& text) { log.warn("{}", text); };
     p.audit = [&log](const std::string& text) { log.debug("{}", text); };
     if (p.adoption)
       p.on_view_start = [&folder, adoption = p.adoption](const ViewStart&) {
@@ -201,7 +202,8 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
           meeting ? meeting->keys({}) : key_book(config, options.id));
   if (options.id_source != "--id") log->info("node {}, from {}", options.id, options.id_source);
   const std::string& note = run.transport.listen_note();
-  log->info("listening on {}{}, samples={}, {}", run.transport.bound_endpoint(),
+  const std::string& bound = run.transport.bound_endpoint();
+  log->info("{}{}, samples={}, {}", bound.empty() ? "only dialing" : "listening on " + bound,
             note.empty() ? "" : " (" + note + ")", experiment.samples[options.id],
             meeting ? "meeting in " + options.meet : describe_keys(config, options.id));
   if (!experiment.data.description.empty()) log->info("{}", experiment.data.description);
@@ -209,7 +211,12 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
   if (meeting) meeting->publish(run.transport.bound_endpoint());
   const auto read_addresses = [&] {
     if (!options.reload_requested()) return;
-    update_addresses(run.network, config, options.reload(), options.id);
+    const Config now = options.reload();
+    update_addresses(run.network, config, now, options.id);
+    if (listen_address(now, options.id) != listen_address(config, options.id))
+      log->warn(
+          "the address of this node has changed; it listens there after a restart, and until then "
+          "it dials its neighbors");
     log->info("the address book was read again");
   };
   const Regularly watching([&] {

@@ -31,6 +31,8 @@ NetworkOptions network_options(const Config& config, std::uint32_t id, std::stri
   options.instance = std::move(instance);
   options.shared = shared_values(config);
   options.endpoints = endpoints_of(config);
+  for (const NodeAddress& node : config.nodes)
+    if (node.listen.empty()) options.dial_only.insert(node.id);
   options.limits.window = chunks_in(config.local.link_window, config);
   options.limits.first_window = chunks_in(1 << 20, config);
   options.limits.header_checksum = config.shared.checksum == "header";

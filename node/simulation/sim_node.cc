@@ -92,7 +92,7 @@ void SimNode::live() {
     options_.customize(network_setup, participant_setup);
     participant_setup.signal = [this] { return static_cast<int>(signal_); };
     participant_setup.on_view_start = [this](const ViewStart& view) { begins(view); };
-    participant_setup.log = [this](const std::string& text) {
+    participant_setup.log = participant_setup.warn = [this](const std::string& text) {
       ending_.log += "at " + std::to_string(seconds_since_start()) + " " + text + "\n";
     };
     participant_setup.on_transfer = [this](std::span<const std::byte> model, bool received) {

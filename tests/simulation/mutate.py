@@ -140,7 +140,7 @@ BUGS = {
         "std::ranges::count(record.snapshots, snapshot.step, &HeldSnapshot::step) > 0",
     ),
     "one_node_gets_repair_calls": (
-        "node/cluster/membership.cc",
+        "node/cluster/membership_paths.cc",
         "repaired_at_ = now;",
         "repaired_at_ = now; repair_to_ = num_nodes_ - 1;",
     ),

@@ -2,6 +2,8 @@
 #include <iostream>
 
 #include "node/cli/error.h"
+#include "node/config/address_book.h"
+#include "node/config/site_lines.h"
 #include "node/discovery/keys.h"
 #include "node/files/file.h"
 #include "node/transport/curve.h"
@@ -9,7 +11,35 @@
 
 namespace starling::tools {
 
+namespace {
+
+// A second call keeps the key, so a site can print its line again, also with another address.
+int make_site_key(const Arguments& arguments, std::uint32_t id) {
+  if (arguments.has("nodes")) throw ConfigError("--id makes the key of one site; remove --nodes");
+  const std::string given = arguments.value("listen").value_or("");
+  const std::string listen =
+      given.empty() || given.find("://") != given.npos ? given : "tcp://" + given;
+  const auto endpoint = parse_endpoint(listen);
+  if (!listen.empty() && (!endpoint || endpoint->host == "0.0.0.0" || endpoint->host == "::"))
+    throw ConfigError("--listen = \"" + printable(given) +
+                      "\": expected HOST:PORT, at which the other sites reach this one");
+  const std::filesystem::path folder = arguments.value("output").value_or("");
+  std::error_code error;
+  if (!folder.empty()) std::filesystem::create_directories(folder, error);
+  const std::string path = folder / kSiteSecret;
+  if (!std::filesystem::exists(path, error)) write_key_file(path, id, make_key_pair());
+  std::cout << site_line(id, listen, read_key_file(path, "secret key").public_key) << std::endl;
+  std::cerr << "Send this line to all sites. " << path << " stays on this host.\n";
+  return 0;
+}
+
+}  // namespace
+
 int make_keys(const Arguments& arguments) {
+  if (const auto id = arguments.integer("id", 0, 9'999))
+    return make_site_key(arguments, static_cast<std::uint32_t>(*id));
+  if (arguments.has("listen"))
+    throw ConfigError("--id is missing: the number of this site, from 0");
   const auto nodes = arguments.integer("nodes", 1, 10'000);
   if (!nodes) throw ConfigError("--nodes is missing: the number of key pairs");
   const std::filesystem::path folder = arguments.value("output").value_or("");

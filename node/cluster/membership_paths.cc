@@ -1,0 +1,81 @@
+// Paths between nodes whose configured edges do not work: after a death, or behind firewalls.
+
+#include <algorithm>
+
+#include "node/cluster/membership.h"
+
+namespace starling::cluster {
+
+namespace {
+// By then, both ends of an edge have tried it.
+constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
+}  // namespace
+
+// The lowest node of a component dials the missing nodes in turn. This makes a new path between
+// parts that have lost their last one.
+void Membership::repair(const View& view) {
+  if (view.size() == num_nodes_ || view.members[0] != options_.self)
+    return network_.dial_for_repair(std::nullopt);
+  const Instant now = transport_.now();
+  if (now - repaired_at_ < std::chrono::duration<double>(options_.grace_s)) return;
+  repaired_at_ = now;
+  for (NodeId tried = 0; tried < num_nodes_; ++tried) {
+    repair_to_ = (repair_to_ + 1) % num_nodes_;
+    if (!view.holds(repair_to_) && network_.listens(repair_to_))
+      return network_.dial_for_repair(repair_to_);
+  }
+}
+
+bool Membership::cannot_connect(const Edge& edge) const {
+  return !network_.listens(edge.u) && !network_.listens(edge.v);
+}
+
+// Before the first view, a node cannot tell a late neighbor from one behind a firewall. So it looks
+// for other paths, and gives them up if the configured graph turns out to work.
+void Membership::find_paths(const View& view) {
+  const Instant now = transport_.now();
+  if (view.size() < num_nodes_) incomplete_at_ = now;
+  if (needs_whole_graph() || network_.find_donor()) return;
+  if (state_.complete() && !has_begun(view)) return network_.drop_repair_edges();
+  const auto cuts_off = [&](const Edge& edge) {
+    return cannot_connect(edge) && view.holds(edge.u) != view.holds(edge.v);
+  };
+  const Instant waited = now - waits_since_;
+  if (waited > kEdgeOverdue ||
+      (view.members[0] == options_.self && std::ranges::any_of(state_.edges(), cuts_off)))
+    repair(view);
+}
+
+// Whether all nodes are present, with every configured edge that can work.
+bool Membership::has_first_graph(const View& view) const {
+  if (view.size() < num_nodes_) return false;
+  if (needs_whole_graph()) return state_.complete();
+  if (transport_.now() - incomplete_at_ > kEdgeOverdue) return true;
+  const bool complete = state_.complete();
+  for (std::size_t e = 0; e < state_.edges().size(); ++e) {
+    const Edge& edge = state_.edges()[e];
+    const bool up = state_.edge(e).up();
+    if (state_.is_repair_edge(edge.u, edge.v) ? up && complete
+                                              : !up && !complete && !cannot_connect(edge))
+      return false;
+  }
+  return true;
+}
+
+void Membership::report_detours(const View& view) const {
+  std::string missing, added;
+  for (std::size_t e = 0; e < state_.edges().size(); ++e) {
+    const auto [u, v] = state_.edges()[e];
+    const bool up = state_.edge(e).up();
+    if (!view.holds(u) || !view.holds(v) || !state_.required().adjacent(u, v) ||
+        up != state_.is_repair_edge(u, v))
+      continue;
+    std::string& names = up ? added : missing;
+    names += (names.empty() ? "" : ", ") + std::to_string(u) + "-" + std::to_string(v);
+  }
+  if (missing.empty()) return;
+  options_.warn("neither end can reach the other on edge " + missing +
+                "; the run uses the other edges" + (added.empty() ? "" : " and " + added));
+}
+
+}  // namespace starling::cluster

@@ -1,0 +1,78 @@
+#include "node/config/site_lines.h"
+
+#include <sodium.h>
+#include <zmq.h>
+#include <array>
+#include <set>
+
+#include "node/files/file.h"
+#include "topology/text.h"
+
+namespace starling::config {
+
+namespace {
+
+constexpr std::string_view kSiteMark = "starling-site-1";
+using KeyBytes = std::array<std::uint8_t, 32>;
+
+std::string key_from_hex(std::string_view hex, const std::string& place) {
+  KeyBytes bytes{};
+  if (hex.size() != 2 * bytes.size() || sodium_hex2bin(bytes.data(), bytes.size(), hex.data(),
+                                                       hex.size(), nullptr, nullptr, nullptr) != 0)
+    throw ConfigError(place + ": the key must have 64 hexadecimal digits; was the line cut?");
+  std::array<char, 41> text{};
+  return zmq_z85_encode(text.data(), bytes.data(), bytes.size());
+}
+
+// Editors and mail programs add these.
+std::string with_plain_blanks(std::string text) {
+  for (const std::string_view blank : {"\xEF\xBB\xBF", "\xC2\xA0", "\t"})
+    for (std::size_t at = 0; (at = text.find(blank, at)) != std::string::npos;)
+      text.replace(at, blank.size(), " ");
+  for (std::size_t at = 0; at < text.size(); ++at)
+    if (text[at] == '\r') text[at] = text[at + 1] == '\n' ? ' ' : '\n';
+  return text;
+}
+
+}  // namespace
+
+std::string site_line(std::uint32_t id, const std::string& listen, const std::string& public_key) {
+  KeyBytes bytes{};
+  std::array<char, 65> hex{};
+  if (public_key.size() != 40 || !zmq_z85_decode(bytes.data(), public_key.c_str()))
+    throw ConfigError("\"" + printable(public_key) + "\" is not a public key");
+  return std::string(kSiteMark) + " " + std::to_string(id) + " " + (listen.empty() ? "-" : listen) +
+         " " + sodium_bin2hex(hex.data(), hex.size(), bytes.data(), bytes.size());
+}
+
+std::vector<RawNode> read_site_lines(const std::string& path) {
+  const std::string text = with_plain_blanks(read_text_file(path, "--sites", 1 << 20));
+  if (text.find('\0') != std::string::npos)
+    throw ConfigError(path + ": this is not UTF-8; save the file as UTF-8");
+  std::vector<RawNode> nodes;
+  std::set<std::vector<std::string_view>> seen;
+  std::set<std::string_view> ids;
+  std::string_view rest = text;
+  for (int number = 1; !rest.empty(); ++number) {
+    const std::string_view line = next_line(rest);
+    const auto words = split_words(line.substr(0, line.find('#')));
+    if (words.empty() || !seen.insert(words).second) continue;
+    RawNode& node = nodes.emplace_back();
+    node.place = path + ":" + std::to_string(number);
+    if (words.size() != 4 || words[0] != kSiteMark)
+      throw ConfigError(node.place + ": expected a line as `starling keygen --id` prints it: " +
+                        std::string(kSiteMark) + " ID ADDRESS KEY");
+    ids.insert(words[1]);
+    node.entries.push_back(
+        {"node.id", {RawValue::Type::untyped, std::string(words[1])}, node.place, ""});
+    if (words[2] != "-") node.addresses.emplace_back(words[2]);
+    node.public_keys.push_back(key_from_hex(words[3], node.place));
+  }
+  for (std::size_t id = 0; id < std::max<std::size_t>(ids.size(), 2); ++id)
+    if (!ids.contains(std::to_string(id)))
+      throw ConfigError(path + ": the line of site " + std::to_string(id) +
+                        " is missing; the ids count from 0");
+  return nodes;
+}
+
+}  // namespace starling::config
