@@ -117,6 +117,7 @@ bool Membership::fetch_model(LocalState& local) {
   has_model_ = true;
   step_ = local.step;
   options_.on_transfer(local.model, true);
+  fetched_at_ = transport_.now();
   options_.log("joining with a neighbor's model of step " + std::to_string(local.step));
   network_.set_has_model();
   return false;
@@ -303,6 +304,7 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   started_counters_ = state_.counters();
   generation_ = state_.generation();
   switched_to_dead_edge_ = false;
+  converged_at_.reset();
   if (options_.own_rows) {  // nodes that join later use the same scaling
     options_.own_rows->begin();
     if (state_.merge_statement(num_nodes_, options_.own_rows->agreement_id(),

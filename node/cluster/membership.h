@@ -41,6 +41,7 @@ struct ParticipantOptions {
   std::shared_ptr<const Schedule> schedule;  // of a changing graph; null: the graph is static
   std::uint64_t samples = 1;                 // of this node
   double start_limit_s = 60, hold_limit_s = 60, grace_s = 1;
+  double stall_limit_s = 0;  // 0: none
   // The current request for another graph or other weights (switching.h); empty: none.
   // Errors    RunError or ConfigError if it is unreadable.
   std::function<std::string()> switch_request;
@@ -155,8 +156,10 @@ class Membership {
   void expect_frame(NodeId neighbor, const MayHaveEnded& may_have_ended);
   // This node has made the switch together with all others.
   void on_switched(const Proposal& made, const RunParameters& parameters);
-  // Whether the others can continue without this node.
-  bool may_leave() const;
+  // Whether the others can continue without this member.
+  bool can_spare(NodeId member) const;
+  // The view has converged. Returns whether it still waits for a lost node with rows of its own.
+  bool holds_result();
   // An agreement round has ended, and members leave. The next view must not contain them.
   void expect_departure() { members_leave_ = true; }
   // Whether all neighbors have finished these streams, or have left the view.
@@ -241,7 +244,7 @@ class Membership {
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
   Instant waits_since_{0}, repaired_at_{0};
   Instant incomplete_at_{0};  // when a node was last missing, before the first view
-  std::optional<Instant> fetched_at_;
+  std::optional<Instant> fetched_at_, converged_at_;
   NodeId repair_to_ = 0;
   std::vector<NodeId> reported_missing_;  // in the log
   std::optional<MaskKeys> mask_keys_;

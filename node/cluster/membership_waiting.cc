@@ -22,6 +22,7 @@ void append(std::string& edges, const Edge& edge) {
 }
 
 constexpr double kAnswerLimit = 5;  // seconds
+constexpr Instant kRejoinLimit = std::chrono::seconds(10);
 
 std::string claim(const DoneBody& done) {
   return "it says that the run has ended (" + done.status + " at step " +
@@ -83,14 +84,33 @@ bool Membership::may_start(const View& view, const std::vector<Prepared>& record
   if (needs_whole_graph() && !is_whole(view)) return false;
   if (view.size() == num_nodes_) return true;
   if (needs_all_nodes() || !large_enough(view)) return false;
+  // The neighbor that has just given its model is about to connect again.
+  if (view.size() == 1 && started_id_ == 0 && fetched_at_ &&
+      transport_.now() - *fetched_at_ < kRejoinLimit)
+    return false;
   std::uint64_t step = 0;
   for (const Prepared& record : records) step = std::max(step, record.step);
   return !awaits_restart(view, step);
 }
 
-bool Membership::may_leave() const {
-  return !needs_all_nodes() &&
-         large_enough(view_.size() - 1u, options_.self != 0 && view_.holds(0));
+bool Membership::can_spare(NodeId member) const {
+  return !needs_all_nodes() && large_enough(view_.size() - 1u, member != 0 && view_.holds(0));
+}
+
+// A node that never came has had its start_limit.
+bool Membership::holds_result() {
+  if (!options_.own_rows || options_.signal() != 0 || !network_.endings().empty()) return false;
+  std::vector<NodeId> lost;
+  for (NodeId i = 0; i < num_nodes_; ++i)
+    if (!view_.holds(i) && state_.prepared(i)) lost.push_back(i);
+  if (lost.empty() || options_.hold_limit_s == 0) return false;
+  if (!converged_at_) {
+    converged_at_ = transport_.now();
+    options_.warn("the result lacks the rows of " + list(lost) + "; waiting for them (at most " +
+                  std::to_string(static_cast<int>(options_.hold_limit_s)) +
+                  " s, local.hold_limit)");
+  }
+  return idle_seconds(*converged_at_) < options_.hold_limit_s;
 }
 
 bool Membership::awaits_restart(const View& view, std::uint64_t step) const {

@@ -190,6 +190,7 @@ Config EmbeddedNode::load() const {
                     : options_.convexity == 0 ? "function"
                                               : "strongly_convex_function";
   sources.program_defaults = {{"shared.precision", precision}};
+  sources.program_defaults["local.stall_limit"] = "0";  // a program may pause as long as it likes
   if (has_function() && !searches)
     sources.program_defaults["shared.stop.gradient_norm"] =
         options_.precision == STARLING_FLOAT32 ? "1e-4" : "1e-8";

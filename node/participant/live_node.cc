@@ -139,7 +139,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
       },
       [&](Context<Real>& context, const ParticipantResult& now) {
         const auto& x = context.state("x");
-        if (program)
+        if (program && !now.lost)
           program->on_end(
               std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))),
               now);
@@ -147,6 +147,9 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
                                   local ? *local : run.own_rows->local(),
                                   {x.data(), static_cast<std::size_t>(x.size())}, now.progress,
                                   now.views.back().members);
+        if (now.lost)
+          return log.info("the last model, of step {}, is in {}", now.steps,
+                          folder.file("model.safetensors"));
         write_contraction(folder.file("contraction.safetensors"), context.recorder().records());
         folder.append_events(now.events);
       });

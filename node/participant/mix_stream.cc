@@ -107,6 +107,7 @@ bool MixStream<Real>::advance() {
       } else if (!mix_row<Real>(own, omega != 0 ? out : nullptr, values_, now.weights.data(),
                                 static_cast<Real>(omega), static_cast<Real>(now.excess), count,
                                 out)) {
+        if (setup_.stops_at_nan) throw_at_lone_nan(now, own, count);
         setup_.check_finite(setup_.id, own, count);
         for (std::size_t j = 0; j < values_.size(); ++j)
           setup_.check_finite(setup_.links[now.sources[j]]->peer(), values_[j], count);
@@ -118,6 +119,19 @@ bool MixStream<Real>::advance() {
   }
   if (finished() && operation_->result.size() == 0) hand_over_result();
   return moved;
+}
+
+template <class Real>
+void MixStream<Real>::throw_at_lone_nan(const Step& now, const Real* own, std::size_t count) const {
+  const auto below = [count](const Real* values, Real limit) {
+    return std::all_of(values, values + count, [=](Real v) { return std::abs(v) < limit; });
+  };
+  const auto finite = [&](const Real* values) { return below(values, INFINITY); };
+  const auto moderate = [&](const Real* values) { return below(values, Real(1e12)); };
+  if (!finite(own) && !values_.empty() && std::ranges::all_of(values_, moderate))
+    throw LoneNan{setup_.id};
+  for (std::size_t j = 0; j < values_.size(); ++j)
+    if (!finite(values_[j]) && moderate(own)) throw LoneNan{setup_.links[now.sources[j]]->peer()};
 }
 
 // The last y, or a copy if neighbors still need it.

@@ -57,7 +57,7 @@ void NetworkExecutor<Real>::adopt(const RunParameters& parameters) {
   }
   setup_ = std::make_shared<const MixSetup<Real>>(
       MixSetup<Real>{rank_, view_.members[rank_], gossip_, std::move(ranks), std::move(links),
-                     pool_, chunk_bytes_, hash_payload_, first_non_finite_});
+                     pool_, chunk_bytes_, hash_payload_, first_non_finite_, stops_at_nan_});
   if (synchrony_.parcels())
     parcels_ = std::make_unique<ParcelStream<Real>>(setup_, synchrony_, events_);
   spare_.clear();
@@ -215,7 +215,7 @@ Instant NetworkExecutor<Real>::idle_time(Instant most) const {
 
 template <class Real>
 bool NetworkExecutor<Real>::advance() {
-  if (!context_) return false;
+  if (!context_ || source_of_nan_) return false;
   bool any_finished = finish_job();
   any_finished |= exchange_parcels();
   if (GradientOperation<Real>* late = patience_ ? patience_->give_up(driver_.now()) : nullptr) {
@@ -230,6 +230,9 @@ bool NetworkExecutor<Real>::advance() {
     } catch (const ProtocolError& error) {
       network_.end_session(error.peer, error.what());
       continue;
+    } catch (const LoneNan& nan) {
+      source_of_nan_ = nan.source;
+      return false;
     }
     if (stream.ready_to_compute()) compute(stream);
     if (!stream.finished()) continue;

@@ -59,6 +59,9 @@ class NetworkExecutor final : public Executor<Real> {
   // The number of mixes that all nodes begin together. Parcels do not count.
   std::uint32_t streams() const { return parcels_ ? num_common_mixes_ : context_->streams(); }
   std::optional<NodeId> first_non_finite() const { return first_non_finite_; }  // MixSetup
+  // From now on, a LoneNan stops all mixes. source_of_nan() then names its node.
+  void stop_at_nan() { stops_at_nan_ = true; }
+  std::optional<NodeId> source_of_nan() const { return source_of_nan_; }
   // Of this view.
   const GradientUse& gradient_use() const { return gradient_use_; }
 
@@ -100,7 +103,8 @@ class NetworkExecutor final : public Executor<Real> {
   const SynchronySettings synchrony_;
   const std::uint64_t num_steps_;
   std::string events_;
-  std::optional<NodeId> first_non_finite_;
+  bool stops_at_nan_ = false;
+  std::optional<NodeId> first_non_finite_, source_of_nan_;
   std::unique_ptr<ParcelStream<Real>> parcels_;  // null: mixes wait for all neighbors
   std::uint32_t num_common_mixes_ = 0;
 

@@ -72,6 +72,7 @@ ParticipantOptions participant_options(const Config& config, const Experiment& e
   options.start_limit_s = config.local.start_limit;
   options.hold_limit_s = config.local.hold_limit;
   options.grace_s = config.local.grace;
+  options.stall_limit_s = config.local.stall_limit;
   if (const std::string& file = config.local.switch_file; !file.empty())
     options.switch_request = [file] { return request_in(file); };
   if (moves_rows(config.shared))

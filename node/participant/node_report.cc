@@ -54,19 +54,25 @@ SampleCount count_samples(const Config& config, const Experiment& experiment,
   const std::vector<NodeId>& members = result.views.back().members;
   const bool adopted = config.shared.membership.on_death == "adopt";
   std::string lost;
+  bool unknown = false;
   for (NodeId i = 0; i < experiment.nodes(); ++i) {
-    const auto samples =
-        std::max(state.samples(i), static_cast<std::uint64_t>(experiment.samples[i]));
+    const auto expected =
+        static_cast<std::uint64_t>(config.local.data.empty() ? experiment.samples[i] : 0);
+    const auto samples = std::max(state.samples(i), expected);
+    unknown |= samples == 0 && !config.local.data.empty();
     const bool used = adopted || std::binary_search(members.begin(), members.end(), i);
     count.configured += samples;
     if (used) count.used += samples;
+    if (!used) count.missing_nodes.push_back(i);
     if (!used) lost += (lost.empty() ? "" : ", ") + std::to_string(i);
   }
+  if (unknown) count.configured = 0;
   if (lost.empty()) return count;
   count.missing = "; without the data of node " + lost;
   if (experiment.by_rows)
-    count.missing +=
-        ": " + std::to_string(count.used) + " of " + std::to_string(count.configured) + " samples";
+    count.missing += ": " + std::to_string(count.used) + " of " +
+                     (unknown ? "an unknown number of" : std::to_string(count.configured)) +
+                     " samples";
   return count;
 }
 
@@ -150,8 +156,9 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
                  {"p99", result.step_times.quantile(0.99)}}},
                {"mixing", mixing_json(result.mixing)},
                {"dropped_frames", drops}};
-  summary["samples_used"] = samples.configured > 0 ? Json(samples.used) : Json(nullptr);
+  summary["samples_used"] = samples.used > 0 ? Json(samples.used) : Json(nullptr);
   summary["samples_configured"] = samples.configured > 0 ? Json(samples.configured) : Json(nullptr);
+  summary["missing_nodes"] = samples.missing_nodes;
   if (result.epsilon)
     summary[result.epsilon_is_complete ? "epsilon" : "epsilon_estimate"] = *result.epsilon;
   if (!result.warning.empty()) summary["warning"] = result.warning;

@@ -12,7 +12,8 @@ namespace starling::participant {
 
 // The samples of the nodes that took part to the end, and of all configured nodes.
 struct SampleCount {
-  std::uint64_t used = 0, configured = 0;
+  std::uint64_t used = 0, configured = 0;  // 0: not known
+  std::vector<NodeId> missing_nodes;
   std::string missing;  // for the last message: "; without the data of node 2: ..."
 };
 

@@ -27,12 +27,19 @@ struct MixSetup {
   std::uint64_t chunk_bytes = 0;
   bool hash_payload = true;
   std::optional<NodeId>& first_non_finite;  // the first node whose values were not finite
+  bool stops_at_nan = false;                // a mix may throw LoneNan
 
   void check_finite(NodeId from, const Real* values, std::size_t count) const {
     if (!first_non_finite &&
         !std::all_of(values, values + count, [](Real v) { return std::isfinite(v); }))
       first_non_finite = from;
   }
+};
+
+// The values of this node are not finite, although those next to it are far from an overflow. So the
+// node is broken, and the run has not diverged.
+struct LoneNan {
+  NodeId source = 0;
 };
 
 // One mix on one node: sends the own vector and combines it with those of the neighbors.

@@ -1,5 +1,7 @@
 #include "node/participant/participant.h"
 
+#include <csignal>
+
 #include "node/cli/error.h"
 #include "node/participant/kept_tuning.h"
 #include "node/participant/view_run.h"
@@ -131,6 +133,7 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   totals.last_step = transport_.now();
   ParticipantResult& result = totals.result;
   auto view = std::make_unique<ViewRun<Real>>(*this, parameters, step_, local_.model, totals);
+  std::exception_ptr lost;
   try {
     while (!view->run(report)) view = next_view<Real>(*view, totals);
     result.status = view->runner().status();
@@ -152,6 +155,13 @@ ParticipantResult Participant::run(const RunParameters& parameters,
     options_.log("node " + std::to_string(neighbor.from) + " has ended the run (" +
                  neighbor.done.status + " at step " + std::to_string(neighbor.done.step) +
                  "), and this node cannot finish its last round");
+  } catch (const LostError& error) {
+    if (options_.signal() == SIGKILL) throw;
+    view->executor().detach();
+    lost = std::current_exception();
+    result.lost = true;
+    result.steps = step_;
+    result.reason = error.what();
   }
   result.wall_seconds = elapsed();
   result.gossip_steps = totals.gossip_steps;
@@ -173,6 +183,7 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   if (const std::string& note = view->context().fit().note; !note.empty())
     (result.status == RunStatus::failed ? result.reason : result.warning) = note;
   deliver(view->context(), result);
+  if (lost) std::rethrow_exception(lost);
   if (options_.checkpoints && result.status == RunStatus::converged)
     options_.checkpoints->forget_all();
   send_done(*view, result, result.ended_by_neighbor);

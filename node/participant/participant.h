@@ -51,6 +51,7 @@ struct ParticipantResult {
   std::string warning;             // about a result
   std::string reason;              // of a failure
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended
+  bool lost = false;               // the model is only the last one before a LostError
 };
 
 template <class Real>
@@ -74,7 +75,7 @@ class Participant {
   RunParameters join(Objective* own);
 
   // Runs the algorithm to its end. parameters: from join(). It calls `report` now and then, and
-  // `deliver` once, with the model and the result so far.
+  // `deliver` once, with the model and the result so far, also before a LostError.
   template <class Real>
   ParticipantResult run(const RunParameters& parameters,
                         const std::function<void(const ParticipantReport&)>& report,

@@ -45,6 +45,7 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
           optimum_of(settings_, objective_), [this](std::uint64_t step) { before_step(step); },
           nullptr, first_step) {
   executor_.bind(context_);
+  if (node.membership_.can_spare(0)) executor_.stop_at_nan();
   context_.set_masks(node.membership_.masks());
   Vector<Real>& model = context_.state("x");
   const std::size_t bytes = static_cast<std::size_t>(model.size()) * sizeof(Real);
@@ -100,10 +101,14 @@ void Participant::ViewRun<Real>::write_checkpoints() {
 }
 
 template <class Real>
-LocalState Participant::ViewRun<Real>::local_state() {
+std::span<const std::byte> Participant::ViewRun<Real>::model_bytes() {
   const auto& x = context_.state("x");
-  const auto bytes =
-      std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size())));
+  return std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size())));
+}
+
+template <class Real>
+LocalState Participant::ViewRun<Real>::local_state() {
+  const auto bytes = model_bytes();
   return {true, node_.step_, {bytes.begin(), bytes.end()}, {}};
 }
 
@@ -121,8 +126,7 @@ void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
     const auto lock = node_.driver_.lock();
     node_.network_.block_peers(node_.isolated_ ? options.isolation.nodes : std::set<NodeId>{});
   }
-  const auto& x = context_.state("x");
-  const auto model = std::as_bytes(std::span(x.data(), static_cast<std::size_t>(x.size())));
+  const auto model = model_bytes();
   if (options.on_step_start) options.on_step_start({step, model, context_.gossip_steps()});
   if (std::string& events = executor_.events(); options.store_events && events.size() > 4096)
     options.store_events(std::exchange(events, {}));
@@ -210,8 +214,9 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
       const int signal = options.signal();
       if (signal == SIGKILL) throw LostError("this node has ended at once");
       if (signal != 0)
-        runner_.request(this_node_leaves() && node_.membership_.may_leave() ? Piggyback::kLeave
-                                                                            : Piggyback::kStop);
+        runner_.request(this_node_leaves() && node_.membership_.can_spare(options.self)
+                            ? Piggyback::kLeave
+                            : Piggyback::kStop);
       if (stop.seconds > 0 && node_.elapsed() > stop.seconds)
         runner_.request(Piggyback::kOutOfTime);
       if (finished()) break;
@@ -226,6 +231,7 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
       }
       node_.network_.set_status(status());
       if (signal != 0) require_progress();
+      exclude_broken_member();
       if (const Link* missing = executor_.needs_frame_of())
         node_.membership_.expect_frame(missing->peer(), may_have_ended);
       node_.network_.poll(executor_.idle_time(milliseconds(100)));
@@ -251,6 +257,25 @@ void Participant::ViewRun<Real>::require_progress() {
     throw LostError("stopped by a signal while waiting for node " + std::to_string(*waiting_for_));
 }
 
+// A neighbor that says that it waits itself gets twice the time, so the end of the chain goes first.
+template <class Real>
+void Participant::ViewRun<Real>::exclude_broken_member() {
+  if (const auto source = executor_.source_of_nan()) {
+    if (*source == node_.options_.self)
+      throw RunError(
+          "diverged: a value of this node is no longer finite, unlike those of its neighbors; is "
+          "the step size too large?");
+    node_.network_.expel(*source, "it sends values that are not finite");
+    throw Leave{};
+  }
+  const double limit = node_.options_.stall_limit_s;
+  if (!waiting_for_ || limit == 0) return;
+  const auto [data_at, waits] = node_.network_.last_data_of(*waiting_for_);
+  if (seconds_between(std::max(waiting_since_, data_at), node_.transport_.now()) >
+      (waits ? 2 : 1) * limit)
+    node_.network_.expel(*waiting_for_, "it has sent only heartbeats for local.stall_limit");
+}
+
 template <class Real>
 void Participant::ViewRun<Real>::publish_pace() {
   const Pace& known = node_.state_.pace(node_.options_.self);
@@ -265,9 +290,13 @@ void Participant::ViewRun<Real>::publish_pace() {
 template <class Real>
 bool Participant::ViewRun<Real>::finished() {
   if (!runner_.ended()) return false;
-  if (runner_.status() != RunStatus::left) return true;
   const auto lock = node_.driver_.lock();
-  return node_.membership_.neighbors_finished(executor_.streams());
+  if (runner_.status() == RunStatus::converged && node_.membership_.holds_result()) {
+    node_.membership_.offer_model(model_bytes(), node_.step_);
+    return false;
+  }
+  return runner_.status() != RunStatus::left ||
+         node_.membership_.neighbors_finished(executor_.streams());
 }
 
 template <class Real>

@@ -37,6 +37,8 @@ class Participant::ViewRun {
   bool finished();
   bool this_node_leaves() const;
   void require_progress();
+  void exclude_broken_member();
+  std::span<const std::byte> model_bytes();
   void publish_pace();
   BeatBody status();
 
