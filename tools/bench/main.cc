@@ -20,6 +20,7 @@ constexpr const char* kUsage =
 
   kernel      the mixing kernel beside the memory bandwidth; takes options of Google Benchmark
   exchange    a gossip step beside raw TCP, OpenMPI and Gloo
+  links       vectors over slow and distant links, beside raw TCP; needs root
   rounds      newton over slow links, beside mudag and Newton's method around a server
   fit         a fit on two processes beside scikit-learn       [--sparse FILE]
   schedules   changing graphs of 10^6 nodes: time and memory  [--nodes N] [--kind KIND]
@@ -51,10 +52,11 @@ int script(const char* file, int argc, char** argv, const char* python = "python
 }
 
 int refuse(const std::string& command) {
-  std::fprintf(stderr,
-               "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
-               "spectra hogwild gradient training slow-node slow-link waiting bounds rounds fit\n",
-               command.c_str());
+  std::fprintf(
+      stderr,
+      "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
+      "spectra hogwild gradient training slow-node slow-link waiting bounds rounds fit links\n",
+      command.c_str());
   return 2;
 }
 
@@ -77,6 +79,7 @@ int main(int argc, char** argv) try {
   if (command == "schedules") return starling::tools::bench_schedules(count, words);
   if (command == "spectra") return starling::tools::bench_spectra(count, words);
   if (command == "exchange") return script("/exchange.py", count - 1, words + 1);
+  if (command == "links") return script("/links.py", count - 1, words + 1);
   if (command == "hogwild") return script("/hogwild.py", count - 1, words + 1);
   if (command == "gradient") return script("/gradient.py", count - 1, words + 1);
   if (command == "training") return script("/training.py", count - 1, words + 1);
