@@ -73,6 +73,24 @@ constexpr FaultRecipe kRecipes[] = {
      0, kNothing, FaultRecipe::Also::swizzle},
     {"broken", "as cuts; a minority of the nodes stays cut off", true, false, 0, 0, 0, kCuts,
      FaultRecipe::Also::minority},
+    {"firewalls",
+     "delays, resets, nodes that accept no connection",
+     true,
+     false,
+     0,
+     0,
+     0,
+     {4},
+     FaultRecipe::Also::firewalls},
+    {"distant",
+     "slow links with long delays, resets, long gradients",
+     true,
+     false,
+     0,
+     0,
+     0,
+     {2},
+     FaultRecipe::Also::distance},
 };
 
 constexpr bool lists_all(std::string_view names) {
@@ -157,6 +175,23 @@ void clog(FaultPlan& plan, Draw& draw, const Graph& graph, bool forever, double 
   }
 }
 
+void add_firewalls(FaultPlan& plan, Draw& draw, const Graph& graph) {
+  for (NodeId k = 0; k < graph.nodes(); ++k) {
+    const NodeId i = draw.node();
+    if (std::ranges::any_of(graph.neighbors(i),
+                            [&](NodeId j) { return plan.firewalled.contains(j); }))
+      continue;
+    plan.firewalled.insert(i);
+    if (draw.with(0.5)) plan.dial_only.insert(i);
+  }
+}
+
+void add_distance(FaultPlan& plan, Draw& draw, double grace_s) {
+  plan.link.delay_s = draw.between(0.02, 0.3);
+  plan.link.bandwidth = draw.magnitude(32e3, 1e7);
+  if (draw.with(0.3)) plan.speeds.gradient_s = draw.between(1, 2) * grace_s;
+}
+
 }  // namespace
 
 const FaultRecipe* find_fault_recipe(std::string_view name) {
@@ -177,7 +212,9 @@ FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t
     plan.beat_s = more.between(0.1, 0.2);
     plan.part_bytes = 16 + more.below(128);
   }
-  span_s *= slowdown(plan);
+  if (recipe.also == FaultRecipe::Also::firewalls) add_firewalls(plan, more, graph);
+  if (recipe.also == FaultRecipe::Also::distance) add_distance(plan, more, grace_s);
+  plan.expected_s = span_s *= slowdown(plan);
   if (draw.with(recipe.misconfigured)) plan.misconfigured = draw.node();
   double next_block = draw.between(0, span_s);
   double all_up = 0.3;  // when all nodes run again
@@ -227,7 +264,7 @@ FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t
       plan.faults.push_back(std::move(fault));
     }
   }
-  if (recipe.also != FaultRecipe::Also::nothing)
+  if (recipe.also == FaultRecipe::Also::swizzle || recipe.also == FaultRecipe::Also::minority)
     clog(plan, more, graph, recipe.also == FaultRecipe::Also::minority, span_s, grace_s);
   std::stable_sort(plan.faults.begin(), plan.faults.end(),
                    [](const Fault& a, const Fault& b) { return a.at_s < b.at_s; });

@@ -67,6 +67,9 @@ struct FaultPlan {
   std::optional<NodeId> misconfigured;  // a node whose shared.seed differs
   std::optional<double> beat_s;         // nothing: as in production
   std::optional<std::size_t> part_bytes;
+  // Nodes that accept no connection. The address book says so for those in dial_only.
+  std::set<NodeId> firewalled, dial_only;
+  double expected_s = 0;  // a guess of the duration of the run; 0: none
   std::vector<Fault> faults;
 
   // Whether the others may rightly declare a node dead. If not, the models equal those of lockstep.
@@ -93,13 +96,16 @@ struct FaultRecipe {
   std::array<int, kFaultKinds> most{};  // for each kind: draws 0 to this many
   // swizzle: the links of several nodes stop one after the other, and continue in another order.
   // minority: fewer than half of the nodes are cut off forever, some of them in one direction only.
-  enum class Also { nothing, swizzle, minority } also = Also::nothing;
+  // firewalls: some nodes only dial, but never both ends of an edge.
+  // distance: links down to 256 kbit/s with round trips up to 0.6 s; gradients longer than the grace.
+  enum class Also { nothing, swizzle, minority, firewalls, distance } also = Also::nothing;
 
   bool draws() const { return vary || most != std::array<int, kFaultKinds>{}; }
 };
 
 inline constexpr std::string_view kFaultPresets =
-    "none, delays, cuts, flips, crashes, outages, switches, mixed, lies, swizzles, broken";
+    "none, delays, cuts, flips, crashes, outages, switches, mixed, lies, swizzles, broken, "
+    "firewalls, distant";
 const FaultRecipe* find_fault_recipe(std::string_view name);
 
 // span_s: the duration of a run on the links of plain_plan; the faults are spread over it.

@@ -54,14 +54,19 @@ void judge_signals(const SimOutcome& outcome, const FaultPlan& plan, SimVerdict&
 void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                     SimVerdict& verdict) {
   if (plan.contains(Fault::Kind::lie) || plan.misconfigured) return;  // nodes are kept out
-  double calm_s = plan.last_s();
+  double calm_s = plan.last_s(), first_s = config.local.start_limit;
   const SimView* last = nullptr;
   for (const SimEnding* end : all_starts(outcome)) {
     if (!end->views.empty() && end->views[0].at_s > config.local.start_limit / 2) return;
+    if (!end->views.empty()) first_s = std::min(first_s, end->views[0].at_s);
     if (!end->views.empty() && (!last || end->views.back().until_s > last->until_s))
       last = &end->views.back();
   }
   if (!last) return;
+  // The first start looks for other paths after 10 s, and gives each edge 10 s more.
+  if (std::ranges::any_of(plan.faults,
+                          [&](const Fault& f) { return f.lasts_forever() && f.at_s < first_s; }))
+    calm_s += 20;
   for (const SimEnding* end : all_starts(outcome))
     if (end->at_s < last->at_s + 1) calm_s = std::max(calm_s, end->at_s);
   const double due_s =

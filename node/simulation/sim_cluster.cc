@@ -47,6 +47,7 @@ SimCluster::SimCluster(const Config& config, const Experiment& experiment,
       network_(events_, plan_.link, options.seed, experiment.nodes(), trace_, frame_counter_),
       began_(events_.now()) {
   for (NodeId i = 0; i < experiment.nodes(); ++i) disks_.push_back(std::make_shared<SimDisk>());
+  for (const NodeId i : plan_.firewalled) network_.add_firewall(i);
   if (!options.watch_target || config.shared.stop.relative_error <= 0) return;
   target_.emplace(config.shared, objectives_[0]->optimum());
   config_.shared.stop.relative_error = 0;
@@ -66,6 +67,7 @@ void SimCluster::start(NodeId i) {
   options.seed = options_.seed;
   options.start = starts_[i]++;
   options.customize = [this, i](NetworkOptions& network, ParticipantOptions& participant) {
+    network.dial_only = plan_.dial_only;
     if (plan_.beat_s) network.beat = seconds_of(*plan_.beat_s);
     if (plan_.part_bytes) network.part_bytes = *plan_.part_bytes;
     if (plan_.misconfigured == i) network.shared["shared.seed"] += "1";

@@ -181,7 +181,7 @@ void SimNetwork::deliver(const Shared& c, int from, Item item) {
 void SimNetwork::accept(const Shared& c) {
   Host& host = hosts_[c->host[1]];
   if (c->end[0] == End::closed) return;
-  if (c->end[1] == End::closed || host.unreachable)
+  if (c->end[1] == End::closed || host.unreachable || host.firewalled)
     return events_.at(events_.now() + kConnectTimeout,
                       [this, c] { notify_closed(c, 0, "no connection in time"); });
   if (!host.transport || host.refuses_until > events_.now()) {

@@ -111,6 +111,7 @@ class SimNetwork {
   // Delays everything in this direction until the given instant.
   void block(NodeId from, NodeId to, Instant until);
   void refuse(NodeId to, Instant until);  // refuses new connections to this host
+  void add_firewall(NodeId to) { hosts_[to].firewalled = true; }  // drops them without an answer
   // Damages the next frame in this direction that is longer than a header. A flipped bit stands for
   // faulty memory or a faulty network card, because TCP's checksum has accepted the frame.
   enum class Damage { flipped, truncated, duplicated };
@@ -153,7 +154,7 @@ class SimNetwork {
   using Shared = std::shared_ptr<Connection>;
   struct Host {
     SimTransport* transport = nullptr;
-    bool unreachable = false;
+    bool unreachable = false, firewalled = false;
     Instant refuses_until{0};
   };
 

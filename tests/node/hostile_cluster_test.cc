@@ -32,7 +32,8 @@ TEST_F(Members, NameTheSenderOfNaN) {
   const SimOutcome forged = run({"shared.attack.kind=nan", "shared.attack.nodes=3"});
   start_of_3_.assign(10, 0.0);
   start_of_3_[7] = std::nan("");
-  for (const SimOutcome& outcome : {forged, run({}), run({"shared.synchrony.mode=async"})})
+  for (const SimOutcome& outcome :
+       {forged, run({"shared.membership.on_death=wait"}), run({"shared.synchrony.mode=async"})})
     for (const NodeId neighbor : {2, 4}) {
       EXPECT_EQ(outcome.nodes[neighbor].code, 1);
       expect_in(outcome.nodes[neighbor].reason, "node 3 sent the first one");
@@ -40,6 +41,27 @@ TEST_F(Members, NameTheSenderOfNaN) {
   for (const SimEnding& end : run({"shared.algorithm.kind=newton"}).nodes) {
     EXPECT_EQ(end.code, 1);
     expect_in(end.reason, "not finite at the start");
+  }
+}
+
+TEST_F(Members, ContinueWithoutTheSenderOfNaN) {
+  start_of_3_.assign(10, std::nan(""));
+  const SimOutcome outcome = run({});
+  EXPECT_EQ(outcome.nodes[3].code, 1);
+  expect_in(outcome.nodes[3].reason, "a value of this node is no longer finite");
+  for (const NodeId i : {0, 1, 2, 4, 5}) {
+    EXPECT_EQ(outcome.nodes[i].code, 0) << outcome.nodes[i].reason;
+    expect_in(outcome.nodes[i].log, "without node 3");
+  }
+}
+
+TEST_F(Members, ContinueWithoutAMemberThatSendsOnlyHeartbeats) {
+  plan_.speeds = {Speeds::Kind::constant, 0.001, {{3, 1e7}}};
+  const SimOutcome outcome = run({"local.stall_limit=5", "shared.stop.steps=50"});
+  expect_in(outcome.nodes[2].log + outcome.nodes[4].log, "only heartbeats");
+  for (const NodeId i : {0, 1, 2, 4, 5}) {
+    ASSERT_EQ(outcome.nodes[i].code, 0) << outcome.nodes[i].reason << outcome.nodes[i].log;
+    EXPECT_EQ(outcome.nodes[i].views.back().members, (std::vector<NodeId>{0, 1, 2, 4, 5}));
   }
 }
 

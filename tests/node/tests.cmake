@@ -6,6 +6,8 @@ starling_tests(node_tests FOLDER node LABELS unit
     parcel_cluster_test patience_test redial_test relay_test run_folder_test safetensors_test
     sim_cluster_test slow_nodes_test stored_data_test tables_test trained_model_test wire_test
   LIBRARIES starling::network_tool ZLIB::ZLIB)
+starling_tests(real_links_tests FOLDER node LABELS simulation SOURCES real_links_test
+  LIBRARIES starling::network_tool ZLIB::ZLIB)
 # Several threads work on the same objects: ThreadSanitizer checks these.
 starling_tests(threads_tests FOLDER node LABELS threads
   SOURCES changing_graphs_test contraction_monitor_live_test encryption_test executor_equality_test

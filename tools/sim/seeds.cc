@@ -292,7 +292,7 @@ class Seeds {
                       SimulatedRun* run = nullptr) {
     SimCluster::Options options;
     options.seed = seed;
-    options.limit_s = kLimit_s;
+    options.limit_s = kLimit_s + 10 * plan.expected_s;
     options.keep_trace = traced;
     options.rounding = setup.cluster->rounding;
     options.signal = options_.signal;

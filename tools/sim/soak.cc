@@ -80,7 +80,7 @@ SoakCase draw_case(std::uint64_t seed, const std::string& data) {
   SoakCase c;
   c.seed = seed;
   c.preset = one_of({"cuts", "crashes", "crashes", "outages", "switches", "mixed", "mixed", "lies",
-                     "swizzles", "broken"});
+                     "swizzles", "broken", "firewalls", "distant"});
   if (draw.below(2) == 0)
     c.problem = {"shared.objective.kind=reference_quadratic", "shared.objective.kappa=3",
                  "shared.objective.dimension=20"};
@@ -115,6 +115,11 @@ SoakCase draw_case(std::uint64_t seed, const std::string& data) {
   maybe(0.3, "shared.chunk", {"64"});
   maybe(0.5, "local.link_window", {"64", "256"});
   maybe(0.3, "local.grace", {"1.5", "2"});
+  maybe(0.2, "shared.synchrony.balance", {"speed"});
+  maybe(0.1, "shared.objective.l1", {"0.01"});
+  maybe(0.1, "shared.step_schedule.kind", names(step_schedules()));
+  maybe(0.1, "shared.topology.spectrum", {"gossip"});
+  maybe(0.1, "shared.membership.resume", {"exact"});
   return c;
 }
 
