@@ -38,6 +38,7 @@ ClusterState::ClusterState(const Graph& configured)
       edge_states_(edges_.size()),
       samples_(configured.nodes()),
       paces_(configured.nodes()),
+      wishes_(configured.nodes()),
       prepared_(configured.nodes()),
       next_(configured.nodes()),
       statements_(configured.nodes() + 1u),
@@ -130,6 +131,12 @@ bool ClusterState::merge_pace(NodeId i, const Pace& pace) {
   if (pace <= paces_[i]) return false;
   paces_[i] = pace;
   ++generation_;
+  return learn(node_version_[i]);
+}
+
+bool ClusterState::merge_wishes(NodeId i, const Wishes& wishes) {
+  if (wishes <= wishes_[i]) return false;
+  wishes_[i] = wishes;
   return learn(node_version_[i]);
 }
 

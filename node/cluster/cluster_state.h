@@ -98,6 +98,14 @@ struct Pace {
   auto operator<=>(const Pace&) const = default;
 };
 
+// What the operator of a node has asked for. The latest revision is valid.
+struct Wishes {
+  std::uint64_t revision = 0;  // 0: nothing
+  bool stop = false;
+  std::uint64_t admits = 0;  // digest of a larger cluster; 0: none
+  auto operator<=>(const Wishes&) const = default;
+};
+
 // A request for another graph or other weights. Of two proposals, the one with the larger
 // (sequence, origin) is valid.
 struct Proposal {
@@ -142,6 +150,7 @@ class ClusterState {
   // --- nodes
   std::uint64_t samples(NodeId i) const { return samples_[i]; }  // 0: not known yet
   const Pace& pace(NodeId i) const { return paces_[i]; }
+  const Wishes& wishes(NodeId i) const { return wishes_[i]; }
   const std::optional<Prepared>& prepared(NodeId i) const { return prepared_[i]; }
   // The record of node i for the next switch. Here `view` identifies the switch.
   const std::optional<Prepared>& next(NodeId i) const { return next_[i]; }
@@ -159,6 +168,7 @@ class ClusterState {
   bool merge_edge(std::size_t index, const EdgeState& state);
   bool merge_samples(NodeId i, std::uint64_t samples);
   bool merge_pace(NodeId i, const Pace& pace);
+  bool merge_wishes(NodeId i, const Wishes& wishes);
   bool merge_prepared(NodeId i, const Prepared& prepared);
   bool merge_next(NodeId i, const Prepared& next);
   bool merge_proposal(const Proposal& proposal);
@@ -207,6 +217,7 @@ class ClusterState {
   std::map<Edge, EdgeState> unknown_edges_;
   std::vector<std::uint64_t> samples_;
   std::vector<Pace> paces_;
+  std::vector<Wishes> wishes_;
   std::vector<std::optional<Prepared>> prepared_, next_;
   std::vector<Statement> statements_;
   Proposal proposal_, in_force_;

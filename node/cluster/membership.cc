@@ -42,7 +42,9 @@ void Membership::process_update() {
   const Instant now = transport_.now();
   for (const std::string& text : update.notes) options_.log(text);
   for (const std::string& text : update.audit) options_.audit(text);
-  if (update.refusal) throw ConfigError(update.refusal->reason);
+  grow_if_admitted();
+  if (update.refusal && !(options_.grown && started_id_ == 0))
+    throw ConfigError(update.refusal->reason);
   if (update.gave_up && start_needs_all()) {
     if (update.gave_up->code == 2) throw ConfigError(update.gave_up->reason);
     throw LostError(update.gave_up->reason);
@@ -74,9 +76,9 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     adopt_switch(settings);
     publish_statement();
     const bool fetching = !local.has_model && fetch_model(local);
-    if (local.has_model) offer_model(local.model, local.step);
+    if (local.has_model && !awaits_founders()) offer_model(local.model, local.step);
     donor_.send_parts(network_);
-    local.has_model || starts_late_ ? repair(view) : find_paths(view);
+    (local.has_model && !awaits_founders()) || starts_late_ ? repair(view) : find_paths(view);
     if (std::exchange(generation, state_.generation()) != generation)
       view = state_.view(options_.self);
     members_leave_ &= view.id == started_id_;

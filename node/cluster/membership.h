@@ -34,6 +34,14 @@ struct StepStart {
   CostShares gossip_steps;           // in this view
 };
 
+// Thrown when all nodes have admitted the same larger cluster. This is what a node takes there.
+struct Growth {
+  NodeId founders = 0;  // the nodes of the smaller cluster
+  std::uint64_t step = 0;
+  std::vector<std::byte> model;
+  Statement agreement;  // on the data (own_rows.h)
+};
+
 // Everything that a participant needs except its objective.
 struct ParticipantOptions {
   Settings settings;
@@ -63,6 +71,9 @@ struct ParticipantOptions {
   // The last signal, or 0. SIGTERM makes this node leave, and SIGKILL ends it without a word to the
   // others. Any other signal stops the whole run.
   std::function<int()> signal = [] { return 0; };
+  // The digest of the larger cluster that the address book of this node admits; 0: none.
+  std::function<std::uint64_t()> admits = [] { return 0; };
+  std::shared_ptr<const Growth> grown;  // null: this process has been in no smaller cluster
 
   // --- for simulations and tests
   std::function<void(const StepStart&)> on_step_start;  // null: nobody watches
@@ -158,6 +169,8 @@ class Membership {
   void on_switched(const Proposal& made, const RunParameters& parameters);
   // Whether the others can continue without this member.
   bool can_spare(NodeId member) const;
+  // Tells all nodes, with a signature, that the request to stop comes from this one.
+  void sign_stop() { publish_wishes(true); }
   // The view has converged. Returns whether it still waits for a lost node with rows of its own.
   bool holds_result();
   // An agreement round has ended, and members leave. The next view must not contain them.
@@ -193,6 +206,11 @@ class Membership {
               Mixing mixing);
   void choose_checkpoint(Start& start, const View& view,
                          const std::vector<Prepared>& records) const;
+
+  // membership_growth.cc
+  void publish_wishes(bool stop = false);
+  void grow_if_admitted();
+  bool awaits_founders() const;
 
   // membership_paths.cc
   void repair(const View& view);
@@ -240,6 +258,7 @@ class Membership {
   std::uint64_t step_ = 0;
   bool has_model_ = false;
   bool members_leave_ = false;
+  bool stops_ = false;
   bool gave_up_restarts_ = false;
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
   Instant waits_since_{0}, repaired_at_{0};

@@ -21,7 +21,7 @@ void append(std::string& edges, const Edge& edge) {
   edges += (edges.empty() ? "" : ", ") + std::to_string(edge.u) + "-" + std::to_string(edge.v);
 }
 
-constexpr double kAnswerLimit = 5;  // seconds
+constexpr double kAnswerLimit = 5, kGrowthLimit = 60;  // seconds
 constexpr Instant kRejoinLimit = std::chrono::seconds(10);
 
 std::string claim(const DoneBody& done) {
@@ -73,6 +73,7 @@ bool Membership::has_begun(const View& view) const {
 // Only min_nodes, or checkpoints of an earlier start, allow a smaller view (check_deadlines). One
 // node alone cannot decide that start_limit is over: this node must have waited half as long.
 bool Membership::may_prepare(const View& view) const {
+  if (awaits_founders()) return false;
   const auto& membership = options_.settings.membership;
   const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
   const bool smaller = (membership.min_nodes > 0 || membership.checkpoint_every > 0) &&
@@ -102,7 +103,7 @@ bool Membership::holds_result() {
   if (!options_.own_rows || options_.signal() != 0 || !network_.endings().empty()) return false;
   std::vector<NodeId> lost;
   for (NodeId i = 0; i < num_nodes_; ++i)
-    if (!view_.holds(i) && state_.prepared(i)) lost.push_back(i);
+    if (!view_.holds(i) && (state_.prepared(i) || options_.grown)) lost.push_back(i);
   if (lost.empty() || options_.hold_limit_s == 0) return false;
   if (!converged_at_) {
     converged_at_ = transport_.now();
@@ -121,7 +122,7 @@ bool Membership::awaits_restart(const View& view, std::uint64_t step) const {
 
 // --- waiting
 
-// Records wait behind the vectors of the last view. A member may lie about such vectors, so they
+// Records wait behind the vectors of the last view, and a guest fetches x. A member may lie about such vectors, so they
 // excuse only some minutes.
 double Membership::idle_seconds(Instant since) const {
   const Instant moved = std::clamp(network_.moved_at(), since, since + std::chrono::minutes(10));
@@ -211,6 +212,7 @@ void Membership::check_deadlines(const LocalState& local, const View& view) {
     if (state_.merge_start_overdue(true)) network_.broadcast_state();
     return;
   }
+  if (options_.grown && started_id_ == 0 && waited < kGrowthLimit) return;
   // If no node is missing yet, give the other ends time to report whether a node or an edge failed.
   const double settling = view.size() < view_.size() ? 0 : options_.grace_s / 2;
   const double limit = awaits_restart(view, local.step)
@@ -221,7 +223,7 @@ void Membership::check_deadlines(const LocalState& local, const View& view) {
                                  : !large_enough(view);
   // With enough nodes, members agree within moments. A longer wait is an error, too.
   const double agreement = nodes_missing ? 0 : 2 * options_.grace_s + 10;
-  if ((nodes_missing ? waited : idle_seconds(waits_since_)) > limit + settling + agreement)
+  if (idle_seconds(waits_since_) > limit + settling + agreement)
     throw LostError(describe_lost(view));
 }
 

@@ -219,6 +219,8 @@ std::string encode(const StateBody& body) {
                    {n.samples_signature, n.prepared_signature, n.next_signature, n.pace_signature});
     if (!signatures.empty()) entry["signed"] = std::move(signatures);
     if (n.pace.revision > 0) entry["pace"] = {n.pace.revision, n.pace.picoseconds};
+    if (const Wishes& w = n.wishes; w != Wishes{})
+      add_signatures(entry["wishes"] = {w.revision, w.stop, w.admits}, {n.wishes_signature});
     nodes.push_back(std::move(entry));
   }
   Json json{{"edges", edges}, {"nodes", nodes}, {"late", body.start_overdue}};
@@ -263,6 +265,12 @@ std::optional<StateBody> decode_state(std::span<const std::byte> bytes) {
       if (n.contains("pace"))
         entry.pace = {whole<std::uint64_t>(n.at("pace").at(0)),
                       whole<std::uint64_t>(n.at("pace").at(1))};
+      if (n.contains("wishes")) {
+        const Json& w = n.at("wishes");
+        entry.wishes = {whole<std::uint64_t>(w.at(0)), boolean(w.at(1)),
+                        whole<std::uint64_t>(w.at(2))};
+        entry.wishes_signature = signature_at(w, 3);
+      }
       body.nodes.push_back(std::move(entry));
     }
     body.start_overdue = boolean(json.at("late"));
@@ -376,9 +384,10 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
   }
   for (NodeId i = 0; i < state.graph().nodes(); ++i)
     if (state.node_version(i) > known && state.samples(i) > 0 &&
-        (state.node_version(i) > started || state.next(i) || state.pace(i).revision > 0))
+        (state.node_version(i) > started || state.next(i) || state.pace(i).revision > 0 ||
+         state.wishes(i).revision > 0))
       with_room().nodes.push_back(
-          {i, state.samples(i), state.prepared(i), state.next(i), state.pace(i)});
+          {i, state.samples(i), state.prepared(i), state.next(i), state.pace(i), state.wishes(i)});
   for (NodeId i = 0; i <= state.graph().nodes(); ++i) {  // one body for each part
     const Statement& all = state.statement(i);
     for (std::size_t part = 0; part < all.parts.size(); ++part)

@@ -82,7 +82,9 @@ struct StateBody {
     std::uint64_t samples = 0;
     std::optional<Prepared> prepared, next;
     Pace pace{};
-    std::string samples_signature{}, prepared_signature{}, next_signature{}, pace_signature{};
+    Wishes wishes{};
+    std::string samples_signature{}, prepared_signature{}, next_signature{}, pace_signature{},
+        wishes_signature{};
   };
   struct StatementPart {
     NodeId id = 0;  // the number of nodes: of the whole run

@@ -278,7 +278,7 @@ void Network::send_state(Edge& edge) {
 
 void Network::finish(const DoneBody& done, bool abandon) {
   done_ = done;
-  if (refused_) done_->status = kRefused;
+  if (refused_ && done.code == 2) done_->status = kRefused;
   abandon_ = abandon;
 }
 

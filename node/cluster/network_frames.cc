@@ -168,6 +168,7 @@ void Network::on_state(Edge& from, StateBody body) {
     }
     changed |= state_.merge_samples(n.id, n.samples);
     changed |= state_.merge_pace(n.id, n.pace);
+    changed |= state_.merge_wishes(n.id, n.wishes);
     if (n.prepared) changed |= state_.merge_prepared(n.id, *n.prepared);
     if (n.next) changed |= state_.merge_next(n.id, *n.next);
   }

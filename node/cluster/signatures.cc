@@ -44,6 +44,9 @@ struct Signatures::Entry {
   static Entry of_pace(StateBody::NodeEntry& n) {
     return of({n.id, 0, {}, {}, n.pace}, "pace", n.pace_signature);
   }
+  static Entry of_wishes(StateBody::NodeEntry& n) {
+    return of({n.id, 0, {}, {}, {}, n.wishes}, "wishes", n.wishes_signature);
+  }
   static Entry of(StateBody::StatementPart& s) {
     StateBody alone;
     alone.statements.push_back({s.id, s.revision, s.part, s.parts, s.text, {}});
@@ -100,6 +103,7 @@ void Signatures::attach(StateBody& body) {
     if (n.prepared) attach(Entry::of_prepared(n));
     if (n.next) attach(Entry::of_next(n));
     if (n.pace.revision > 0) attach(Entry::of_pace(n));
+    if (n.wishes != Wishes{}) attach(Entry::of_wishes(n));
   }
   for (auto& s : body.statements) attach(Entry::of(s));
   if (body.proposal) attach(Entry::of(*body.proposal, body.proposal_signature));
@@ -135,6 +139,7 @@ std::string Signatures::check(StateBody& body, const ClusterState& known) {
     if (n.id >= nodes) continue;
     if (n.samples > known.samples(n.id) && !valid(Entry::of_samples(n))) n.samples = 0;
     if (n.pace > known.pace(n.id) && !valid(Entry::of_pace(n))) n.pace = {};
+    if (n.wishes > known.wishes(n.id) && !valid(Entry::of_wishes(n))) n.wishes = {};
     if (const auto& old = known.prepared(n.id);
         n.prepared && ((old && std::tie(n.prepared->age, n.prepared->revision) <=
                                    std::tie(old->age, old->revision)) ||

@@ -55,6 +55,13 @@ RunParameters Participant::join(Objective* own) {
   {
     const auto lock = driver_.lock();
     started_at_ = transport_.now();
+    if (const auto& grown = options_.grown) {
+      local_ = {true, grown->step, grown->model, {}};
+      if (grown->agreement.complete())
+        state_.merge_statement(state_.graph().nodes(), grown->agreement.revision,
+                               grown->agreement.text());
+      network_.set_has_model();
+    }
     network_.start();
   }
   try {
@@ -142,11 +149,13 @@ ParticipantResult Participant::run(const RunParameters& parameters,
       result.reason = view->runner().mixing_failed()
                           ? view->runner().mismatches().back().what
                           : divergence(view->executor().first_non_finite(), options_.self);
-    const auto& members = membership_.view().members;
-    if (const NodeId stopper = view->runner().piggyback().stopper;
-        stopper > 0 && stopper <= members.size())
-      options_.audit("node " + std::to_string(members[stopper - 1]) +
-                     " has asked all nodes to stop");
+  } catch (Growth& growth) {
+    view->executor().detach();
+    growth.model = view->local_state().model;
+    result.status = RunStatus::left;
+    result.steps = step_;
+    send_done(*view, result, true);
+    throw;
   } catch (const NeighborDone& neighbor) {
     result.ended_by_neighbor = true;
     result.status = status_of(neighbor.done.status);
@@ -187,6 +196,7 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   if (options_.checkpoints && result.status == RunStatus::converged)
     options_.checkpoints->forget_all();
   send_done(*view, result, result.ended_by_neighbor);
+  if (view->runner().piggyback().stopper > 0) report_stop();
   return result;
 }
 
@@ -207,6 +217,15 @@ void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool
   }
   result.bytes_sent = network_.data_bytes();
   result.control_bytes_sent = network_.control_bytes();
+}
+
+// The request travels with the vectors, where any member can write. Only the signed entry has a name.
+void Participant::report_stop() {
+  const auto lock = driver_.lock();
+  for (const NodeId i : membership_.view().members)
+    if (state_.wishes(i).stop)
+      return options_.audit("node " + std::to_string(i) + " has asked all nodes to stop");
+  options_.audit("a member has asked all nodes to stop, and its signature has not arrived");
 }
 
 void Participant::leave_failed(int code, const std::string& reason) {

@@ -62,7 +62,7 @@ using Deliver = std::function<void(Context<Real>&, const ParticipantResult&)>;
 // If the members change, the algorithm starts again from the current x of each node, with the
 // graph, the weights and the step size of the new view.
 //
-// Errors    ConfigError if configurations differ or two processes use one id; LostError; every
+// Errors    ConfigError if configurations differ or two processes use one id; LostError; Growth; every
 //           exception of the objective.
 class Participant {
  public:
@@ -100,6 +100,7 @@ class Participant {
   std::unique_ptr<ViewRun<Real>> next_view(ViewRun<Real>& last, RunTotals& totals);
   template <class Real>
   void send_done(ViewRun<Real>& view, ParticipantResult& result, bool abandon);
+  void report_stop();
   std::vector<double> samples_of_members();
   void load_checkpoint(Membership::Start& start);
   Membership::Start agree();

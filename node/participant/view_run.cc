@@ -213,14 +213,13 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
         report_progress(report);
       const int signal = options.signal();
       if (signal == SIGKILL) throw LostError("this node has ended at once");
-      if (signal != 0)
-        runner_.request(this_node_leaves() && node_.membership_.can_spare(options.self)
-                            ? Piggyback::kLeave
-                            : Piggyback::kStop);
+      const bool leaves = signal == SIGTERM && node_.membership_.can_spare(options.self);
+      if (signal != 0) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
       if (stop.seconds > 0 && node_.elapsed() > stop.seconds)
         runner_.request(Piggyback::kOutOfTime);
       if (finished()) break;
       auto lock = node_.driver_.lock();
+      if (signal != 0 && !leaves) node_.membership_.sign_stop();
       if (switching_) switching_->poll(lock, node_.transport_.now());
       if (row_pace_) publish_pace();
       data_bytes_ = node_.network_.data_bytes();

@@ -72,6 +72,9 @@ void judge_optimum(Lockstep<Real>& lockstep, const SimView& view, const SimRefer
     sum += reference.weights[i] * gradient.template cast<double>();
     weight += reference.weights[i];
   }
+  const double l1 = weight * view.parameters->nonsmooth.l1;  // the shortest subgradient
+  for (Eigen::Index k = 0; k < sum.size(); ++k)
+    sum[k] += mean[k] == 0 ? -std::clamp(sum[k], -l1, l1) : std::copysign(l1, mean[k]);
   if (const double norm = sum.norm() / weight; !(norm <= target))
     verdict.violations.push_back("optimum: the gradient norm of the members is " +
                                  std::to_string(norm));

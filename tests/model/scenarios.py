@@ -1,4 +1,4 @@
-"""The scenarios and mutations of the model in views.pml.
+"""The scenarios and mutations of the model in views.pml, or with -DOLD in growth.pml.
 
 A scenario is a set of definitions. A mutation adds one wrong rule to a scenario that reveals it.
 """
@@ -19,6 +19,8 @@ SCENARIOS = {
     "quick restart of an end, path": "-DPATH -DCRASH=1 -DQUICK -DQUIET -DONLY=2",
     "join, path": "-DPATH -DJOIN -DSTART=1 -DQUIET",
     "crash, ring of 4": "-DN=4 -DRING -DCRASH=1",
+    "growth from 3 to 4": "-DOLD=3 -DN=4",
+    "growth from 4 to 6": "-DOLD=4 -DN=6",
 }
 
 SLOW = {
@@ -57,6 +59,9 @@ MUTATIONS = {
     "M_DONE_IGNORED": ("DONE does not spread", "-DCRASH=1 -DSTOP"),
     "M_NO_REPAIR": ("no repair edges", "-DPATH -DCRASH=1"),
     "M_MINORITY": ("no minimum number of members", "-DPATH -DCRASH=1"),
+    "M_GROW_ALONE": ("a node grows before all have admitted the new ones", "-DOLD=3 -DN=4"),
+    "M_NO_FOUNDERS": ("the larger cluster runs before all founders are there", "-DOLD=3 -DN=4"),
+    "M_EARLY_MODEL": ("a guest gets x before all founders are there", "-DOLD=2 -DN=5"),
 }
 
 SLOW_MUTATIONS = {

@@ -19,10 +19,14 @@ import time
 
 import scenarios
 
-MODEL = pathlib.Path(__file__).resolve().parent / "views.pml"
 SKIPPED = 77  # ctest's SKIP_RETURN_CODE
 MEMORY_MIB = 900
 SLOW_MEMORY_MIB = 8000
+
+
+def model_of(definitions):
+    name = "growth.pml" if "-DOLD" in definitions else "views.pml"
+    return pathlib.Path(__file__).resolve().with_name(name)
 
 
 def run(command, folder):
@@ -32,7 +36,7 @@ def run(command, folder):
 
 def search(definitions, folder, optimize, memory):
     """Returns the output of the verifier. Its trail is in the folder."""
-    spin, said = run(["spin", "-a", *definitions.split(), str(MODEL)], folder)
+    spin, said = run(["spin", "-a", *definitions.split(), model_of(definitions)], folder)
     if spin != 0 or not (folder / "pan.c").exists():
         sys.exit(f"spin cannot read the model ({definitions}):\n{said}")
     flags = ["-w", "-DNP", "-DCOLLAPSE", "-DNOFAIR", f"-DMEMLIM={memory}"]
@@ -60,7 +64,7 @@ def violated(said):
         return "a limit of the model itself"
     if "ran[p]!=view" in said:
         return "equal ids, other start values"
-    if "&members)" in said and "ran[p]==0" in said:
+    if ("&members)" in said and "ran[p]==0" in said) or "larger" in said:
         return "two parts run on their own"
     if "tag[" in said:
         return "mixed across views"
@@ -72,7 +76,8 @@ def violated(said):
 
 
 def counterexample(definitions, folder):
-    _, said = run(["spin", "-k", "views.pml.trail", "-t", *definitions.split(), str(MODEL)], folder)
+    model = model_of(definitions)
+    _, said = run(["spin", "-k", f"{model.name}.trail", "-t", *definitions.split(), model], folder)
     return said.split("trail ends")[0]
 
 

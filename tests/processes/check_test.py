@@ -67,16 +67,16 @@ class Check(unittest.TestCase):
         self.assertEqual(cluster.nodes[0].poll(), LOST, cluster.messages())
         self.assertRegex(said[0], r"handshake failed.*compare public_key of \[\[node\]\] id = 1")
 
-    # In a run, node 0 opens the connection. Node 1 reaches node 0, but that does not help.
-    def test_a_connection_that_works_only_from_the_wrong_end_is_reported_on_both(self):
-        cluster = Cluster(self, heart(2, "path"))
+    def test_a_connection_that_works_from_one_end_is_enough_for_check_and_run(self):
+        cluster = Cluster(self, heart(2, "path", **{"shared.stop.steps": 50}))
         nowhere = [cluster.addresses[0], cluster.fresh_addresses(1)[0]]
         wrong = cluster.write_config("wrong.toml", nowhere)
         said = self.checked(cluster, [0, 1], {0: wrong})
-        self.codes(cluster, {0: LOST, 1: DONE})
+        self.codes(cluster, {0: DONE, 1: DONE})
         self.assertIn("connection refused", said[0])
         self.assertIn("it reaches this node", said[0])
-        self.assertIn("no incoming connection from it yet: run --check on node 0 as well", said[1])
+        cluster.config_of[0] = wrong
+        cluster.start().finish()
 
 
 if __name__ == "__main__":

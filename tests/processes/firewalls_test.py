@@ -1,0 +1,217 @@
+"""Sites that share no folder, set up as in docs/sites.md. Network namespaces need root."""
+
+import json
+import shutil
+import signal
+import subprocess
+import unittest
+
+import oracles
+from harness import Node, as_they_end, end, patience, programs, run, scratch, skip, until
+from namespaces_test import Hosts
+from own_rows_test import heart, write_table
+
+PUBLIC = "10.213.7.1:7700"
+
+
+class Sites:
+    """Each site has a folder with its table, its key, run.toml and sites.txt."""
+
+    def __init__(self, case, count, settings=""):
+        self.case, self.root, self.lines, self.processes = case, scratch(case), {}, []
+        self.rows = [heart()[i::count] for i in range(count)]
+        self.config = f'[shared]\nname = "study"\nobjective.l2 = 0.01\n{settings}\n'
+        case.addCleanup(end, self.processes, seconds=0)
+        for i in range(count):
+            self.folder(i).mkdir()
+            write_table(self.folder(i) / "rows.csv", self.rows[i])
+            own = '[local]\ndata = "rows.csv"\ngrace = 5\n'
+            (self.folder(i) / "run.toml").write_text(self.config + own, "utf-8")
+
+    def folder(self, i):
+        return self.root / f"site-{i}"
+
+    def keygen(self, i, *words):
+        self.lines[i] = subprocess.check_output(
+            [programs() / "starling", "keygen", "--id", str(i), *words], cwd=self.folder(i),
+            text=True, stderr=subprocess.DEVNULL)
+
+    def send_lines(self, ids):
+        for i in ids:
+            (self.folder(i) / "sites.txt").write_text("".join(self.lines.values()), "utf-8")
+
+    def start(self, i, *words, before=()):
+        command = [*before, "env", "-C", self.folder(i), programs() / "starling", "node",
+                   "--config", "run.toml", "--sites", "sites.txt", *words]
+        return Node(i, command, self.folder(i) / "output", self.processes)
+
+    def finish(self, nodes, code=0):
+        for node in as_they_end(nodes, patience(60)):
+            self.case.assertEqual(node.poll(), code, node.errors() + node.stdout.read_text("utf-8"))
+
+    def result(self, i, name):
+        return self.folder(i) / f"runs/study/node-{i}" / name
+
+    def logged(self, i, text):
+        log = self.result(i, "log.txt")
+        until(lambda: log.exists() and text in log.read_text("utf-8"), 60, f"node {i}: {text}")
+
+    def summary(self, i):
+        return json.loads(self.result(i, "summary.json").read_text("utf-8"))
+
+    def expect_pooled_optimum(self):
+        write_table(self.root / "all.csv", sum(self.rows, []))
+        config = self.root / "all.toml"
+        config.write_text('[shared.objective]\ndata = "all.csv"\nl2 = 0.01\n', "utf-8")
+        done = run("starling-sim", "--config", config, "--out", self.root / "all")
+        self.case.assertEqual(done.returncode, 0, done.stderr)
+        expected = oracles.read_safetensors(self.root / "all/node-0/model.safetensors")
+        for i in range(len(self.rows)):
+            summary = self.summary(i)
+            self.case.assertEqual((summary["samples_used"], summary["missing_nodes"]), (270, []))
+            found = oracles.read_safetensors(self.result(i, "model.safetensors"))
+            for a, b in zip(found["coefficients"][1], expected["coefficients"][1], strict=True):
+                self.case.assertAlmostEqual(a, b, delta=1e-7)
+
+
+class BehindNat(Hosts):
+    """Host 0 is public. Each other host is alone in a private network behind the router."""
+
+    COUNT = 1
+
+    def setUp(self):
+        super().setUp()
+        if not shutil.which("iptables-legacy"):
+            skip("there is no iptables")
+        self.within(-1, "ip", "address", "add", "10.213.7.254/24", "dev", "bridge")
+        self.within(-1, "sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward")
+        for rule in ("-t nat -A POSTROUTING -o bridge -j MASQUERADE",
+                     "-A FORWARD -i lan+ -o lan+ -j DROP"):
+            if self.within(-1, "iptables-legacy", "-w", *rule.split(), check=False):
+                skip("the kernel has no NAT")
+        for k in range(1, 5):
+            name = f"{self.names[0]}-lan{k}"
+            self.ip("netns", "add", name)
+            self.addCleanup(self.ip, "netns", "delete", name)
+            self.names.insert(k, name)
+            self.ip("link", "add", "wire", "netns", name, "type", "veth", "peer", "name", f"lan{k}",
+                    "netns", self.names[-1])
+            for side, device, host in ((k, "wire", 2), (-1, f"lan{k}", 1)):
+                self.within(side, "ip", "address", "add", f"10.214.{k}.{host}/24", "dev", device)
+                self.within(side, "ip", "link", "set", device, "up")
+            self.within(k, "ip", "route", "add", "default", "via", f"10.214.{k}.1")
+
+    def on(self, host):
+        return ["ip", "netns", "exec", self.names[host]]
+
+    def set_up(self, sites, reachable):
+        for i in range(4):
+            sites.keygen(i, *(["--listen", PUBLIC] if i == reachable else []))
+        sites.send_lines(range(4))
+        return lambda i, *words: sites.start(i, *words, before=self.on((i - reachable) % 4))
+
+    def test_one_reachable_site_is_enough_whatever_its_id(self):
+        for reachable in range(4):
+            sites = Sites(self, 4)
+            start = self.set_up(sites, reachable)
+            sites.finish([start(i) for i in range(4)])
+            sites.expect_pooled_optimum()
+            sites.logged(reachable, "neither end can reach the other on edge")
+
+    def test_check_finds_the_paths_that_the_run_uses(self):
+        sites = Sites(self, 4)
+        start = self.set_up(sites, 3)
+        sites.finish([start(1, "--check")], 4)
+        nodes = [start(i) for i in (0, 2, 3)]
+        sites.logged(3, "waiting for node 1 ")
+        check = start(1, "--check")
+        sites.finish([check])
+        self.assertEqual(check.stdout.read_text("utf-8").count("through other nodes"), 2)
+        sites.finish([*nodes, start(1)])
+
+    def test_a_fifth_site_joins_once_all_have_admitted_it(self):
+        sites = Sites(self, 5, 'algorithm.kind = "mudag"\nstop.steps = 1000000000')
+        start = self.set_up(sites, 2)
+        nodes = [start(i) for i in range(4)]
+        sites.keygen(4)
+        sites.send_lines([4])
+        fifth = sites.start(4, "--progress", "json", before=self.on(4))
+        for i in range(4):
+            sites.logged(i, "running with 4 of 4")
+            self.assertEqual(fifth.step(), -1)
+            sites.send_lines([i])
+            nodes[i].signal(signal.SIGHUP)
+            sites.logged(i, "admits a cluster of 5 nodes")
+        first = until(lambda: fifth.step() + 1, 60, "a step of the fifth site")
+        until(lambda: fifth.step() > first + 400, 60, "more steps")
+        fifth.signal(signal.SIGINT)
+        sites.finish([*nodes, fifth])
+        sites.expect_pooled_optimum()
+
+
+class Names(Hosts):
+    def test_a_name_with_only_an_ipv6_address_works(self):
+        for side in (0, 1):
+            address = ["ip", "address", "add", f"fd00:7::{side + 1}/64", "dev", "wire", "nodad"]
+            if self.within(side, *address, check=False):
+                skip("the kernel has no IPv6")
+        sites = Sites(self, 2)
+        (sites.root / "hosts").write_text("fd00:7::1 six.test\n", "utf-8")
+        sites.keygen(0, "--listen", "six.test:7700")
+        sites.keygen(1)
+        sites.send_lines([0, 1])
+        # `ip netns exec` gives the process mounts of its own.
+        hosts = ["sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', sites.root / "hosts"]
+        sites.finish([sites.start(i, before=["ip", "netns", "exec", self.names[i], *hosts])
+                      for i in (0, 1)])
+        sites.expect_pooled_optimum()
+
+    def test_an_address_of_the_router_needs_local_bind(self):
+        sites = Sites(self, 2)
+        sites.keygen(0, "--listen", "10.213.7.254:7700")
+        sites.keygen(1)
+        sites.send_lines([0])
+        node = sites.start(0, before=["ip", "netns", "exec", self.names[0]])
+        sites.finish([node], 2)
+        self.assertIn('set local.bind = "tcp://0.0.0.0:7700"', node.errors())
+
+
+class Lines(unittest.TestCase):
+    # The first format, which must stay readable. The keys are 32 bytes of 0 and of 255.
+    A, B = f"starling-site-1 0 tcp://127.0.0.1:7000 {'0' * 64}", f"starling-site-1 1 - {'F' * 64}"
+
+    def read(self, text):
+        sites = Sites(self, 1)
+        (sites.root / "sites.txt").write_bytes(text.encode())
+        return run("starling-node", "--config", sites.folder(0) / "run.toml", "--sites",
+                   sites.root / "sites.txt", "--print-config")
+
+    def test_they_may_come_in_any_order_and_from_any_editor(self):
+        a, b = self.A, self.B
+        for text in (f"{a}\n{b}", f"\ufeff{b} # north\r\n\r\n {a}\r\n{b}\r\n", f"{a}\r{b}\r",
+                     f"{a}\n{b}".replace(" ", "\u00a0")):
+            done = self.read(text)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertRegex(done.stdout, rf'id = 1 .*\npublic_key = "{"%nSc0" * 8}"')
+            self.assertRegex(done.stdout, r"\nnodes = 2 ")
+
+    def test_each_mistake_is_named(self):
+        a, b = self.A, self.B
+        for text, said in ((a, "site 1 is missing"), (f"{a}\n{b[:-1]}", "sites.txt:2: the key"),
+                           (f"Hello,\n{a}", "sites.txt:1: expected"),
+                           (f"{a}\n{b}\n{b[:-1]}0", "has the same id"),
+                           (f"{a}\n{b}".replace("tcp://127.0.0.1:7000", "-"), "must be reachable")):
+            done = self.read(text)
+            self.assertEqual(done.returncode, 2)
+            self.assertIn(said, done.stderr)
+
+    def test_keygen_keeps_its_key(self):
+        sites = Sites(self, 1)
+        sites.keygen(0)
+        first = sites.lines[0]
+        sites.keygen(0, "--listen", "a.test:1")
+        self.assertEqual(sites.lines[0], first.replace(" - ", " tcp://a.test:1 "))
+
+
+if __name__ == "__main__":
+    unittest.main()
