@@ -10,7 +10,8 @@ add_library(starling_topology STATIC
   diameter.cc digraph.cc generators.cc gossip_time.cc graph.cc mixing_matrix.cc random.cc
   schedule.cc text.cc
   drawing/layout.cc drawing/svg.cc
-  files/edge_list.cc files/graphml.cc files/matrix_market.cc files/schedule_file.cc files/writers.cc
+  files/edge_columns.cc files/edge_list.cc files/file_text.cc files/gml.cc files/graph_reader.cc
+  files/graphml.cc files/link_list.cc files/matrix_market.cc files/schedule_file.cc files/writers.cc
   graphs/elementary.cc graphs/expanders.cc graphs/parameters.cc graphs/random_degrees.cc
   graphs/random_graphs.cc
   schedules/base_graph.cc schedules/finite_time.cc schedules/listed.cc schedules/random_rounds.cc

@@ -22,6 +22,7 @@ struct GraphParameters {
   // weight rule (empty: metropolis), and how to read a graph file (empty: files are not allowed).
   std::string graphs, weights;
   std::function<std::string(const std::string& path)> read_file;
+  std::function<void(const std::string&)> note = {};  // receives the notes about these files
 };
 
 // One entry of a registry: a generator and the names of the parameters that it reads.

@@ -27,8 +27,11 @@ void complete_topology(Config& config) {
     t.kind.clear();
     config.values.erase(section + "kind");
   }
+  ConfiguredTopology topology;
+  if (t.nodes == 0 || !t.file.empty() || !t.graphs.empty()) topology = configured_topology(t);
+  config.warnings.insert(config.warnings.end(), topology.notes.begin(), topology.notes.end());
   if (t.nodes == 0) {
-    t.nodes = configured_topology(t).graph.nodes();
+    t.nodes = topology.graph.nodes();
     const std::string nodes = std::to_string(t.nodes);
     config.values[section + "nodes"] = {nodes, "the graph", nodes};
   }

@@ -6,8 +6,7 @@
 #include "node/config/options.h"
 #include "node/files/file.h"
 #include "topology/directed_matrix.h"
-#include "topology/files/graph_file.h"
-#include "topology/files/schedule_file.h"
+#include "topology/files/graph_reader.h"
 #include "topology/generators.h"
 #include "topology/schedule.h"
 #include "topology/weights/rules.h"
@@ -75,27 +74,32 @@ void require_own_weights(const TopologySettings& t, const std::string& what) {
                     " has its own weights in every round; use \"auto\"");
 }
 
-ConfiguredTopology from_file(const TopologySettings& t) {
-  const std::string text = read_text_file(t.file, kFileKey, kMaxGraphBytes);
-  if (is_schedule_text(text)) {
+AnyGraphFile read_configured_file(const TopologySettings& t) {
+  return read_any_graph(read_text_file(t.file, kFileKey, kMaxGraphBytes));
+}
+
+ConfiguredTopology from_file(const TopologySettings& t, std::vector<std::string>& notes) {
+  AnyGraphFile any = read_configured_file(t);
+  for (const std::string& note : any.notes) notes.push_back(printable(t.file) + ": " + note);
+  if (any.schedule) {
     require_own_weights(t, "a schedule");
-    return changing(read_schedule(text));
+    return changing(std::move(any.schedule));
   }
-  if (is_directed_text(text)) {
-    const DirectedEdgeListFile file = read_directed_edge_list(text);
-    return directed(file.graph, file.weights ? &*file.weights : nullptr, t.weights);
-  }
-  EdgeListFile file = read_edge_list(text);
+  if (const auto& file = any.digraph)
+    return directed(file->graph, file->weights ? &*file->weights : nullptr, t.weights);
+  EdgeListFile& file = *any.graph;
   if (file.weights && t.weights == "auto")
     throw ConfigError("shared.topology.weights = \"auto\": " + printable(t.file) +
                       " has weights: use \"file\" to apply them, or a weight rule to ignore them");
   return {std::move(file.graph), nullptr};
 }
 
-ConfiguredTopology from_kind(const TopologySettings& t) {
+ConfiguredTopology from_kind(const TopologySettings& t, std::vector<std::string>& notes) {
   if (const ScheduleKind* kind = find_schedule(t.kind)) {
     if (kind->parameters.find("weights") == std::string_view::npos) require_own_weights(t, t.kind);
-    return changing(make_schedule(t.kind, parameters_of(t, kind->parameters)));
+    GraphParameters parameters = parameters_of(t, kind->parameters);
+    parameters.note = [&](const std::string& note) { notes.push_back(note); };
+    return changing(make_schedule(t.kind, parameters));
   }
   if (const DigraphKind* kind = find_digraph(t.kind))
     return directed(make_digraph(t.kind, parameters_of(t, kind->parameters)), nullptr, t.weights);
@@ -111,7 +115,10 @@ ConfiguredTopology configured_topology(const TopologySettings& t) {
                                 ? "shared.topology"
                                 : std::string(kFileKey) + " = \"" + printable(t.file) + "\"";
   try {
-    topology = t.file.empty() ? from_kind(t) : from_file(t);
+    std::vector<std::string> notes;
+    topology = t.file.empty() ? from_kind(t, notes) : from_file(t, notes);
+    topology.notes = std::move(notes);
+    require_connected(topology.graph);
   } catch (const GraphError& error) {
     throw ConfigError(where + ": " + error.what());
   }
@@ -119,7 +126,6 @@ ConfiguredTopology configured_topology(const TopologySettings& t) {
   if (t.nodes != 0 && nodes != t.nodes)
     throw ConfigError("shared.topology.nodes = " + std::to_string(t.nodes) + ": the graph has " +
                       std::to_string(nodes) + " nodes");
-  if (!connected(topology.graph)) throw ConfigError("shared.topology: the graph is not connected");
   return topology;
 }
 
@@ -129,9 +135,9 @@ void read_edge_weights(TopologySettings& t) {
     throw ConfigError("shared.topology.weights = \"file\": " + std::string(kFileKey) +
                       " is missing; set it, or use a weight rule or \"auto\"");
   try {
-    const std::string text = read_text_file(t.file, kFileKey, kMaxGraphBytes);
-    if (is_schedule_text(text) || is_directed_text(text)) return;  // configured_topology() does
-    const EdgeListFile file = read_edge_list(text);
+    const AnyGraphFile any = read_configured_file(t);
+    if (!any.graph) return;  // configured_topology() reads these weights
+    const EdgeListFile& file = *any.graph;
     given_weights(file);  // refuses weights that do not average
     t.weighted_edges = file.graph.edge_list();
     t.edge_weights = *file.weights;

@@ -10,6 +10,7 @@ namespace starling::config {
 struct ConfiguredTopology {
   Graph graph;                               // all links that the run uses
   std::shared_ptr<const Schedule> schedule;  // W of each round; null: a static, undirected graph
+  std::vector<std::string> notes = {};       // of the reader of graph files
 };
 
 // The graph of [shared.topology], generated or read from a file. It is connected.

@@ -3,7 +3,7 @@
 #
 #   fuzz.NAME   a test with any compiler: the files in corpus/NAME and 100,000 mutations of them
 #   fuzz_NAME   a program for libFuzzer (clang with -DSTARLING_FUZZ=ON); tools/fuzz runs them
-set(targets header messages edge_list graphml matrix_market config safetensors csv idx libsvm npy)
+set(targets header messages edge_list gml graphml matrix_market config safetensors csv idx libsvm npy)
 # These compute much for each input, so their tests make 10,000 mutations.
 set(member_targets statement agreement keys state codecs switch meeting)
 list(APPEND targets ${member_targets})

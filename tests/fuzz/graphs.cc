@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "tests/fuzz/targets.h"
-#include "topology/files/graph_file.h"
+#include "topology/files/graph_reader.h"
 
 namespace starling::tests {
 namespace {
@@ -12,10 +12,9 @@ namespace {
 constexpr NodeId kMaxNodes = 10'000;  // limits the memory
 
 // Returns nothing for a file that the parser refuses with a GraphError.
-template <class Read>
-auto accepted(Read read, std::string_view text) -> std::optional<decltype(read(text, kMaxNodes))> {
+std::optional<AnyGraphFile> accepted(std::string_view text) {
   try {
-    return read(text, kMaxNodes);
+    return read_any_graph(text, kMaxNodes);
   } catch (const GraphError&) {
     return std::nullopt;
   }
@@ -31,50 +30,36 @@ void require_equal(const EdgeListFile& a, const EdgeListFile& b) {
     std::abort();
 }
 
-void check_undirected(std::string_view text) {
-  const auto file = accepted(read_edge_list, text);
-  if (!file) return;
-  const EdgeListFile again =
-      read_edge_list(write_edge_list(file->graph, weights_of(*file)), kMaxNodes);
-  require_equal(*file, again);
-  if (file->graph.edges() > 0 && again.weights != file->weights) std::abort();
-}
-
-void check_directed(std::string_view text) {
-  const auto file = accepted(read_directed_edge_list, text);
-  if (!file) return;
-  const std::string written = write_edge_list(file->graph, weights_of(*file));
-  if (!is_directed_text(written)) std::abort();
-  const DirectedEdgeListFile again = read_directed_edge_list(written, kMaxNodes);
-  if (again.graph.nodes() != file->graph.nodes()) std::abort();
-  if (again.graph.arc_list() != file->graph.arc_list()) std::abort();
-  if (file->graph.arcs() > 0 && again.weights != file->weights) std::abort();
-}
-
-void run_edge_list(Bytes input) {
-  check_undirected(text_of(input));
-  check_directed(text_of(input));
-}
-
-void run_graphml(Bytes input) {
-  const auto file = accepted(read_graphml, text_of(input));
-  if (!file) return;
-  const EdgeListFile again = read_graphml(write_graphml(file->graph, weights_of(*file)), kMaxNodes);
-  require_equal(*file, again);
-  if (again.weights != file->weights) std::abort();
-}
-
-void run_matrix_market(Bytes input) {
-  const auto file = accepted(read_matrix_market, text_of(input));
-  if (!file) return;
-  if (file->weights && file->weights->size() != file->graph.edges()) std::abort();
-  const EdgeListFile again = read_matrix_market(write_matrix_market(file->graph), kMaxNodes);
-  require_equal(*file, again);
+void check_undirected(const EdgeListFile& file) {
+  for (const std::string& text : {write_edge_list(file.graph, weights_of(file)),
+                                  write_graphml(file.graph, weights_of(file))}) {
+    const EdgeListFile again = read_any_graph(text, kMaxNodes).undirected();
+    require_equal(file, again);
+    if (again.weights != file.weights) std::abort();
+  }
+  const EdgeListFile again = read_any_graph(write_matrix_market(file.graph)).undirected();
+  require_equal(file, again);
   if (again.weights) std::abort();
 }
 
-constexpr FuzzTarget kGraphTargets[] = {
-    {"edge_list", run_edge_list}, {"graphml", run_graphml}, {"matrix_market", run_matrix_market}};
+void check_directed(const DirectedEdgeListFile& file) {
+  const auto again = read_any_graph(write_edge_list(file.graph, weights_of(file))).digraph.value();
+  if (again.graph.nodes() != file.graph.nodes()) std::abort();
+  if (again.graph.arc_list() != file.graph.arc_list()) std::abort();
+  if (again.weights != file.weights) std::abort();
+}
+
+void run_graph_file(Bytes input) {
+  const auto file = accepted(text_of(input));
+  if (file && file->graph) check_undirected(*file->graph);
+  if (file && file->digraph) check_directed(*file->digraph);
+}
+
+// One reader, with a corpus for each format.
+constexpr FuzzTarget kGraphTargets[] = {{"edge_list", run_graph_file},
+                                        {"gml", run_graph_file},
+                                        {"graphml", run_graph_file},
+                                        {"matrix_market", run_graph_file}};
 
 }  // namespace
 

@@ -7,6 +7,7 @@
 #include <fstream>
 
 #include "tests/node/temporary_folder.h"
+#include "tests/topology/read_graph.h"
 #include "topology/files/graph_file.h"
 
 namespace starling::tests::run_folder_test {
@@ -24,7 +25,7 @@ TEST(RunFolder, HasTheDocumentedFiles) {
   run_folder.write_summary(R"({"status":"converged"})");
   const std::string written = read_all(run + "/config.toml");
   EXPECT_EQ(written.substr(written.find('\n') + 1), print_config(config));
-  EXPECT_EQ(read_edge_list(read_all(run + "/topology.edges")).graph.edges(), 4u);
+  EXPECT_EQ(read_undirected(read_all(run + "/topology.edges")).graph.edges(), 4u);
   EXPECT_EQ(read_all(run + "/summary.json"), "{\"status\":\"converged\"}\n");
 
   NodeFolder node(run, 3);

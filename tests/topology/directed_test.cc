@@ -6,6 +6,7 @@
 #include <set>
 
 #include "tests/topology/digraphs.h"
+#include "tests/topology/read_graph.h"
 #include "topology/directed_matrix.h"
 #include "topology/files/graph_file.h"
 #include "topology/random.h"
@@ -347,36 +348,34 @@ TEST(DirectedEdgeList, WrittenAndReadGivesTheSameGraphAndWeights) {
   for (const DigraphSample& sample : digraph_samples()) {
     const Digraph graph = sample.graph();
     const std::string text = write_edge_list(graph, nullptr, sample.text());
-    EXPECT_TRUE(is_directed_text(text));
     EXPECT_NE(text.find("# directed true\n"), std::string::npos);
-    const DirectedEdgeListFile read = read_directed_edge_list(text);
+    const DirectedEdgeListFile read = read_directed(text);
     EXPECT_EQ(read.graph.nodes(), graph.nodes());
     EXPECT_EQ(read.graph.arc_list(), graph.arc_list()) << sample.text();
     EXPECT_FALSE(read.weights);
     std::vector<double> weights;
     for (std::size_t k = 0; k < graph.arcs(); ++k)
       weights.push_back(1 / (3.0 + static_cast<double>(k)));
-    const auto weighted = read_directed_edge_list(write_edge_list(graph, &weights));
+    const auto weighted = read_directed(write_edge_list(graph, &weights));
     if (graph.arcs() > 0) {
       EXPECT_EQ(weighted.weights, weights) << sample.text();
     }
   }
 }
 
-TEST(DirectedEdgeList, TellsDirectionsApartAndRefusesTheOtherReader) {
-  const auto file = read_directed_edge_list("# directed true\n1 0 0.5\n0 1 0.25\n2 0 0.1\n0 2 1\n");
+TEST(DirectedEdgeList, TellsDirectionsApart) {
+  const auto file = read_directed("# directed true\n1 0 0.5\n0 1 0.25\n2 0 0.1\n0 2 1\n");
   EXPECT_EQ(file.graph.arc_list(), (std::vector<Arc>{{0, 1}, {0, 2}, {1, 0}, {2, 0}}));
   EXPECT_EQ(*file.weights, (std::vector<double>{0.25, 1, 0.5, 0.1}));
-  EXPECT_DIRECTED_REFUSED(read_edge_list("# directed true\n0 1\n"), "line 1: directed 'true'");
-  EXPECT_DIRECTED_REFUSED(read_directed_edge_list("# directed false\n0 1\n"),
-                          "line 1: directed 'false'");
-  EXPECT_DIRECTED_REFUSED(read_directed_edge_list("0 1\n1 0\n0 1\n"),
-                          "line 3: arc 0 1 repeats line 1");
-  EXPECT_DIRECTED_REFUSED(read_directed_edge_list("0 1\n4 4\n"), "line 2: arc 4 4 is a loop");
-  EXPECT_DIRECTED_REFUSED(read_directed_edge_list("5 1\n# nodes 3\n"),
-                          "line 1: node 5 is out of range");
-  EXPECT_FALSE(is_directed_text("# directed false\n0 1\n"));
-  EXPECT_FALSE(is_directed_text("0 1\n# directed true\n"));
+  EXPECT_EQ(read_directed("# directed true\n0 1\n1 0\n0 1\n1 1\n").graph.arc_list(),
+            (std::vector<Arc>{{0, 1}, {1, 0}}));
+  EXPECT_DIRECTED_REFUSED(read_directed("# directed true\n0 1 1\n1 0 2\n0 1 3\n"),
+                          "line 4: arc 0 1 repeats line 2");
+  EXPECT_DIRECTED_REFUSED(read_directed("# directed true\n5 1\n# nodes 3\n"),
+                          "line 2: node 5 is out of range");
+  EXPECT_DIRECTED_REFUSED(read_directed("# directed false\n0 1\n# directed true\n"),
+                          "line 3: directed and undirected");
+  EXPECT_FALSE(read_any_graph("# directed false\n0 1\n").digraph);
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <cmath>
 
+#include "tests/topology/read_graph.h"
 #include "tests/topology/samples.h"
 #include "topology/random.h"
 
@@ -12,7 +13,7 @@ namespace {
 
 std::string refusal(std::string_view text, NodeId max_nodes = 1000) {
   try {
-    read_edge_list(text, max_nodes);
+    read_undirected(text, max_nodes);
   } catch (const GraphError& error) {
     return error.what();
   }
@@ -26,12 +27,12 @@ TEST(EdgeList, ReadsBackWhatItWroteWithEveryBitOfTheWeights) {
     std::vector<double> weights(graph.edges());
     for (double& w : weights)
       w = std::ldexp(stream.normal(), static_cast<int>(stream.below(60)) - 30);
-    const auto plain = read_edge_list(write_edge_list(graph, nullptr, "kind x\nand more"));
+    const auto plain = read_undirected(write_edge_list(graph, nullptr, "kind x\nand more"));
     EXPECT_EQ(plain.graph.nodes(), graph.nodes());
     EXPECT_EQ(plain.graph.edge_list(), graph.edge_list());
     EXPECT_FALSE(plain.weights);
     if (graph.edges() == 0) continue;
-    const auto weighted = read_edge_list(write_edge_list(graph, &weights));
+    const auto weighted = read_undirected(write_edge_list(graph, &weights));
     EXPECT_EQ(weighted.graph.edge_list(), graph.edge_list());
     EXPECT_EQ(weighted.weights, weights);
   }
@@ -40,27 +41,27 @@ TEST(EdgeList, ReadsBackWhatItWroteWithEveryBitOfTheWeights) {
 TEST(EdgeList, ReadsWhatOthersWrite) {
   // networkx.write_edgelist, without and with attributes, and write_weighted_edgelist; Windows line
   // ends; no final newline.
-  const auto networkx = read_edge_list("#script.py\n# GMT Fri Nov 21\n#\n0 1 {}\n1 2 {}");
+  const auto networkx = read_undirected("#script.py\n# GMT Fri Nov 21\n#\n0 1 {}\n1 2 {}");
   EXPECT_EQ(networkx.graph.edges(), 2u);
   EXPECT_EQ(networkx.graph.nodes(), 3u);
   const auto club =
-      read_edge_list("0 1 {'weight': 4}\n0 2 {'color': 'dark red', 'weight': 5e-1}\n");
+      read_undirected("0 1 {'weight': 4}\n0 2 {'color': 'dark red', 'weight': 5e-1}\n");
   EXPECT_EQ(club.weights, (std::vector<double>{4, 0.5}));
-  EXPECT_FALSE(read_edge_list("0 1 {'color': 'dark red'}\n").weights);
-  const auto weighted = read_edge_list("0 2 0.25\r\n\t1 0\t-1e-3\r\n\r\n");
+  EXPECT_FALSE(read_undirected("0 1 {'color': 'dark red'}\n").weights);
+  const auto weighted = read_undirected("0 2 0.25\r\n\t1 0\t-1e-3\r\n\r\n");
   EXPECT_EQ(weighted.weights, (std::vector<double>{-1e-3, 0.25}));  // in the order of the edges
   // The header keeps isolated nodes, also when it comes last.
-  EXPECT_EQ(read_edge_list("0 1\n# nodes 5\n").graph.nodes(), 5u);
-  EXPECT_EQ(read_edge_list("# nodes 1\n").graph.edges(), 0u);
+  EXPECT_EQ(read_undirected("0 1\n# nodes 5\n").graph.nodes(), 5u);
+  EXPECT_EQ(read_undirected("# nodes 1\n").graph.edges(), 0u);
 }
 
 TEST(EdgeList, ReadsDecentralizepyFilesThatListEveryEdgeFromBothEnds) {
-  const auto file = read_edge_list("4\n0 1\n0 3\n1 0\n1 2\n2 1\n2 3\n3 0\n3 2\n");
+  const auto file = read_undirected("4\n0 1\n0 3\n1 0\n1 2\n2 1\n2 3\n3 0\n3 2\n");
   EXPECT_EQ(file.graph.nodes(), 4u);
   EXPECT_EQ(file.graph.edge_list(), (std::vector<Edge>{{0, 1}, {0, 3}, {1, 2}, {2, 3}}));
-  EXPECT_EQ(read_edge_list("3\n0 1\n1 2\n").graph.edges(), 2u);  // or from one
-  EXPECT_EQ(refusal("3\n0 1\n1 0\n0 1\n"), "line 4: edge 0 1 repeats line 2");
-  EXPECT_EQ(refusal("0 1\n1 0\n"), "line 2: edge 0 1 repeats line 1");
+  EXPECT_EQ(read_undirected("3\n0 1\n1 2\n").graph.edges(), 2u);  // or from one
+  EXPECT_TRUE(read_any_graph("3\n0 1\n1 0\n").notes.empty());
+  EXPECT_EQ(read_any_graph("3\n0 1\n1 0\n0 1\n").notes.at(0), "merged 1 parallel link in line 4");
 }
 
 TEST(EdgeList, NamesTheLineThatIsWrong) {
@@ -70,7 +71,6 @@ TEST(EdgeList, NamesTheLineThatIsWrong) {
       {"0 1\n1 x\n", "line 2: 'x' is not a node number"},
       {"0 1\n1 -2\n", "line 2: '-2' is not a node number"},
       {"0 1\n1 2.5\n", "line 2: '2.5' is not a node number"},
-      {"0 1\n\n# c\n3 3\n", "line 4: edge 3 3 is a loop"},
       {"0 1\n1\n", "line 2: one word; allowed: u v [weight]"},
       {"0 1 0.5 7\n", "line 1: more than three words; allowed: u v [weight]"},
       {"0 1 0.5\n1 2\n", "line 2: no weight, where earlier edges have one"},
@@ -88,8 +88,8 @@ TEST(EdgeList, NamesTheLineThatIsWrong) {
       {"# nodes many\n", "line 1: 'many' is not a number of nodes"},
       {"# nodes 3\n# nodes 3\n", "line 2: the number of nodes is given twice"},
       {"# starling topology 2\n0 1\n", "line 1: format version '2'; allowed: 1"},
-      {"# directed true\n0 1\n", "line 1: directed 'true'; allowed: false"},
-      {"# round 0\n0 1\n", "line 1: '# round' begins a schedule; allowed: one static graph"},
+      {"# directed true\n0 1\n", "line 1: a directed graph; allowed: one static, undirected graph"},
+      {"# nodes 2\n# round 0\n0 1\n", "line 1: a schedule; allowed: one static, undirected graph"},
       {"0\n", "line 1: nodes = 0; allowed: 1..1000"},
       {"4\n4\n", "line 2: one word; allowed: u v [weight]"},
       {"0 1\n\x01\x02\xff 1\n", "line 2: '\?\?\?' is not a node number"},
@@ -130,9 +130,9 @@ TEST(EdgeList, RefusesOrUnderstandsEveryBrokenCopyOfAGoodFile) {
       if (text.empty()) text = "#";
     }
     try {
-      const EdgeListFile file = read_edge_list(text, 1000);
+      const EdgeListFile file = read_undirected(text, 1000);
       const auto* weights = file.weights ? &*file.weights : nullptr;
-      const EdgeListFile again = read_edge_list(write_edge_list(file.graph, weights), 1000);
+      const EdgeListFile again = read_undirected(write_edge_list(file.graph, weights), 1000);
       ASSERT_EQ(again.graph.edge_list(), file.graph.edge_list()) << text;
       ASSERT_TRUE(file.graph.edges() == 0 || again.weights == file.weights) << text;
     } catch (const GraphError& error) {

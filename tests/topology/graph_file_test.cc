@@ -5,6 +5,7 @@
 
 #include <string>
 
+#include "tests/topology/read_graph.h"
 #include "tests/topology/samples.h"
 
 namespace starling::tests::graph_file_test {
@@ -14,7 +15,7 @@ using Edges = std::vector<Edge>;
 
 void expect_refused(const std::string& text, const std::string& message) {
   try {
-    read_graph_file(text);
+    read_undirected(text);
     ADD_FAILURE() << "read: " << text;
   } catch (const GraphError& error) {
     EXPECT_NE(std::string(error.what()).find(message), std::string::npos)
@@ -37,7 +38,7 @@ TEST(EverySampleFile, ComesBackFromEveryFormat) {
           write_edge_list(graph, given), write_graphml(graph, given),
           weighted ? write_matrix_market(matrix) : write_matrix_market(graph)};
       for (const std::string& text : texts) {
-        const EdgeListFile file = read_graph_file(text);
+        const EdgeListFile file = read_undirected(text);
         EXPECT_EQ(file.graph.nodes(), graph.nodes()) << sample.text();
         EXPECT_EQ(file.graph.edge_list(), graph.edge_list()) << sample.text();
         EXPECT_EQ(file.weights.value_or(std::vector<double>{}),
@@ -50,7 +51,7 @@ TEST(EverySampleFile, ComesBackFromEveryFormat) {
 
 // A symmetric file holds only one triangle: a reader that does not mirror it loses half of W.
 TEST(MatrixMarketFile, MirrorsSymmetricFiles) {
-  const EdgeListFile file = read_graph_file(
+  const EdgeListFile file = read_undirected(
       "%%MatrixMarket matrix coordinate real symmetric\n% by scipy\n3 3 5\n"
       "1 1 0.75\n2 1 0.25\n2 2 0.25\n3 2 5.0e-1\n3 3 0.5\n");
   EXPECT_EQ(file.graph.edge_list(), (Edges{{0, 1}, {1, 2}}));
@@ -58,14 +59,14 @@ TEST(MatrixMarketFile, MirrorsSymmetricFiles) {
 }
 
 TEST(MatrixMarketFile, TakesPatternsIntegersCapitalsAndLineEndsOfTwoBytes) {
-  EXPECT_EQ(read_graph_file("%%MatrixMarket matrix coordinate pattern symmetric\n3 3 2\n2 1\n3 1\n")
+  EXPECT_EQ(read_undirected("%%MatrixMarket matrix coordinate pattern symmetric\n3 3 2\n2 1\n3 1\n")
                 .graph.edge_list(),
             (Edges{{0, 1}, {0, 2}}));
-  const EdgeListFile adjacency = read_graph_file(
+  const EdgeListFile adjacency = read_undirected(
       "%%MatrixMarket MATRIX Coordinate Integer General\r\n2 2 2\r\n1 2 1\r\n2 1 1\r\n");
   EXPECT_EQ(adjacency.graph.edges(), 1u);
   EXPECT_FALSE(adjacency.weights);
-  EXPECT_EQ(read_graph_file("%%MatrixMarket matrix coordinate real general\n1 1 0\n").graph.nodes(),
+  EXPECT_EQ(read_undirected("%%MatrixMarket matrix coordinate real general\n1 1 0\n").graph.nodes(),
             1u);
 }
 
@@ -86,15 +87,13 @@ TEST(MatrixMarketFile, RefusesWithTheLine) {
   expect_refused(real + "general\n2 2 1\n1 2 1 0\n", "line 3: more words");
   expect_refused(real + "general\n2 2 1\n1 2 0.5\n", "line 3: entry 1 2 is on one side");
   expect_refused(real + "general\n2 2 2\n1 2 0.5\n2 1 0.4\n", "entry 1 2 differs");
-  expect_refused(real + "general\n2 2 2\n1 2 1\n1 2 1\n", "line 4: entry 1 2 repeats line 3");
+  expect_refused(real + "general\n2 2 2\n1 2 1\n1 2 3\n", "line 4: entry 1 2 repeats line 3");
   expect_refused(real + "symmetric\n2 2 1\n1 2 0.5\n", "line 3: above the diagonal");
   expect_refused(real + "symmetric\n2 2 3\n1 1 0.5\n2 1 0.5\n2 2 0.25\n", "line 5: row 2 sums to");
-  expect_refused("%%MatrixMarket matrix coordinate pattern general\n2 2 1\n1 1\n",
-                 "line 3: a node");
 }
 
 TEST(Graphml, ReadsWhatNetworkxAndIgraphWrite) {
-  const EdgeListFile networkx = read_graph_file(
+  const EdgeListFile networkx = read_undirected(
       "<?xml version='1.0' encoding='utf-8'?>\n<graphml xmlns=\"http://graphml.graphdrawing.org/"
       "xmlns\" xmlns:xsi=\"http://www.w3.org/2001/XMLSchema-instance\">\n"
       "<key id=\"d1\" for=\"edge\" attr.name=\"color\" attr.type=\"string\"/>\n"
@@ -107,7 +106,7 @@ TEST(Graphml, ReadsWhatNetworkxAndIgraphWrite) {
   EXPECT_EQ(networkx.graph.edge_list(), (Edges{{0, 2}, {1, 2}}));
   EXPECT_EQ(networkx.weights, (std::vector<double>{0.5, 0.25}));
   // Other names than 0..n-1 are numbered in the order of the nodes, even when the edges come first.
-  const EdgeListFile igraph = read_graph_file(
+  const EdgeListFile igraph = read_undirected(
       "\xEF\xBB\xBF<graphml><graph id=\"G\" edgedefault='undirected'>\n<edge source='n&#49;' "
       "target='n0'/><node id='n0'/><node id='n1'/><node id='&quot;n2&quot;'/></graph></graphml>");
   EXPECT_EQ(igraph.graph.nodes(), 3u);
@@ -121,14 +120,11 @@ TEST(Graphml, RefusesWithTheLine) {
            "\">\n<node id=\"0\"/><node id=\"1\"/>\n" + body + "\n</graph></graphml>";
   };
   const std::string edge = "<edge source=\"0\" target=\"1\"/>";
-  expect_refused(graph(edge, "directed"), "line 4: a directed edge");
-  expect_refused(graph("<edge source=\"0\" target=\"1\" directed=\"true\"/>"),
-                 "line 4: a directed");
+  expect_refused(graph(edge, "directed"), "a directed graph");
+  expect_refused(graph(edge + "<edge source=\"0\" target=\"1\" directed=\"true\"/>"),
+                 "line 4: directed and undirected edges");
   expect_refused(graph("<edge source=\"0\" target=\"7\"/>"), "line 4: no <node> has the id '7'");
   expect_refused(graph("<edge source=\"0\"/>"), "line 4: <edge> without target");
-  expect_refused(graph("<edge source=\"0\" target=\"0\"/>"),
-                 "line 4: an edge from node '0' to itself");
-  expect_refused(graph(edge + "\n<edge source=\"1\" target=\"0\"/>"), "repeats line 4");
   expect_refused(graph("<node id=\"0\"/>"), "line 4: node '0' is given twice");
   expect_refused(graph("<hyperedge/>"), "line 4: <hyperedge>");
   expect_refused(graph("</graph><graph>"), "line 4: a second <graph>");
@@ -155,9 +151,9 @@ TEST(Graphml, RefusesWithTheLine) {
 }
 
 TEST(GraphFile, IsToldByItsBeginning) {
-  EXPECT_EQ(read_graph_file("0 1\n1 2\n").graph.edges(), 2u);
-  EXPECT_EQ(read_graph_file("# starling topology 1\n# nodes 3\n0 1\n").graph.nodes(), 3u);
-  EXPECT_EQ(read_graph_file("\n <graphml><graph><node id='a'/></graph></graphml>").graph.nodes(),
+  EXPECT_EQ(read_undirected("0 1\n1 2\n").graph.edges(), 2u);
+  EXPECT_EQ(read_undirected("# starling topology 1\n# nodes 3\n0 1\n").graph.nodes(), 3u);
+  EXPECT_EQ(read_undirected("\n <graphml><graph><node id='a'/></graph></graphml>").graph.nodes(),
             1u);
   expect_refused("", "line 1: no edge");
 }

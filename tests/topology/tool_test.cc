@@ -12,6 +12,7 @@
 #include <sstream>
 #include <string>
 
+#include "tests/topology/read_graph.h"
 #include "topology/files/graph_file.h"
 #include "topology/generators.h"
 #include "topology/mixing_matrix.h"
@@ -122,7 +123,7 @@ TEST_F(Tool, GenerateWritesTheGraphOfTheLibraryAndInspectReadsIt) {
   parameters.nodes = 20;
   parameters.degree = 4;
   parameters.seed = 7;
-  EXPECT_EQ(read_edge_list(read(file)).graph.edge_list(),
+  EXPECT_EQ(read_undirected(read(file)).graph.edge_list(),
             make_graph("regular", parameters).edge_list());
   EXPECT_NE(read(file).find("# kind regular nodes 20 degree 4 seed 7\n"), std::string::npos);
   EXPECT_EQ(run("generate regular --nodes 20 --degree 4 --seed 7").out, read(file));
@@ -285,7 +286,7 @@ TEST_F(Tool, DirectedMistakesAreOneLine) {
   expect_usage_error("generate directed_rin --nodes 3", "did you mean 'directed_ring'");
   const std::string parted = write("parted.edges", "# directed true\n0 1\n1 0\n1 2\n");
   expect_usage_error("inspect " + parted, "no path from node 2 to node 0");
-  expect_usage_error("inspect " + write("bad.edges", "# directed true\n0 1\n0 1\n"),
+  expect_usage_error("inspect " + write("bad.edges", "# directed true\n0 1 0.5\n0 1 0.25\n"),
                      "bad.edges: line 3: arc 0 1 repeats line 2");
 }
 

@@ -43,19 +43,8 @@ def parse_config(text: str) -> dict:
 
 
 def nodes_of(config: dict) -> int:
-    """The number of nodes, from the header of the graph file if there is one."""
-    topology = config.get("shared", {}).get("topology", {})
-    if topology.get("file"):
-        try:
-            with open(topology["file"], encoding="utf-8") as lines:
-                for line in lines:
-                    found = re.match(r"#\s*nodes\s+(\d+)", line)
-                    if found:
-                        return int(found.group(1))
-        except OSError as error:
-            reason = f"{error.strerror}: '{error.filename}'"
-            raise UsageError(f"shared.topology.file: {reason}") from None
-    nodes = topology.get("nodes", 0)
+    """The number of nodes. The effective configuration has it also for a graph file."""
+    nodes = config.get("shared", {}).get("topology", {}).get("nodes", 0)
     if not isinstance(nodes, int) or nodes < 1:
         raise UsageError("shared.topology.nodes is missing; add --nodes N")
     return nodes

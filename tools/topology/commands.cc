@@ -122,7 +122,7 @@ int with_static_graph(Subject& subject, Use use) {
 
 void print_report(const Arguments& arguments, const Json& report) {
   if (arguments.has("json")) {
-    std::cout << report.dump(2) << "\n";
+    std::cout << report.dump(2, ' ', false, Json::error_handler_t::replace) << "\n";
     return;
   }
   for (const auto& [key, value] : report.items())
@@ -141,7 +141,9 @@ int inspect_subject(const Arguments& arguments) {
   }
   return with_static_graph(subject, [&](const auto& file) {
     const std::string rule = rule_of(arguments, file);
-    print_report(arguments, inspect(matrix_of(arguments, file, rule), rule));
+    Json report = inspect(matrix_of(arguments, file, rule), rule);
+    if (arguments.has("json") && !subject.names.empty()) report["names"] = subject.names;
+    print_report(arguments, report);
     if (file.graph.nodes() < kLargeGraph) return;
     rusage usage{};
     getrusage(RUSAGE_SELF, &usage);

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "topology/directed_matrix.h"
-#include "topology/files/schedule_file.h"
+#include "topology/files/graph_reader.h"
 #include "topology/text.h"
 #include "topology/weights/rules.h"
 
@@ -44,6 +44,8 @@ std::string kind_comment(const std::string& name, std::string_view reads,
   return text;
 }
 
+void print_note(const std::string& note) { std::cerr << "note: " << note << "\n"; }
+
 // A torus or grid of a prime number of nodes has a single row, which is rarely intended.
 void note_single_row(const std::string& kind, const Graph& graph) {
   if ((kind != "torus" && kind != "grid") || graph.nodes() < 5) return;
@@ -68,6 +70,7 @@ bool make_subject(const Arguments& arguments, Subject& subject) {
   } else if (const ScheduleKind* changing = find_schedule(name)) {
     parameters.weights = arguments.value("weights").value_or("");
     parameters.read_file = read_text;
+    parameters.note = print_note;
     subject.schedule = make_schedule(name, parameters);
     reads = changing->parameters;
   } else {
@@ -85,15 +88,11 @@ void read_subject(const Arguments& arguments, Subject& subject) {
       throw ConfigError("--" + std::string(option) + " needs a kind, but '" + name + "' is a file");
   const std::string text = read_text(name);
   try {
-    if (is_schedule_text(text))
-      subject.schedule = read_schedule(text);
-    else if (is_directed_text(text))
-      subject.digraph = read_directed_edge_list(text);
-    else
-      subject.graph = read_graph_file(text);
+    static_cast<AnyGraphFile&>(subject) = read_any_graph(text);
   } catch (const GraphError& error) {
     throw GraphError(name + ": " + error.what());
   }
+  for (const std::string& note : subject.notes) print_note(name + ": " + note);
   if (subject.schedule && arguments.has("weights"))
     throw ConfigError("--weights is not read for '" + name + "': a schedule file has its weights");
 }
@@ -201,7 +200,7 @@ std::vector<double> listed_weights(const DirectedMatrix& matrix, const std::stri
 std::string read_text(const std::string& path) {
   std::ifstream file(path, std::ios::binary);
   std::ostringstream text;
-  text << file.rdbuf();
+  if (file.peek() != EOF) text << file.rdbuf();
   if (!file || !text) throw ConfigError(path + ": cannot be read");
   return std::move(text).str();
 }

@@ -7,19 +7,15 @@
 
 #include "node/cli/cli.h"
 #include "node/cli/error.h"
-#include "topology/files/graph_file.h"
+#include "topology/files/graph_reader.h"
 #include "topology/schedule.h"
 
 namespace starling::tools {
 
-// The graph that a command works on: a kind with its parameters, or a file. Exactly one of `graph`,
-// `digraph` and `schedule` is set.
-struct Subject {
+// The graph that a command works on: a kind with its parameters, or a file.
+struct Subject : AnyGraphFile {
   std::string name;
   std::string comment;  // "kind ring nodes 8", for written files; empty for a file
-  std::optional<EdgeListFile> graph;
-  std::optional<DirectedEdgeListFile> digraph;
-  std::unique_ptr<Schedule> schedule;
 
   bool is_kind() const { return !comment.empty(); }
 };

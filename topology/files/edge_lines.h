@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "topology/files/link_list.h"
 #include "topology/graph.h"
 #include "topology/text.h"
 
@@ -25,22 +26,22 @@ class EdgeLines {
     Edge edge;  // u < v, or (from, to) in a directed file
     std::size_t number = 0;
     double weight = 0;
-    bool turned = false;  // the file says "v u"
   };
 
   EdgeLines(std::string_view text, NodeId max_nodes, bool directed)
-      : directed_(directed), text_(text), max_nodes_(max_nodes) {}
+      : directed_(directed), max_nodes_(max_nodes), text_(text) {}
 
-  // Calls header(key, rest) for "# key rest" and data(word, rest) for all other lines.
+  // Calls header(key, rest) for "# key rest" and data(line) for all other lines.
   template <class Header, class Data>
   void read_lines(Header header, Data data) {
     while (!text_.empty()) {
       ++line_number_;
-      std::string_view line = next_line(text_);
+      const std::string_view row = next_line(text_);
+      std::string_view line = row;
       std::string_view first = next_word(line);
       if (first.empty()) continue;
       if (first.front() != '#') {
-        data(first, line);
+        data(row);
         continue;
       }
       first.remove_prefix(1);
@@ -68,15 +69,14 @@ class EdgeLines {
     nodes_ = static_cast<NodeId>(value);
   }
 
-  void read_edge(std::string_view first, std::string_view rest) {
-    const std::string_view second = next_word(rest);
+  void read_edge(std::string_view rest) {
+    const std::string_view first = next_word(rest), second = next_word(rest);
     if (second.empty()) fail("one word; allowed: u v [weight]");
     Line line{{node(first), node(second)}, line_number_};
     if (line.edge.u == line.edge.v) fail(name(line.edge) + " is a loop");
-    line.turned = !directed_ && line.edge.u > line.edge.v;
-    if (line.turned) std::swap(line.edge.u, line.edge.v);
+    if (!directed_ && line.edge.u > line.edge.v) std::swap(line.edge.u, line.edge.v);
     const std::string_view third = weight_word(rest);
-    if (!third.empty()) line.weight = weight(third);
+    if (!third.empty()) line.weight = parse_weight(third, line_number_, context_);
     if (!lines_.empty() && third.empty() == weighted_)
       fail(third.empty() ? "no weight, where earlier edges have one"
                          : "a weight, where earlier edges have none");
@@ -84,15 +84,14 @@ class EdgeLines {
     lines_.push_back(line);
   }
 
-  // Sorts the lines by edge and refuses repeated ones; both_ends: "u v" and "v u" are one edge.
-  void sort_lines(bool both_ends = false) {
+  // Sorts the lines by edge and refuses repeated ones.
+  void sort_lines() {
     std::sort(lines_.begin(), lines_.end(), [](const Line& a, const Line& b) {
-      return std::tuple(a.edge, a.turned, a.number) < std::tuple(b.edge, b.turned, b.number);
+      return std::tuple(a.edge, a.number) < std::tuple(b.edge, b.number);
     });
     for (std::size_t k = 1; k < lines_.size(); ++k) {
       const Line &line = lines_[k], &before = lines_[k - 1];
       if (line.edge != before.edge) continue;
-      if (both_ends && line.turned != before.turned && line.weight == before.weight) continue;
       const auto [first, second] = std::minmax(line.number, before.number);
       fail(name(line.edge) + " repeats line " + std::to_string(first) +
                (line.weight != before.weight ? " with another weight" : ""),
@@ -123,13 +122,13 @@ class EdgeLines {
   }
 
   bool directed_;
+  NodeId max_nodes_;
   std::optional<NodeId> nodes_;
   bool weighted_ = false;
   std::vector<Line> lines_;
   std::size_t line_number_ = 0;
   std::string context_;  // the first words of error messages
 
- private:
   NodeId node(std::string_view word) const {
     const std::uint64_t value = whole(word, "node number");
     if (value >= nodes_.value_or(max_nodes_)) refuse_node(value, line_number_);
@@ -151,16 +150,8 @@ class EdgeLines {
     return word;
   }
 
-  double weight(std::string_view word) const {
-    double value = 0;
-    const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), value);
-    if (error != std::errc{} || end != word.data() + word.size() || !std::isfinite(value))
-      fail(excerpt(word) + " is not a weight; allowed: a finite number");
-    return value;
-  }
-
+ private:
   std::string_view text_;
-  NodeId max_nodes_;
 };
 
 // The first lines of a graph file; a comment may have several lines.

@@ -1,98 +1,175 @@
-// The edge list, and the choice of a reader for graph files of any format.
-#include <cctype>
+// Edge lists: our own, those of networkx, decentralizepy and SNAP, and tables.
+#include <numeric>
+#include <unordered_map>
 
+#include "topology/files/edge_columns.h"
 #include "topology/files/edge_lines.h"
+#include "topology/files/file_text.h"
 #include "topology/files/graph_file.h"
+#include "topology/files/link_list.h"
 
 namespace starling::topology {
 namespace {
 
+// Sorts "host9" before "host10".
+auto name_order(std::string_view name) {
+  const std::size_t digits = name.find_last_not_of("0123456789") + 1;
+  return std::tuple(name.substr(0, digits), name.size(), name);
+}
+
+// NumPy and spreadsheets write the node 3 as 3.0 or 3e+00.
+std::string plain_number(std::string_view word) {
+  double value = -1;
+  if (word.find_first_of(".eE") != std::string_view::npos && is_numeric(word))
+    std::from_chars(word.data(), word.data() + word.size(), value);
+  const bool whole = value >= 0 && value < 1e15 && value == std::floor(value);
+  return whole ? std::to_string(static_cast<std::uint64_t>(value)) : std::string(word);
+}
+
+// What follows the # in a cell such as #N/A or #REF!, which would pass for a comment.
+bool is_cell_error(std::string_view text) {
+  const std::string_view cell = next_word(text, ",;|");
+  return cell == "N/A" || cell == "NV" ||
+         ((cell.ends_with('!') || cell.ends_with('?')) &&
+          cell.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ/0") == cell.size() - 1);
+}
+
 class EdgeListParser : private EdgeLines {
  public:
-  EdgeListParser(std::string_view text, NodeId max_nodes, bool directed)
-      : EdgeLines(text, max_nodes, directed) {}
+  EdgeListParser(std::string_view text, NodeId max_nodes)
+      : EdgeLines(text, max_nodes, false),
+        columns_(find_edge_columns(text)),
+        renumbers_(columns_.header_line > 0) {}
 
-  struct Contents {
-    NodeId nodes = 0;
-    std::vector<Edge> edges;  // ascending; (from, to) in a directed file
-    std::optional<std::vector<double>> weights;
-  };
-  Contents parse() {
-    read_lines([this](auto key, auto rest) { header(key, rest); },
-               [this](auto first, auto rest) { data(first, rest); });
-    return finish();
+  LinkList parse() {
+    list_.notes = columns_.notes;
+    read_lines([this](auto key, auto rest) { header(key, rest); }, [this](auto row) { data(row); });
+    if (!nodes_ && list_.links.empty()) fail("no edge and no '# nodes' in this file", 1);
+    names_.empty() ? count_nodes() : number_names();
+    list_.directed = direction_.value_or(false);
+    if (list_.directed) list_.both_ends = false;
+    if (mentions_direction_ && !direction_)
+      list_.notes.push_back(
+          "links are read as undirected; add '# directed true' for one-way links");
+    return std::move(list_);
   }
 
  private:
   void header(std::string_view key, std::string_view rest) {
+    if (columns_.separator != ' ' && is_cell_error(key))
+      fail("a cell has an error of a spreadsheet: " + excerpt(key));
     if (read_header(key, rest)) return;
-    const std::string_view value = next_word(rest);
-    const char* const expected = directed_ ? "true" : "false";
-    if (key == "directed" && value != expected)
-      fail("directed " + excerpt(value) + "; allowed: " + expected);
-    if (key == "round" && !value.empty() && next_word(rest).empty())
-      fail("'# round' begins a schedule; allowed: one static graph");
+    if (const auto directed = declared_direction(key, rest, line_number_)) set_direction(*directed);
+    // SNAP writes "Directed graph" also above undirected ones, and its ids have gaps.
+    mentions_direction_ |= lower_ascii(key).starts_with("directed");
+    const bool snap =
+        key == "FromNodeId" || (key == "Nodes:" && rest.find("Edges:") != std::string_view::npos);
+    renumbers_ |= snap && list_.links.empty();
   }
 
-  // The files of decentralizepy begin with the number of nodes, alone in the first line, and list
-  // every edge from both ends.
-  void data(std::string_view first, std::string_view rest) {
-    std::string_view words = rest;
-    if (!next_word(words).empty() || !lines_.empty() || nodes_) {
-      read_edge(first, rest);
-      return;
+  void set_direction(bool directed) {
+    if (direction_ == !directed) fail("directed and undirected edges; allowed: one kind");
+    direction_ = directed;
+  }
+
+  std::string_view field(std::optional<std::size_t> column) const {
+    return column && *column < fields_.size() ? fields_[*column] : std::string_view();
+  }
+
+  void data(std::string_view row) {
+    if (line_number_ == columns_.header_line) split_edge_row(row, columns_.separator, header_);
+    if (line_number_ <= columns_.header_line) return;
+    if (!split_edge_row(row, columns_.separator, fields_)) fail("a quote does not end its field");
+    if (fields_.empty() || fields_ == header_) return;
+    const bool first = list_.links.empty();
+    // The files of decentralizepy begin with the number of nodes, alone in the first line.
+    if (fields_.size() == 1 && first && !nodes_ && header_.empty()) {
+      if (!is_numeric(fields_[0]))
+        fail(excerpt(row) + " is neither an edge nor a number of nodes; put # before a title");
+      list_.both_ends = true;
+      return set_nodes(fields_[0]);
     }
-    set_nodes(first);
-    both_ends_ = !directed_;
-  }
-
-  Contents finish() {
-    sort_lines(both_ends_);
-    Contents contents;
-    std::vector<double> weights;
-    for (const Line& line : lines_) {
-      const NodeId node = std::max(line.edge.u, line.edge.v);
-      if (nodes_ && node >= *nodes_) refuse_node(node, line.number);  // '# nodes' came later
-      contents.nodes = std::max(contents.nodes, node + 1);
-      if (!contents.edges.empty() && contents.edges.back() == line.edge) continue;
-      contents.edges.push_back(line.edge);
-      if (weighted_) weights.push_back(line.weight);
+    const std::string_view from = field(columns_.from), to = field(columns_.to);
+    if (fields_.size() == 1) fail("one word; allowed: u v [weight]");
+    if (from.empty() || to.empty()) fail("an end of the edge is missing");
+    if (fields_.size() > columns_.count)
+      fail(header_.empty() ? "more than three words; allowed: u v [weight]"
+                           : "more fields than the header has");
+    if (first) {
+      named_ = !is_numeric(from) && !is_numeric(to);
+      renumbers_ = named_ || (renumbers_ && !nodes_);
     }
-    if (!nodes_ && lines_.empty()) fail("no edge and no '# nodes' in this file", 1);
-    if (nodes_) contents.nodes = *nodes_;
-    if (weighted_) contents.weights = std::move(weights);
-    return contents;
+    if (named_ && is_numeric(from) && is_numeric(to))
+      fail("numbers, but line " + std::to_string(list_.links.front().line) +
+           " has names; if that line is no edge, put # before it");
+    list_.links.push_back({{end(from), end(to)}, line_number_, row_weight()});
+    const std::string type = lower_ascii(field(columns_.type));
+    if (type == "directed" || type == "undirected") set_direction(type == "directed");
   }
 
-  bool both_ends_ = false;
+  std::optional<double> row_weight() const {
+    const std::string_view given = field(columns_.weight);
+    std::string word(given.starts_with('{') ? weight_word(given) : given);
+    if (word.empty()) return {};
+    std::replace(word.begin(), word.end(), ',', '.');
+    return parse_weight(word, line_number_);
+  }
+
+  NodeId end(std::string_view word) {
+    if (!renumbers_) return node(plain_number(word));
+    if (word.starts_with('#')) fail(excerpt(word) + " is not the name of a node");
+    const std::string name =
+        named_ ? std::string(word) : std::to_string(whole(plain_number(word), "node number"));
+    const auto [place, fresh] =
+        place_.try_emplace(lower_ascii(name), static_cast<NodeId>(names_.size()));
+    if (fresh) names_.push_back(name);
+    if (names_.size() > max_nodes_) fail("more than " + std::to_string(max_nodes_) + " nodes");
+    if (names_[place->second] != name)
+      fail("the nodes " + excerpt(name) + " and " + excerpt(names_[place->second]) +
+           " differ only in case; use one spelling, or other names");
+    return place->second;
+  }
+
+  void count_nodes() {
+    list_.nodes = nodes_.value_or(0);
+    for (const LinkList::Link& link : list_.links) {
+      const NodeId node = std::max(link.ends.u, link.ends.v);
+      if (nodes_ && node >= *nodes_) refuse_node(node, link.line);  // '# nodes' came later
+      list_.nodes = std::max(list_.nodes, node + 1);
+    }
+  }
+
+  // In sorted order, so that the order of the rows does not change the id of a host.
+  void number_names() {
+    list_.nodes = static_cast<NodeId>(names_.size());
+    if (nodes_ && nodes_ != list_.nodes)
+      fail("nodes = " + std::to_string(*nodes_) + ", but the edges name " +
+           std::to_string(list_.nodes));
+    std::vector<NodeId> order(list_.nodes), number(list_.nodes);
+    std::iota(order.begin(), order.end(), NodeId{0});
+    std::sort(order.begin(), order.end(),
+              [&](NodeId a, NodeId b) { return name_order(names_[a]) < name_order(names_[b]); });
+    for (NodeId i = 0; i < list_.nodes; ++i) {
+      number[order[i]] = i;
+      list_.names.push_back(std::move(names_[order[i]]));
+    }
+    for (LinkList::Link& link : list_.links) link.ends = {number[link.ends.u], number[link.ends.v]};
+    if (list_.names.back() == std::to_string(list_.nodes - 1)) list_.names.clear();
+  }
+
+  EdgeColumns columns_;
+  bool renumbers_, named_ = false, mentions_direction_ = false;
+  std::optional<bool> direction_;
+  std::vector<std::string_view> header_, fields_;
+  std::vector<std::string> names_;                 // in the order of the file
+  std::unordered_map<std::string, NodeId> place_;  // in names_, by the name in lower case
+  LinkList list_;
 };
 
 }  // namespace
 
-EdgeListFile read_edge_list(std::string_view text, NodeId max_nodes) {
-  auto contents = EdgeListParser(text, max_nodes, false).parse();
-  return {Graph::from_edges(contents.nodes, std::move(contents.edges)),
-          std::move(contents.weights)};
-}
-
-DirectedEdgeListFile read_directed_edge_list(std::string_view text, NodeId max_nodes) {
-  auto contents = EdgeListParser(text, max_nodes, true).parse();
-  std::vector<Arc> arcs;
-  arcs.reserve(contents.edges.size());
-  for (const Edge& e : contents.edges) arcs.push_back({e.u, e.v});
-  return {Digraph::from_arcs(contents.nodes, std::move(arcs)), std::move(contents.weights)};
-}
-
-bool is_directed_text(std::string_view text) {
-  while (!text.empty()) {
-    std::string_view line = next_line(text);
-    std::string_view first = next_word(line);
-    if (first.empty()) continue;
-    if (first.front() != '#') return false;
-    if (first == "#") first = next_word(line);
-    if ((first == "directed" || first == "#directed") && next_word(line) == "true") return true;
-  }
-  return false;
+LinkList parse_edge_list(std::string_view text, NodeId max_nodes) {
+  return EdgeListParser(text, max_nodes).parse();
 }
 
 std::string write_edge_list(const Graph& graph, const std::vector<double>* weights,
@@ -111,20 +188,6 @@ std::string write_edge_list(const Digraph& graph, const std::vector<double>* wei
   for (const Arc& a : graph.arc_list())
     append_edge(text, a.from, a.to, weights != nullptr ? &weights->at(arc++) : nullptr);
   return text;
-}
-
-EdgeListFile read_graph_file(std::string_view text, NodeId max_nodes) {
-  constexpr std::string_view kMarket = "%%matrixmarket", kByteOrderMark = "\xEF\xBB\xBF";
-  const bool market = text.size() >= kMarket.size() &&
-                      std::equal(kMarket.begin(), kMarket.end(), text.begin(), [](char a, char b) {
-                        return a == static_cast<char>(std::tolower(static_cast<unsigned char>(b)));
-                      });
-  if (market) return read_matrix_market(text, max_nodes);
-  std::string_view start = text;
-  if (start.starts_with(kByteOrderMark)) start.remove_prefix(kByteOrderMark.size());
-  const std::size_t first = start.find_first_not_of(" \t\r\n");
-  if (first != std::string_view::npos && start[first] == '<') return read_graphml(start, max_nodes);
-  return read_edge_list(text, max_nodes);
 }
 
 }  // namespace starling::topology

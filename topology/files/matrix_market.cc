@@ -8,7 +8,8 @@
 #include <tuple>
 #include <utility>
 
-#include "topology/files/graph_file.h"
+#include "topology/files/file_text.h"
+#include "topology/files/link_list.h"
 #include "topology/text.h"
 
 namespace starling::topology {
@@ -19,7 +20,7 @@ class MatrixMarketParser {
   MatrixMarketParser(std::string_view text, NodeId max_nodes)
       : text_(text), max_nodes_(max_nodes) {}
 
-  EdgeListFile parse() {
+  LinkList parse() {
     banner();
     sizes();
     entries();
@@ -35,7 +36,7 @@ class MatrixMarketParser {
   };
 
   [[noreturn]] static void fail(std::size_t line, const std::string& what) {
-    throw GraphError("line " + std::to_string(line) + ": " + what);
+    refuse_line(line, what);
   }
 
   // The next line that is neither empty nor a comment; false at the end.
@@ -53,12 +54,7 @@ class MatrixMarketParser {
   void banner() {
     ++number_;
     std::string_view line = next_line(text_);
-    const auto word = [&] {  // in lower case
-      std::string lower(next_word(line));
-      for (char& c : lower)
-        if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-      return lower;
-    };
+    const auto word = [&] { return lower_ascii(next_word(line)); };
     if (word() != "%%matrixmarket") fail(1, "the first word is not %%MatrixMarket");
     const auto expect = [&](const char* what, auto... allowed) {
       const std::string given = word();
@@ -141,7 +137,7 @@ class MatrixMarketParser {
            std::to_string(count) + " entries; " + std::to_string(announced_) + " announced");
   }
 
-  // Makes one edge from the two entries of a general file, or from the one of a symmetric file.
+  // An edge has two entries in a general file, and one in a symmetric one. More are parallel.
   void pair_up() {
     std::sort(entries_.begin(), entries_.end(), [](const Entry& a, const Entry& b) {
       return std::tuple(a.edge, a.upper, a.line) < std::tuple(b.edge, b.upper, b.line);
@@ -150,22 +146,22 @@ class MatrixMarketParser {
       return std::to_string(e.edge.u + std::uint64_t{1}) + " " +
              std::to_string(e.edge.v + std::uint64_t{1});
     };
-    for (std::size_t k = 0; k < entries_.size(); ++k) {
+    for (std::size_t k = 0; k < entries_.size();) {
       const Entry& entry = entries_[k];
-      const bool more = k + 1 < entries_.size() && entries_[k + 1].edge == entry.edge;
-      if (more && entries_[k + 1].upper == entry.upper)
-        fail(entries_[k + 1].line,
-             "entry " + name(entry) + " repeats line " + std::to_string(entry.line));
-      if (!symmetric_ && !more)
+      for (++k; k < entries_.size() && entries_[k].edge == entry.edge; ++k) {
+        if (entries_[k].value == entry.value) continue;
+        fail(entries_[k].line,
+             "entry " + name(entry) +
+                 (entries_[k].upper == entry.upper
+                      ? " repeats line " + std::to_string(entry.line) + " with another value"
+                      : " differs on the two sides of the diagonal; allowed: a symmetric matrix "
+                        "(w_ij = w_ji)"));
+      }
+      if (!symmetric_ && entries_[k - 1].upper == entry.upper)
         fail(entry.line, "entry " + name(entry) +
                              " is on one side of the diagonal only; allowed: a symmetric matrix");
-      if (more && entries_[k + 1].value != entry.value)
-        fail(entries_[k + 1].line, "entry " + name(entry) +
-                                       " differs on the two sides of the diagonal; allowed: a "
-                                       "symmetric matrix (w_ij = w_ji)");
       edges_.push_back(entry.edge);
       weights_.push_back(entry.value);
-      if (more) ++k;
     }
   }
 
@@ -190,17 +186,22 @@ class MatrixMarketParser {
                  "; allowed: 1 (a mixing matrix), or no diagonal at all");
   }
 
-  EdgeListFile finish() {
+  LinkList finish() {
     pair_up();
-    if (!diagonal_.empty() && !pattern_) require_unit_rows();
-    if (!diagonal_.empty() && pattern_)
-      fail(std::get<2>(diagonal_.front()), "a node does not neighbor itself");
-    const bool adjacency = diagonal_.empty() && std::all_of(weights_.begin(), weights_.end(),
-                                                            [](double w) { return w == 1; });
-    EdgeListFile file;
-    file.graph = Graph::from_edges(nodes_, std::move(edges_));
-    if (!adjacency) file.weights = std::move(weights_);
-    return file;
+    const bool adjacency =
+        std::all_of(weights_.begin(), weights_.end(), [](double w) { return w == 1; }) &&
+        std::all_of(diagonal_.begin(), diagonal_.end(),
+                    [](const auto& entry) { return std::get<1>(entry) == 1; });
+    if (!adjacency && !diagonal_.empty()) require_unit_rows();
+    LinkList list;
+    list.nodes = nodes_;
+    for (const Entry& entry : entries_)
+      if (!entry.upper)
+        list.links.push_back(
+            {entry.edge, entry.line, adjacency ? std::nullopt : std::optional(entry.value)});
+    if (adjacency)
+      for (const auto& [row, value, line] : diagonal_) list.links.push_back({{row, row}, line, {}});
+    return list;
   }
 
   std::string_view text_;
@@ -216,7 +217,7 @@ class MatrixMarketParser {
 
 }  // namespace
 
-EdgeListFile read_matrix_market(std::string_view text, NodeId max_nodes) {
+LinkList parse_matrix_market(std::string_view text, NodeId max_nodes) {
   return MatrixMarketParser(text, max_nodes).parse();
 }
 

@@ -1,6 +1,7 @@
 #include "topology/files/schedule_file.h"
 
 #include "topology/files/edge_lines.h"
+#include "topology/files/file_text.h"
 #include "topology/schedules/schedules.h"
 
 namespace starling::topology {
@@ -14,9 +15,9 @@ class ScheduleParser : private EdgeLines {
 
   std::unique_ptr<Schedule> parse() {
     read_lines([this](auto key, auto rest) { header(key, rest); },
-               [this](auto first, auto rest) {
+               [this](auto row) {
                  if (!in_round_) fail("an edge before the first '# round'");
-                 read_edge(first, rest);
+                 read_edge(row);
                });
     if (!in_round_) fail("no '# round' in this file", 1);
     finish_round();
@@ -26,12 +27,11 @@ class ScheduleParser : private EdgeLines {
  private:
   void header(std::string_view key, std::string_view rest) {
     if (read_header(key, rest)) return;
+    const auto directed = declared_direction(key, rest, line_number_);
     const std::string_view value = next_word(rest);
-    if (key == "directed") {
-      if (value != "true" && value != "false")
-        fail("directed " + excerpt(value) + "; allowed: true false");
+    if (directed) {
       if (in_round_) fail("'# directed' must come before the first round");
-      directed_ = value == "true";
+      directed_ = *directed;
     } else if (key == "round" && !value.empty() && next_word(rest).empty()) {
       begin_round(whole(value, "round number"));
     }
@@ -74,7 +74,7 @@ class ScheduleParser : private EdgeLines {
     if (!weighted_) set_default_weights();
     WeightedArcs arcs(*nodes_);
     std::vector<double> received(*nodes_, 0), sent(*nodes_, 0);
-    for (const auto& [edge, number, weight, turned] : lines_) {
+    for (const auto& [edge, number, weight] : lines_) {
       if (!directed_) {
         arcs.pair(edge.u, edge.v, weight);
         continue;

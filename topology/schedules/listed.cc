@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "topology/directed_matrix.h"
-#include "topology/files/graph_file.h"
+#include "topology/files/graph_reader.h"
 #include "topology/graphs/graphs.h"
 #include "topology/mixing_matrix.h"
 #include "topology/schedule.h"
@@ -104,7 +104,10 @@ class Shares {
 MixingMatrix graph_of_file(const std::string& name, const GraphParameters& given,
                            std::string_view rule) {
   try {
-    EdgeListFile file = read_graph_file(given.read_file(name));
+    AnyGraphFile any = read_any_graph(given.read_file(name));
+    if (given.note)
+      for (const std::string& note : any.notes) given.note(name + ": " + note);
+    EdgeListFile file = std::move(any).undirected();
     if (file.weights && given.weights.empty())
       return mixing_matrix_from_weights(std::move(file.graph), *file.weights);
     return make_mixing_matrix(rule, file.graph);

@@ -1,0 +1,79 @@
+#include "topology/files/file_text.h"
+
+#include <algorithm>
+#include <cstdint>
+
+#include "topology/files/link_list.h"
+#include "topology/text.h"
+
+namespace starling::topology {
+namespace {
+
+std::string utf8_of_utf16(std::string_view bytes, bool big_endian) {
+  const auto unit = [&](std::size_t at) {
+    const std::uint32_t a = static_cast<unsigned char>(bytes[at]);
+    const std::uint32_t b = static_cast<unsigned char>(bytes[at + 1]);
+    return big_endian ? a << 8 | b : b << 8 | a;
+  };
+  if (bytes.size() % 2 != 0) refuse_line(1, "this UTF-16 text is cut off");
+  std::string text;
+  for (std::size_t at = 0; at < bytes.size(); at += 2) {
+    std::uint32_t code = unit(at);
+    if ((code & 0xFC00) == 0xD800 && at + 2 < bytes.size()) {
+      at += 2;
+      code = 0x10000 + ((code & 0x3FF) << 10 | (unit(at) & 0x3FF));
+    }
+    constexpr std::uint32_t kLead[] = {0, 0xC0, 0xE0, 0xF0};
+    int more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+    text += static_cast<char>(kLead[more] | code >> 6 * more);
+    while (more-- > 0) text += static_cast<char>(0x80 | (code >> 6 * more & 0x3F));
+  }
+  return text;
+}
+
+}  // namespace
+
+std::string_view plain_text(std::string_view bytes, std::string& storage) {
+  if (bytes.starts_with("\xFF\xFE") || bytes.starts_with("\xFE\xFF"))
+    bytes = storage = utf8_of_utf16(bytes, bytes.front() == '\xFE');
+  if (bytes.starts_with("\xEF\xBB\xBF")) bytes.remove_prefix(3);
+  constexpr std::string_view kNoBreakSpace = "\xC2\xA0";
+  const bool has_line_feeds = bytes.find('\n') != std::string_view::npos;
+  if (has_line_feeds && bytes.find(kNoBreakSpace) == std::string_view::npos) return bytes;
+  std::string text;
+  while (!bytes.empty()) {
+    const bool space = bytes.starts_with(kNoBreakSpace);
+    text += space ? ' ' : bytes.front() == '\r' && !has_line_feeds ? '\n' : bytes.front();
+    bytes.remove_prefix(space ? kNoBreakSpace.size() : 1);
+  }
+  storage = std::move(text);
+  return storage;
+}
+
+std::string_view without_blanks(std::string_view text) {
+  text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
+  return text.substr(0, text.find_last_not_of(" \t\r\n") + 1);
+}
+
+std::string lower_ascii(std::string_view text) {
+  std::string lower(text);
+  for (char& c : lower)
+    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
+  return lower;
+}
+
+std::optional<bool> declared_direction(std::string_view key, std::string_view rest,
+                                       std::size_t line) {
+  constexpr std::string_view kBetween = " \t\r:=,;";
+  const std::string comment = lower_ascii(key) + " " + lower_ascii(rest);
+  std::string_view words = comment;
+  if (next_word(words, kBetween) != "directed") return {};
+  const std::string_view value = next_word(words, kBetween);
+  if (key != "directed" && !next_word(words, kBetween).empty()) return {};  // a sentence
+  if (value == "true" || value == "yes" || value == "1") return true;
+  if (value == "false" || value == "no" || value == "0") return false;
+  if (key == "directed") refuse_line(line, "directed " + excerpt(value) + "; allowed: true false");
+  return {};
+}
+
+}  // namespace starling::topology

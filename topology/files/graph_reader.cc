@@ -1,0 +1,100 @@
+#include "topology/files/graph_reader.h"
+
+#include <utility>
+
+#include "topology/files/file_text.h"
+#include "topology/files/link_list.h"
+#include "topology/files/schedule_file.h"
+#include "topology/text.h"
+
+namespace starling::topology {
+namespace {
+
+// The beginning of the text behind its first comments, in lower case.
+std::string opening_of(std::string_view text) {
+  for (text = without_blanks(text); text.starts_with('#'); text = without_blanks(text))
+    next_line(text);
+  return lower_ascii(text.substr(0, 4096));
+}
+
+// Keys such as Creator and Version may stand before "graph [".
+bool opens_gml(std::string_view opening) {
+  if (opening.empty() || opening.front() < 'a' || opening.front() > 'z') return false;
+  for (auto at = opening.find('['); at != std::string_view::npos; at = opening.find('[', at + 1))
+    if (without_blanks(opening.substr(0, at)).ends_with("graph")) return true;
+  return false;
+}
+
+// The parser of edge lists would take the words of these files for names of nodes.
+void refuse_other_formats(std::string_view opening) {
+  const auto refuse = [](const std::string& format) {
+    refuse_line(1, "this is " + format +
+                       "; save the graph as GraphML, GML, Matrix Market, CSV or an edge list");
+  };
+  if (opening.starts_with("\x1F\x8B")) refuse_line(1, "this file is compressed; run gunzip on it");
+  if (opening.starts_with("pk\x03\x04")) refuse("a zip archive or a workbook");
+  if (opening.substr(0, 16).find('\0') != std::string_view::npos)
+    refuse("a binary file, or UTF-16 without a byte order mark");
+  if (opening.starts_with('{') || opening.starts_with('[')) refuse("JSON");
+  if (opening.starts_with("*vertices") || opening.starts_with("*network")) refuse("a Pajek file");
+  const std::string_view word = next_word(opening, " \t\r\n{");
+  if ((word == "graph" || word == "digraph" || word == "strict") &&
+      opening.find('{') != std::string_view::npos)
+    refuse("a DOT file");
+}
+
+std::string numbering_note(const std::vector<std::string>& names) {
+  constexpr std::size_t kShown = 8;
+  std::string note = "the nodes have these ids:";
+  for (std::size_t i = 0; i < std::min(names.size(), kShown); ++i)
+    note += (i == 0 ? " " : ", ") + std::to_string(i) + " is " + excerpt(names[i]);
+  return names.size() > kShown ? note + "; `starling graph inspect --json` lists all" : note;
+}
+
+AnyGraphFile file_of_links(LinkList list) {
+  simplify(list);
+  std::optional<std::vector<double>> weights;
+  if (!list.links.empty() && list.links.front().weight) weights.emplace();
+  std::vector<Edge> edges;
+  std::vector<Arc> arcs;
+  for (const LinkList::Link& link : list.links) {
+    list.directed ? arcs.push_back({link.ends.u, link.ends.v}) : edges.push_back(link.ends);
+    if (weights) weights->push_back(*link.weight);
+  }
+  AnyGraphFile file;
+  if (list.directed)
+    file.digraph = {Digraph::from_arcs(list.nodes, std::move(arcs)), std::move(weights)};
+  else
+    file.graph = {Graph::from_edges(list.nodes, std::move(edges)), std::move(weights)};
+  file.names = std::move(list.names);
+  file.notes = std::move(list.notes);
+  if (!file.names.empty()) file.notes.push_back(numbering_note(file.names));
+  return file;
+}
+
+}  // namespace
+
+EdgeListFile AnyGraphFile::undirected() && {
+  if (!graph)
+    refuse_line(1, std::string(digraph ? "a directed graph" : "a schedule") +
+                       "; allowed: one static, undirected graph");
+  return std::move(*graph);
+}
+
+AnyGraphFile read_any_graph(std::string_view bytes, NodeId max_nodes) {
+  std::string storage;
+  const std::string_view text = plain_text(bytes, storage);
+  const std::string opening = opening_of(text);
+  // XML declares its encoding, so expat needs the bytes.
+  if (opening.starts_with('<')) return file_of_links(parse_graphml(bytes, max_nodes));
+  if (opening.starts_with("%%matrixmarket") || opening.starts_with("%matrixmarket"))
+    return file_of_links(parse_matrix_market(text, max_nodes));
+  if (opens_gml(opening)) return file_of_links(parse_gml(text, max_nodes));
+  refuse_other_formats(opening);
+  if (!is_schedule_text(text)) return file_of_links(parse_edge_list(text, max_nodes));
+  AnyGraphFile file;
+  file.schedule = read_schedule(text, max_nodes);
+  return file;
+}
+
+}  // namespace starling::topology

@@ -1,0 +1,117 @@
+#include "topology/files/link_list.h"
+
+#include <algorithm>
+#include <charconv>
+#include <cmath>
+#include <tuple>
+#include <utility>
+
+#include "topology/text.h"
+
+namespace starling::topology {
+namespace {
+
+void note_lines(LinkList& list, const std::string& verb, const std::string& noun,
+                const std::vector<std::size_t>& lines) {
+  if (lines.empty()) return;
+  list.notes.push_back(verb + " " + std::to_string(lines.size()) + " " + noun +
+                       (lines.size() == 1 ? " in line " : "s, the first in line ") +
+                       std::to_string(*std::min_element(lines.begin(), lines.end())));
+}
+
+std::string link_name(const LinkList& list, const Edge& ends) {
+  const auto name = [&](NodeId i) {
+    return list.names.empty() ? std::to_string(i) : excerpt(list.names[i]);
+  };
+  return (list.directed ? "arc " : "edge ") + name(ends.u) + " " + name(ends.v);
+}
+
+}  // namespace
+
+void refuse_line(std::size_t line, const std::string& what) {
+  throw GraphError("line " + std::to_string(line) + ": " + what);
+}
+
+double parse_weight(std::string_view word, std::size_t line, const std::string& context) {
+  double value = 0;
+  const char* const last = word.data() + word.size();
+  const auto [end, error] = std::from_chars(word.data() + word.starts_with('+'), last, value);
+  if (error != std::errc{} || end != last || !std::isfinite(value))
+    refuse_line(line, context + excerpt(word) + " is not a weight; allowed: a finite number");
+  return value;
+}
+
+void simplify(LinkList& list) {
+  using Link = LinkList::Link;
+  std::vector<Link>& links = list.links;
+  std::vector<std::size_t> loops, parallel;
+  for (const Link& link : links)
+    if (link.ends.u == link.ends.v) loops.push_back(link.line);
+  std::erase_if(links, [](const Link& link) { return link.ends.u == link.ends.v; });
+  for (Link& link : links) {
+    if (link.weight.has_value() != links.front().weight.has_value())
+      refuse_line(link.line, link.weight ? "a weight, where earlier edges have none"
+                                         : "no weight, where earlier edges have one");
+    if (!list.directed && link.ends.u > link.ends.v) std::swap(link.ends.u, link.ends.v);
+  }
+  std::sort(links.begin(), links.end(), [](const Link& a, const Link& b) {
+    return std::tie(a.ends, a.line) < std::tie(b.ends, b.line);
+  });
+  std::size_t kept = 0, copies = 0;
+  for (const Link& link : links) {
+    if (kept == 0 || links[kept - 1].ends != link.ends) {
+      links[kept++] = link;
+      copies = 0;
+    } else if (const Link& first = links[kept - 1]; first.weight != link.weight) {
+      refuse_line(link.line, link_name(list, link.ends) + " repeats line " +
+                                 std::to_string(first.line) + " with another weight; keep one");
+    } else if (++copies > 1 || !list.both_ends) {
+      parallel.push_back(link.line);
+    }
+  }
+  links.resize(kept);
+  note_lines(list, "merged", "parallel link", parallel);
+  note_lines(list, "removed", "loop", loops);
+}
+
+void DeclaredNodes::add(const std::string& id, std::size_t line) {
+  if (ids_.size() >= max_nodes_)
+    refuse_line(line, "more than " + std::to_string(max_nodes_) + " nodes");
+  if (!place_.emplace(id, static_cast<NodeId>(ids_.size())).second)
+    refuse_line(line, "node " + excerpt(id) + " is given twice");
+  ids_.push_back(id);
+}
+
+std::optional<std::vector<NodeId>> DeclaredNodes::own_numbers() const {
+  std::vector<NodeId> numbers;
+  std::vector<char> taken(ids_.size(), 0);
+  for (const std::string& id : ids_) {
+    NodeId value = 0;
+    const char* const last = id.data() + id.size();
+    const auto [end, error] = std::from_chars(id.data(), last, value);
+    if (error != std::errc{} || end != last || value >= taken.size() || taken[value]) return {};
+    taken[value] = 1;
+    numbers.push_back(value);
+  }
+  return numbers;
+}
+
+LinkList DeclaredNodes::numbered(const std::vector<Link>& links, std::size_t last_line) const {
+  if (ids_.empty()) refuse_line(last_line, "no " + element_ + " in this file");
+  const auto numbers = own_numbers();
+  LinkList list;
+  list.nodes = static_cast<NodeId>(ids_.size());
+  if (!numbers) list.names = ids_;
+  for (const Link& link : links) {
+    const auto number = [&](const std::string& id) {
+      const auto place = place_.find(id);
+      if (place == place_.end())
+        refuse_line(link.line, "no " + element_ + " has the id " + excerpt(id));
+      return numbers ? (*numbers)[place->second] : place->second;
+    };
+    list.links.push_back({{number(link.from), number(link.to)}, link.line, link.weight});
+  }
+  return list;
+}
+
+}  // namespace starling::topology

@@ -1,0 +1,68 @@
+#pragma once
+
+#include <cstddef>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "topology/graph.h"
+
+namespace starling::topology {
+
+// What the parser of a format finds in a file. It may have loops and parallel links.
+struct LinkList {
+  struct Link {
+    Edge ends;  // from u to v
+    std::size_t line = 0;
+    std::optional<double> weight;
+  };
+  NodeId nodes = 0;
+  bool directed = false;
+  bool both_ends = false;  // the format lists each edge twice, so that needs no note
+  std::vector<Link> links;
+  std::vector<std::string> names, notes;  // as in AnyGraphFile
+};
+
+// The parsers. docs/graphs.md says what each one accepts.
+// Errors    GraphError with the line.
+LinkList parse_edge_list(std::string_view text, NodeId max_nodes);
+LinkList parse_gml(std::string_view text, NodeId max_nodes);
+LinkList parse_graphml(std::string_view text, NodeId max_nodes);
+LinkList parse_matrix_market(std::string_view text, NodeId max_nodes);
+
+[[noreturn]] void refuse_line(std::size_t line, const std::string& what);
+
+// Errors    GraphError unless the word is a finite number; its text begins with `context`.
+double parse_weight(std::string_view word, std::size_t line, const std::string& context = {});
+
+// Removes loops and parallel links with a note, and sorts the others. An edge gets u < v.
+// Errors    GraphError if only some links have weights, or parallel links have different ones.
+void simplify(LinkList& list);
+
+// Collects a file that declares its nodes, before or after the links that use their ids.
+class DeclaredNodes {
+ public:
+  struct Link {
+    std::string from, to;
+    std::size_t line = 0;
+    std::optional<double> weight;
+  };
+  // element: what the format calls a node, for messages.
+  DeclaredNodes(NodeId max_nodes, const char* element) : max_nodes_(max_nodes), element_(element) {}
+
+  void add(const std::string& id, std::size_t line);
+  // Ids that are exactly 0..n-1 stay. Other nodes are numbered in the order of the file.
+  LinkList numbered(const std::vector<Link>& links, std::size_t last_line) const;
+
+ private:
+  std::optional<std::vector<NodeId>> own_numbers() const;
+
+  NodeId max_nodes_;
+  std::string element_;
+  std::vector<std::string> ids_;
+  std::unordered_map<std::string, NodeId> place_;
+};
+
+}  // namespace starling::topology
