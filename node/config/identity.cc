@@ -13,16 +13,19 @@ namespace {
 
 struct Launcher {
   const char* id;
-  const char* size;  // null: it does not tell the number of nodes
+  const char* size;            // null: it does not tell the number of nodes
+  const char* mark = nullptr;  // counts only if this variable is set, too
 };
 constexpr Launcher kLaunchers[] = {
-    {"STARLING_ID", "STARLING_SIZE"},                  // any script
+    {"STARLING_ID", "STARLING_SIZE"},  // any script
+    // Workers of torchrun inherit the variables of the launcher that has started torchrun.
+    {"RANK", "WORLD_SIZE", "TORCHELASTIC_RUN_ID"},
     {"OMPI_COMM_WORLD_RANK", "OMPI_COMM_WORLD_SIZE"},  // mpirun of Open MPI
     {"PMI_RANK", "PMI_SIZE"},                          // mpirun of MPICH and Intel MPI
     {"SLURM_PROCID", "SLURM_NTASKS"},                  // srun
     {"PMIX_RANK", nullptr},
     {"JOB_COMPLETION_INDEX", nullptr},  // Kubernetes: indexed Job
-    {"RANK", "WORLD_SIZE"},             // torchrun
+    {"RANK", "WORLD_SIZE"},             // scripts for PyTorch
 };
 
 std::optional<std::uint32_t> whole_number(std::string_view text) {
@@ -43,8 +46,10 @@ Identity find_identity(const std::function<const char*(const char*)>& variable,
     throw ConfigError("environment " + std::string(name) + " = \"" + printable(text) +
                       "\": expected a whole number; give --id instead");
   };
-  for (const Launcher& launcher : kLaunchers)
+  for (const Launcher& launcher : kLaunchers) {
+    if (launcher.mark && !variable(launcher.mark)) continue;
     if (const auto id = read(launcher.id)) return {id, read(launcher.size)};
+  }
   host_name = host_name.substr(0, host_name.find('.'));
   const auto dash = host_name.rfind('-');
   if (dash == std::string_view::npos) return {};

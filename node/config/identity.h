@@ -19,7 +19,7 @@ struct Identity {
   std::optional<Value> id, size;
 };
 
-// Looks for srun, mpirun, Kubernetes, torchrun and others, in this order: mpirun may itself run in
+// Looks for torchrun, mpirun, srun, Kubernetes and others, in this order: the first two may run in
 // a job of Slurm, whose variables then count hosts and not nodes. Without any of them, the number
 // behind the last dash of the host name is the id ("starling-3").
 //
