@@ -204,6 +204,18 @@ TEST_F(Loading, NpyAloneHasNoLabelsAndTakesAFileOfThem) {
   EXPECT_EQ(load(rows, labels).label, (Doubles{1, 0, 1}));
 }
 
+TEST_F(Loading, NpyReadsBooleansAndIntegersOfEveryWidth) {
+  const auto labels = folder_.write("labels", npy<std::uint8_t>("|b1", false, "3,", {1, 0, 1}));
+  EXPECT_EQ(load(npy<double>("<f8", false, "3, 1", {1, 2, 3}), labels).label, (Doubles{1, 0, 1}));
+  EXPECT_EQ(load(npy<std::int8_t>("|i1", false, "2,", {-1, 1})).value, (Doubles{-1, 1}));
+  EXPECT_EQ(load(npy<std::int16_t>("<i2", false, "2,", {-300, 1})).value, (Doubles{-300, 1}));
+  EXPECT_EQ(load(npy<std::uint16_t>("<u2", false, "2,", {60'000, 1})).value, (Doubles{6e4, 1}));
+  EXPECT_EQ(load(npy<std::uint32_t>("<u4", false, "2,", {1u << 31, 1})).value,
+            (Doubles{0x1p31, 1}));
+  EXPECT_EQ(load(npy<std::uint64_t>("<u8", false, "2,", {1ul << 63, 1})).value,
+            (Doubles{0x1p63, 1}));
+}
+
 TEST_F(Loading, RefusesNpyWithTheReason) {
   const Doubles four{1, 2, 3, 4};
   expect_refused(npy(">f8", false, "2, 2", four), "'>f8'");

@@ -125,11 +125,12 @@ struct Type {
   std::size_t bytes;
   void (*convert)(const char*, std::size_t, Array<double>&);
 };
-constexpr Type kTypes[] = {{"<f8", 8, convert<double>},
-                           {"<f4", 4, convert<float>},
-                           {"<i8", 8, convert<std::int64_t>},
-                           {"<i4", 4, convert<std::int32_t>},
-                           {"|u1", 1, convert<std::uint8_t>}};
+constexpr Type kTypes[] = {{"<f8", 8, convert<double>},        {"<f4", 4, convert<float>},
+                           {"<i8", 8, convert<std::int64_t>},  {"<i4", 4, convert<std::int32_t>},
+                           {"<i2", 2, convert<std::int16_t>},  {"|i1", 1, convert<std::int8_t>},
+                           {"<u8", 8, convert<std::uint64_t>}, {"<u4", 4, convert<std::uint32_t>},
+                           {"<u2", 2, convert<std::uint16_t>}, {"|u1", 1, convert<std::uint8_t>},
+                           {"|b1", 1, convert<std::uint8_t>}};
 
 NpyHeader read_header(Source& source) {
   char start[8];
@@ -158,7 +159,9 @@ const Type& type_of(const Source& source, const NpyHeader& header) {
     return candidate.descr == header.descr;
   });
   if (type == std::end(kTypes))
-    source.fail("NPY of type " + in_quotes(header.descr) + ": expected <f8, <f4, <i8, <i4 or |u1");
+    source.fail("NPY of type " + in_quotes(header.descr) +
+                ": expected little-endian float64, float32, integers or booleans; convert it with "
+                "astype(float)");
   return *type;
 }
 
