@@ -1,4 +1,6 @@
-# Four nodes, one per pod. Build the image with Containerfile, then:
+# Four nodes, one per pod. Build the image with Containerfile. Replace registry.example by a
+# registry that your cluster can read, here and below. Then:
+#   podman push starling registry.example/starling:0.1.0
 #   starling keygen --nodes 4 --output keys
 #   kubectl create secret generic starling --from-file=run.toml --from-file=keys
 #   kubectl apply -f kubernetes.yaml
@@ -28,10 +30,10 @@ spec:
     metadata:
       labels: {app: starling}
     spec:
-      # The node is an init container: Kubernetes starts it again after a failure, not after the end.
+      # The node is an init container: Kubernetes starts it again until it exits with 0.
       initContainers:
         - name: node
-          image: starling
+          image: registry.example/starling:0.1.0
           env:
             - name: STARLING_ID
               valueFrom:
@@ -39,6 +41,18 @@ spec:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']  # Kubernetes 1.28
             - name: STARLING_LOCAL_SECRET_KEY_FILE
               value: /etc/starling/node-$(STARLING_ID).secret
+          command:
+            - sh
+            - -c
+            # A used budget (3) and `starling stop` (130) are ends, too. The shell passes SIGTERM on.
+            - |
+              trap 'kill -TERM $node; wait $node; exit $?' TERM
+              starling-node "$@" &
+              node=$!
+              wait $node
+              code=$?
+              case $code in 3 | 130) exit 0 ;; *) exit $code ;; esac
+            - node
           args: [--config, /etc/starling/run.toml, --out, /run/starling]
           ports:
             - containerPort: 7000
@@ -47,7 +61,7 @@ spec:
             - {name: results, mountPath: /run/starling}
       containers:
         - name: results
-          image: starling
+          image: registry.example/starling:0.1.0
           command: [sleep, infinity]
           volumeMounts: *mounts
       volumes:

@@ -4,7 +4,10 @@
 #SBATCH --job-name=starling
 #SBATCH --ntasks=4
 #SBATCH --time=01:00:00
-set -e
+#SBATCH --no-kill
 run=runs/slurm-$SLURM_JOB_ID
-srun starling-node --config "$1" --meet "$run.meet" --out "$run"
-starling collect "$run"
+# With these options, the other nodes continue if a host or a task fails.
+srun --no-kill --kill-on-bad-exit=0 --wait=0 \
+  starling-node --config "$1" --meet "$run.meet" --out "$run"
+code=$?
+starling collect "$run" && exit "$code"

@@ -5,12 +5,13 @@ import fnmatch
 import json
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import tomllib
 import unittest
 
-from harness import ROOT, heart, programs, run, scratch, skip, toml
+from harness import ROOT, heart, programs, run, scratch, skip, toml, until
 
 DEPLOY = ROOT / "examples/deploy"
 CONFIG = tomllib.loads((DEPLOY / "run.toml").read_text("utf-8"))
@@ -24,6 +25,14 @@ mount --bind hosts /etc/hosts
 for i in $(seq 0 $(($1 - 1))); do sh ./command-$i & pids+=" $!"; done
 for pid in $pids; do wait $pid; done
 """
+
+
+def kubernetes_objects() -> list[dict]:
+    try:
+        import yaml
+    except ImportError:
+        skip("there is no yaml module here (Debian: python3-yaml)")
+    return list(yaml.safe_load_all((DEPLOY / "kubernetes.yaml").read_text("utf-8")))
 
 
 class Hosts(unittest.TestCase):
@@ -70,12 +79,7 @@ class Hosts(unittest.TestCase):
             lambda i: f"{variable} exec {command}".replace("%i", str(i)), "/var/lib/starling")
 
     def test_kubernetes_starts_one_node_in_each_pod(self):
-        try:
-            import yaml
-        except ImportError:
-            skip("there is no yaml module here (Debian: python3-yaml)")
-        text = (DEPLOY / "kubernetes.yaml").read_text("utf-8")
-        service, pods = yaml.safe_load_all(text)
+        service, pods = kubernetes_objects()
         name, spec = pods["metadata"]["name"], pods["spec"]
         template = spec["template"]
         node, = template["spec"]["initContainers"]
@@ -95,19 +99,49 @@ class Hosts(unittest.TestCase):
             index, key_file = node["env"]
             value = key_file["value"].replace(f"$({index['name']})", str(i))
             variables = f"{index['name']}={i} {key_file['name']}={value}"
-            program = programs().absolute() / "starling-node"
-            return f"{variables} exec {program} {' '.join(node['args'])}"
+            words = shlex.join(node["command"] + node["args"])
+            return f"{variables} PATH={programs().absolute()}:$PATH exec {words}"
 
         self.expect_a_run(command, "/run/starling")
 
 
 class Others(unittest.TestCase):
+    def test_a_pod_pulls_the_image_that_was_pushed(self):
+        text = (DEPLOY / "kubernetes.yaml").read_text("utf-8")
+        pushed, = re.findall(r"podman push starling (\S+/starling:[\d.]+)\n", text)
+        self.assertEqual(re.findall(r"image: (\S+)", text), [pushed] * 2)
+
+    def test_a_pod_repeats_its_node_only_after_a_failure_and_passes_sigterm_on(self):
+        node, = kubernetes_objects()[1]["spec"]["template"]["spec"]["initContainers"]
+        folder = scratch(self)
+        program = folder / "starling-node"
+        program.write_text('#!/bin/sh\neval "$1"\n', "utf-8")
+        program.chmod(0o755)
+        place = {"cwd": folder, "env": {"PATH": f"{folder}:{os.environ['PATH']}"}}
+        for code, expected in {0: 0, 3: 0, 130: 0, 1: 1, 2: 2, 4: 4}.items():
+            self.assertEqual(subprocess.call([*node["command"], f"exit {code}"], **place), expected)
+        waits = "trap 'exit 7' TERM; touch ready; for i in $(seq 600); do sleep 0.1; done"
+        with subprocess.Popen([*node["command"], waits], **place) as shell:
+            until((folder / "ready").exists, 60, "the start of the node")
+            shell.terminate()
+            self.assertEqual(shell.wait(), 7)
+
     def test_the_slurm_script_starts_one_node_per_task_and_merges_their_results(self):
+        self.expect_slurm_results(0)
+
+    def test_the_slurm_script_outlives_a_failed_host(self):
+        text = (DEPLOY / "slurm.sbatch").read_text("utf-8")
+        self.assertIn("\n#SBATCH --no-kill\n", text)
+        self.assertIn("\nsrun --no-kill ", text)
+        self.expect_slurm_results(137)
+
+    def expect_slurm_results(self, code_of_srun: int) -> None:
         folder = scratch(self)
         tasks, = re.findall(r"--ntasks=(\d+)", (DEPLOY / "slurm.sbatch").read_text("utf-8"))
         srun = folder / "srun"  # slurm_test.py uses the real one
-        srun.write_text(f'#!/bin/sh\nfor i in $(seq 0 {int(tasks) - 1}); do\n'
-                        '  SLURM_PROCID=$i "$@" &\ndone\nwait\n', "utf-8")
+        srun.write_text('#!/bin/sh\nwhile [ "${1#--}" != "$1" ]; do shift; done\n'
+                        f'for i in $(seq 0 {int(tasks) - 1}); do\n'
+                        f'  SLURM_PROCID=$i "$@" &\ndone\nwait\nexit {code_of_srun}\n', "utf-8")
         srun.chmod(0o755)
         (folder / "run.toml").write_text(toml(heart(int(tasks), **{"shared.stop.steps": 20})))
         path = f"{folder}:{programs().absolute()}:{os.environ['PATH']}"
@@ -115,7 +149,7 @@ class Others(unittest.TestCase):
             ["bash", DEPLOY / "slurm.sbatch", "run.toml"], cwd=folder, capture_output=True,
             env={**os.environ, "PATH": path, "SLURM_JOB_ID": "7", "SLURM_NTASKS": tasks},
             text=True, timeout=120, check=False)
-        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual(done.returncode, code_of_srun, done.stderr)
         summary = json.loads((folder / "runs/slurm-7/summary.json").read_text("utf-8"))
         self.assertEqual((summary["nodes"], summary["steps"]), (int(tasks), 20))
 
