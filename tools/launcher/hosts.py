@@ -15,6 +15,17 @@ SSH = "ssh -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=10"
 AT_ONCE = 32  # connections that we open at a time
 
 
+def for_any_shell(script: str) -> str:
+    """A command that runs the script in sh, whatever the login shell is.
+
+    Shells disagree about line breaks, ! and backslashes inside quotes. So such characters travel as
+    octal escapes for printf.
+    """
+    escaped = re.sub(rb"[^\w ./=$&|;<>()\"]", lambda found: b"\\%03o" % found[0][0],
+                     script.encode("utf-8", "surrogateescape"))
+    return f"""sh -c 'eval "$(printf "$1")"' sh '{escaped.decode("ascii")}'"""
+
+
 @dataclass(frozen=True)
 class Host:
     """One node of the run.
@@ -34,7 +45,7 @@ class Host:
     def command(self, script: str) -> list[str]:
         """Runs a shell script in the folder of the run."""
         within = f"cd && cd {shlex.quote(self.folder)} || exit 1\n{script}"
-        return [*shlex.split(self.ssh), self.name, f"sh -c {shlex.quote(within)}"]
+        return [*shlex.split(self.ssh), self.name, for_any_shell(within)]
 
     def run(self, script: str, data: bytes = b"", seconds: float = 600) -> bytes:
         """What the script prints. Errors: RunError with the name of the host and the last line."""
