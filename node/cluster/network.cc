@@ -128,7 +128,7 @@ void Network::take_addresses(AddressUpdate update) {
   options_.endpoints = std::move(update.endpoints);
   if (update.shared) options_.shared = std::move(*update.shared);
   if (update.keys) transport_.use_keys(*update.keys);
-  if (update.keys && update.signs) signatures_.use(*update.keys);
+  if (update.signers) signatures_.use(*update.signers);
 }
 
 void Network::dial_edges() {

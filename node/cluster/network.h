@@ -52,8 +52,9 @@ struct NetworkOptions {
   std::size_t part_bytes = 128 * 1024;           // of x in one frame to a guest
   std::uint64_t seed = 1;                        // of the random part of redial pauses
   std::string secret;  // all nodes of the cluster know it; empty: none is necessary
-  // Of the address book; nothing: the cluster state is not signed.
+  // Nothing: the cluster state is not signed.
   std::optional<KeyBook> keys;
+  bool keys_arrive_late = false;  // from a meeting folder: an entry can be faster than its key
 };
 
 // A new address book for a running network. The nodes stay the same.
@@ -61,7 +62,7 @@ struct AddressUpdate {
   std::vector<std::string> endpoints;
   std::optional<std::map<std::string, std::string>> shared;  // nothing: as before
   std::optional<KeyBook> keys;
-  bool signs = false;  // whether these keys also sign the cluster state
+  std::optional<KeyBook> signers = {};  // the keys that sign the cluster state
 };
 
 // What happened since the last call of Network::take_update().
@@ -186,8 +187,9 @@ class Network final : public TransportEvents {
     std::string peer_instance;
     std::uint64_t nonce = 0, peer_nonce = 0;
     std::string last_error;
-    bool other_keys = false;  // in the address book of the peer
-    std::string refusal;      // why one of the two ends refuses the other
+    bool other_keys = false;      // in the address book of the peer
+    std::uint64_t peer_keys = 0;  // their digest
+    std::string refusal;          // why one of the two ends refuses the other
 
     std::uint64_t parts_end = 0;  // of the latest part of x that the peer has received
 

@@ -93,6 +93,13 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
 
 // An operator who replaces a key may forget a host.
 void Network::compare_keys(Edge& edge, std::uint64_t digest) {
+  if (options_.keys_arrive_late) {
+    if (std::exchange(edge.peer_keys, digest) == digest) return;
+    // The peer has read new keys, and has dropped what they signed before. Send it again.
+    edge.known_version = 0;
+    edge.state_due = true;
+    return count_change(edge, Admission::Change::request, "it changes its keys too often");
+  }
   const bool other = digest != signatures_.digest();
   if (std::exchange(edge.other_keys, other) == other) return;
   note("the address book of node " + std::to_string(edge.link.peer()) +
@@ -129,7 +136,8 @@ void Network::await_welcome(Edge& edge) {
 void Network::on_state(Edge& from, StateBody body) {
   bool changed = false;
   const NodeId sender = from.link.peer();
-  if (const std::string forged = signatures_.check(body, state_); !forged.empty()) {
+  if (const std::string forged = signatures_.check(body, state_, options_.keys_arrive_late);
+      !forged.empty()) {
     const std::string what = "node " + std::to_string(sender) + " sent a forged entry";
     if (drops_[what]++ == 0) note(what + ": " + forged);
   }

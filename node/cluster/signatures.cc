@@ -106,14 +106,16 @@ void Signatures::attach(StateBody& body) {
   if (body.in_force) attach(Entry::of(*body.in_force, body.in_force_signature));
 }
 
-std::string Signatures::check(StateBody& body, const ClusterState& known) {
+std::string Signatures::check(StateBody& body, const ClusterState& known, bool keys_arrive_late) {
   if (!keys_) return {};
   std::string invalid;
   const auto valid = [&](const Entry& entry) {
     const std::uint64_t hash = XXH3_64bits(entry.text.data(), entry.text.size());
     const auto kept = kept_.find(entry.place);
     if (kept != kept_.end() && kept->second.hash == hash) return true;
-    const auto signer = owners_.find(signer_of(entry.text, entry.signature));
+    const std::string key = signer_of(entry.text, entry.signature);
+    const auto signer = owners_.find(key);
+    if (keys_arrive_late && !key.empty() && signer == owners_.end()) return false;
     const bool right = signer != owners_.end() && may_write(signer->second, entry);
     if (right) kept_[entry.place] = {hash, entry.signature};
     if (!right && invalid.empty()) invalid = entry.place;

@@ -27,8 +27,9 @@ class Signatures {
   // Adds the signatures to a body that this node sends, and signs the entries of this node.
   void attach(StateBody& body);
   // Takes back the entries that are new to this node and have no valid signature. Returns the first
-  // of them, for example "edge 1-2", or an empty text.
-  std::string check(StateBody& body, const ClusterState& known);
+  // of them, for example "edge 1-2", or an empty text. If keys arrive late, it does not name
+  // entries with an unknown key.
+  std::string check(StateBody& body, const ClusterState& known, bool keys_arrive_late = false);
 
  private:
   struct Entry;

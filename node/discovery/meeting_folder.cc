@@ -12,6 +12,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <set>
 #include <utility>
 
 #include "node/cli/error.h"
@@ -24,6 +25,7 @@ namespace starling::discovery {
 namespace {
 
 constexpr std::uint64_t kMaxFileBytes = 64 << 10;
+constexpr std::size_t kMaxEarlierKeys = 1000;  // fit into such a file
 constexpr const char* kOption = "--meet";
 
 // One address of this host.
@@ -164,42 +166,78 @@ void MeetingFolder::publish(const std::string& endpoint) const {
                                             list + "]\n" +
                                             (own_ ? "public_key = " + toml_quoted(own_->public_key)
                                                   : std::string("# not encrypted")) +
-                                            "\n");
+                                            "\n" + earlier_keys_table());
 }
 
-std::optional<NodeAddress> MeetingFolder::read(std::uint32_t node) const try {
+std::string MeetingFolder::earlier_keys_table() const {
+  const std::optional<NodeFile> before = read(self_);
+  if (!own_ || !before) return {};
+  std::vector<std::string> keys = before->public_key;
+  keys.insert(keys.end(), before->earlier_keys.begin(), before->earlier_keys.end());
+  std::string table = "\n[earlier]\n";
+  // Newest first. TOML sorts by name, so the names have equal length.
+  for (std::size_t k = 0; k < std::min(keys.size(), kMaxEarlierKeys); ++k)
+    table += "key_" + std::to_string(kMaxEarlierKeys + k).substr(1) + " = " + toml_quoted(keys[k]) +
+             "\n";
+  return table;
+}
+
+std::optional<MeetingFolder::NodeFile> MeetingFolder::read(std::uint32_t node) const try {
   const std::string file = file_of(node);
   const FlatToml content = parse_toml(read_text_file(file, kOption, kMaxFileBytes), file, "");
   const std::vector<NodeAddress> nodes = read_address_book(content.nodes);
   const bool fits =
       nodes.size() == 1 && nodes[0].id == node && nodes[0].public_key.size() == (own_ ? 1 : 0);
-  return fits ? std::optional(nodes[0]) : std::nullopt;
+  if (!fits) return {};
+  NodeFile result{nodes[0].listen, nodes[0].public_key, {}};
+  for (const RawEntry& entry : content.entries)
+    if (entry.key.starts_with("earlier.") && is_curve_key(entry.value.text))
+      result.earlier_keys.push_back(entry.value.text);
+  return result;
 } catch (const ConfigError&) {  // it does not exist yet, or an earlier run left it
   return {};
 }
 
-std::optional<std::vector<NodeAddress>> MeetingFolder::changes() {
+// The time of the folder is only a hint: some file systems count whole seconds, and some never
+// change it. So the node reads for three seconds after a change, and later about one file per call.
+bool MeetingFolder::reading_is_due() {
   // On NFS, only open() asks the server for the newest state.
   const int folder = ::open(path_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   struct stat status {};
   const bool readable = folder >= 0 && ::fstat(folder, &status) == 0;
   if (folder >= 0) ::close(folder);
-  if (!readable) return {};
+  if (!readable) return false;
   const std::int64_t now =
       status.st_mtim.tv_sec * std::int64_t{1'000'000'000} + status.st_mtim.tv_nsec;
-  // Read once more after a change: another file may have the same time.
   if (now != std::exchange(changed_at_, now)) unchanged_ = 0;
-  if (unchanged_ > 1) return {};
-  ++unchanged_;
+  return ++unchanged_ <= 7 || unchanged_ % nodes_ == 0;
+}
+
+std::optional<std::vector<NodeAddress>> MeetingFolder::changes() {
+  if (!reading_is_due()) return {};
+  std::vector<NodeFile> files = files_;
+  files.resize(nodes_);
+  for (std::uint32_t i = 0; i < nodes_; ++i)
+    if (auto file = read(i)) files[i] = std::move(*file);  // a read error must not cut a node off
+  if (files == files_) return {};
+  files_ = std::move(files);
   const std::vector<Address> own = addresses_of_host();
   std::vector<NodeAddress> nodes;
-  for (std::uint32_t i = 0; i < nodes_; ++i) {
-    NodeAddress node = read(i).value_or(NodeAddress{});
-    node.id = i;
-    node.listen = sorted_for_us(node.listen, own);
-    nodes.push_back(std::move(node));
-  }
+  for (std::uint32_t i = 0; i < nodes_; ++i)
+    nodes.push_back({i, sorted_for_us(files_[i].listen, own), files_[i].public_key});
   return nodes;
+}
+
+std::optional<KeyBook> MeetingFolder::signers() const {
+  if (!own_) return {};
+  KeyBook book{*own_, {}};
+  for (std::uint32_t i = 0; i < nodes_; ++i) book.nodes.push_back({i, "", {}});
+  std::set<std::string> taken;  // no node can call the key of another one its earlier key
+  for (const auto keys : {&NodeFile::public_key, &NodeFile::earlier_keys})
+    for (std::size_t i = 0; i < files_.size(); ++i)
+      for (const std::string& key : files_[i].*keys)
+        if (taken.insert(key).second) book.nodes[i].public_keys.push_back(key);
+  return book;
 }
 
 std::optional<KeyBook> MeetingFolder::keys(const std::vector<NodeAddress>& nodes) const {
@@ -211,7 +249,7 @@ std::optional<KeyBook> MeetingFolder::keys(const std::vector<NodeAddress>& nodes
 }
 
 void MeetingFolder::refuse_running() const {
-  const std::optional<NodeAddress> before = read(self_);
+  const std::optional<NodeFile> before = read(self_);
   if (!before) return;
   ZmqOptions options;
   options.keys = KeyBook{*own_, {}};

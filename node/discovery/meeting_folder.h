@@ -13,6 +13,7 @@ namespace starling::discovery {
 // A shared folder in which the nodes of a run find each other, instead of an address book.
 //
 //   node-<i>.toml   the [[node]] table of node i: all its addresses and a new public key
+//                   [earlier]: its keys of earlier starts, whose signatures stay valid
 //
 // Each node replaces its own file when it starts, and reads the others again when the folder
 // changes. These rules keep files of earlier starts harmless:
@@ -39,27 +40,37 @@ class MeetingFolder {
   // Errors  RunError.
   void publish(const std::string& endpoint) const;
 
-  // The address book by node id, if the folder has changed since the last call. A node without a
+  // The address book by node id, if it has changed since the last call. A node that never had a
   // usable file has no address.
   std::optional<std::vector<NodeAddress>> changes();
 
   // Nothing without encryption.
   std::optional<KeyBook> keys(const std::vector<NodeAddress>& nodes) const;
+  // Every node with all keys that it has had, as of the last changes(). They open no connection.
+  std::optional<KeyBook> signers() const;
   // Whether another process has replaced the file of this node.
   bool replaced(const std::vector<NodeAddress>& nodes) const {
     return own_ && nodes[self_].public_key != std::vector{own_->public_key};
   }
 
  private:
+  struct NodeFile {
+    std::string listen;
+    std::vector<std::string> public_key, earlier_keys;
+    bool operator==(const NodeFile&) const = default;
+  };
   std::string file_of(std::uint32_t node) const;
-  std::optional<NodeAddress> read(std::uint32_t node) const;
+  std::optional<NodeFile> read(std::uint32_t node) const;
+  bool reading_is_due();
+  std::string earlier_keys_table() const;
   void refuse_running() const;
 
   std::string path_;
   std::uint32_t self_, nodes_;
   std::optional<KeyPair> own_;
   std::int64_t changed_at_ = -1;  // of the folder, when it was read last
-  int unchanged_ = 0;             // readings since
+  std::uint64_t unchanged_ = 0;   // calls since
+  std::vector<NodeFile> files_;   // by node; empty before the first reading
 };
 
 // Checks that the nodes can find each other: in the folder `meet`, or, if it is empty, by the

@@ -18,7 +18,7 @@ void update_addresses(Network& network, const Config& before, const Config& now,
   auto keys = key_book(now, id);
   Config changed = before;
   changed.nodes = now.nodes;
-  network.update_addresses({endpoints_of(now), shared_values(changed), std::move(keys), true});
+  network.update_addresses({endpoints_of(now), shared_values(changed), keys, keys});
 }
 
 void meet(Network& network, MeetingFolder& folder, const Config& config, spdlog::logger& log) {
@@ -26,7 +26,8 @@ void meet(Network& network, MeetingFolder& folder, const Config& config, spdlog:
   const auto nodes = folder.changes();
   if (!nodes) return;
   now.nodes = *nodes;
-  network.update_addresses({endpoints_of(now), std::nullopt, folder.keys(*nodes)});
+  network.update_addresses(
+      {endpoints_of(now), std::nullopt, folder.keys(*nodes), folder.signers()});
   if (folder.replaced(*nodes))
     log.warn("another process has started as this node; the others connect to that one");
 }

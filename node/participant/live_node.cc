@@ -33,11 +33,11 @@ std::string random_instance() {
   return text;
 }
 
-// Keys of a meeting folder change with every start, so they cannot sign what others pass on later.
 NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
                          const std::optional<KeyBook>& keys) {
   if (options.program) network.shared[std::string(kStartValue)] = options.program->start;
-  if (options.meet.empty()) network.keys = keys;
+  network.keys = keys;
+  network.keys_arrive_late = !options.meet.empty();
   if (const char* const secret = std::getenv("STARLING_SECRET")) network.secret = secret;
   return network;
 }
@@ -45,13 +45,13 @@ NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
 struct Run {  // the parts of a running node
   Run(const Config& config, Experiment& experiment, const LiveNodeOptions& options,
       const NodeFolder& folder, spdlog::logger& log, const Resumption& resumption,
-      const std::optional<KeyBook>& keys)
+      const std::optional<KeyBook>& keys, const std::optional<KeyBook>& signers)
       : state(experiment.graph),
         transport(options.meet.empty()        ? listen_address(config, options.id)
                   : config.local.bind.empty() ? any_address()
                                               : config.local.bind,
                   zmq_options(config, keys)),
-        network(completed(network_options(config, options.id, random_instance()), options, keys),
+        network(completed(network_options(config, options.id, random_instance()), options, signers),
                 state, transport),
         driver(network, transport) {
     ParticipantOptions p = participant_options(config, experiment, options.id);
@@ -197,8 +197,9 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
   std::optional<MeetingFolder> meeting;
   if (!options.meet.empty())
     meeting.emplace(options.meet, options.id, experiment.nodes(), config.shared.security != "none");
-  Run run(config, experiment, options, folder, *log, resumption,
-          meeting ? meeting->keys({}) : key_book(config, options.id));
+  const auto keys = meeting ? meeting->keys({}) : key_book(config, options.id);
+  Run run(config, experiment, options, folder, *log, resumption, keys,
+          meeting ? meeting->signers() : keys);
   if (options.id_source != "--id") log->info("node {}, from {}", options.id, options.id_source);
   const std::string& note = run.transport.listen_note();
   log->info("listening on {}{}, samples={}, {}", run.transport.bound_endpoint(),

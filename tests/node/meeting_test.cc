@@ -1,8 +1,10 @@
 // How nodes learn their ids and their addresses without a table for each of them.
 #include <gtest/gtest.h>
 
+#include <filesystem>
 #include <map>
 
+#include "node/cluster/signatures.h"
 #include "node/config/address_book.h"
 #include "node/config/identity.h"
 #include "node/discovery/meeting_folder.h"
@@ -43,6 +45,17 @@ TEST(Identity, EachLauncherTellsTheId) {
 TEST(Identity, MpirunInsideAJobOfSlurmCounts) {
   const Identity found = identity({{"SLURM_PROCID", "0"}, {"OMPI_COMM_WORLD_RANK", "5"}});
   EXPECT_EQ(found.id->number, 5u);
+}
+
+TEST(Identity, TorchrunInsideAnotherLauncherCounts) {
+  for (const char* outer : {"SLURM_PROCID", "JOB_COMPLETION_INDEX", "OMPI_COMM_WORLD_RANK"}) {
+    Variables variables{{outer, "0"}, {"SLURM_NTASKS", "1"}, {"RANK", "1"}, {"WORLD_SIZE", "2"}};
+    EXPECT_EQ(identity(variables).id->source, outer) << "RANK alone may be left over";
+    variables["LOCAL_RANK"] = "1";
+    variables["TORCHELASTIC_RUN_ID"] = "none";
+    EXPECT_EQ(identity(variables).id->number, 1u) << outer;
+    EXPECT_EQ(identity(variables).size->number, 2u) << outer;
+  }
 }
 
 TEST(Identity, TheHostNameEndsWithTheId) {
@@ -125,6 +138,48 @@ TEST(MeetingFolder, NodesReadEachOthersAddressesAndKeys) {
   EXPECT_FALSE(one.replaced(*nodes));
   one.changes();
   EXPECT_FALSE(one.changes()) << "nothing has changed";
+}
+
+TEST(MeetingFolder, ALateNodeIsSeenAlthoughTheTimeOfTheFolderStays) {
+  for (const int calls_before : {2, 100}) {
+    const TemporaryFolder folder;
+    const std::string path = folder.file("meet");
+    MeetingFolder early(path, 0, 3, true), late(path, 1, 3, true);
+    const auto time = std::filesystem::last_write_time(path);
+    for (int call = 0; call < calls_before; ++call) early.changes();
+    late.publish("tcp://127.0.0.1:41235");
+    std::filesystem::last_write_time(path, time);
+    std::optional<std::vector<NodeAddress>> nodes;
+    for (int call = 0; call < 3 && !nodes; ++call) nodes = early.changes();
+    ASSERT_TRUE(nodes) << calls_before;
+    EXPECT_EQ((*nodes)[1].listen, "tcp://127.0.0.1:41235");
+    std::filesystem::remove(path + "/node-1.toml");
+    for (int call = 0; call < 3; ++call) EXPECT_FALSE(early.changes()) << "the node stays known";
+  }
+}
+
+TEST(MeetingFolder, SignaturesOfEarlierStartsCountButNotThoseOfAnotherNode) {
+  const TemporaryFolder folder;
+  const std::string path = folder.file("meet");
+  MeetingFolder reader(path, 0, 3, true), first(path, 1, 3, true), second(path, 1, 3, true),
+      third(path, 1, 3, true), liar(path, 2, 3, true);
+  // What the reader makes of the samples of node 1, if this process signs them.
+  const auto accepted = [&](const MeetingFolder& signer) {
+    StateBody body;
+    body.nodes.emplace_back().id = 1;
+    body.nodes[0].samples = 50;
+    Signatures(1, signer.signers()).attach(body);
+    const ClusterState known(Graph::from_edges(3, {{0, 1}, {1, 2}}));
+    const std::string forged = Signatures(0, reader.signers()).check(body, known, true);
+    return std::to_string(body.nodes[0].samples) + " " + forged;
+  };
+  EXPECT_EQ(accepted(first), "0 ") << "its key has not arrived yet";
+  for (const auto* start : {&first, &second, &third, &liar}) start->publish("tcp://127.0.0.1:1");
+  const auto nodes = reader.changes();
+  EXPECT_EQ(accepted(first), "50 ");
+  EXPECT_EQ(accepted(third), "50 ");
+  EXPECT_EQ(accepted(liar), "0 samples of node 1");
+  EXPECT_FALSE(reader.keys(*nodes)->owner_of(first.signers()->own.public_key));
 }
 
 TEST(MeetingFolder, FilesThatDoNotFitTheRunAreIgnored) {

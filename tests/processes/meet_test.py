@@ -79,6 +79,37 @@ class Shells(unittest.TestCase):
         cluster.nodes[0].signal(signal.SIGINT)
         cluster.finish()
 
+    def test_signed_entries_that_are_faster_than_their_key_are_sent_again(self):
+        cluster = Meeting(self, heart(3, "path", **STEPS, **{"local.start_limit": 600.0}))
+        shared, own = cluster.meet, cluster.folder / "own"  # as on the hosts of `launch`
+        cluster.start([1, 2])
+        cluster.meet = own
+        cluster.start([0]).until_logged("waiting for")
+
+        def deliver(name: str, source: pathlib.Path, target: pathlib.Path) -> None:
+            shutil.copy(source / name, target / "new")
+            (target / "new").rename(target / name)
+
+        deliver("node-0.toml", own, shared)
+        deliver("node-1.toml", shared, own)
+        cluster.until_logged("node 0 has connected", [1])
+        cluster.until_logged("all nodes are present", [2])
+        deliver("node-2.toml", shared, own)
+        cluster.finish().expect_models(cluster.lockstep(0))
+        self.assertNotRegex(cluster.log(0), "forged|other keys")
+
+    def test_nodes_restart_in_turns_and_accept_what_earlier_keys_have_signed(self):
+        cluster = Meeting(self, heart(4, **{"local.hold_limit": 600.0})).start()
+        cluster.reach(5)
+        for i in (1, 3, 1, 0):
+            cluster.nodes[i].signal(signal.SIGKILL)
+            cluster.wait(60, [cluster.nodes[i]])
+            cluster.restart(i)
+            cluster.reach(cluster.nodes[2].step() + 5)
+            self.assertNotIn("forged", cluster.log(i))
+        cluster.nodes[2].signal(signal.SIGINT)
+        cluster.finish()
+
     def test_a_second_process_with_the_id_of_a_running_node_is_refused_at_once(self):
         cluster = Meeting(self, heart(2, "star")).start()
         cluster.reach(5)
