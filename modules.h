@@ -29,11 +29,13 @@ namespace cli { using namespace program; }
 namespace files { using namespace cli; using namespace execution; }
 namespace data { using namespace cli; }
 namespace transport { using namespace cli; }
+namespace status { using namespace files; }
+namespace web { using namespace status; }
 namespace config { using namespace files; using namespace transport; }
 namespace discovery { using namespace config; }
 namespace experiment { using namespace config; using namespace data; }
 namespace cluster { using namespace experiment; using namespace discovery; }
-namespace participant { using namespace cluster; }
+namespace participant { using namespace cluster; using namespace status; }
 namespace simulation { using namespace participant; }
 
 // cuda/: gradients on a GPU, loaded at run time

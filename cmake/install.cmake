@@ -9,17 +9,18 @@
 # libraries  what the programs need from Debian, for other systems: only in the .tar.gz
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)  # do not build the tests first
 
-set(programs starling starling_node_program starling-model starling-sim starling-topology)
+set(programs starling starling_node_program starling-model starling-sim starling-topology
+  starling-control)
 add_custom_target(starling_install DEPENDS ${programs} starling_library)  # all that is installed
 set_target_properties(${programs} PROPERTIES INSTALL_RPATH "$ORIGIN/../lib/starling")
 set_target_properties(starling_library PROPERTIES
   EXPORT_NAME starling INSTALL_RPATH "$ORIGIN/starling")
-foreach(target ${programs} starling_library)
+foreach(target ${programs} starling_library starling_web)
   # The libraries in that folder find each other by the same path.
   target_link_options(${target} PRIVATE LINKER:--disable-new-dtags)
 endforeach()
-install(TARGETS ${programs} RUNTIME_DEPENDENCY_SET programs
-  RUNTIME DESTINATION bin COMPONENT runtime)
+install(TARGETS ${programs} starling_web RUNTIME_DEPENDENCY_SET programs
+  RUNTIME DESTINATION bin COMPONENT runtime LIBRARY DESTINATION lib COMPONENT runtime)
 install(PROGRAMS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/starling-sim-network  # a link
   DESTINATION bin COMPONENT runtime)
 install(RUNTIME_DEPENDENCY_SET programs

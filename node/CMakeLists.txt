@@ -6,6 +6,7 @@ target_link_libraries(starling_cli INTERFACE $<LINK_ONLY:Boost::program_options>
 starling_module(files SMALL USES cli execution LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(data USES cli objectives LIBRARIES ZLIB::ZLIB libcsv)
 starling_module(transport USES cli LIBRARIES cppzmq PkgConfig::sodium)
+starling_module(status SMALL USES files LIBRARIES nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS})
 starling_module(config SMALL USES files transport
   LIBRARIES tomlplusplus::tomlplusplus nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(discovery SMALL USES config
@@ -14,7 +15,7 @@ starling_module(experiment SMALL USES config data
   LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash ${CMAKE_DL_LIBS})
 starling_module(cluster USES experiment discovery
   LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
-starling_module(participant USES cluster
+starling_module(participant USES cluster status
   LIBRARIES spdlog::spdlog nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(simulation USES participant LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 # These run for every frame: optimized for size, they slow down rounds with small vectors. -O3 only
@@ -39,6 +40,8 @@ target_compile_definitions(starling_library PRIVATE STARLING_VERSION="${PROJECT_
 set_target_properties(starling_library PROPERTIES OUTPUT_NAME starling VERSION 0.1 SOVERSION 0
   LINK_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/library.map
   LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib)
+
+add_subdirectory(web)
 
 # The Python package next to a link to the library: PYTHONPATH=build/release/python
 file(GLOB python_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/python/starling/*.py)

@@ -13,6 +13,7 @@
 #include "node/experiment/objective_library.h"
 #include "node/participant/connectivity_check.h"
 #include "node/participant/live_node.h"
+#include "node/status/web_page.h"
 #include "node/transport/zmq_transport.h"
 
 namespace starling::tools {
@@ -95,6 +96,9 @@ int body(const Arguments& arguments) {
   const auto progress = arguments.value("progress");
   if (progress && *progress != "json")
     throw ConfigError("--progress = \"" + *progress + "\": expected json");
+  // A mistake in these keys shows before the data is loaded, and in --check.
+  if (!config.local.web.empty())
+    const WebPage checked(config.local.web, config.local.web_token_file);
   if (arguments.has("check")) return check_node(config, id.number);
   const std::string meet = arguments.value("meet").value_or("");
   check_meeting(config, meet);

@@ -53,6 +53,7 @@ void Membership::process_update() {
 
 Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, LocalState& local) {
   auto lock = driver_.lock();
+  options_.on_waiting();
   waits_since_ = transport_.now();
   starts_late_ = false;
   reported_missing_.clear();

@@ -47,6 +47,7 @@ struct ParticipantOptions {
   std::function<void(const std::string&)> log = [](const std::string&) {};
   std::function<void(const std::string&)> audit = log;  // for the log file only
   std::function<void(const ViewStart&)> on_view_start = [](const ViewStart&) {};
+  std::function<void()> on_waiting = [] {};  // for the next view; called with the driver's lock
   // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
   std::function<void(std::string_view)> store_events;
   std::shared_ptr<Adoption> adoption;  // null: the run continues without data of lost nodes

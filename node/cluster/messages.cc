@@ -300,9 +300,13 @@ std::string encode(const BeatBody& body) {
   return json.dump();
 }
 
-std::optional<std::uint64_t> decode_keys_of_beat(std::span<const std::byte> bytes) {
-  return parse<std::uint64_t>(bytes, [](const Json& json, std::uint64_t& keys) {
-    keys = whole<std::uint64_t>(json.at("keys"));
+std::optional<BeatBody> decode_beat(std::span<const std::byte> bytes) {
+  return parse<BeatBody>(bytes, [](const Json& json, BeatBody& body) {
+    body.step = whole<std::uint64_t>(json.at("step"));
+    body.waiting_s = json.at("waiting_s").get<double>();
+    body.computing_s = json.at("computing_s").get<double>();
+    if (json.contains("waiting_for")) body.waiting_for = whole<NodeId>(json.at("waiting_for"));
+    if (json.contains("keys")) body.keys = whole<std::uint64_t>(json.at("keys"));
   });
 }
 

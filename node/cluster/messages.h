@@ -139,7 +139,7 @@ std::optional<Greeting> decode_greeting(std::span<const std::byte> bytes);
 std::optional<Refusal> decode_refusal(std::span<const std::byte> bytes);
 std::optional<ProbeBody> decode_probe(std::span<const std::byte> bytes);
 std::optional<StateBody> decode_state(std::span<const std::byte> bytes);
-std::optional<std::uint64_t> decode_keys_of_beat(std::span<const std::byte> bytes);
+std::optional<BeatBody> decode_beat(std::span<const std::byte> bytes);
 std::optional<DoneBody> decode_done(std::span<const std::byte> bytes);
 std::optional<AskBody> decode_ask(std::span<const std::byte> bytes);
 std::optional<PartBody> decode_part(std::span<const std::byte> bytes);  // refers to `bytes`

@@ -61,6 +61,18 @@ CostShares Network::data_bytes() const {
   return bytes;
 }
 
+std::vector<NeighborReport> Network::neighbor_reports() const {
+  std::vector<NeighborReport> reports;
+  for (const auto& edge : edges_) {
+    const NodeId peer = edge->link.peer();
+    if (!edge->session && !state_.required().adjacent(options_.self, peer)) continue;
+    const CostShares& sent = edge->link.data_bytes();
+    reports.push_back({peer, edge->session != 0, sent.algorithm + sent.monitor, edge->data_received,
+                       edge->last_error, edge->peer_beat});
+  }
+  return reports;
+}
+
 void Network::poll(Instant timeout) {
   const Instant begin = transport_.now();
   if (auto update = address_update_.take()) take_addresses(std::move(*update));
@@ -80,6 +92,7 @@ void Network::poll(Instant timeout) {
   if (last_poll_ >= next_beat_) {
     next_beat_ = last_poll_ + options_.beat;
     report_drops();
+    if (at_beats_) at_beats_();
     status_.keys = signatures_.digest();
     const std::string body = encode(status_);
     for (auto& edge : edges_)

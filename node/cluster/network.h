@@ -1,6 +1,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -84,6 +85,15 @@ struct NetworkUpdate {
   std::optional<Part> part;
 };
 
+// One edge of this node, for its status.
+struct NeighborReport {
+  NodeId peer = 0;
+  bool connected = false;
+  std::uint64_t sent_bytes = 0, received_bytes = 0;  // in DATA frames
+  std::string last_error;
+  BeatBody beat;  // the latest one
+};
+
 // The edges of this node. The network dials, makes and resumes sessions, sends heartbeats, notices
 // silence, and spreads the cluster state. For each edge, a Dialer decides when to call, and an
 // Admission whether the neighbor has to wait.
@@ -163,7 +173,10 @@ class Network final : public TransportEvents {
   // --- figures for the report
   std::uint64_t control_bytes() const { return control_bytes_; }
   CostShares data_bytes() const;
-  DropCounts drops() const;  // also those of the transport
+  DropCounts drops() const;                              // also those of the transport
+  std::vector<NeighborReport> neighbor_reports() const;  // by ascending id
+  // poll() calls this whenever it sends heartbeats.
+  void call_at_beats(std::function<void()> observer) { at_beats_ = std::move(observer); }
 
   // TransportEvents
   void received(ConnectionId connection, ReceivedBytes head, ReceivedBytes payload) override;
@@ -190,6 +203,9 @@ class Network final : public TransportEvents {
     bool other_keys = false;      // in the address book of the peer
     std::uint64_t peer_keys = 0;  // their digest
     std::string refusal;          // why one of the two ends refuses the other
+
+    BeatBody peer_beat;
+    std::uint64_t data_received = 0;  // bytes
 
     std::uint64_t parts_end = 0;  // of the latest part of x that the peer has received
 
@@ -282,6 +298,7 @@ class Network final : public TransportEvents {
   std::unordered_map<ConnectionId, Edge*> by_connection_;
   NetworkUpdate update_;
   BeatBody status_;
+  std::function<void()> at_beats_;
   std::optional<DoneBody> done_;
   bool abandon_ = false;
   bool refused_ = false;  // by enough neighbors to end this node

@@ -86,8 +86,10 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
     default:  // BEAT
       if (header.view == expected_view_) edge.link.acknowledge(header);
       if (done_ && (header.flags & kFlagDoneAcknowledged)) edge.done_acknowledged = true;
-      if (signatures_.digest() == 0 || frame.payload.empty()) return;
-      if (const auto digest = decode_keys_of_beat(frame.payload)) compare_keys(edge, *digest);
+      if (frame.payload.empty() || (signatures_.digest() == 0 && !at_beats_)) return;
+      edge.peer_beat = decode_beat(frame.payload).value_or(BeatBody{});
+      if (signatures_.digest() != 0 && edge.peer_beat.keys != 0)
+        compare_keys(edge, edge.peer_beat.keys);
   }
 }
 
@@ -113,6 +115,7 @@ void Network::compare_keys(Edge& edge, std::uint64_t digest) {
 void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
                       ReceivedBytes payload) {
   edge.link.count_data_frame();
+  edge.data_received += head.bytes().size() + payload.bytes().size();
   if (frame.header.view != expected_view_) {
     if (verify(frame, head.bytes()) != FrameError::none)
       return end_session(edge.link.peer(), "a bad checksum");

@@ -26,6 +26,7 @@ struct LocalSettings {
   double start_limit = 60, hold_limit = 60;
   std::string data, labels;
   std::string data_store, test_data, test_labels, switch_file, secret_key_file, bind;
+  std::string web, web_token_file;
 
   template <class Keys>
   void list_keys(Keys& key) {
@@ -63,6 +64,9 @@ struct LocalSettings {
     key("secret_key_file", secret_key_file, "secret key of this node; required with public keys")
         .file();
     key("bind", bind, "where this node listens, if neighbors use another address (NAT)").optional();
+    key("web", web, "where the live page and /metrics are served, as 127.0.0.1:8080").optional();
+    key("web_token_file", web_token_file, "password of the live page; required beyond loopback")
+        .file();
   }
 };
 
@@ -108,7 +112,7 @@ struct Config {
   // By full key, such as "shared.algorithm.kind". Keys without a value are absent.
   std::map<std::string, ConfigValue> values;
   ConfigSources sources;  // with the text of the file; they give this configuration again
-  std::vector<std::string> warnings;  // about old names
+  std::vector<std::string> warnings;  // about old names and graph files
 };
 
 // The environment variables of this process that name a key.

@@ -16,6 +16,7 @@
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
 #include "node/participant/address_watch.h"
+#include "node/participant/node_control.h"
 #include "node/participant/node_log.h"
 #include "node/participant/node_report.h"
 #include "node/participant/participant.h"
@@ -46,7 +47,8 @@ struct Run {  // the parts of a running node
   Run(const Config& config, Experiment& experiment, const LiveNodeOptions& options,
       const NodeFolder& folder, spdlog::logger& log, const Resumption& resumption,
       const std::optional<KeyBook>& keys, const std::optional<KeyBook>& signers)
-      : state(experiment.graph),
+      : control(config, options.id, folder.path(), options.signal, log),
+        state(experiment.graph),
         transport(options.meet.empty()        ? listen_address(config, options.id)
                   : config.local.bind.empty() ? any_address()
                                               : config.local.bind,
@@ -76,7 +78,7 @@ struct Run {  // the parts of a running node
         then(start);
       };
     if (keys) p.mask_secret = make_key_pair().secret_key;
-    p.signal = options.signal;
+    control.attach(p, state, network, driver);
     p.store_events = [&folder](std::string_view events) { folder.append_events(events); };
     participant.emplace(std::move(p), state, network, driver, transport, pool);
   }
@@ -86,6 +88,7 @@ struct Run {  // the parts of a running node
     return network.drops();
   }
 
+  NodeControl control;
   Pool pool;  // must outlive the transport, because frames refer to its buffers
   ClusterState state;
   ZmqTransport transport;
@@ -134,6 +137,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         if (knows_no_value) now.progress.objective = kUnknown;
         log_mixing(now.mismatches, now.estimate);
         report.update(now);
+        run.control.report(now);
         if (program) program->on_report(now);
       },
       [&](Context<Real>& context, const ParticipantResult& now) {
@@ -256,7 +260,7 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
     return {code, result.reason};
   } catch (const std::exception& error) {
     const ExitCode code = exit_code_of(error);
-    if (const int signal = options.signal(); code == ExitCode::lost && signal != 0)
+    if (const int signal = run.control.signal(); code == ExitCode::lost && signal != 0)
       return fail(signal_exit_code(signal), error.what());
     return fail(exit_code(code), error.what());
   }

@@ -55,10 +55,10 @@ void check_body(Bytes bytes, Decode decode) {
 }
 
 void check_beat(Bytes bytes) {
-  BeatBody body;
-  body.keys = decode_keys_of_beat(bytes).value_or(0);
-  const std::string text = encode(body);
-  if (decode_keys_of_beat(std::as_bytes(std::span(text))).value_or(0) != body.keys) std::abort();
+  const auto body = decode_beat(bytes);
+  if (!body) return;
+  const std::string text = encode(*body);
+  if (encode(decode_beat(std::as_bytes(std::span(text))).value()) != text) std::abort();
 }
 
 void check_piggyback(Bytes bytes) {

@@ -133,6 +133,14 @@ class NumPy(unittest.TestCase):
             # Each death and each return may interrupt one mix, which then counts at the others.
             self.assertLessEqual(abs(result["steps"] - result["calls"]), 3)
 
+    def test_a_program_serves_the_page_and_ends_on_starling_stop(self):
+        run = Programs(self, "train", **{"local.web": "127.0.0.1:0", "local.grace": 30.0}).start()
+        run.until_told(0, "a mix", lambda line: "calls" in line)
+        for command, said in (("status", "running.*http://127.0.0.1:"), ("stop", "stopped")):
+            words = [programs() / "starling", command, run.folder / "run/node-0", "--timeout=200"]
+            self.assertRegex(subprocess.check_output(words, text=True), said)
+        self.assertEqual({result["end"] for result in run.finish()}, {"Ended"})
+
     def test_a_node_keeps_its_figures_after_an_exception(self):
         folder = scratch(self)
         (folder / "run.toml").write_text("shared.topology.nodes = 1\n", "utf-8")

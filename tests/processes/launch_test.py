@@ -14,6 +14,7 @@ import unittest
 
 from harness import DATA, ROOT, Process, TcpAddresses, end, heart, programs, scratch, skip, toml
 from harness import until
+from launcher.hosts import Host
 
 HOSTS = 2  # 127.0.0.1 and 127.0.0.2 are different hosts for ssh
 
@@ -92,7 +93,7 @@ class Launched(unittest.TestCase):
         return text
 
     def test_the_run_continues_without_the_launcher_and_attach_merges_the_results(self):
-        process = self.start(heart(HOSTS))
+        process = self.start(heart(HOSTS, **{"local.web": "127.0.0.1:0"}))  # needs its module
         metrics = f"starling-runs/*/node-{HOSTS - 1}/run/node-*/metrics.jsonl"
 
         def size() -> int:
@@ -121,6 +122,19 @@ class Launched(unittest.TestCase):
         self.assertIn("/none.csv", text)
         self.assertNotIn("127.0.0.1: ", text)
         self.assertFalse(self.out.exists())
+
+
+class LoginShells(unittest.TestCase):
+    def test_every_login_shell_runs_the_same_script(self):
+        folder = scratch(self) / "it's 100%s! \\\\n \"$HOME\" `x` \u00e4"
+        folder.mkdir()
+        for shell in ("sh", "bash", "tcsh"):
+            with self.subTest(shell):
+                if not shutil.which(shell):
+                    skip(f"there is no {shell} here")
+                host = Host(0, "-c", str(folder), ssh=shell)  # sshd runs SHELL -c COMMAND
+                printed = host.run("pwd\n[ ! -f none ] && echo 'a!b'\ncat", b"input")
+                self.assertEqual(printed.decode("utf-8"), f"{folder}\na!b\ninput")
 
 
 if __name__ == "__main__":

@@ -57,6 +57,7 @@ class Packages(unittest.TestCase):
 
     def run_cluster(self, prefix: pathlib.Path) -> None:
         words = ["--config", prefix / "share/starling/configs/quickstart.toml", "--nodes", 3]
+        words += ["--set", "local.web=127.0.0.1:0"]  # the nodes must find their module
         text = output_of(prefix / "bin/starling", "run", *words, "--json", folder=scratch(self))
         self.assertEqual(json.loads(text)["status"], "converged")
 
@@ -78,7 +79,8 @@ class Packages(unittest.TestCase):
 
     def test_the_archive_runs_a_cluster_and_has_every_library_but_the_c_library(self):
         self.run_cluster(self.unpacked)
-        for program in (*self.unpacked.glob("bin/*"), self.unpacked / "lib/libstarling.so.0"):
+        for program in (*self.unpacked.glob("bin/*"), self.unpacked / "lib/libstarling.so.0",
+                        self.unpacked / "lib/libstarling_web.so"):
             for name, path in re.findall(r"(\S+) => (\S+)", output_of("ldd", program)):
                 if not re.match(r"lib(c|m|dl|rt|pthread|resolv)\.so", name):
                     self.assertTrue(path.startswith(str(self.unpacked)), f"{program}: {path}")

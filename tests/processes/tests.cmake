@@ -75,7 +75,10 @@ starling_process_test(contraction_matrix contraction_test.py SLOW ARGUMENTS --ma
 starling_process_test(meet meet_test.py)
 starling_process_test(launch launch_test.py)
 starling_process_test(slurm slurm_test.py SLOW)
-starling_process_test(deploy deploy_test.py)
+starling_process_test(deploy deploy_test.py NUMPY)
+starling_process_test(graph_files graph_files_test.py NUMPY)
+starling_process_test(status status_test.py)
+starling_process_test(web web_test.py NUMPY)
 if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load such a library
   starling_process_test(embedding embedding_test.py)
   starling_process_test(minimize minimize_test.py NUMPY)

@@ -32,6 +32,14 @@ def node_command(given: argparse.Namespace, node: int, config: pathlib.Path) -> 
     return command + (given.partition.options(node) if given.partition else [])
 
 
+def web_options(config: dict, node: int) -> list[str]:
+    """The nodes share this machine, so node i serves its page i ports above local.web."""
+    host, colon, port = config.get("local", {}).get("web", "").rpartition(":")
+    if not port.isdecimal() or int(port) == 0:
+        return []
+    return ["--set", f"local.web={host}{colon}{int(port) + node}"]
+
+
 def cpu_options(config: dict, node: int, nodes: int, cpus: list[int]) -> list[str]:
     """Keeps each node on one CPU if the nodes fill all CPUs evenly.
 
@@ -67,7 +75,7 @@ def run_nodes(
         def start(node: int, kill_at: int | None = None) -> None:
             own_config = proxy.config_of(node) if proxy else config
             command = node_command(given, node, own_config) + keys.options(node)
-            command += cpu_options(settings, node, nodes, cpus)
+            command += cpu_options(settings, node, nodes, cpus) + web_options(settings, node)
             command += ["--kill-at", str(kill_at)] if kill_at is not None else []
             running.start(node, command, kill_at)
 

@@ -29,6 +29,7 @@ from launcher.results import size
 
 NAME = command_name("tools/launch")
 RECORD = "launch.json"  # in the run folder: where the nodes are, for --attach
+WEB_MODULE = "lib/libstarling_web.so"
 SYSTEM = re.compile(r"(libc|libm|libdl|librt|libpthread|libresolv|ld-linux[\w-]*)\.so")
 
 # `start` also serves to start this node again. The shell around the node writes its exit code.
@@ -124,7 +125,11 @@ def shared_files(text: str) -> dict[str, pathlib.Path]:
 def package(program: pathlib.Path, text: str) -> bytes:
     """An archive of what every host needs: program, libraries, configuration and shared files."""
     files = {"starling-node": program, **shared_files(text)}
-    for name, path in re.findall(r"^\s*(\S+) => (/\S+)", output_of(["ldd", program]), re.MULTILINE):
+    needed = output_of(["ldd", program])
+    if run_folder.parse_config(text).get("local", {}).get("web"):
+        files[WEB_MODULE] = program.resolve().parents[1] / WEB_MODULE
+        needed += output_of(["ldd", files[WEB_MODULE]])
+    for name, path in re.findall(r"^\s*(\S+) => (/\S+)", needed, re.MULTILINE):
         if not SYSTEM.match(name):
             files[f"lib/{name}"] = pathlib.Path(path)
     for name, path in files.items():

@@ -29,6 +29,8 @@ constexpr Subcommand kSubcommands[] = {
     {"compare", STARLING_SCRIPTS "compare", "", "draw the curves of several algorithms and graphs"},
     {"collect", STARLING_SCRIPTS "collect", "", "merge the run folders of several hosts"},
     {"node", "starling-node", "", "run one node; start one on each host"},
+    {"status", "starling-control", "status", "show what the nodes of a run are doing"},
+    {"stop", "starling-control", "stop", "stop a run, or let one node leave it"},
     {"check", "starling-node", "--check", "check a configuration and the connections to neighbors"},
     {"keygen", "starling-topology", "keys", "make a key pair for each node"},
     {"graph", "starling-topology", "", "generate, inspect, convert and draw graphs; plan a run"},

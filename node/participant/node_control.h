@@ -1,0 +1,47 @@
+#pragma once
+
+#include <spdlog/fwd.h>
+
+#include <atomic>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "node/participant/address_watch.h"
+#include "node/participant/status_board.h"
+#include "node/status/control_files.h"
+#include "node/status/web_page.h"
+
+namespace starling::participant {
+
+// What an operator sees of a live node: `starling status`, `starling stop` and local.web.
+class NodeControl {
+ public:
+  // signal    of the process or the program, as ParticipantOptions::signal
+  // Errors    ConfigError for local.web; RunError if the folder cannot be written.
+  NodeControl(const Config& config, NodeId id, const std::string& node_folder,
+              std::function<int()> signal, spdlog::logger& log);
+  ~NodeControl();
+
+  // Adds the hooks that feed the board. This object must outlive the participant and the network.
+  void attach(ParticipantOptions& options, const ClusterState& state, Network& network,
+              NetworkDriver& driver);
+  void report(const ParticipantReport& report) { board_.report(report); }
+  // That signal, or else the one that `starling stop` stands for. Only for the thread of the node.
+  int signal();
+
+ private:
+  NodeStatus snapshot() const;
+  void take_requests();
+
+  std::function<int()> signal_;
+  spdlog::logger& log_;
+  ControlFiles files_;
+  StatusBoard board_;
+  std::atomic<int> requested_{0};
+  std::atomic<bool> signaled_{false};
+  std::optional<WebPage> page_;
+  std::optional<Regularly> watch_;
+};
+
+}  // namespace starling::participant

@@ -1,0 +1,70 @@
+#include "node/status/node_status.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+namespace starling::status {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+Json figures_json(const RunFigures& figures) {
+  const auto known = [](std::optional<double> value) { return value ? Json(*value) : Json(); };
+  return {{"step", figures.step},
+          {"objective", known(figures.objective)},
+          {"consensus_error", known(figures.consensus_error)},
+          {"gradient_bound", known(figures.gradient_bound)},
+          {"contraction_measured", known(figures.contraction_measured)},
+          {"contraction_promised", known(figures.contraction_promised)}};
+}
+
+}  // namespace
+
+std::vector<NodeId> NodeStatus::missing() const {
+  std::vector<NodeId> result;
+  for (NodeId i = 0; i < nodes; ++i)
+    if (!std::binary_search(members.begin(), members.end(), i)) result.push_back(i);
+  return result;
+}
+
+Json status_json(const NodeStatus& status) {
+  constexpr const char* kPhases[] = {"starting", "running", "waiting"};
+  Json json{{"version", kStatusVersion},
+            {"id", status.id},
+            {"name", status.name},
+            {"phase", kPhases[static_cast<int>(status.phase)]},
+            {"stopping", status.stopping},
+            {"seconds", status.seconds},
+            {"algorithm", status.algorithm},
+            {"web", status.web},
+            {"nodes", status.nodes},
+            {"members", status.members},
+            {"missing_nodes", status.missing()},
+            {"views", status.views}};
+  json.update(figures_json(status.figures));
+  for (const char* list : {"links", "waits", "events", "edges", "history"})
+    json[list] = Json::array();
+  for (const LinkStatus& link : status.links)
+    json["links"].push_back({{"peer", link.peer},
+                             {"connected", link.connected},
+                             {"sent_bytes", link.sent_bytes},
+                             {"received_bytes", link.received_bytes},
+                             {"sent_bytes_per_s", link.sent_bytes_per_s},
+                             {"received_bytes_per_s", link.received_bytes_per_s},
+                             {"last_error", link.last_error}});
+  for (const NodeWait& wait : status.waits)
+    json["waits"].push_back(
+        {{"node", wait.node}, {"for", wait.awaited}, {"seconds", wait.seconds}});
+  for (const auto& event : status.events)
+    json["events"].push_back({{"seconds", event.seconds}, {"text", event.text}});
+  for (const auto& edge : status.edges)
+    json["edges"].push_back({edge.ends.u, edge.ends.v, edge.up});
+  for (const RunFigures& figures : status.history) json["history"].push_back(figures_json(figures));
+  return json;
+}
+
+std::string json_line(const Json& json) {
+  return json.dump(-1, ' ', false, Json::error_handler_t::replace) + "\n";
+}
+
+}  // namespace starling::status

@@ -1,0 +1,73 @@
+#pragma once
+
+#include <cstdint>
+#include <nlohmann/json_fwd.hpp>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "topology/graph.h"
+
+namespace starling::status {
+
+inline constexpr int kStatusVersion = 1;  // of the JSON; new fields do not change it
+
+// The figures of the whole run at one step. Nothing: not measured.
+struct RunFigures {
+  std::uint64_t step = 0;
+  std::optional<double> objective, consensus_error, gradient_bound;
+  std::optional<double> contraction_measured, contraction_promised;
+};
+
+// A node waits for the vector of another one, or for its presence.
+struct NodeWait {
+  NodeId node = 0, awaited = 0;
+  double seconds = 0;
+};
+
+// The link from this node to a neighbor. Bytes count the frames with vectors.
+struct LinkStatus {
+  NodeId peer = 0;
+  bool connected = false;
+  std::uint64_t sent_bytes = 0, received_bytes = 0;
+  double sent_bytes_per_s = 0, received_bytes_per_s = 0;
+  std::string last_error;
+};
+
+// What one node knows about its run. It owns all values, so any thread may keep a copy.
+struct NodeStatus {
+  enum class Phase { starting, running, waiting };
+  struct GraphEdge {
+    Edge ends;
+    bool up = false;
+  };
+  struct LogLine {
+    double seconds = 0;  // since the start of this node
+    std::string text;
+  };
+  std::string name, algorithm, web;
+  NodeId id = 0, nodes = 0;
+  Phase phase = Phase::starting;
+  bool stopping = false;
+  double seconds = 0;
+  std::uint64_t views = 0;      // that this node has started
+  std::vector<NodeId> members;  // ascending: the nodes that this one can reach
+  std::vector<GraphEdge> edges;
+  std::vector<LinkStatus> links;
+  std::vector<NodeWait> waits;  // of this node and its neighbors
+  RunFigures figures;
+  std::vector<RunFigures> history;
+  std::vector<LogLine> events;  // the latest ones
+
+  std::vector<NodeId> missing() const;
+};
+
+// The fields are described in docs/status.md.
+nlohmann::ordered_json status_json(const NodeStatus& status);
+// One line. Bytes that are not UTF-8 are replaced.
+std::string json_line(const nlohmann::ordered_json& json);
+
+// The text format of Prometheus, version 0.0.4.
+std::string prometheus_text(const NodeStatus& status);
+
+}  // namespace starling::status

@@ -1,0 +1,89 @@
+#include "tools/status/status_text.h"
+
+#include <algorithm>
+#include <sstream>
+
+#include "node/cli/error.h"
+
+namespace starling::tools {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+// Other nodes write some of these texts, which must not control the terminal.
+std::string text_of(const Json& value) {
+  std::string text = value.get<std::string>();
+  std::ranges::replace_if(
+      text, [](unsigned char c) { return c < ' ' || c == 0x7F; }, ' ');
+  return text;
+}
+
+std::string speed_text(double bytes_per_s) {
+  constexpr const char* kUnits[] = {" B/s", " kB/s", " MB/s", " GB/s"};
+  int unit = 0;
+  for (; bytes_per_s >= 999.5 && unit < 3; ++unit) bytes_per_s /= 1000;
+  std::ostringstream out;
+  out.precision(3);
+  out << bytes_per_s << kUnits[unit];
+  return out.str();
+}
+
+void print_progress(std::ostream& out, const Json& state) {
+  out << (state.at("stopping") == true ? "stopping" : text_of(state.at("phase"))) << " at step "
+      << state.at("step") << ", " << state.at("members").size() << " of " << state.at("nodes")
+      << " nodes";
+  if (const Json& objective = state.at("objective"); !objective.is_null())
+    out << ", objective " << objective.get<double>();
+  const char* before =
+      state.at("missing_nodes").size() == 1 ? "; without node " : "; without nodes ";
+  for (const Json& node : state.at("missing_nodes")) out << std::exchange(before, ", ") << node;
+  for (const Json& wait : state.at("waits"))
+    if (state.at("phase") == "running" && wait.at("node") == state.at("id"))
+      out << "; waits for node " << wait.at("for") << " (" << wait.at("seconds").get<long>()
+          << " s)";
+  if (const std::string page = text_of(state.at("web")); !page.empty()) out << "; " << page;
+}
+
+void print_details(std::ostream& out, const Json& state) {
+  for (const Json& link : state.at("links")) {
+    out << "\n  link to node " << link.at("peer") << ": ";
+    const std::string error = text_of(link.at("last_error"));
+    if (link.at("connected") == true)
+      out << "sending " << speed_text(link.at("sent_bytes_per_s")) << ", receiving "
+          << speed_text(link.at("received_bytes_per_s"));
+    else
+      out << "down" << (error.empty() ? "" : " (" + error + ")");
+  }
+  const Json& events = state.at("events");
+  for (auto k = events.size() - std::min<std::size_t>(events.size(), 5); k < events.size(); ++k)
+    out << "\n  " << state.at("seconds").get<long>() - events[k].at("seconds").get<long>()
+        << " s ago: " << text_of(events[k].at("text"));
+}
+
+}  // namespace
+
+std::string status_text(const NodeClient& node, bool details) {
+  const Json &state = node.state, &phase = state.at("phase");
+  std::ostringstream out;
+  out << "node " << node.id << ": ";
+  if (phase == "ended") {
+    const std::string reason = text_of(state.value("reason", ""));
+    if (reason.empty())
+      out << "ended at step " << state.value("step", Json()) << ": " << text_of(state.at("status"));
+    else
+      out << "ended: " << reason;
+  } else if (phase == "dead") {
+    out << "not running, and without a result; see " << printable(node.files.folder())
+        << "/log.txt";
+  } else if (phase == "silent") {
+    out << "no answer; its process may be suspended, or its host down";
+  } else if (phase == "stopping") {
+    out << "has taken the request, but has not ended yet";
+  } else {
+    print_progress(out, state);
+    if (details) print_details(out, state);
+  }
+  return out.str() + "\n";
+}
+
+}  // namespace starling::tools

@@ -1,0 +1,12 @@
+#pragma once
+
+#include <string>
+
+#include "tools/status/node_client.h"
+
+namespace starling::tools {
+
+// The state of a node for a terminal: one line, and with `details` its links and latest events.
+std::string status_text(const NodeClient& node, bool details);
+
+}  // namespace starling::tools
