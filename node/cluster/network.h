@@ -1,6 +1,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -54,8 +55,9 @@ struct NetworkOptions {
   std::size_t part_bytes = 128 * 1024;           // of x in one frame to a guest
   std::uint64_t seed = 1;                        // of the random part of redial pauses
   std::string secret;  // all nodes of the cluster know it; empty: none is necessary
-  // Of the address book; nothing: the cluster state is not signed.
+  // Nothing: the cluster state is not signed.
   std::optional<KeyBook> keys;
+  bool keys_arrive_late = false;  // from a meeting folder: an entry can be faster than its key
 };
 
 // A new address book for a running network. The nodes stay the same.
@@ -63,7 +65,7 @@ struct AddressUpdate {
   std::vector<std::string> endpoints;
   std::optional<std::map<std::string, std::string>> shared;  // nothing: as before
   std::optional<KeyBook> keys;
-  bool signs = false;  // whether these keys also sign the cluster state
+  std::optional<KeyBook> signers = {};  // the keys that sign the cluster state
 };
 
 // What happened since the last call of Network::take_update().
@@ -83,6 +85,15 @@ struct NetworkUpdate {
   };
   std::vector<Ask> asks;  // at most one per neighbor
   std::vector<Part> parts;
+};
+
+// One edge of this node, for its status.
+struct NeighborReport {
+  NodeId peer = 0;
+  bool connected = false;
+  std::uint64_t sent_bytes = 0, received_bytes = 0;  // in DATA frames
+  std::string last_error;
+  BeatBody beat;  // the latest one
 };
 
 // The edges of this node. The network dials, makes and resumes sessions, sends heartbeats, notices
@@ -174,7 +185,10 @@ class Network final : public TransportEvents {
   // --- figures for the report
   std::uint64_t control_bytes() const { return control_bytes_; }
   CostShares data_bytes() const;
-  DropCounts drops() const;  // also those of the transport
+  DropCounts drops() const;                              // also those of the transport
+  std::vector<NeighborReport> neighbor_reports() const;  // by ascending id
+  // poll() calls this whenever it sends heartbeats.
+  void call_at_beats(std::function<void()> observer) { at_beats_ = std::move(observer); }
 
   // TransportEvents
   void received(ConnectionId connection, ReceivedBytes head, ReceivedBytes payload) override;
@@ -198,8 +212,12 @@ class Network final : public TransportEvents {
     std::string peer_instance;
     std::uint64_t nonce = 0, peer_nonce = 0;
     std::string last_error;
-    bool other_keys = false;  // in the address book of the peer
-    std::string refusal;      // why one of the two ends refuses the other
+    bool other_keys = false;      // in the address book of the peer
+    std::uint64_t peer_keys = 0;  // their digest
+    std::string refusal;          // why one of the two ends refuses the other
+
+    BeatBody peer_beat;
+    std::uint64_t data_received = 0;  // bytes
 
     // Bytes of x that a guest has acknowledged in this session, and that were sent to it.
     std::optional<std::uint64_t> parts_acknowledged;
@@ -207,7 +225,6 @@ class Network final : public TransportEvents {
 
     LinkGauge gauge;
     Instant data_at{0};
-    bool peer_waits = false;
     SilenceDetector silence;
     bool fell_silent = false;  // the last session ended because of silence
 
@@ -306,6 +323,7 @@ class Network final : public TransportEvents {
   std::unordered_map<ConnectionId, Edge*> by_connection_;
   NetworkUpdate update_;
   BeatBody status_;
+  std::function<void()> at_beats_;
   std::optional<DoneBody> done_;
   bool abandon_ = false;
   bool refused_ = false;  // by enough neighbors to end this node

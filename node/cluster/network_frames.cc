@@ -100,6 +100,13 @@ void Network::on_ask(Edge& edge, std::uint64_t offset) {
 
 // An operator who replaces a key may forget a host.
 void Network::compare_keys(Edge& edge, std::uint64_t digest) {
+  if (options_.keys_arrive_late) {
+    if (std::exchange(edge.peer_keys, digest) == digest) return;
+    // The peer has read new keys, and has dropped what they signed before. Send it again.
+    edge.known_version = 0;
+    edge.state_due = true;
+    return count_change(edge, Admission::Change::request, "it changes its keys too often");
+  }
   const bool other = digest != signatures_.digest();
   if (std::exchange(edge.other_keys, other) == other) return;
   note("the address book of node " + std::to_string(edge.link.peer()) +
@@ -114,6 +121,7 @@ void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
                       ReceivedBytes payload) {
   edge.link.count_data_frame();
   edge.data_at = edge.silence.last_frame_at();
+  edge.data_received += head.bytes().size() + payload.bytes().size();
   if (frame.header.view != expected_view_) {
     if (verify(frame, head.bytes()) != FrameError::none)
       return end_session(edge.link.peer(), "a bad checksum");
@@ -137,7 +145,8 @@ void Network::await_welcome(Edge& edge) {
 void Network::on_state(Edge& from, StateBody body) {
   bool changed = false;
   const NodeId sender = from.link.peer();
-  if (const std::string forged = signatures_.check(body, state_); !forged.empty()) {
+  if (const std::string forged = signatures_.check(body, state_, options_.keys_arrive_late);
+      !forged.empty()) {
     const std::string what = "node " + std::to_string(sender) + " sent a forged entry";
     if (drops_[what]++ == 0) note(what + ": " + forged);
   }

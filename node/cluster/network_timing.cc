@@ -74,7 +74,7 @@ void Network::on_beat(Edge& edge, const DecodedFrame& frame) {
   if (header.flags & kFlagPong) edge.gauge.end_ping(transport_.now());
   const auto beat = frame.payload.empty() ? std::nullopt : decode_beat(frame.payload);
   if (!beat) return;
-  edge.peer_waits = beat->waiting_for.has_value();
+  edge.peer_beat = *beat;
   if (beat->motion > motion_) {
     motion_ = beat->motion;
     moved_at_ = transport_.now();
@@ -84,7 +84,7 @@ void Network::on_beat(Edge& edge, const DecodedFrame& frame) {
 
 std::pair<Instant, bool> Network::last_data_of(NodeId peer) const {
   const Edge& edge = *edge_to(peer);
-  return {edge.data_at, edge.peer_waits};
+  return {edge.data_at, edge.peer_beat.waiting_for.has_value()};
 }
 
 }  // namespace starling::cluster

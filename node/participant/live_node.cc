@@ -16,6 +16,7 @@
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
 #include "node/participant/address_watch.h"
+#include "node/participant/node_control.h"
 #include "node/participant/node_log.h"
 #include "node/participant/node_report.h"
 #include "node/participant/participant.h"
@@ -33,11 +34,11 @@ std::string random_instance() {
   return text;
 }
 
-// Keys of a meeting folder change with every start, so they cannot sign what others pass on later.
 NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
                          const std::optional<KeyBook>& keys) {
   if (options.program) network.shared[std::string(kStartValue)] = options.program->start;
-  if (options.meet.empty()) network.keys = keys;
+  network.keys = keys;
+  network.keys_arrive_late = !options.meet.empty();
   if (const char* const secret = std::getenv("STARLING_SECRET")) network.secret = secret;
   return network;
 }
@@ -45,13 +46,14 @@ NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
 struct Run {  // the parts of a running node
   Run(const Config& config, Experiment& experiment, const LiveNodeOptions& options,
       const NodeFolder& folder, spdlog::logger& log, const Resumption& resumption,
-      const std::optional<KeyBook>& keys)
-      : state(experiment.graph),
+      const std::optional<KeyBook>& keys, const std::optional<KeyBook>& signers)
+      : control(config, options.id, folder.path(), options.signal, log),
+        state(experiment.graph),
         transport(options.meet.empty()        ? listen_address(config, options.id)
                   : config.local.bind.empty() ? any_address()
                                               : config.local.bind,
                   zmq_options(config, keys)),
-        network(completed(network_options(config, options.id, random_instance()), options, keys),
+        network(completed(network_options(config, options.id, random_instance()), options, signers),
                 state, transport),
         driver(network, transport) {
     ParticipantOptions p = participant_options(config, experiment, options.id);
@@ -77,7 +79,7 @@ struct Run {  // the parts of a running node
         then(start);
       };
     if (keys) p.mask_secret = make_key_pair().secret_key;
-    p.signal = options.signal;
+    control.attach(p, state, network, driver);
     p.store_events = [&folder](std::string_view events) { folder.append_events(events); };
     participant.emplace(std::move(p), state, network, driver, transport, pool);
   }
@@ -87,6 +89,7 @@ struct Run {  // the parts of a running node
     return network.drops();
   }
 
+  NodeControl control;
   Pool pool;  // must outlive the transport, because frames refer to its buffers
   ClusterState state;
   ZmqTransport transport;
@@ -135,6 +138,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         if (knows_no_value) now.progress.objective = kUnknown;
         log_mixing(now.mismatches, now.estimate);
         report.update(now);
+        run.control.report(now);
         if (program) program->on_report(now);
       },
       [&](Context<Real>& context, const ParticipantResult& now) {
@@ -201,8 +205,9 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
   std::optional<MeetingFolder> meeting;
   if (!options.meet.empty())
     meeting.emplace(options.meet, options.id, experiment.nodes(), config.shared.security != "none");
-  Run run(config, experiment, options, folder, *log, resumption,
-          meeting ? meeting->keys({}) : key_book(config, options.id));
+  const auto keys = meeting ? meeting->keys({}) : key_book(config, options.id);
+  Run run(config, experiment, options, folder, *log, resumption, keys,
+          meeting ? meeting->signers() : keys);
   if (options.id_source != "--id") log->info("node {}, from {}", options.id, options.id_source);
   const std::string& note = run.transport.listen_note();
   const std::string& bound = run.transport.bound_endpoint();
@@ -265,7 +270,7 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
     return {code, result.reason};
   } catch (const std::exception& error) {
     const ExitCode code = exit_code_of(error);
-    if (const int signal = options.signal(); code == ExitCode::lost && signal != 0)
+    if (const int signal = run.control.signal(); code == ExitCode::lost && signal != 0)
       return fail(signal_exit_code(signal), error.what());
     return fail(exit_code(code), error.what());
   }
