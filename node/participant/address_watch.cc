@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "node/config/address_book.h"
 #include "node/discovery/keys.h"
 #include "node/participant/node_options.h"
 
@@ -13,12 +14,28 @@ void update_addresses(Network& network, const Config& before, const Config& now,
   if (!std::ranges::equal(now.nodes, before.nodes, {}, &NodeAddress::id, &NodeAddress::id) ||
       encrypted(now) != encrypted(before))
     throw ConfigError(now.file +
-                      ": a running cluster accepts new addresses and keys of its nodes, but no "
-                      "other nodes, and no start or end of encryption");
+                      ": a running cluster accepts new addresses, keys and further nodes, but no "
+                      "other nodes in their place, and no start or end of encryption");
   auto keys = key_book(now, id);
   Config changed = before;
   changed.nodes = now.nodes;
   network.update_addresses({endpoints_of(now), shared_values(changed), keys, keys});
+}
+
+void take_address_book(Network& network, const Config& before, const Config& now, std::uint32_t id,
+                       LargerCluster& larger, spdlog::logger& log) {
+  if (const std::uint32_t nodes = now.shared.topology.nodes; nodes > before.shared.topology.nodes) {
+    larger.admit(before, now, id);
+    return log.info("this node admits a cluster of {} nodes; the run grows when all members do",
+                    nodes);
+  }
+  update_addresses(network, before, now, id);
+  larger.withdraw();
+  if (listen_address(now, id) != listen_address(before, id))
+    log.warn(
+        "the address of this node has changed; it listens there after a restart, and until then it "
+        "dials its neighbors");
+  log.info("the address book was read again");
 }
 
 void meet(Network& network, MeetingFolder& folder, const Config& config, spdlog::logger& log) {

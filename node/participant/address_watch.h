@@ -10,6 +10,7 @@
 #include "node/cluster/network.h"
 #include "node/config/config.h"
 #include "node/discovery/meeting_folder.h"
+#include "node/participant/larger_cluster.h"
 
 namespace starling::participant {
 
@@ -42,6 +43,10 @@ class Regularly {
 // Uses the addresses and keys in `now`. The key pair of this node changes only at its next start.
 // Errors    ConfigError if there are other nodes, or if encryption begins or ends.
 void update_addresses(Network& network, const Config& before, const Config& now, std::uint32_t id);
+
+// After SIGHUP: admits a larger cluster, or else calls update_addresses().
+void take_address_book(Network& network, const Config& before, const Config& now, std::uint32_t id,
+                       LargerCluster& larger, spdlog::logger& log);
 
 // Looks for new files in the meeting folder.
 void meet(Network& network, MeetingFolder& folder, const Config& config, spdlog::logger& log);

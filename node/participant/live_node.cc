@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include <cstdlib>
+#include <filesystem>
 #include <limits>
 #include <random>
 
@@ -43,10 +44,19 @@ NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
   return network;
 }
 
+// What a process keeps when its cluster grows.
+struct Lasting {
+  LargerCluster larger;
+  std::shared_ptr<const Growth> grown;
+  std::optional<NodeFolder> folder;
+  std::shared_ptr<spdlog::logger> log;
+};
+
 struct Run {  // the parts of a running node
   Run(const Config& config, Experiment& experiment, const LiveNodeOptions& options,
       const NodeFolder& folder, spdlog::logger& log, const Resumption& resumption,
-      const std::optional<KeyBook>& keys, const std::optional<KeyBook>& signers)
+      const std::optional<KeyBook>& keys, const std::optional<KeyBook>& signers,
+      const Lasting& lasting)
       : control(config, options.id, folder.path(), options.signal, log),
         state(experiment.graph),
         transport(options.meet.empty()        ? listen_address(config, options.id)
@@ -57,6 +67,8 @@ struct Run {  // the parts of a running node
                 state, transport),
         driver(network, transport) {
     ParticipantOptions p = participant_options(config, experiment, options.id);
+    p.grown = lasting.grown;
+    p.admits = [&lasting] { return lasting.larger.digest(); };
     p.awaited = options.awaited;
     p.isolation = options.isolation;
     p.kill_at = options.kill_at;
@@ -172,9 +184,8 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
   return result;
 }
 
-}  // namespace
-
-NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
+// Errors    Growth
+NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& lasting) {
   const HostProgram* const program = options.program;
   pin_to_cpus(config.local.cpus);
   const Resumption resumption = pin_stored_choices(config, options.out, options.id);
@@ -189,9 +200,11 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
     release_rows(config, experiment);
   }
   if (!program) tune_malloc();
-  NodeFolder folder(options.out, options.id);
+  NodeFolder& folder =
+      lasting.folder ? *lasting.folder : lasting.folder.emplace(options.out, options.id);
   const bool on_terminal = !program && !options.progress_lines && NodeReport::on_terminal();
-  const auto log = make_log(folder, options.id, on_terminal, !program);
+  auto& log = lasting.log;
+  if (!log) log = make_log(folder, options.id, on_terminal, !program);
   for (const std::string& text : config.warnings) log->debug("{}", text);
   for (const std::string& text : resumption.warnings) log->warn("{}", text);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
@@ -207,7 +220,7 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
     meeting.emplace(options.meet, options.id, experiment.nodes(), config.shared.security != "none");
   const auto keys = meeting ? meeting->keys({}) : key_book(config, options.id);
   Run run(config, experiment, options, folder, *log, resumption, keys,
-          meeting ? meeting->signers() : keys);
+          meeting ? meeting->signers() : keys, lasting);
   if (options.id_source != "--id") log->info("node {}, from {}", options.id, options.id_source);
   const std::string& note = run.transport.listen_note();
   const std::string& bound = run.transport.bound_endpoint();
@@ -218,14 +231,8 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
   for (const std::string& text : experiment.data.notes) log->warn("{}", text);
   if (meeting) meeting->publish(run.transport.bound_endpoint());
   const auto read_addresses = [&] {
-    if (!options.reload_requested()) return;
-    const Config now = options.reload();
-    update_addresses(run.network, config, now, options.id);
-    if (listen_address(now, options.id) != listen_address(config, options.id))
-      log->warn(
-          "the address of this node has changed; it listens there after a restart, and until then "
-          "it dials its neighbors");
-    log->info("the address book was read again");
+    if (options.reload_requested())
+      take_address_book(run.network, config, options.reload(), options.id, lasting.larger, *log);
   };
   const Regularly watching([&] {
     try {
@@ -273,6 +280,28 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
     if (const int signal = run.control.signal(); code == ExitCode::lost && signal != 0)
       return fail(signal_exit_code(signal), error.what());
     return fail(exit_code(code), error.what());
+  }
+}
+
+}  // namespace
+
+NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
+  for (Lasting lasting;;) {
+    try {
+      return run_in_cluster(config, options, lasting);
+    } catch (Growth& growth) {
+      config = lasting.larger.config();
+      lasting.larger.withdraw();
+      lasting.log->info("at step {}, the cluster grows to {} nodes", growth.step,
+                        config.shared.topology.nodes);
+      if (const std::string old = lasting.folder->file("checkpoints");
+          std::filesystem::exists(old)) {
+        std::string kept = old + "-of-" + std::to_string(growth.founders) + "-nodes";
+        while (std::filesystem::exists(kept)) kept += "+";
+        std::filesystem::rename(old, kept);
+      }
+      lasting.grown = std::make_shared<const Growth>(std::move(growth));
+    }
   }
 }
 

@@ -47,10 +47,11 @@ void NodeControl::attach(ParticipantOptions& options, const ClusterState& state,
     observe();
     board_.begin_view(start);
   };
-  options.log = [this, then = options.log](const std::string& text) {
-    board_.add_event(text);
-    then(text);
-  };
+  for (auto* const write : {&options.log, &options.warn})
+    *write = [this, then = *write](const std::string& text) {
+      board_.add_event(text);
+      then(text);
+    };
   const auto lock = driver.lock();
   network.call_at_beats(observe);
 }

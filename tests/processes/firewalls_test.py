@@ -63,7 +63,8 @@ class Sites:
         write_table(self.root / "all.csv", sum(self.rows, []))
         config = self.root / "all.toml"
         config.write_text('[shared.objective]\ndata = "all.csv"\nl2 = 0.01\n', "utf-8")
-        done = run("starling-sim", "--config", config, "--out", self.root / "all")
+        done = run("starling-sim", "--config", config, "--out", self.root / "all", "--set",
+                   "shared.topology.nodes=1")
         self.case.assertEqual(done.returncode, 0, done.stderr)
         expected = oracles.read_safetensors(self.root / "all/node-0/model.safetensors")
         for i in range(len(self.rows)):
@@ -172,7 +173,7 @@ class Names(Hosts):
         sites.keygen(1)
         sites.send_lines([0])
         node = sites.start(0, before=["ip", "netns", "exec", self.names[0]])
-        sites.finish([node], 2)
+        sites.finish([node], 1)
         self.assertIn('set local.bind = "tcp://0.0.0.0:7700"', node.errors())
 
 
