@@ -4,6 +4,7 @@ import csv
 import json
 import math
 import pathlib
+import re
 import statistics
 from dataclasses import dataclass, field
 
@@ -137,6 +138,12 @@ def _add_gaps(variants: list[Variant]) -> bool:
     return known
 
 
+def _as_text(cell: str) -> str:
+    """With an apostrophe in front, if a spreadsheet would run the cell as a formula."""
+    formula = re.match(r"\s*[-=+@]", cell) and not re.fullmatch(r"[-+][\d.]+(e[-+]?\d+)?", cell)
+    return f"'{cell}" if formula else cell
+
+
 def _styles(variants: list[Variant]) -> list[dict]:
     """A color for each algorithm and a dash for everything else, if there are few combinations."""
     kinds = [variant.names.get("algorithm") for variant in variants]
@@ -220,7 +227,7 @@ class Comparison:
             writer = csv.writer(file)
             writer.writerow([*self._variants[0].names, "seed", "status", *keys])
             for variant, run in self._runs:
-                about = [*variant.names.values(), run.seed, STATUS[run.status]]
+                about = [*map(_as_text, variant.names.values()), run.seed, STATUS[run.status]]
                 writer.writerows([*about, *map(point.get, keys)] for point in run.points)
 
     def draw(self) -> dict[str, dict[str, str]]:
