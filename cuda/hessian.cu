@@ -11,11 +11,17 @@ void widen(Stream stream, const Real* from, std::size_t size, double* to) {
 template void widen(Stream, const float*, std::size_t, double*);
 template void widen(Stream, const double*, std::size_t, double*);
 
-void row_derivatives(Stream stream, RowLoss loss, const double* labels, std::size_t count,
-                     std::size_t outputs, double* scores, double* second, double* losses) {
+void row_derivatives(Stream stream, RowLoss loss, const double* labels, const double* offsets,
+                     const double* weights, std::size_t count, std::size_t outputs, double* scores,
+                     double* second, double* losses) {
   for_each_index(stream, count, [=] STARLING_HOST_DEVICE(std::size_t r) {
-    losses[r] =
-        loss_derivatives(loss, labels[r], outputs, scores + r * outputs, second + r, count).value();
+    if (offsets || weights)
+      losses[r] = weighted_derivatives(loss, labels[r], offsets ? offsets[r] : 0,
+                                       weights ? weights[r] : 1, scores + r, second + r);
+    else
+      losses[r] =
+          loss_derivatives(loss, labels[r], outputs, scores + r * outputs, second + r, count)
+              .value();
   });
 }
 

@@ -15,8 +15,10 @@ void widen(Stream stream, const Real* from, std::size_t size, double* to);
 // loss_derivatives() for each row of a block.
 //
 // Shapes    scores: count x outputs. second: pairs of outputs x count. labels, losses: count.
-void row_derivatives(Stream stream, RowLoss loss, const double* labels, std::size_t count,
-                     std::size_t outputs, double* scores, double* second, double* losses);
+//           offsets, weights: count, or null; only for one output.
+void row_derivatives(Stream stream, RowLoss loss, const double* labels, const double* offsets,
+                     const double* weights, std::size_t count, std::size_t outputs, double* scores,
+                     double* second, double* losses);
 
 // Multiplies each row by its weight.
 void weigh_rows(Stream stream, const double* rows, std::size_t count, std::size_t columns,

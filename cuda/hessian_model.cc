@@ -34,7 +34,8 @@ RowSums sums_on_device(Device& device, const RowsView<Real>& rows, RowLoss loss,
     const double* a = plain.data();
     device.multiply(kAsIs, kAsIs, outputs, m, d, x.data(), outputs, a, d, 0.0,
                     scores.reserve(m * outputs), outputs);
-    row_derivatives(stream, loss, rows.label + first, m, outputs, scores.data(),
+    row_derivatives(stream, loss, rows.label + first, rows.offset ? rows.offset + first : nullptr,
+                    rows.weight ? rows.weight + first : nullptr, m, outputs, scores.data(),
                     second.reserve(m * pairs), losses.data() + first);
     if (wanted.basis) {
       device.multiply(kAsIs, kAsIs, d, m, d, basis.data(), d, a, d, 0.0, in_basis.reserve(m * d),

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <string>
 
+#include "consensus/objectives/row_loss.h"
 #include "consensus/optimizers/update.h"
 #include "cuda/device.h"
 
@@ -23,6 +24,7 @@ template <class Real>
 struct RowsView {
   std::size_t rows, columns;
   const double* label;             // rows
+  const double *offset, *weight;   // rows, or null
   const Real* value;               // dense: row by row; sparse: the nonzeros, row by row
   const std::uint64_t* row_begin;  // rows + 1; null if dense
   const std::uint32_t* column;     // of each nonzero
@@ -69,9 +71,8 @@ void mark_slots(Stream stream, const BatchView& batch, bool present);
 // --- losses and activations (losses.cu) ---
 
 // For each row k of the batch: losses[k] = loss(scores[k]), scores[k] = share loss'(scores[k]).
-enum class LinearLoss { squared, logistic };
 template <class Real>
-void linear_losses(Stream stream, LinearLoss loss, const RowsView<Real>& a, const BatchView& batch,
+void linear_losses(Stream stream, RowLoss loss, const RowsView<Real>& a, const BatchView& batch,
                    Real share, Real* scores, double* losses);
 
 // The same for rows with several outputs z (count x classes). The first of the `count` rows is row

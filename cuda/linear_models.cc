@@ -11,7 +11,7 @@ double l2_of(const char* kind, const starling_objective_request& request) {
   return ObjectiveKeys(*find_objective(kind), request.config).number("l2", 0, 0, 1e6);
 }
 
-// Least squares, logistic regression and softmax over the rows A_B of a batch:
+// Least squares, logistic and Poisson regression and softmax over the rows A_B of a batch:
 //
 //   scores = A_B X,   slopes = loss'(scores) / m,   gradient = A_B^T slopes + l2 diag(penalty) X
 //
@@ -100,12 +100,11 @@ class LinearModel : public Model<Real> {
   Buffer<Real> gathered_, scores_, partial_, penalties_;
 };
 
-template <class Real, LinearLoss loss>
+template <class Real, RowLoss loss>
 class Regression final : public LinearModel<Real> {
  public:
   Regression(Device& device, const starling_objective_request& request, const char* kind)
-      : LinearModel<Real>(device, request, kind,
-                          loss == LinearLoss::squared ? RowLoss::squared : RowLoss::logistic, 1) {}
+      : LinearModel<Real>(device, request, kind, loss, 1) {}
 
  private:
   void losses(const BatchView& batch, Real share, Real* scores, double* found) override {
@@ -132,12 +131,17 @@ class Softmax final : public LinearModel<Real> {
 template <class Real>
 std::unique_ptr<Model<Real>> make_least_squares(Device& device,
                                                 const starling_objective_request& request) {
-  return std::make_unique<Regression<Real, LinearLoss::squared>>(device, request, "least_squares");
+  return std::make_unique<Regression<Real, RowLoss::squared>>(device, request, "least_squares");
 }
 template <class Real>
 std::unique_ptr<Model<Real>> make_logistic(Device& device,
                                            const starling_objective_request& request) {
-  return std::make_unique<Regression<Real, LinearLoss::logistic>>(device, request, "logistic");
+  return std::make_unique<Regression<Real, RowLoss::logistic>>(device, request, "logistic");
+}
+template <class Real>
+std::unique_ptr<Model<Real>> make_poisson(Device& device,
+                                          const starling_objective_request& request) {
+  return std::make_unique<Regression<Real, RowLoss::poisson>>(device, request, "poisson");
 }
 template <class Real>
 std::unique_ptr<Model<Real>> make_softmax(Device& device,
@@ -151,6 +155,8 @@ template std::unique_ptr<Model<double>> make_least_squares(Device&,
                                                            const starling_objective_request&);
 template std::unique_ptr<Model<float>> make_logistic(Device&, const starling_objective_request&);
 template std::unique_ptr<Model<double>> make_logistic(Device&, const starling_objective_request&);
+template std::unique_ptr<Model<float>> make_poisson(Device&, const starling_objective_request&);
+template std::unique_ptr<Model<double>> make_poisson(Device&, const starling_objective_request&);
 template std::unique_ptr<Model<float>> make_softmax(Device&, const starling_objective_request&);
 template std::unique_ptr<Model<double>> make_softmax(Device&, const starling_objective_request&);
 

@@ -81,6 +81,18 @@ void linear(Stream stream, const RowsView<Real>& a, const BatchView& batch, Real
   });
 }
 
+template <class Real>
+void weighted(Stream stream, RowLoss loss, const RowsView<Real>& a, const BatchView& batch,
+              Real share, Real* scores, double* losses) {
+  for_each_index(stream, batch.size, [=] STARLING_HOST_DEVICE(std::size_t k) {
+    const std::size_t row = batch.row(k);
+    double z = scores[k];
+    losses[k] = weighted_derivatives(loss, a.label[row], a.offset ? a.offset[row] : 0,
+                                     a.weight ? a.weight[row] : 1, &z, nullptr);
+    scores[k] = static_cast<Real>(z) * share;
+  });
+}
+
 // Returns log sum_c exp(z_c) - z_label. Replaces z by share (softmax(z) - e_label).
 template <class Real>
 STARLING_HOST_DEVICE double cross_entropy(const Warp& warp, std::size_t classes, std::size_t label,
@@ -125,10 +137,11 @@ void scale_slopes(Stream stream, std::size_t size, const Real* slope, Real* z) {
 }  // namespace
 
 template <class Real>
-void linear_losses(Stream stream, LinearLoss loss, const RowsView<Real>& a, const BatchView& batch,
+void linear_losses(Stream stream, RowLoss loss, const RowsView<Real>& a, const BatchView& batch,
                    Real share, Real* scores, double* losses) {
-  if (loss == LinearLoss::squared)
-    return linear<SquaredLoss>(stream, a, batch, share, scores, losses);
+  if (loss == RowLoss::poisson || a.offset || a.weight)
+    return weighted(stream, loss, a, batch, share, scores, losses);
+  if (loss == RowLoss::squared) return linear<SquaredLoss>(stream, a, batch, share, scores, losses);
   linear<LogisticLoss>(stream, a, batch, share, scores, losses);
 }
 
@@ -172,13 +185,13 @@ void activation_slopes(Stream stream, ActivationKind kind, std::size_t size, con
   }
 }
 
-#define STARLING_INSTANCES(Real)                                                                 \
-  template void linear_losses(Stream, LinearLoss, const RowsView<Real>&, const BatchView&, Real, \
-                              Real*, double*);                                                   \
-  template void class_losses(Stream, ClassLoss, const RowsView<Real>&, const BatchView&,         \
-                             std::size_t, std::size_t, std::size_t, Real, Real*, double*);       \
-  template void add_bias(Stream, ActivationKind, std::size_t, std::size_t, const Real*, Real*,   \
-                         Real*);                                                                 \
+#define STARLING_INSTANCES(Real)                                                               \
+  template void linear_losses(Stream, RowLoss, const RowsView<Real>&, const BatchView&, Real,  \
+                              Real*, double*);                                                 \
+  template void class_losses(Stream, ClassLoss, const RowsView<Real>&, const BatchView&,       \
+                             std::size_t, std::size_t, std::size_t, Real, Real*, double*);     \
+  template void add_bias(Stream, ActivationKind, std::size_t, std::size_t, const Real*, Real*, \
+                         Real*);                                                               \
   template void activation_slopes(Stream, ActivationKind, std::size_t, const Real*, Real*);
 STARLING_INSTANCES(float)
 STARLING_INSTANCES(double)

@@ -34,7 +34,7 @@ class ResidentRows {
   Device& device_;
   RowsView<Real> view_{};
   BatchView batch_{};
-  Buffer<double> label_;
+  Buffer<double> label_, offset_, weight_;
   Buffer<Real> value_, column_value_;
   Buffer<std::uint64_t> row_begin_, segment_begin_, first_segment_, batch_rows_;
   Buffer<std::uint32_t> column_, row_, slot_;
@@ -127,6 +127,8 @@ template <class Real>
 std::unique_ptr<Model<Real>> make_least_squares(Device&, const starling_objective_request&);
 template <class Real>
 std::unique_ptr<Model<Real>> make_logistic(Device&, const starling_objective_request&);
+template <class Real>
+std::unique_ptr<Model<Real>> make_poisson(Device&, const starling_objective_request&);
 template <class Real>
 std::unique_ptr<Model<Real>> make_softmax(Device&, const starling_objective_request&);
 template <class Real>

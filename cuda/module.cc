@@ -27,6 +27,7 @@ struct Kind {
 constexpr Kind kKinds[] = {
     {"least_squares", make_least_squares<float>, make_least_squares<double>},
     {"logistic", make_logistic<float>, make_logistic<double>},
+    {"poisson", make_poisson<float>, make_poisson<double>},
     {"softmax", make_softmax<float>, make_softmax<double>},
     {"mlp", make_mlp<float>, make_mlp<double>},
     {"cnn", make_cnn<float>, make_cnn<double>},

@@ -23,6 +23,8 @@ template <class Real>
 ResidentRows<Real>::ResidentRows(Device& device, const starling_data& data)
     : device_(device),
       label_(device),
+      offset_(device),
+      weight_(device),
       value_(device),
       column_value_(device),
       row_begin_(device),
@@ -38,6 +40,8 @@ ResidentRows<Real>::ResidentRows(Device& device, const starling_data& data)
   view_.rows = data.rows;
   view_.columns = data.columns;
   view_.label = label_.assign(data.label, data.rows);
+  if (data.offset) view_.offset = offset_.assign(data.offset, data.rows);
+  if (data.weight) view_.weight = weight_.assign(data.weight, data.rows);
   if (!data.column) {
     view_.value = store(value_, data.value, data.rows * data.columns);
     return;

@@ -1,4 +1,5 @@
 #include "consensus/algorithms/registry.h"
+#include "consensus/descent/final_hessian.h"
 #include "consensus/descent/line_search.h"
 #include "consensus/descent/newton_model.h"
 #include "consensus/descent/stopping_rule.h"
@@ -27,26 +28,29 @@ Program newton(Context<Real>& self) {
   Iterate here;
   here.keep_in(self.fit());
   f.use_basis(model.basis());
-  const bool quadratic = f.problem().linear && !f.problem().classifies;
+  const bool quadratic = f.problem().quadratic();
 
   if (self.fresh()) {
     here = co_await f.start(Order::hessian);
+    if (match_mean_count(f.problem(), here)) here = co_await f.at(here.x, Order::hessian);
     if (model.choose_basis(here)) here = co_await f.at(here.x, Order::hessian);
   }
   Direction p = model.direction(here);
   if (self.fresh()) stop.judge(here, p);
+  co_await invert_final_hessian(f, model, here, p, self.fit());
   x = here.x.cast<Real>();
 
   while (co_await self.next_step()) {
     const Order order = quadratic || stop.in_last_steps(here, p) ? Order::gradient : Order::hessian;
     const bool moved = co_await line_search(f, here, p, order, Acceptance::armijo);
-    if (!moved) {
+    if (moved) {
+      if (order == Order::hessian && model.choose_basis(here)) here = co_await f.at(here.x, order);
+      p = model.direction(here);
+      stop.judge(here, p);
+    } else {
       stop.give_up(here, p);
-      continue;
     }
-    if (order == Order::hessian && model.choose_basis(here)) here = co_await f.at(here.x, order);
-    p = model.direction(here);
-    stop.judge(here, p);
+    co_await invert_final_hessian(f, model, here, p, self.fit());
     x = here.x.cast<Real>();
   }
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <numbers>
 #include <optional>
 
 #include "consensus/descent/class_means.h"
@@ -23,7 +24,7 @@ constexpr Index kMostBasisColumns = 512;
 std::optional<Direction> retreat(const Problem& problem, const Iterate& here) {
   const auto bits =
       std::bit_width(static_cast<std::uint64_t>(problem.outputs));  // above log(classes)
-  if (!problem.classifies || here.value <= 2 * static_cast<double>(bits) ||
+  if (!problem.classifies || problem.row_terms || here.value <= 2 * static_cast<double>(bits) ||
       largest_entry(problem.feasible(Column::Zero(problem.dimension))) > 0)
     return std::nullopt;
   Direction direction;
@@ -143,6 +144,38 @@ Direction NewtonModel::direction(const Iterate& here) const {
     break;
   }
   return direction;
+}
+
+Findings NewtonModel::findings(const Iterate& here) const {
+  const Index d = problem_.dimension;
+  const bool in_basis = basis_.size() > 0;
+  Column hessian = here.hessian;
+  stiffen_class_means(problem_, hessian);
+  const Column scales = scales_of(packed_diagonal(hessian, d));
+  scale_packed(hessian, scales);
+  const PivotedCholesky factor(hessian, d, 0, in_basis ? kLeastPivotInBasis : kLeastPivot);
+  const Column slope = scales.cwiseProduct(in_basis ? here.basis_gradient : here.gradient);
+  Findings found;
+  found.value = here.value;
+  found.diagonal = in_basis ? diagonal_ : packed_diagonal(here.hessian, d);
+  found.decrement =
+      inner(slope, factor.solve(slope).x) - 100 * problem_.rounding(here.x, found.diagonal);
+  for (Index k = 0; k < factor.rank(); ++k)
+    found.roots.push_back(from_basis(scales.cwiseProduct(factor.inverse_root(k))));
+  for (const Column& v : factor.null_space())
+    found.flat.push_back(from_basis(scales.cwiseProduct(v)));
+  return found;
+}
+
+// Uses a power of two, because std::log may round differently on other processors.
+bool match_mean_count(const Problem& problem, Iterate& here) {
+  if (!problem.counts || !problem.intercept || !std::isfinite(here.value)) return false;
+  const Index last = problem.dimension - 1;
+  const double ratio = 1 - here.gradient[last] / here.hessian[packed_at(last, last)];
+  if (!std::isfinite(ratio) || ratio < 1e-13 || (ratio > 0.25 && ratio < 4)) return false;
+  here.x[last] += (std::ilogb(ratio) + 1) * std::numbers::ln2;
+  here.x = problem.feasible(here.x);
+  return true;
 }
 
 }  // namespace starling::descent

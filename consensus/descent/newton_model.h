@@ -21,6 +21,8 @@ class NewtonModel {
   const Column& basis() const { return basis_; }  // columns x columns, row by row; empty: none
 
   Direction direction(const Iterate& here) const;
+  // Requires  a convex, smooth problem.
+  Findings findings(const Iterate& here) const;
 
  private:
   Column scales_of(const Column& diagonal) const;
@@ -31,5 +33,9 @@ class NewtonModel {
   const Problem& problem_;
   Column basis_, diagonal_;  // of the last Hessian without the basis
 };
+
+// Moves the intercept of a Poisson model until it expects about as many events as there are. From
+// above, each step of Newton's method gains only a factor of e. Returns whether here.x has changed.
+bool match_mean_count(const Problem& problem, Iterate& here);
 
 }  // namespace starling::descent

@@ -46,6 +46,7 @@ Problem::Problem(const RunParameters& parameters, const starling_data& data, Ind
       dimension(size),
       precision(type),
       intercept(linear && data.penalty),
+      row_terms(data.offset || data.weight),
       costly_hessian(parameters.constants.size.hessian_work >= std::uint64_t{1} << 30) {
   constexpr double kFree = std::numeric_limits<double>::infinity();
   if (linear) outputs = dimension / static_cast<Index>(data.columns);

@@ -51,6 +51,7 @@ struct Problem : FitSettings {
   Index dimension, outputs = 1;
   Precision precision;
   bool intercept;           // of a linear model: its last column
+  bool row_terms;           // its rows have offsets or weights
   bool costly_hessian;      // it takes longer than a further sum between sites
   Column l1, lower, upper;  // empty for a smooth problem
 

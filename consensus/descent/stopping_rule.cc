@@ -13,6 +13,10 @@ constexpr const char* kSeparated =
     "no finite optimum: some columns separate the classes, so their coefficients would grow "
     "without limit; set shared.objective.l2 > 0";
 
+constexpr const char* kOnlyZeros =
+    "no finite optimum: some columns separate rows whose counts are all 0, so their coefficients "
+    "would grow without limit; set shared.objective.l2 > 0";
+
 std::string two_digits(double value) {
   char text[32];
   std::snprintf(text, sizeof text, "%.2g", value);
@@ -105,7 +109,8 @@ bool StoppingRule::doubts(const Iterate& here) {
 
 bool StoppingRule::may_separate() const {
   const bool bounded = !problem_.smooth() && std::isfinite(problem_.upper[0] - problem_.lower[0]);
-  return problem_.classifies && !bounded && problem_.l2 == 0 && largest_entry(problem_.l1) == 0;
+  return (problem_.classifies || problem_.counts) && !bounded && problem_.l2 == 0 &&
+         largest_entry(problem_.l1) == 0;
 }
 
 bool StoppingRule::near_optimum(const Iterate& here, const Direction& direction) const {
@@ -123,7 +128,14 @@ bool StoppingRule::in_last_steps(const Iterate& here, const Direction& direction
 void StoppingRule::converge(const Iterate& here, const Direction& direction, std::string note) {
   fit_.verdict = Fit::Verdict::converged;
   fit_.note = std::move(note);
-  if (fit_.note == kSeparated) return;  // that explains the following, too
+  const bool separated = fit_.note == kSeparated || fit_.note == kOnlyZeros;
+  if (problem_.linear) {
+    Findings findings;
+    findings.value = here.value;
+    if (separated) findings.escape = newton_ ? direction.step : here.x;
+    fit_.findings = std::make_shared<Findings>(std::move(findings));
+  }
+  if (separated) return;  // that explains the following, too
   if (direction.ill_conditioned)
     fit_.note =
         "the problem is too ill-conditioned for lbfgs, so coefficients may be far from the "
@@ -152,8 +164,10 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
   observe(here, next);
   if (may_separate()) {
     // Only further steps tell whether a linear rate lasts.
-    const bool escapes = linear_ >= kLinearSteps && next.decrement <= kSeparatedLoss;
-    if (escapes || here.value <= kSeparatedLoss) return converge(here, next, kSeparated);
+    const double unit = problem_.counts ? std::max(here.size, 1.0) : 1;
+    const bool escapes = linear_ >= kLinearSteps && next.decrement <= kSeparatedLoss * unit;
+    if (escapes || (problem_.classifies && here.value <= kSeparatedLoss))
+      return converge(here, next, problem_.counts ? kOnlyZeros : kSeparated);
     if (linear_ >= 2) return;
   }
   if (meets_gradient_norm(here, next)) return converge(here, next);

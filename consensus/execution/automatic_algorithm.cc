@@ -16,7 +16,8 @@ bool strongly_convex(const ObjectiveSettings& objective) {
   if (kind == "reference_quadratic" || kind == "reference_logistic" ||
       kind == "strongly_convex_function")
     return true;
-  return find_objective(kind)->loss_curvature > 0 && (objective.l2 > 0 || objective.intercept);
+  const ObjectiveEntry& entry = *find_objective(kind);
+  return entry.loss_curvature > 0 && !entry.counts && (objective.l2 > 0 || objective.intercept);
 }
 
 // Why accelerated algorithms do not fit to the local work and the mixes; empty: they do.

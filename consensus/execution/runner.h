@@ -31,6 +31,7 @@ struct Progress {
   double relative_error = -1;  // exact at each step; -1: no such target
   // Per mix. Measured over the last agreement rounds (-1: not yet); promised by the current plan.
   double contraction_measured = -1, contraction_promised = -1;
+  std::shared_ptr<const Findings> findings = {};  // of a linear model that converged on exact sums
 };
 
 // A mix that did not contract as promised, its cause, and what the nodes did about it.

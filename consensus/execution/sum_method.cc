@@ -103,7 +103,8 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
   parameters.mix = predict_sums(*find_algorithm(parameters.algorithm.kind), size, plans).plan;
   const ObjectiveEntry* objective = find_objective(settings.objective.kind);
   const bool linear = objective && objective->loss_curvature > 0;
-  parameters.fit = {linear, linear && objective->classifies, settings.objective.l2, settings.stop};
+  parameters.fit = {linear, linear && objective->classifies, settings.objective.l2, settings.stop,
+                    linear && objective->counts};
 }
 
 }  // namespace starling::execution

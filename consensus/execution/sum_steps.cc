@@ -51,6 +51,7 @@ void Runner<Real>::read_fit() {
   Fit& fit = context_.fit();
   progress_.step = step_;
   progress_.objective = fit.value;
+  progress_.findings = fit.findings;
   progress_.gradient_bound = fit.gradient_norm;
   progress_.consensus_error = progress_.contraction_promised = 0;
   if (!relative()) return;

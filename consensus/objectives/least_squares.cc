@@ -20,7 +20,7 @@ class LeastSquares final : public RowObjective {
                                          .summary = "linear regression, mean squared error / 2, L2",
                                          .data = DataUse::rows,
                                          .keys = "l2",
-                                         .words = "intercept",
+                                         .words = "intercept offset weights",
                                          .loss_curvature = 1,
                                          .has_hessian = true,
                                          .smooth = true};
@@ -32,6 +32,8 @@ class LeastSquares final : public RowObjective {
   std::uint64_t dimension() const override { return rows_.columns(); }
 
   double gradient_over(const Batch& batch, const double* x, double* gradient) override {
+    if (rows_.has_row_terms())
+      return weighted_gradient(rows_, RowLoss::squared, batch, l2_, x, gradient);
     const std::uint64_t d = dimension();
     const double m = static_cast<double>(batch.size);
     if (gradient) std::fill_n(gradient, d, 0.0);

@@ -43,6 +43,13 @@ class RowPass {
   double* block(std::size_t pair) { return &sums_.blocks[pair * columns_ * gram_stride(columns_)]; }
 
   void add_losses(std::uint64_t first, std::size_t count) {
+    if (rows_.has_row_terms()) {
+      for (std::size_t r = 0, row = first; r < count; ++r, ++row)
+        sums_.loss +=
+            weighted_derivatives(loss_, rows_.label(row), rows_.offset(row), rows_.weight(row),
+                                 &scores_[r], pairs_ > 0 ? &second_[r] : nullptr);
+      return;
+    }
     SplitLoss sum;
     for (std::size_t r = 0; r < count; ++r)
       sum.add(loss_derivatives(loss_, rows_.label(first + r), outputs_, &scores_[r * outputs_],
@@ -150,6 +157,19 @@ void add_penalty(const DataRows& rows, std::size_t outputs, double l2,
 }
 
 }  // namespace
+
+double weighted_gradient(const DataRows& rows, RowLoss loss, const Batch& batch, double l2,
+                         const double* x, double* gradient) {
+  const auto m = static_cast<double>(batch.size);
+  if (gradient) std::fill_n(gradient, rows.columns(), 0.0);
+  double sum = 0;
+  rows.through(batch, x, gradient, [&](std::uint64_t row, double z) {
+    sum += weighted_derivatives(loss, rows.label(row), rows.offset(row), rows.weight(row), &z,
+                                nullptr);
+    return z / m;
+  });
+  return sum / m + rows.regularize(l2, 1, x, gradient);
+}
 
 RowSums::RowSums(std::size_t columns, std::size_t outputs, bool second_order)
     : gradient(columns * outputs),

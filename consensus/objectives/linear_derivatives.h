@@ -20,6 +20,11 @@ namespace starling::objectives {
 void linear_derivatives(const DataRows& rows, RowLoss loss, double l2, unsigned threads,
                         const starling_derivatives& wanted);
 
+// Value and gradient over a batch, for one output and rows that may have offsets and weights.
+// `gradient` may be null.
+double weighted_gradient(const DataRows& rows, RowLoss loss, const Batch& batch, double l2,
+                         const double* x, double* gradient);
+
 // The sums over the rows, before the division by m and without the penalty.
 struct RowSums {
   RowSums(std::size_t columns, std::size_t outputs, bool second_order);

@@ -17,7 +17,7 @@ class Logistic final : public RowObjective {
                                          .data = DataUse::rows,
                                          .classifies = true,
                                          .keys = "l2",
-                                         .words = "intercept",
+                                         .words = "intercept offset weights event",
                                          .loss_curvature = 0.25,
                                          .has_hessian = true,
                                          .smooth = true};
@@ -35,6 +35,8 @@ class Logistic final : public RowObjective {
 
   std::uint64_t dimension() const override { return rows_.columns(); }
   double gradient_over(const Batch& batch, const double* x, double* gradient) override {
+    if (rows_.has_row_terms())
+      return weighted_gradient(rows_, RowLoss::logistic, batch, l2_, x, gradient);
     return logistic_gradient(rows_, batch, l2_, x, gradient);
   }
   void derivatives(const starling_derivatives& wanted) override {
@@ -50,7 +52,7 @@ class Logistic final : public RowObjective {
     const DataRows rows = rows_to_predict(data);
     std::uint64_t correct = 0;
     for (std::uint64_t row = 0; row < rows.count(); ++row)
-      correct += (rows.dot(row, x) > 0 ? 1.0 : 0.0) == rows.label(row);
+      correct += (rows.dot(row, x) + rows.offset(row) > 0 ? 1.0 : 0.0) == rows.label(row);
     return correct;
   }
 };

@@ -110,6 +110,7 @@ struct ObjectiveEntry {
   double loss_curvature = 0;
   bool has_hessian = false;
   bool smooth = false;  // a fixed function with a continuous gradient, as a line search needs it
+  bool counts = false;  // labels are counts; loss_curvature is then a typical value, not a bound
 };
 // The built-in objectives (registry.cc).
 std::span<const ObjectiveEntry> all_objectives();
@@ -119,6 +120,6 @@ const ObjectiveEntry* find_objective(std::string_view name);
 // The keys of [shared.objective] that every objective accepts.
 inline constexpr std::string_view kCommonObjectiveKeys =
     "kind data labels label columns classes features ignore header missing scale weighting "
-    "partition l1 lower upper start";
+    "partition l1 lower upper start names missing_codes categorical reference site_effects";
 
 }  // namespace starling::objectives

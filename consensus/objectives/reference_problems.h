@@ -48,7 +48,8 @@ double apply_quadratic(const std::vector<double>& spectrum, const std::vector<do
 struct ReferenceSamples {
   std::vector<double> value, label;
   starling_data view(std::uint64_t columns) const {
-    return {label.size(), columns, 2, nullptr, nullptr, value.data(), label.data(), nullptr};
+    return {label.size(), columns,      2,       nullptr, nullptr,
+            value.data(), label.data(), nullptr, nullptr, nullptr};
   }
 };
 

@@ -7,6 +7,7 @@
 #define STARLING_OBJECTIVES(OBJECTIVE) \
   OBJECTIVE(least_squares)             \
   OBJECTIVE(logistic)                  \
+  OBJECTIVE(poisson)                   \
   OBJECTIVE(softmax)                   \
   OBJECTIVE(mlp)                       \
   OBJECTIVE(cnn)                       \

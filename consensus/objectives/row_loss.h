@@ -15,7 +15,8 @@ namespace starling::objectives {
 //   logistic       log(1 + exp(-b z)),  b = 2 label - 1
 //   squared        (z - label)^2 / 2
 //   cross_entropy  log sum_c exp(z_c) - z_label
-enum class RowLoss { logistic, squared, cross_entropy };
+//   poisson        exp(z) - label - label (z - log label): half the deviance
+enum class RowLoss { logistic, squared, cross_entropy, poisson };
 
 // The pairs (c, e) of outputs with e <= c, in the order of a lower triangle's rows.
 STARLING_HOST_DEVICE inline std::size_t triangle(std::size_t size) { return size * (size + 1) / 2; }
@@ -66,12 +67,28 @@ STARLING_HOST_DEVICE inline SplitLoss loss_derivatives(RowLoss loss, double labe
     if (second) *second = 1;
     return {*z * *z / 2, 0};
   }
+  if (loss == RowLoss::poisson) {
+    const double mean = std::exp(*z), excess = label > 0 ? *z - std::log(label) : 0;
+    *z = label > 0 ? label * std::expm1(excess) : mean;
+    if (second) *second = mean;
+    return {*z - label * excess, 0};
+  }
   const double sign = 2 * label - 1, margin = sign * *z;
   const double e = std::exp(-std::fabs(margin)), likely = 1 / (1 + e);
   *z = -sign * likely *
        (e + static_cast<double>(margin < 0) * (1 - e));  // a branch would often be mispredicted
   if (second) *second = e * likely * likely;
   return {(std::fabs(margin) - margin) / 2, e};
+}
+
+// The same for a row with one output, an offset of its score and a weight.
+STARLING_HOST_DEVICE inline double weighted_derivatives(RowLoss loss, double label, double offset,
+                                                        double weight, double* z, double* second) {
+  *z += offset;
+  const double value = loss_derivatives(loss, label, 1, z, second, 1).value();
+  *z *= weight;
+  if (second) *second *= weight;
+  return weight * value;
 }
 
 }  // namespace starling::objectives

@@ -87,7 +87,8 @@ void require_classes(const DataRows& rows, std::string_view objective) {
 
 void DataRows::normal_product(const double* x, double* y) const {
   std::fill_n(y, columns(), 0.0);
-  through({nullptr, count()}, x, y, [](std::uint64_t, double product) { return product; });
+  through({nullptr, count()}, x, y,
+          [&](std::uint64_t row, double product) { return weight(row) * product; });
 }
 
 double DataRows::regularize(double l2, std::uint64_t outputs, const double* x,
@@ -118,7 +119,7 @@ DenseMatrix normal_matrix(const DataRows& rows) {
   DenseMatrix gram = DenseMatrix::Zero(d, d);
   for (std::uint64_t row = 0; row < rows.count(); ++row)
     rows.for_each(row, [&](std::uint64_t j, double value) {
-      rows.add(row, value, gram.data() + j * rows.columns());
+      rows.add(row, rows.weight(row) * value, gram.data() + j * rows.columns());
     });
   return gram;
 }

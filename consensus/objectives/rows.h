@@ -62,6 +62,9 @@ class DataRows {
   std::uint64_t columns() const { return data_.columns; }
   std::uint64_t classes() const { return data_.classes; }
   double label(std::uint64_t row) const { return data_.label[row]; }
+  double offset(std::uint64_t row) const { return data_.offset ? data_.offset[row] : 0; }
+  double weight(std::uint64_t row) const { return data_.weight ? data_.weight[row] : 1; }
+  bool has_row_terms() const { return data_.offset || data_.weight; }
 
   bool sparse() const { return data_.column != nullptr; }
   std::uint64_t stored() const { return stored_values(data_); }
@@ -117,7 +120,7 @@ class DataRows {
     for (std::uint64_t k = begin; k < end; ++k)
       if (data_.value[k] != 0) visit(dense ? k - begin : data_.column[k], data_.value[k]);
   }
-  // y = A^T (A x)
+  // y = A^T (A x). Here and below, A^T A includes the weights of the rows.
   void normal_product(const double* x, double* y) const;
 
   // The factor of l2 for a column: 0 for the intercept, 1 without a list of penalties.

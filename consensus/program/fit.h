@@ -5,6 +5,7 @@
 #include <functional>
 #include <limits>
 #include <map>
+#include <memory>
 #include <span>
 #include <string>
 #include <vector>
@@ -12,6 +13,17 @@
 #include "consensus/program/snapshot.h"
 
 namespace starling::program {
+
+// What the sums say about a linear model whose fit has converged. Vectors are directions in x.
+struct Findings {
+  double value = 0;        // of f, without the l1 term
+  double decrement = 0;    // that a further step promises, beyond rounding
+  Eigen::VectorXd escape;  // along which f falls forever; empty: the optimum is finite
+  // Only after Newton's method without a penalty. The sum of r r^T over `roots` inverts the
+  // Hessian, except along `flat`, where f does not curve.
+  std::vector<Eigen::VectorXd> roots, flat;
+  Eigen::VectorXd diagonal;  // of the Hessian, roughly
+};
 
 // What an algorithm on exact sums shares with its executor. All nodes hold the same values.
 class Fit {
@@ -22,6 +34,7 @@ class Fit {
   double value = std::numeric_limits<double>::quiet_NaN();  // of the global objective at x
   double gradient_norm = -1;
   std::uint64_t sums = 0;  // in this view
+  std::shared_ptr<const Findings> findings;
 
   // Makes a variable of the program part of every snapshot, in double whatever the precision of
   // the run. After restore(), the variable first receives its saved value.

@@ -68,9 +68,12 @@ struct AlgorithmChoice {
 // What algorithms on exact sums know about the problem.
 struct FitSettings {
   bool linear = false;      // a built-in linear model: f >= 0, and x has the shape of the columns
-  bool classifies = false;  // of a linear model; if not, its Hessian is constant
+  bool classifies = false;  // of a linear model
   double l2 = 0;
   StopSettings stop;
+  bool counts = false;  // a Poisson model
+
+  bool quadratic() const { return linear && !classifies && !counts; }
 };
 
 // Everything that all nodes of a run agree on.

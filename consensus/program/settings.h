@@ -26,6 +26,8 @@ namespace starling::program {
 //     .from(1)  .from(1, 10)  .above(0)     other limits of a number
 //     .one_of("none {algorithms}")          a list of names; {algorithms} is a registry
 //     .file()                               a path; relative paths start at the file's folder
+//     .literal()                            a text that may be written as a number, true or false
+//     .list()                               such texts with commas between them, or a TOML list
 //     .or_auto()                            "auto" is accepted and keeps the initializer
 //     .optional()                           no value unless given; keeps the initializer
 //     .own()                                only some objectives have this key
@@ -42,6 +44,8 @@ struct ObjectiveSettings {
   std::string library, options;
   std::string data, labels;
   std::string label, columns, classes, ignore, header = "auto", missing = "refuse";
+  std::string names, missing_codes, categorical, reference, event, offset, exposure, weights;
+  bool site_effects = false;
   std::string scale = "none", weighting = "samples", partition = "iid";
   std::uint64_t features = 0;  // 0: as in the data
   double l2 = 0;
@@ -61,20 +65,37 @@ struct ObjectiveSettings {
     key("options", options, "passed to the plugin verbatim").own().optional();
     key("data", data, "samples: LIBSVM, IDX, CSV or NPY, plain or gzip").file();
     key("labels", labels, "labels of an IDX or NPY file; label=COLUMN of a CSV file").file();
-    key("label", label,
-        "label column of a CSV file: its name, or its number from 1; default: last");
-    key("columns", columns, "columns to use, in this order: names separated by commas");
-    key("ignore", ignore, "columns to leave out: names or numbers, separated by commas");
-    key("classes", classes, "all classes, separated by commas; default: those in the data");
+    key("label", label, "label column of a CSV file: its name, or its number from 1; default: last")
+        .literal();
+    key("columns", columns, "columns to use, in this order: names separated by commas").list();
+    key("ignore", ignore, "columns to leave out: names or numbers, separated by commas").list();
+    key("classes", classes, "all classes, separated by commas; default: those in the data").list();
+    key("event", event, "logistic: the class whose odds are modeled, or a threshold such as > 0")
+        .own()
+        .literal();
+    key("names", names, "names of all columns of a table without a header").list();
+    key("categorical", categorical, "columns whose values are levels, even if they are numbers")
+        .list();
+    key("reference", reference,
+        "reference levels, as COLUMN=LEVEL; default: the first in sorted order")
+        .list();
+    key("site_effects", site_effects, "with local.data: add the category site; see local.site")
+        .optional();
+    key("offset", offset, "column that is added to the score of each row").own().literal();
+    key("exposure", exposure, "poisson: column whose logarithm is the offset").own().literal();
+    key("weights", weights, "column with the weight of each row").own().literal();
     key("features", features, "number of columns of a LIBSVM file; default: its largest index")
         .from(1)
         .optional();
     key("header", header, "whether the first line of a CSV file has names")
         .one_of("true false")
+        .literal()
         .or_auto();
     key("missing", missing,
         "missing values: refuse the file, drop these rows, or use the mean of the column")
         .one_of("refuse drop mean");
+    key("missing_codes", missing_codes, "more values that mean missing: CODE, or COLUMN=CODE")
+        .list();
     key("scale", scale, "scaling of the whole data set, before it is divided")
         .one_of("none standardize unit_rows max:V");
     key("weighting", weighting,

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <boost/program_options/cmdline.hpp>
 #include <boost/program_options/options_description.hpp>
 #include <boost/program_options/parsers.hpp>
@@ -159,8 +160,15 @@ std::optional<double> Arguments::real(std::string_view name, double least, doubl
   return number;
 }
 
+namespace {
+std::atomic<bool> program_started = false;
+}  // namespace
+
+bool runs_as_program() { return program_started; }
+
 int run_program(const CliProgram& program, int argc, char** argv,
                 const std::function<int(const Arguments&)>& body) {
+  program_started = true;
   const auto complain = [&](const char* what, ExitCode code) {
     std::string line = program.name + ": " + what;
     for (char& c : line)
@@ -190,13 +198,17 @@ int run_program(const CliProgram& program, int argc, char** argv,
 namespace {
 
 volatile std::sig_atomic_t caught_signal = 0;
+std::atomic<int> ending_on_signal = 0;
 
 void on_signal(int signal) {
-  if (caught_signal) _exit(signal_exit_code(signal));
+  if (caught_signal || ending_on_signal > 0) _exit(signal_exit_code(signal));
   caught_signal = signal;
 }
 
 }  // namespace
+
+EndOnSignal::EndOnSignal() { ++ending_on_signal; }
+EndOnSignal::~EndOnSignal() { --ending_on_signal; }
 
 const volatile std::sig_atomic_t* catch_signals() {
   struct sigaction action {};

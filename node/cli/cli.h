@@ -80,4 +80,16 @@ int run_program(const CliProgram& program, int argc, char** argv,
 // waiting system call. The second one ends the process.
 const volatile std::sig_atomic_t* catch_signals();
 
+// While such an object exists, the first signal already ends the process: nothing needs saving.
+class EndOnSignal {
+ public:
+  EndOnSignal();
+  ~EndOnSignal();
+  EndOnSignal(const EndOnSignal&) = delete;
+  EndOnSignal& operator=(const EndOnSignal&) = delete;
+};
+
+// Whether run_program() runs. Otherwise stderr belongs to a program that embeds Starling.
+bool runs_as_program();
+
 }  // namespace starling::cli

@@ -202,7 +202,8 @@ bool has_intercept(const ObjectiveSettings& settings) {
 }
 
 bool needs_statistics(const ObjectiveSettings& settings) {
-  return has_intercept(settings) || settings.scale == "standardize" || settings.missing == "mean";
+  return has_intercept(settings) || settings.scale == "standardize" || settings.missing == "mean" ||
+         !settings.weights.empty();
 }
 
 bool encrypted(const Config& config) {

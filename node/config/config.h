@@ -24,7 +24,8 @@ struct LocalSettings {
   double grace = 1, grace_max = 30;
   std::uint64_t link_window = 1024 * 1024;
   double start_limit = 60, hold_limit = 60;
-  std::string data, labels;
+  std::string data, labels, site;
+  std::uint64_t min_rows = 0, min_level_rows = 0;  // 0: not given
   std::string data_store, test_data, test_labels, switch_file, secret_key_file, bind;
 
   template <class Keys>
@@ -53,6 +54,13 @@ struct LocalSettings {
     key("data", data, "samples of this node only, instead of shared.objective.data; {id} is its id")
         .file();
     key("labels", labels, "labels of an IDX or NPY file in local.data").file();
+    key("site", site, "level of this node with site_effects; default: its id").literal();
+    key("min_rows", min_rows, "fewest rows of local.data with which this node takes part")
+        .from(1)
+        .optional();
+    key("min_level_rows", min_level_rows, "the same for each class and level in local.data")
+        .from(1)
+        .optional();
     key("data_store", data_store, "folder that keeps the rows on its disk instead of in memory")
         .file();
     key("test_data", test_data, "held-out test samples; the summary reports the accuracy on them")

@@ -32,7 +32,8 @@ void check_own_data(const Config& config, DataUse use) {
   if (s.mixing.robust() && needs_statistics(s.objective))
     refuse("shared.mixing.aggregator",
            "one Byzantine host could shift the common means of the columns; set "
-           "shared.objective.intercept = false, scale = \"none\" and no missing = \"mean\"");
+           "shared.objective.intercept = false, scale = \"none\" and no missing = \"mean\" or "
+           "weights");
 }
 
 void check_objective(const Config& config) {
@@ -44,6 +45,14 @@ void check_objective(const Config& config) {
     throw ConfigError(data + " is missing: " + o.kind +
                       " needs the path of a data file, or local.data if each node has its own");
   if (own) check_own_data(config, use);
+  for (const auto& [key, given] :
+       {std::pair("shared.objective.site_effects", o.site_effects),
+        std::pair("local.min_rows", config.local.min_rows > 0),
+        std::pair("local.min_level_rows", config.local.min_level_rows > 0)})
+    if (given && !own) throw ConfigError(shown(config, key) + "has no effect without local.data");
+  if (!o.offset.empty() && !o.exposure.empty())
+    throw ConfigError(shown(config, "shared.objective.exposure") +
+                      "its logarithm is the offset; remove this key or shared.objective.offset");
   if (use == DataUse::none && !o.data.empty())
     throw ConfigError(shown(config, data) + o.kind + " reads no data");
   if (o.kind == "plugin" && o.library.empty())
@@ -127,6 +136,8 @@ void check_solver(const Config& config) {
   const std::string& kind = s.objective.kind;
   require(kind == "logistic" || kind == "least_squares" || kind == "softmax",
           "shared.objective.kind", "logistic, least_squares or softmax");
+  require(s.objective.offset.empty(), "shared.objective.offset", "no offset");
+  require(s.objective.weights.empty(), "shared.objective.weights", "no weights");
   std::string algorithms;
   for (const AlgorithmEntry& entry : all_algorithms())
     if (entry.local_steps) algorithms += (algorithms.empty() ? "" : ", ") + std::string(entry.name);
@@ -166,6 +177,7 @@ void check_privacy(const Config& config) {
             means + "use false, and add a column of ones");
   refuse_if(o.scale == "standardize", "shared.objective.scale",
             means + "use \"unit_rows\" or \"max:V\"");
+  refuse_if(!o.weights.empty(), "shared.objective.weights", means + "remove this key");
   refuse_if(o.missing == "mean", "shared.objective.missing", means + "use \"drop\"");
   refuse_if(dropout != config.values.end() && std::atof(dropout->second.text.c_str()) > 0,
             "shared.objective.dropout", "a row would always lose the same units; use 0");

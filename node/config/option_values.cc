@@ -123,7 +123,7 @@ std::string expected_values(const Option& option) {
   } else if (option.type != Option::Type::text) {
     text = range_text(option);
   } else if (option.choices.empty()) {
-    text = option.path ? "a path" : "text";
+    text = option.path ? "a path" : option.takes_list ? "text or a list" : "text";
   } else {
     for (const auto word : split_words(option.choices))
       text += (text.empty() ? "" : ", ") + std::string(word);
@@ -181,8 +181,11 @@ std::optional<std::string> match(std::string_view choice, const RawEntry& entry)
 }
 
 std::string canonical_text(const Option& option, const RawEntry& entry) {
-  const std::string& value = entry.value.text;
-  if (!is_text(entry) || value.find('\0') != std::string::npos) refuse(option, entry);
+  const bool listed = entry.value.list && (option.takes_list || option.type == Option::Type::ids);
+  const bool literal = option.takes_literal && entry.value.is_plain();
+  const std::string& value = listed ? *entry.value.list : entry.value.text;
+  if (!(is_text(entry) || listed || literal) || value.find('\0') != std::string::npos)
+    refuse(option, entry);
   if (option.path) {
     const bool no_path = value.empty() || value.starts_with("label=");
     return no_path ? value : absolute_path(value, entry.folder);

@@ -68,6 +68,14 @@ Option& Option::file() {
   path = true;
   return *this;
 }
+Option& Option::literal() {
+  takes_literal = true;
+  return *this;
+}
+Option& Option::list() {
+  takes_list = true;
+  return literal();
+}
 Option& Option::or_auto() {
   automatic = true;
   standard = "auto";
@@ -118,6 +126,7 @@ std::vector<Option> option_table(Config& config, std::string_view objective_kind
     option.key = section + std::string(name);
     if (find_option(table, option.key)) return;
     option.type = type;
+    option.takes_list = option.takes_literal = type == Option::Type::text;
     option.help = "read by " + std::string(objective_kind);
     option.least = -Option::kUnlimited;
     own.push_back(std::move(option));

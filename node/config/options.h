@@ -36,13 +36,16 @@ struct Option {
   bool above_least = false;  // `least` itself is not accepted
   bool automatic = false;    // "auto" is accepted
   bool path = false;
-  bool objective_only = false;  // only for objectives that read the key
+  bool takes_literal = false, takes_list = false;  // TOML types that stand for a text
+  bool objective_only = false;                     // only for objectives that read the key
 
   // The modifiers in a list of keys (settings.h).
   Option& from(double low, double high = kUnlimited);
   Option& above(double low, double high = kUnlimited);
   Option& one_of(std::string_view names);
   Option& file();
+  Option& literal();
+  Option& list();
   Option& or_auto();
   Option& optional();
   Option& own();

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "node/cli/csv_field.h"
 #include "node/cli/error.h"
 #include "topology/text.h"
 
@@ -13,6 +14,10 @@ namespace {
 constexpr std::size_t kMaxTomlBytes = 1 << 20;
 // Limits how deep dotted keys can nest tables: the destructors of toml++ are recursive.
 constexpr std::size_t kMaxLine = 8192;
+
+bool maps_columns(const std::string& key) {
+  return key == "shared.objective.reference" || key == "shared.objective.missing_codes";
+}
 
 struct Reader {
   const std::string& name;
@@ -56,8 +61,26 @@ struct Reader {
       entry.value = {RawValue::Type::other, node.is_array()   ? "an array"
                                             : node.is_table() ? "a table"
                                                               : "a date"};
+      entry.value.list = as_list(node, where);
     }
     return entry;
+  }
+
+  // The entries of a table become KEY=VALUE.
+  std::optional<std::string> as_list(const toml::node& node, const toml::key& where) const {
+    std::string list;
+    bool plain = node.is_array() || node.is_table();
+    const auto add = [&](const std::string& prefix, const toml::node& element) {
+      plain = plain && (element.is_string() || element.is_number() || element.is_boolean());
+      if (plain)
+        list +=
+            (list.empty() ? "" : ",") + csv_field(prefix + entry("", element, where).value.text);
+    };
+    if (const auto* array = node.as_array())
+      for (const auto& element : *array) add("", element);
+    if (const auto* table = node.as_table())
+      for (const auto& [key, element] : *table) add(std::string(key.str()) + "=", element);
+    return plain ? std::optional(list) : std::nullopt;
   }
 
   void flatten(const toml::table& table, const std::string& prefix) {
@@ -67,7 +90,7 @@ struct Reader {
           prefix.empty() ? std::string(key.str()) : prefix + "." + std::string(key.str());
       if (path == "node") {
         read_nodes(node, key);
-      } else if (const auto* inner = node.as_table()) {
+      } else if (const auto* inner = node.as_table(); inner && !maps_columns(path)) {
         flatten(*inner, path);
       } else {
         flat.entries.push_back(entry(path, node, key));

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -11,10 +12,14 @@ namespace starling::config {
 // A value as its source gives it, before the key is known.
 struct RawValue {
   // untyped  from the command line or the environment: text that is read as the type of the key
-  // other    what no key accepts: a boolean, a date, an array, a table
+  // other    a boolean, a date, an array, a table
   enum class Type { untyped, text, integer, real, other };
   Type type = Type::untyped;
   std::string text;  // integers in decimal, reals in the shortest form
+  // Of an array of plain values: the fields of a CSV record.
+  std::optional<std::string> list = {};
+
+  bool is_plain() const { return type != Type::other || text == "true" || text == "false"; }
 };
 
 // One key and value of a source.

@@ -19,18 +19,14 @@ bool is_number(std::string_view name) {
   return parse_number(name, number);
 }
 
-// For the comparison of names: small letters, without outer blanks.
-std::string folded(std::string_view name) {
-  std::string result;
-  for (std::size_t k = 0; k < name.size(); ++k) {
-    const bool no_break_space = name.substr(k).starts_with("\xC2\xA0");
-    const char c = no_break_space ? ' ' : name[k];
-    k += no_break_space;
-    if (c != ' ' || !result.empty())
-      result += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-  }
-  while (result.ends_with(' ')) result.pop_back();
-  return result;
+// Of the Latin, Greek and Cyrillic letters that have two bytes in UTF-8.
+int small_letter(int code) {
+  const auto within = [&](int first, int last) { return code >= first && code <= last; };
+  if ((within(0xC0, 0xDE) && code != 0xD7) || within(0x391, 0x3A9) || within(0x410, 0x42F))
+    return code + 0x20;
+  if (within(0x100, 0x12F) || within(0x14A, 0x177)) return code | 1;
+  if (within(0x139, 0x148) || within(0x179, 0x17E)) return code + code % 2;
+  return within(0x400, 0x40F) ? code + 0x50 : code;
 }
 
 // In ascending order. Removes duplicates each time the list has doubled, so that memory depends on
@@ -55,6 +51,32 @@ std::vector<double> distinct_labels(const Array<double>& labels) {
 
 }  // namespace
 
+std::string folded(std::string_view name) {
+  constexpr int kNoBreakSpace = 0xA0;
+  std::string result;
+  for (std::size_t k = 0; k < name.size(); ++k) {
+    const char c = name[k];
+    const bool pair = (c & 0xE0) == 0xC0 && k + 1 < name.size();
+    const int code = pair ? small_letter((c & 0x1F) << 6 | (name[++k] & 0x3F)) : 0;
+    if (c == ' ' || c == '\t' || code == kNoBreakSpace) {
+      if (!result.empty() && !result.ends_with(' ')) result += ' ';
+    } else if (pair) {
+      result += {static_cast<char>(0xC0 | code >> 6), static_cast<char>(0x80 | (code & 0x3F))};
+    } else {
+      result += c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
+    }
+  }
+  if (result.ends_with(' ')) result.pop_back();
+  return result;
+}
+
+std::optional<std::size_t> find_name(const std::vector<std::string>& names, std::string_view name) {
+  auto found = std::ranges::find(names, name);
+  if (found == names.end()) found = std::ranges::find(names, folded(name), folded);
+  if (found == names.end()) return {};
+  return static_cast<std::size_t>(found - names.begin());
+}
+
 std::string class_name(double number) {
   const double size = std::abs(number);
   std::array<char, 64> buffer;
@@ -74,7 +96,7 @@ std::string class_name(std::string_view label, bool decimal_comma) {
   return to_utf8(label);
 }
 
-void sort_classes(std::vector<std::string>& names, std::string_view place) {
+void sort_classes(std::vector<std::string>& names, std::string_view place, std::string_view what) {
   std::sort(names.begin(), names.end());
   if (std::all_of(names.begin(), names.end(), is_number)) {
     const auto value = [](const std::string& name) {
@@ -90,8 +112,8 @@ void sort_classes(std::vector<std::string>& names, std::string_view place) {
   for (const std::string& name : names) {
     const auto [other, added] = seen.emplace(folded(name), name);
     if (!added)
-      throw ConfigError(std::string(place) + ": the classes " + double_quoted(other->second) +
-                        " and " + double_quoted(name) +
+      throw ConfigError(std::string(place) + ": the " + std::string(what) + " " +
+                        double_quoted(other->second) + " and " + double_quoted(name) +
                         " differ only in case or blanks: write them alike");
   }
 }
@@ -128,7 +150,8 @@ void number_classes(Dataset& data, std::string_view place) {
 void refuse_targets(const std::vector<std::string>& names, std::uint64_t rows,
                     std::string_view place) {
   constexpr std::string_view kRemedy =
-      ": for a regression, set kind = \"least_squares\"; otherwise list all classes in `classes`";
+      ": for a regression, set kind = \"least_squares\"; otherwise list all classes in `classes`, "
+      "or set a threshold with `event`";
   const auto fraction = std::find_if(names.begin(), names.end(), [](const std::string& name) {
     double number = 0;
     return parse_number(name, number) && number != std::floor(number);

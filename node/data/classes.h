@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,11 +15,18 @@ inline constexpr std::size_t kMaxClasses = 65536;
 std::string class_name(double number);
 std::string class_name(std::string_view label, bool decimal_comma = false);
 
+// For the comparison of names: small letters, and single blanks between words.
+std::string folded(std::string_view name);
+
+// The position of a name, else of one that differs only in case or blanks.
+std::optional<std::size_t> find_name(const std::vector<std::string>& names, std::string_view name);
+
 // Puts the classes into the order that all nodes use, without duplicates: numbers ascending, or by
 // bytes if one of them is a text.
 //
-// Errors  ConfigError that begins with `place`: two names differ only in case or outer blanks.
-void sort_classes(std::vector<std::string>& names, std::string_view place);
+// Errors  ConfigError that begins with `place`: two names differ only in case or blanks.
+void sort_classes(std::vector<std::string>& names, std::string_view place,
+                  std::string_view what = "classes");
 
 // Gives the labels of `data` the positions of their classes in `names`.
 //

@@ -5,8 +5,12 @@
 #include <cmath>
 #include <filesystem>
 
+#include "consensus/objectives/objective.h"
 #include "node/cli/error.h"
+#include "node/data/categories.h"
 #include "node/data/classes.h"
+#include "node/data/disclosure.h"
+#include "node/data/event.h"
 #include "node/data/loaders/records.h"
 #include "topology/text.h"
 
@@ -97,6 +101,15 @@ bool consecutive(std::span<const std::uint64_t> rows) {
 void refuse_columns(const Source& source, const TableOptions& options) {
   if (!options.label.empty() || !options.columns.empty() || !options.ignore.empty())
     source.fail("is not a table: remove the keys label, columns and ignore");
+  for (const auto& [key, absent] : {std::pair("names", options.names.empty()),
+                                    std::pair("missing_codes", options.missing_codes.empty()),
+                                    std::pair("categorical", options.categorical.empty()),
+                                    std::pair("reference", options.reference.empty()),
+                                    std::pair("site_effects", options.site.empty()),
+                                    std::pair("offset", options.offset.empty()),
+                                    std::pair("exposure", options.exposure.empty()),
+                                    std::pair("weights", options.weights.empty())})
+    if (!absent) source.fail("is not a table: remove the key " + std::string(key));
 }
 
 // LIBSVM has "index:value" behind the label, or only labels. Any other text is a table.
@@ -105,7 +118,10 @@ bool is_libsvm(std::string_view start) {
     std::string_view line = next_line(start);
     line = line.substr(0, line.find('#'));
     const bool separated = line.find_first_of(",;|") != std::string_view::npos;
-    next_word(line);  // the label
+    const auto label = next_word(line);
+    if (double number = 0; !label.empty() && !parse_number(label, number) &&
+                           start.substr(0, start.find(':')).find_first_of(",;|") != start.npos)
+      return false;  // a title, perhaps with a time of day
     const auto pair = next_word(line);
     if (separated || !pair.empty()) return !separated && pair.find(':') != std::string_view::npos;
   }
@@ -117,7 +133,8 @@ Dataset load_text(Source& source, const std::string& labels, LabelKind kind, con
   constexpr std::string_view kLabel = "label=", kByteOrderMark = "\xEF\xBB\xBF";
   char mark[kByteOrderMark.size()];  // Excel writes one
   if (source.peek().starts_with(kByteOrderMark)) source.read(mark, sizeof mark);
-  const bool one_column = trained && trained->columns - trained->intercept == 1;
+  const bool one_column =
+      trained && (trained->columns - trained->intercept == 1 || !trained->form.only_numbers());
   const bool table = !is_libsvm(source.peek()) ||
                      (one_column && source.peek().find(':') == std::string_view::npos);
   if (labels.starts_with(kLabel)) options.label = labels.substr(kLabel.size());
@@ -153,6 +170,7 @@ void arrange_classes(const std::string& file, Dataset& data, const TableOptions&
     refuse_targets(names, data.rows(), file);
   }
   sort_classes(names, file);
+  if (!options.own_rows) put_event_last(names, options);
   set_classes(data, names, file);
 }
 
@@ -164,6 +182,16 @@ TableOptions table_options(const program::ObjectiveSettings& settings) {
   options.columns = split_names("shared.objective.columns", settings.columns);
   options.ignore = split_names("shared.objective.ignore", settings.ignore);
   options.classes = split_names("shared.objective.classes", settings.classes);
+  options.names = split_names("shared.objective.names", settings.names);
+  options.missing_codes = split_names("shared.objective.missing_codes", settings.missing_codes);
+  options.categorical = split_names("shared.objective.categorical", settings.categorical);
+  options.reference = split_names("shared.objective.reference", settings.reference);
+  options.event = settings.event;
+  options.offset = settings.offset;
+  options.exposure = settings.exposure;
+  options.weights = settings.weights;
+  options.counts = find_objective(settings.kind)->counts;
+  options.all_levels = !settings.intercept && settings.scale != "standardize";
   options.features = settings.features;
   options.header = settings.header;
   options.missing = settings.missing;
@@ -178,12 +206,23 @@ Dataset load_rows(const std::string& file, const std::string& labels, LabelKind 
   if (const auto format = foreign_format(source->peek()); !binary && !format.empty())
     source->fail(format);
   if (binary && !trained) refuse_columns(*source, options);
+  const auto threshold = Threshold::of(options);
   Dataset data = binary ? load_binary(*source, labels, store)
-                        : load_text(*source, labels, kind, store, options, trained);
+                        : load_text(*source, labels, threshold ? LabelKind::values : kind, store,
+                                    options, trained);
   if (options.features > 0 && !trained) set_features(*source, data, options.features);
   if (!options.labels) data.label.clear();
+  if (threshold) threshold->classify(data);
   if (kind == LabelKind::classes && !data.label.empty())
     arrange_classes(file, data, options, trained);
+  if (trained) {
+    encode_categories(data, std::vector(data.form.variables));
+  } else if (!options.own_rows) {
+    refuse_identifiers(data, file, true);
+    TableForm form = data.form;
+    settle_levels(form, options, file);
+    encode_categories(data, form.variables);
+  }
   for (std::string& text : data.notes) text = source->name() + ": " + text;
   if (!data.description.empty()) data.description = source->name() + ": " + data.description;
   data.seal();
@@ -215,6 +254,8 @@ Dataset Dataset::subset(std::span<const std::uint64_t> chosen) const {
   for (const std::uint64_t row : chosen) {
     const std::uint64_t begin = row_begin[row], count = row_begin[row + 1] - begin;
     result.row_begin.push_back(reached += count);
+    if (!offset.empty()) result.offset.push_back(offset[row]);
+    if (!weight.empty()) result.weight.push_back(weight[row]);
     if (share) continue;
     result.value.append(value.data() + begin, count);
     if (!dense()) result.column.append(column.data() + begin, count);
@@ -229,6 +270,8 @@ void Dataset::forget_rows() {
   column.clear();
   value.clear();
   label.clear();
+  offset.clear();
+  weight.clear();
 }
 
 void Dataset::seal() {
@@ -236,19 +279,23 @@ void Dataset::seal() {
   column.seal();
   value.seal();
   label.seal();
+  offset.seal();
+  weight.seal();
 }
 
 starling_data Dataset::view() const {
   static constexpr std::uint32_t kNoColumn = 0;  // a null `column` would mean dense rows
-  static constexpr double kNoValue = 0;
+  static constexpr double kNoEntry = 0;
   starling_data result{};
   result.rows = rows();
   result.columns = columns;
   result.classes = classes;
   result.row_begin = row_begin.data();
   result.column = dense() ? nullptr : column.empty() ? &kNoColumn : column.data();
-  result.value = value.empty() ? &kNoValue : value.data();
+  result.value = value.empty() ? &kNoEntry : value.data();
   result.label = label.empty() ? nullptr : label.data();
+  result.offset = offset.empty() ? nullptr : offset.data();
+  result.weight = weight.empty() ? nullptr : weight.data();
   result.penalty = penalty.empty() ? nullptr : penalty.data();
   return result;
 }

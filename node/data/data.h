@@ -9,6 +9,7 @@
 #include "consensus/objectives/starling_objective.h"
 #include "consensus/program/settings.h"
 #include "node/data/array.h"
+#include "node/data/table_form.h"
 
 namespace starling::data {
 
@@ -18,18 +19,25 @@ struct Statistics;
 struct Dataset {
   Dataset() : Dataset(DataStore()) {}
   explicit Dataset(const DataStore& store)
-      : row_begin(store), column(store), value(store), label(store) {}
+      : row_begin(store), column(store), value(store), label(store), offset(store), weight(store) {}
 
   std::uint64_t columns = 0, classes = 0;  // classes = 0: the labels are real values, or absent
   Array<std::uint64_t> row_begin;          // rows + 1
   Array<std::uint32_t> column;             // empty: dense, row-major
   Array<double> value;
-  Array<double> label;                    // empty: no labels
-  std::vector<std::string> column_names;  // as in the file; empty: it has none
+  Array<double> label;  // empty: no labels
+  // Of each row; empty: none. Until scale_columns(), they are the last columns instead.
+  Array<double> offset, weight;
+  double mean_weight = 1;  // over all hosts; `weight` is divided by it
+  TableForm form;
+  std::vector<std::uint64_t>
+      gaps;  // of rows to predict: for each incomplete one, the rows before it
+  std::vector<std::string> column_names;  // of the terms; empty: the file has none
   std::string label_name;                 // of the label column; empty: it has none
   std::vector<std::string> class_names;   // of the classes 0, 1, ...: see node/data/classes.h
   std::string description;                // how the file was read, for a log; may be empty
   std::vector<std::string> notes;         // what the user must know: rows or columns left out, ...
+  std::vector<std::string> shared_notes;  // those that are the same on all hosts
   // A value that is not a number (NaN) is missing. fill_missing() replaces it.
   bool fills_missing = false;
   std::vector<double> fill;  // what stands for a missing value in each column; empty: not known yet
@@ -63,6 +71,12 @@ struct TableOptions {
   std::string missing = "refuse";            // "drop", "mean"
   bool labels = true;                        // false: rows to predict, whose labels do not matter
   std::uint64_t features = 0;  // for all formats: number of columns; 0: as in the file
+  std::vector<std::string> names, missing_codes, categorical, reference;  // as their keys
+  std::string event, offset, exposure, weights;
+  std::string site;         // the level of the category `site` in all rows; empty: none
+  bool counts = false;      // labels must not be negative
+  bool all_levels = false;  // the first category has no reference, and replaces an intercept
+  bool own_rows = false;    // categories keep the positions of their levels, until conform()
 };
 // Errors  ConfigError with the key: names without a comma between them.
 TableOptions table_options(const program::ObjectiveSettings& settings);
@@ -71,6 +85,7 @@ TableOptions table_options(const program::ObjectiveSettings& settings);
 //
 // labels   the label file of an IDX or NPY file; "label=COLUMN" is the same as options.label
 // Classes  the labels become 0 .. classes-1: numbers in ascending order, or texts by their bytes.
+// Text     columns become indicators (categories.h).
 // Missing  with options.missing = "mean", missing values are NaN until fill_missing().
 // Memory   at most 2^28 values, or 2^40 in a store.
 // Store    maps a plain NPY file of little-endian float64 in C order instead of copying it. Do not

@@ -3,6 +3,8 @@
 #include <string>
 
 #include "node/cli/error.h"
+#include "node/data/categories.h"
+#include "node/data/column_notes.h"
 #include "node/data/data.h"
 #include "node/data/loaders/loaders.h"
 #include "node/data/statistics.h"
@@ -107,6 +109,21 @@ bool rescale_sparse(const Dataset& from, Dataset& data) {
   return finite;
 }
 
+// Dividing by the deviation would turn rounding errors into a column like any other.
+void remove_rounding(Dataset& data, Statistics& statistics) {
+  std::vector<bool> rounded(data.columns);
+  for (std::uint64_t j = 0; j < data.columns; ++j) {
+    rounded[j] =
+        statistics.deviation[j] > 0 && is_constant(statistics.mean[j], statistics.deviation[j]);
+    if (rounded[j]) statistics.deviation[j] = 0;
+  }
+  if (std::find(rounded.begin(), rounded.end(), true) == rounded.end()) return;
+  const auto values = data.value.writable();
+  for (std::size_t k = 0; k < values.size(); ++k)
+    if (const std::uint64_t j = data.dense() ? k % data.columns : data.column[k]; rounded[j])
+      values[k] = statistics.mean[j];
+}
+
 // Scales `data` by the means and deviations of `from`, and adds its intercept.
 void rescale(const Dataset& from, Dataset& data, std::string_view rule) {
   if (from.mean.empty()) return;
@@ -131,6 +148,10 @@ void scale_rows(Dataset& data, std::string_view rule) {
     throw ConfigError(
         "scale = unit_rows: a row needs all its values; use missing = \"drop\" instead of "
         "\"mean\"");
+  if (rule == "unit_rows" && !data.form.only_numbers())
+    throw ConfigError(
+        "scale = unit_rows: not for tables with categories, offsets or weights; use none or "
+        "standardize");
   if (rule == "unit_rows") return unit_rows(data);
   if (rule != "none" && !rule.starts_with("max:"))
     throw ConfigError("scale = " + std::string(rule) +
@@ -138,15 +159,22 @@ void scale_rows(Dataset& data, std::string_view rule) {
                       did_you_mean(rule, kScaleRules));
 }
 
-void scale_columns(Dataset& data, const Statistics& statistics, std::string_view rule,
+void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_view rule,
                    bool intercept, double ridge) {
   const bool standardize = rule == "standardize", dense = data.dense();
   const double unit = divisor_of(rule);
+  split_row_terms(data, of_all_columns.mean);
+  Statistics statistics = of_all_columns;
+  if (!statistics.mean.empty()) statistics.mean.resize(data.columns);
   if (data.fills_missing) fill_missing(data, statistics);
+  const bool centers = intercept || standardize;
+  data.shared_notes = column_notes(data, centers ? statistics : Statistics());
+  data.notes.insert(data.notes.end(), data.shared_notes.begin(), data.shared_notes.end());
+  if (centers) remove_rounding(data, statistics);
   if (!intercept && !standardize && unit == 1) return;
   data.mean.assign(data.columns, 0.0);
   data.deviation.assign(data.columns, unit);
-  for (std::uint64_t j = 0; j < data.columns && (intercept || standardize); ++j) {
+  for (std::uint64_t j = 0; j < data.columns && centers; ++j) {
     const double mean = statistics.mean[j], deviation = statistics.deviation[j];
     const bool centered = dense || std::abs(mean) > deviation;
     double t = deviation;
@@ -169,7 +197,8 @@ void scale_columns(Dataset& data, const Statistics& statistics, std::string_view
 
 void scale_dataset(Dataset& data, std::string_view rule, bool intercept, double ridge) {
   scale_rows(data, rule);
-  const bool needed = intercept || rule == "standardize" || data.fills_missing;
+  const bool needed =
+      intercept || rule == "standardize" || data.fills_missing || !data.form.only_numbers();
   scale_columns(data, needed ? statistics_of(data) : Statistics(), rule, intercept, ridge);
 }
 
@@ -177,6 +206,9 @@ Dataset load_test_set(const std::string& file, const std::string& labels, const 
                       std::string_view rule, const TableOptions& options) {
   const LabelKind kind = data.class_names.empty() ? LabelKind::values : LabelKind::classes;
   Dataset test = load_rows(file, labels, kind, data.store(), options, &data);
+  if (test.form.variables.empty() && !data.form.only_numbers())
+    throw ConfigError(file + ": expected a table, as in the training");
+  split_row_terms(test, {});
   const std::uint64_t columns = data.columns - data.intercept;
   if (test.columns > columns || (test.dense() && test.columns < columns))
     throw ConfigError(file + ": has " + std::to_string(test.columns) +

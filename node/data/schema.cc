@@ -2,9 +2,13 @@
 
 #include <algorithm>
 #include <map>
+#include <numeric>
+#include <set>
 
 #include "node/cli/error.h"
+#include "node/data/categories.h"
 #include "node/data/classes.h"
+#include "node/data/event.h"
 #include "node/data/loaders/loaders.h"
 
 namespace starling::data {
@@ -19,31 +23,87 @@ std::string nodes_text(const std::vector<std::uint32_t>& nodes) {
   return text + (nodes.size() > kMost ? ", ..." : "");
 }
 
-// The first column whose name differs between two hosts. The message lists who has which name.
-[[noreturn]] void refuse_columns(std::span<const std::uint32_t> nodes,
-                                 std::span<const Profile> profiles, std::size_t column) {
-  std::map<std::string, std::vector<std::uint32_t>> by_name;
-  for (std::size_t k = 0; k < nodes.size(); ++k) {
-    const auto& names = profiles[k].columns;
-    by_name[column < names.size() ? double_quoted(names[column]) : "missing"].push_back(nodes[k]);
-  }
+// Throws unless `describe` returns the same for all hosts. The message lists who has what.
+template <class Describe>
+void require_same(std::span<const std::uint32_t> nodes, std::span<const Profile> profiles,
+                  const std::string& subject, const std::string& remedy, Describe describe) {
+  std::map<std::string, std::vector<std::uint32_t>> holders;
+  for (std::size_t k = 0; k < nodes.size(); ++k) holders[describe(profiles[k])].push_back(nodes[k]);
+  if (holders.size() == 1) return;
   std::string text;
-  for (const auto& [name, holders] : by_name)
-    text += (text.empty() ? "" : " and ") + name + " on " + nodes_text(holders);
-  auto first = profiles[0].columns;
-  bool same_names = true;
-  std::sort(first.begin(), first.end());
-  for (const Profile& profile : profiles) {
-    auto names = profile.columns;
-    std::sort(names.begin(), names.end());
-    same_names &= names == first;
+  for (const auto& [what, who] : holders)
+    text += (text.empty() ? "" : " and ") + what + " on " + nodes_text(who);
+  throw ConfigError(subject + " is " + text + remedy);
+}
+
+constexpr std::size_t kNowhere = SIZE_MAX;
+
+// For each column of `from`, its place in `to`.
+std::vector<std::size_t> places_in(const Profile& to, const Profile& from) {
+  std::vector<std::size_t> places(from.width);
+  std::iota(places.begin(), places.end(), std::size_t{0});
+  std::map<std::string_view, std::size_t> by_name;
+  for (std::size_t j = 0; j < to.columns.size(); ++j) by_name.emplace(to.columns[j], j);
+  for (std::size_t j = 0; j < from.columns.size(); ++j) {
+    const auto found = by_name.extract(from.columns[j]);
+    places[j] = found ? found.mapped() : kNowhere;
   }
-  if (!same_names)
-    throw ConfigError("columns differ: column " + std::to_string(column + 1) + " is " + text);
-  throw ConfigError("columns differ in order: column " + std::to_string(column + 1) + " is " +
-                    text + "; fix the order with shared.objective.columns = \"" +
-                    printable(profiles[0].columns[0]) + ", " + printable(profiles[0].columns[1]) +
-                    ", ...\"");
+  return places;
+}
+
+// The first named column that the other host lacks.
+std::optional<std::size_t> extra_column(const Profile& profile, const Profile& other) {
+  if (profile.columns.empty()) return {};
+  const auto places = places_in(other, profile);
+  const auto found = std::ranges::find(places, kNowhere);
+  if (found == places.end()) return {};
+  return static_cast<std::size_t>(found - places.begin());
+}
+
+// A host without this column probably has it under a name that `owner` lacks.
+[[noreturn]] void refuse_column(std::span<const std::uint32_t> nodes,
+                                std::span<const Profile> profiles, const Profile& owner,
+                                std::size_t column) {
+  const std::string& name = owner.columns[column];
+  const std::string subject = "columns differ: column " + std::to_string(column + 1);
+  require_same(nodes, profiles, subject, "", [&](const Profile& profile) -> std::string {
+    if (std::ranges::count(profile.columns, name) > 0) return double_quoted(name);
+    const auto instead = extra_column(profile, owner);
+    return instead ? double_quoted(profile.columns[*instead]) : "missing";
+  });
+  throw ConfigError(subject + " is " + double_quoted(name) + " on some hosts only");
+}
+
+std::set<std::string> categories_of(const Profile& profile) {
+  std::set<std::string> names;
+  for (const auto& [j, levels] : profile.levels)
+    names.insert(profile.columns.empty() ? std::to_string(j + 1) : profile.columns[j]);
+  return names;
+}
+
+// The variables of a host in the order of the description, with its levels.
+std::vector<Variable> variables_of(const Profile& schema, const TableForm& form) {
+  std::vector<Variable> variables = form.variables;
+  std::map<std::string_view, const Variable*> by_name;
+  for (const Variable& variable : form.variables) by_name.emplace(variable.name, &variable);
+  for (std::size_t j = 0; j < variables.size(); ++j) {
+    if (form.named) variables[j] = *by_name.at(schema.columns[j]);
+    if (!form.variables[j].is_term() && variables[j].role != form.variables[j].role)
+      throw ConfigError("the hosts use different columns as offset or weight; choose them by name");
+    if (variables[j].has_levels()) variables[j].levels = schema.levels.at(j);
+  }
+  return variables;
+}
+
+Profile heading_of(const Dataset& data) {
+  Profile profile;
+  profile.columns = data.column_names;
+  profile.width = data.columns;
+  profile.sparse = !data.dense();
+  profile.label = label_of(data);
+  for (std::size_t j = 0; j < data.form.variables.size(); ++j)
+    if (data.form.variables[j].has_levels()) profile.levels[j] = {};
+  return profile;
 }
 
 void require_equal_columns(std::span<const std::uint32_t> nodes,
@@ -55,10 +115,8 @@ void require_equal_columns(std::span<const std::uint32_t> nodes,
                         std::to_string(nodes[first.columns.empty() ? 0 : k]) +
                         " has no column names, that of node " +
                         std::to_string(nodes[first.columns.empty() ? k : 0]) + " has them");
-    const auto [a, b] = std::mismatch(first.columns.begin(), first.columns.end(),
-                                      other.columns.begin(), other.columns.end());
-    if (a != first.columns.end() || b != other.columns.end())
-      refuse_columns(nodes, profiles, static_cast<std::size_t>(a - first.columns.begin()));
+    if (const auto j = extra_column(first, other)) refuse_column(nodes, profiles, first, *j);
+    if (const auto j = extra_column(other, first)) refuse_column(nodes, profiles, other, *j);
     if (first.sparse != other.sparse)
       throw ConfigError("formats differ: node " + std::to_string(nodes[first.sparse ? 0 : k]) +
                         " has sparse rows (LIBSVM), node " +
@@ -92,42 +150,114 @@ std::vector<std::string> merge_classes(std::span<const std::uint32_t> nodes,
 
 }  // namespace
 
-Profile profile_of(const Dataset& data) {
-  return {data.column_names, data.columns,       !data.dense(),
-          data.class_names,  exponents_of(data), data.rows()};
+Profile Profile::heading() const {
+  Profile bare{columns, width, sparse, {}, {}, 0, label, levels};
+  for (auto& [j, names] : bare.levels) names.clear();
+  return bare;
 }
 
-Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Profile> profiles) {
+Profile profile_of(const Dataset& data) {
+  Profile profile = heading_of(data);
+  profile.classes = data.class_names;
+  profile.exponents = exponents_of(data);
+  profile.rows = data.rows();
+  for (auto& [j, levels] : profile.levels) {
+    levels = data.form.variables[j].levels;
+    std::ranges::sort(levels);  // the order in the file would reveal its first row
+  }
+  return profile;
+}
+
+void require_equal_headings(std::span<const std::uint32_t> nodes,
+                            std::span<const Profile> profiles) {
+  const auto comparable = [&](const Profile& p) {
+    return !p.label.empty() && p.columns.empty() == profiles[0].columns.empty();
+  };
+  if (std::ranges::all_of(profiles, comparable))
+    require_same(nodes, profiles, "labels differ: the label",
+                 "; give it the same name and meaning in all files, and set shared.objective.label",
+                 [](const Profile& p) { return double_quoted(p.label); });
   require_equal_columns(nodes, profiles);
+  std::set<std::string> categories;
+  for (const Profile& profile : profiles) categories.merge(categories_of(profile));
+  if (std::ranges::all_of(profiles,
+                          [&](const Profile& p) { return categories_of(p) == categories; }))
+    return;
+  for (const std::string& name : categories)
+    require_same(nodes, profiles, "columns differ: column " + double_quoted(name),
+                 "; write it alike in all files, or list it in shared.objective.categorical",
+                 [&](const Profile& p) {
+                   return categories_of(p).contains(name) ? "text" : "numeric or empty";
+                 });
+}
+
+void require_heading_of_run(const Profile& own, const Profile& schema) {
+  if (own.label != schema.label && !own.label.empty() && !schema.label.empty())
+    throw ConfigError("the label is " + double_quoted(own.label) + ", but this run uses " +
+                      double_quoted(schema.label));
+  const auto extra = extra_column(own, schema), lacking = extra_column(schema, own);
+  if (extra)
+    throw ConfigError("column " + std::to_string(*extra + 1) + " is " +
+                      double_quoted(own.columns[*extra]) + ", but this run uses " +
+                      (lacking ? double_quoted(schema.columns[*lacking]) : "no such column"));
+  if (lacking)
+    throw ConfigError("the file lacks column " + double_quoted(schema.columns[*lacking]) +
+                      " of this run");
+  if (own.width > schema.width || (!own.sparse && own.width < schema.width))
+    throw ConfigError("the file has " + std::to_string(own.width) + " columns, but this run uses " +
+                      std::to_string(schema.width));
+  std::vector<std::string> differing;
+  std::ranges::set_symmetric_difference(categories_of(own), categories_of(schema),
+                                        std::back_inserter(differing));
+  if (!differing.empty())
+    throw ConfigError("column " + double_quoted(differing[0]) +
+                      " has text either in the file or in this run, but not in both");
+}
+
+Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Profile> profiles,
+                       const TableForm& form, const TableOptions& options) {
+  require_equal_headings(nodes, profiles);
   Profile schema = profiles[0];
   schema.classes = merge_classes(nodes, profiles);
+  put_event_last(schema.classes, options);
   for (const Profile& profile : profiles.subspan(1)) {
     schema.rows += profile.rows;
     schema.width = std::max(schema.width, profile.width);
     schema.exponents.resize(schema.width, 0);
+    const auto places = places_in(schema, profile);
     for (std::size_t j = 0; j < profile.exponents.size(); ++j)
-      schema.exponents[j] = std::max(schema.exponents[j], profile.exponents[j]);
+      schema.exponents[places[j]] = std::max(schema.exponents[places[j]], profile.exponents[j]);
+    for (const auto& [j, levels] : profile.levels)
+      std::ranges::copy(levels, std::back_inserter(schema.levels.at(places[j])));
   }
+  TableForm all = form;
+  all.variables = variables_of(schema, form);
+  settle_levels(all, options, "the data of " + nodes_text({nodes.begin(), nodes.end()}));
+  for (auto& [j, levels] : schema.levels) levels = all.variables.at(j).levels;
   return schema;
 }
 
-void conform(Dataset& data, const Profile& schema) {
-  if (data.column_names != schema.columns || data.columns > schema.width ||
-      (data.dense() && data.columns < schema.width)) {
-    for (std::size_t j = 0; j < std::min(data.column_names.size(), schema.columns.size()); ++j)
-      if (data.column_names[j] != schema.columns[j])
-        throw ConfigError("column " + std::to_string(j + 1) + " is " +
-                          double_quoted(data.column_names[j]) + ", but this run uses " +
-                          double_quoted(schema.columns[j]));
-    throw ConfigError("the file has " + std::to_string(data.columns) +
-                      " columns, but this run uses " + std::to_string(schema.width));
+std::vector<std::int16_t> encoded_exponents(const Profile& schema) {
+  std::vector<std::int16_t> exponents;
+  for (std::size_t j = 0; j < schema.width; ++j) {
+    const auto found = schema.levels.find(j);
+    if (found == schema.levels.end())
+      exponents.push_back(schema.exponents[j]);
+    else
+      for (std::size_t k = 1; k < found->second.size(); ++k) exponents.push_back(1);
   }
+  return exponents;
+}
+
+void conform(Dataset& data, const Profile& schema) {
+  require_heading_of_run(heading_of(data), schema);
   if (schema.classes.empty() != data.class_names.empty())
     throw ConfigError(schema.classes.empty() ? "the file has classes, but this run uses none"
                                              : "the file has no classes, but this run uses some");
   if (!schema.classes.empty())
     set_classes(data, schema.classes, "the classes of this run are fixed");
   data.columns = schema.width;
+  encode_categories(data, variables_of(schema, data.form));
 }
 
 Dataset concatenate(std::span<const Dataset> parts) {
@@ -135,6 +265,7 @@ Dataset concatenate(std::span<const Dataset> parts) {
   all.columns = parts[0].columns;
   all.classes = parts[0].classes;
   all.column_names = parts[0].column_names;
+  all.form = parts[0].form;
   all.label_name = parts[0].label_name;
   all.class_names = parts[0].class_names;
   all.fills_missing = parts[0].fills_missing;

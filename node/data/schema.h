@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <span>
 #include <string>
 #include <vector>
@@ -13,7 +14,8 @@ namespace starling::data {
 // Hosts with their own rows agree on what the columns and the classes mean, without a server: each
 // host describes its file, and equal descriptions give equal results on every host.
 
-// What one host tells the others about its file. It contains no row.
+// What one host tells the others about its file. It contains no row. Its heading has no value
+// either: it lacks classes, levels, exponents and rows.
 struct Profile {
   std::vector<std::string> columns;     // names; empty: the file has none
   std::uint64_t width = 0;              // number of columns
@@ -21,19 +23,39 @@ struct Profile {
   std::vector<std::string> classes;     // empty: the labels are real values
   std::vector<std::int16_t> exponents;  // of each column (statistics.h)
   std::uint64_t rows = 0;
+  std::string label = {};  // label_of()
+  std::map<std::uint64_t, std::vector<std::string>> levels =
+      {};  // of each column that is a category
+
+  Profile heading() const;
+  bool is_heading() const { return rows == 0; }
   bool operator==(const Profile&) const = default;
 };
 Profile profile_of(const Dataset& data);
 
-// The common description: the columns of all hosts, and the union of their classes.
+// Compares the label, then the columns in any order, then which of them are categories.
+//
+// Errors  as merge_profiles().
+void require_equal_headings(std::span<const std::uint32_t> nodes,
+                            std::span<const Profile> profiles);
+// The same for a host that joins a run.
+void require_heading_of_run(const Profile& own, const Profile& schema);
+
+// The common description: the columns in the order of the first host, and the union of all classes
+// and levels.
 //
 // nodes   the ids of the hosts, for messages; profiles[k] belongs to nodes[k]
+// form    of the file of any host
 // Errors  ConfigError that names the column or the class, and the hosts that differ.
-Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Profile> profiles);
+Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Profile> profiles,
+                       const TableForm& form = {}, const TableOptions& options = {});
+
+// The exponents of the columns that conform() makes.
+std::vector<std::int16_t> encoded_exponents(const Profile& schema);
 
 // Gives the rows of one host the columns and classes of the common description.
 //
-// Errors  ConfigError for a column or a class that the description does not have.
+// Errors  ConfigError for a column, class or level that the description does not have.
 void conform(Dataset& data, const Profile& schema);
 
 // The rows of several data sets, one after the other.

@@ -2,15 +2,18 @@
 
 #include <algorithm>
 #include <climits>
-#include <functional>
 #include <new>
 #include <nlohmann/json.hpp>
 #include <numeric>
 
 #include "consensus/execution/requirements.h"
 #include "consensus/execution/sum_method.h"
+#include "node/cli/cli.h"
 #include "node/config/configured_graph.h"
 #include "node/config/options.h"
+#include "node/data/column_notes.h"
+#include "node/data/disclosure.h"
+#include "node/data/event.h"
 #include "node/data/schema.h"
 #include "node/experiment/bare_model.h"
 #include "node/experiment/objective_library.h"
@@ -151,10 +154,53 @@ std::vector<std::uint64_t> consecutive_rows(std::uint64_t first, std::uint64_t c
   return rows;
 }
 
+std::string with_id(std::string text, std::uint32_t node) {
+  constexpr std::string_view kId = "{id}";
+  if (const auto at = text.find(kId); at != text.npos)
+    text.replace(at, kId.size(), std::to_string(node));
+  return text;
+}
+
+// owner  the node whose own rows these are; nothing: all nodes read the file
+Dataset read_rows(const Config& config, const Experiment& experiment,
+                  std::optional<std::uint32_t> owner) {
+  const ObjectiveSettings& objective = config.shared.objective;
+  const LocalSettings& local = config.local;
+  const std::string file = owner ? own_data_file(config, *owner) : objective.data;
+  TableOptions options = table_options(objective);
+  options.own_rows = owner.has_value();
+  if (owner && objective.site_effects)
+    options.site = with_id(local.site.empty() ? "{id}" : local.site, *owner);
+  Dataset rows = load_dataset(file, owner ? local.labels : objective.labels,
+                              classifies(experiment) ? LabelKind::classes : LabelKind::values,
+                              DataStore(local.data_store), options);
+  if (config.shared.privacy.on() && !rows.dense() && objective.features == 0)
+    throw ConfigError(
+        "shared.objective.features is missing: with shared.privacy.noise, the largest index of a "
+        "LIBSVM file would reveal a row; set the number of columns");
+  for (const Variable& variable : rows.form.variables) {
+    if (variable.role != Variable::Role::category) continue;
+    const std::string column = file + ": " + rows.form.title(variable) + " is a category: ";
+    if (config.shared.privacy.on())
+      throw ConfigError(column +
+                        "with shared.privacy.noise, a rare level would reveal its row; write "
+                        "indicators into the file, or leave it out with shared.objective.ignore");
+    if (!experiment.by_rows || objective.kind == "cnn" || objective.kind == "matrix_factorization")
+      throw ConfigError(column + objective.kind +
+                        " reads only numbers; leave it out with shared.objective.ignore");
+  }
+  if (owner) {
+    refuse_identifiers(rows, file, local.min_level_rows > 0);
+    require_rows(rows, file, local.min_rows, local.min_level_rows);
+  }
+  data::scale_rows(rows, objective.scale);
+  return rows;
+}
+
 // One file for each node. A process that runs all nodes reads all files. It merges them by the same
 // rules as hosts that never see each other's rows.
-void read_own_rows(const Config& config, Experiment& experiment, std::optional<std::uint32_t> self,
-                   const std::function<Dataset(const std::string&, const std::string&)>& load) {
+void read_own_rows(const Config& config, Experiment& experiment,
+                   std::optional<std::uint32_t> self) {
   const std::uint32_t nodes = experiment.nodes();
   experiment.rows.resize(nodes);
   experiment.samples.assign(nodes, 1.0);
@@ -167,7 +213,7 @@ void read_own_rows(const Config& config, Experiment& experiment, std::optional<s
   std::vector<std::uint32_t> ids;
   std::uint64_t reached = 0;
   for (std::uint32_t node = self.value_or(0); node < (self ? *self + 1 : nodes); ++node) {
-    parts.push_back(load(own_data_file(config, node), config.local.labels));
+    parts.push_back(read_rows(config, experiment, node));
     profiles.push_back(data::profile_of(parts.back()));
     ids.push_back(node);
     experiment.rows[node] = consecutive_rows(reached, parts.back().rows());
@@ -178,10 +224,17 @@ void read_own_rows(const Config& config, Experiment& experiment, std::optional<s
     experiment.data = std::move(parts[0]);
     return;
   }
-  const data::Profile schema = data::merge_profiles(ids, profiles);
+  require_equal_headings(ids, profiles);
+  for (const std::uint32_t node : ids) require_public_classes(config, parts[node], node);
+  const data::Profile schema =
+      merge_profiles(ids, profiles, parts[0].form, table_options(config.shared.objective));
   for (Dataset& part : parts) data::conform(part, schema);
   experiment.data = data::concatenate(parts);
-  scale_columns(config, experiment, data::statistics_of(experiment.data));
+  const Statistics pooled = statistics_of(experiment.data);
+  for (const std::uint32_t node : ids)
+    for (std::string& note : unit_notes(parts[node], node, pooled, schema.rows))
+      experiment.data.notes.push_back(std::move(note));
+  scale_columns(config, experiment, pooled);
 }
 
 std::optional<Model> start_model(const std::string& file) {
@@ -215,7 +268,7 @@ void set_start(const Config& config, const Experiment& experiment, Objective& ob
 Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self,
                          const ProgramObjective& program) {
   const Settings& settings = config.shared;
-  const DataStore store(config.local.data_store);
+  const DataStore store(config.local.data_store);  // refuses a wrong folder, also without data
   Experiment experiment;
   ConfiguredTopology topology = configured_topology(settings.topology);
   experiment.graph = std::move(topology.graph);
@@ -232,21 +285,10 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   const bool own = !config.local.data.empty();
   experiment.by_rows = use == DataUse::rows ||
                        (use == DataUse::rows_if_given && (own || !settings.objective.data.empty()));
-  const auto load = [&](const std::string& file, const std::string& labels) {
-    Dataset rows =
-        load_dataset(file, labels, classifies(experiment) ? LabelKind::classes : LabelKind::values,
-                     store, table_options(settings.objective));
-    if (settings.privacy.on() && !rows.dense() && settings.objective.features == 0)
-      throw ConfigError(
-          "shared.objective.features is missing: with shared.privacy.noise, the largest index of a "
-          "LIBSVM file would reveal a row; set the number of columns");
-    data::scale_rows(rows, settings.objective.scale);
-    return rows;
-  };
   if (own) {
-    read_own_rows(config, experiment, self, load);
+    read_own_rows(config, experiment, self);
   } else if (!settings.objective.data.empty()) {
-    experiment.data = load(settings.objective.data, settings.objective.labels);
+    experiment.data = read_rows(config, experiment, {});
     scale_columns(config, experiment,
                   needs_statistics(settings.objective) ? data::statistics_of(experiment.data)
                                                        : data::Statistics());
@@ -333,22 +375,32 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
 
 Experiment make_experiment(const Config& config, std::optional<std::uint32_t> self,
                            const ProgramObjective& program) {
+  const EndOnSignal loading;
   return explain_bad_alloc(config, [&] { return experiment_of(config, self, program); });
 }
 
 void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics) {
   const ObjectiveSettings& settings = config.shared.objective;
+  if (settings.kind == "logistic") {
+    require_two_classes(experiment.data);
+    if (settings.event.empty()) note_event(experiment.data);
+  }
+  if (!settings.intercept && settings.scale == "standardize" && !experiment.objective->classifies)
+    experiment.data.notes.emplace_back(
+        "intercept = false with centered columns cannot fit the mean of the labels: set intercept "
+        "= true unless that mean is 0");
   const bool intercept = has_intercept(settings);
   data::scale_columns(experiment.data, statistics, settings.scale, intercept,
                       intercept ? settings.l2 / experiment.objective->loss_curvature : 0);
 }
 
+void require_public_classes(const Config& config, const Dataset& rows, std::uint32_t node) {
+  if (table_options(config.shared.objective).classes.empty())
+    refuse_identifier_as_label(rows, node);
+}
+
 std::string own_data_file(const Config& config, std::uint32_t node) {
-  constexpr std::string_view kId = "{id}";
-  std::string file = config.local.data;
-  if (const auto at = file.find(kId); at != file.npos)
-    file.replace(at, kId.size(), std::to_string(node));
-  return file;
+  return with_id(config.local.data, node);
 }
 
 bool moves_rows(const Settings& settings) {

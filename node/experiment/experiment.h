@@ -57,6 +57,9 @@ Experiment make_experiment(const Config& config, std::optional<std::uint32_t> se
 // Scales the columns of an experiment and adds an intercept, as the settings say.
 void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics);
 
+// Errors  ConfigError: the labels of this host look like identifiers, and must not leave it.
+void require_public_classes(const Config& config, const Dataset& rows, std::uint32_t node);
+
 // local.data of a node: "{id}" stands for its id.
 std::string own_data_file(const Config& config, std::uint32_t node);
 

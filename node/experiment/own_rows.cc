@@ -6,9 +6,13 @@
 #include <cstdio>
 #include <cstring>
 #include <nlohmann/json.hpp>
+#include <set>
 
 #include "node/cli/error.h"
+#include "node/data/categories.h"
 #include "node/data/classes.h"
+#include "node/data/column_notes.h"
+#include "node/data/loaders/loaders.h"
 
 namespace starling::experiment {
 namespace {
@@ -90,7 +94,8 @@ void mask(std::vector<ColumnSums>& sums, const KeyPair& own, const std::string& 
 
 Json json_of(const data::Profile& p) {
   return {{"columns", p.columns}, {"width", p.width},         {"sparse", p.sparse},
-          {"classes", p.classes}, {"exponents", p.exponents}, {"rows", p.rows}};
+          {"classes", p.classes}, {"exponents", p.exponents}, {"rows", p.rows},
+          {"label", p.label},     {"levels", p.levels}};
 }
 
 data::Profile profile_of_json(const Json& json) {
@@ -101,10 +106,16 @@ data::Profile profile_of_json(const Json& json) {
   json.at("classes").get_to(p.classes);
   json.at("exponents").get_to(p.exponents);
   json.at("rows").get_to(p.rows);
-  if (p.exponents.size() != p.width || (!p.columns.empty() && p.columns.size() != p.width))
+  p.label = json.value("label", "");
+  if (json.contains("levels")) json.at("levels").get_to(p.levels);
+  for (const auto& [column, levels] : p.levels)
+    if (column >= p.width || levels.size() > kMaxLevels + 1) throw std::invalid_argument("levels");
+  if (std::set(p.columns.begin(), p.columns.end()).size() != p.columns.size())
+    throw std::invalid_argument("columns");
+  if (p.exponents.size() != (p.is_heading() ? 0 : p.width) ||
+      (!p.columns.empty() && p.columns.size() != p.width))
     throw std::invalid_argument("profile");
-  if (p.width == 0 || p.rows == 0 || p.classes.size() > data::kMaxClasses)
-    throw std::invalid_argument("profile");
+  if (p.width == 0 || p.classes.size() > data::kMaxClasses) throw std::invalid_argument("profile");
   return p;
 }
 
@@ -116,11 +127,16 @@ bool refuse_deep_or_real(int depth, Json::parse_event_t, Json& value) {
   return true;
 }
 
+std::size_t number_of_sums(const Config& config, const data::Profile& schema) {
+  return needs_statistics(config.shared.objective) ? encoded_exponents(schema).size() : 0;
+}
+
 }  // namespace
 
 struct OwnRows::Statement {
   data::Profile profile;
   std::string profile_text, public_key;
+  bool withholds = false;  // its classes, which look like identifiers
   std::uint64_t round = 0;
   std::vector<ColumnSums> sums;
 };
@@ -135,6 +151,7 @@ OwnRows::Statement OwnRows::parse(const std::string& text, std::uint32_t node) {
     result.public_key = json.at("profile").value("key", "");
     if (!result.public_key.empty() && !is_curve_key(result.public_key))
       throw std::invalid_argument("key");
+    result.withholds = json.value("withholds", false);
     if (json.contains("sums")) {
       result.round = json.at("round").get<std::uint64_t>();
       result.sums = sums_of_text(json.at("sums").get<std::string>());
@@ -146,14 +163,47 @@ OwnRows::Statement OwnRows::parse(const std::string& text, std::uint32_t node) {
 }
 
 OwnRows::OwnRows(const Config& config, Experiment& experiment, NodeId self,
-                 const std::optional<KeyBook>& keys, const std::string& instance)
-    : config_(config), experiment_(experiment), self_(self), keys_(keys), raw_(experiment.data) {
+                 const std::optional<KeyBook>& keys, const std::string& instance,
+                 std::function<void(const std::string&)> warn)
+    : config_(config),
+      experiment_(experiment),
+      self_(self),
+      keys_(keys),
+      warn_(std::move(warn)),
+      raw_(experiment.data) {
   data::Profile own = data::profile_of(raw_);
   if (config.shared.privacy.on()) std::ranges::fill(own.exponents, 0);  // one row may decide them
-  Json profile = json_of(own);
-  if (keys_) profile["key"] = keys_->own.public_key;
-  profile["instance"] = instance;
-  statement_ = Json{{"profile", profile}}.dump(-1, ' ', true, Json::error_handler_t::replace);
+  Json statement;
+  const auto text_with = [&](const data::Profile& part) {
+    Json& profile = statement["profile"] = json_of(part);
+    if (keys_) profile["key"] = keys_->own.public_key;
+    profile["instance"] = instance;
+    return statement.dump(-1, ' ', true, Json::error_handler_t::replace);
+  };
+  profile_ = text_with(own);
+  try {
+    require_public_classes(config, raw_, self);
+  } catch (const ConfigError&) {  // check_headings() reports it after the labels
+    statement["withholds"] = true;
+  }
+  statement_ = text_with(own.heading());
+}
+
+// A host that joins a run answers only for itself.
+void OwnRows::check_headings(std::span<const NodeId> members, std::span<const Statement> all,
+                             bool joins) const {
+  std::vector<data::Profile> headings;
+  for (const Statement& statement : all) headings.push_back(statement.profile.heading());
+  if (joins)
+    require_heading_of_run(parse(statement_, self_).profile, parse(agreement_, self_).profile);
+  else
+    require_equal_headings(members, headings);
+  require_public_classes(config_, raw_, self_);
+  for (std::size_t rank = 0; rank < members.size() && !joins; ++rank)
+    if (all[rank].withholds)
+      throw ConfigError("the label " + double_quoted(headings[rank].label) + " of node " +
+                        std::to_string(members[rank]) +
+                        " looks like an identifier: set shared.objective.label");
 }
 
 bool OwnRows::update(std::span<const NodeId> members, std::span<const std::string> statements,
@@ -164,7 +214,17 @@ bool OwnRows::update(std::span<const NodeId> members, std::span<const std::strin
     if (text.empty()) return false;
     all.push_back(parse(text, members[rank]));
   }
-  if (!begun_ && !adopt(agreement) && !agree(members, all)) return false;
+  const bool fixed = begun_ || adopt(agreement);
+  const auto only_heading = [](const Statement& statement) {
+    return statement.profile.is_heading();
+  };
+  if (!begun_ && std::ranges::any_of(all, only_heading)) check_headings(members, all, fixed);
+  if (!profile_.empty()) {
+    statement_ = std::exchange(profile_, {});
+    ++revision_;
+    return update(members, statements, agreement);
+  }
+  if (std::ranges::any_of(all, only_heading) || (!fixed && !agree(members, all))) return false;
   // Which member has which class may change with every view.
   const data::Profile schema = parse(agreement_, self_).profile;
   std::vector<std::vector<bool>> has(experiment_.nodes(), std::vector<bool>(schema.classes.size()));
@@ -183,25 +243,22 @@ bool OwnRows::update(std::span<const NodeId> members, std::span<const std::strin
   return true;
 }
 
-data::Profile OwnRows::schema_of(std::span<const NodeId> members, std::span<const Statement> all) {
-  std::vector<data::Profile> each;
-  for (const Statement& statement : all) each.push_back(statement.profile);
-  return data::merge_profiles(members, each);
-}
-
 // Derives the agreement from the sums of all members. Returns false if some are missing.
 bool OwnRows::agree(std::span<const NodeId> members, std::vector<Statement>& all) {
   std::string profiles;
   for (std::size_t rank = 0; rank < members.size(); ++rank)
     profiles += std::to_string(members[rank]) + all[rank].profile_text;
-  const data::Profile schema = schema_of(members, all);
+  std::vector<data::Profile> each;
+  for (const Statement& statement : all) each.push_back(statement.profile);
+  const data::Profile schema =
+      merge_profiles(members, each, raw_.form, table_options(config_.shared.objective));
   if (const std::uint64_t round = hash_of(profiles); round != round_) {
     round_ = round;
     add_sums(members, all, schema);
     all[static_cast<std::size_t>(std::ranges::find(members, self_) - members.begin())] =
         parse(statement_, self_);
   }
-  std::vector<ColumnSums> total(needs_statistics(config_.shared.objective) ? schema.width : 0);
+  std::vector<ColumnSums> total(number_of_sums(config_, schema));
   for (const Statement& statement : all) {
     if (statement.round != round_ || statement.sums.size() != total.size()) return false;
     for (std::size_t j = 0; j < total.size(); ++j) total[j].add(statement.sums[j]);
@@ -219,7 +276,7 @@ void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statemen
   if (needs_statistics(config_.shared.objective)) {
     Dataset rows = raw_;
     data::conform(rows, schema);
-    sums = data::sums_of(rows, schema.exponents);
+    sums = data::sums_of(rows, encoded_exponents(schema));
   }
   for (std::size_t rank = 0; keys_ && !sums.empty() && rank < members.size(); ++rank) {
     if (members[rank] == self_) continue;
@@ -249,8 +306,9 @@ bool OwnRows::adopt(const std::string& agreement) {
   if (agreement == agreement_) return true;
   try {
     const Statement agreed = parse(agreement, self_);
-    if (agreed.sums.size() !=
-        (needs_statistics(config_.shared.objective) ? agreed.profile.width : 0))
+    const auto no_level = [](const auto& category) { return category.second.empty(); };
+    if (agreed.profile.is_heading() || std::ranges::any_of(agreed.profile.levels, no_level) ||
+        agreed.sums.size() != number_of_sums(config_, agreed.profile))
       return false;
   } catch (const UnreadableStatement&) {
     return false;
@@ -265,6 +323,7 @@ std::uint64_t OwnRows::agreement_id() const { return hash_of(agreement_) | 1; }
 void OwnRows::begin() {
   if (std::exchange(begun_, true)) return;
   objective();
+  if (warn_) std::ranges::for_each(experiment_.data.notes, warn_);
   raw_.forget_rows();
   experiment_.data.forget_rows();
 }
@@ -274,9 +333,11 @@ LocalObjective& OwnRows::local() {
     const Statement agreed = parse(agreement_, self_);
     Dataset rows = raw_;
     data::conform(rows, agreed.profile);
+    const Statistics pooled =
+        statistics_of(agreed.sums, encoded_exponents(agreed.profile), agreed.profile.rows);
+    rows.notes = unit_notes(rows, self_, pooled, agreed.profile.rows);
     experiment_.data = std::move(rows);
-    scale_columns(config_, experiment_,
-                  data::statistics_of(agreed.sums, agreed.profile.exponents, agreed.profile.rows));
+    scale_columns(config_, experiment_, pooled);
     local_ = make_objective(config_, experiment_, self_);
   }
   return *local_;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <span>
@@ -21,11 +22,12 @@ struct UnreadableStatement {
 // The rows of one host, which no other host sees (local.data).
 //
 // Before the first view, all hosts agree on columns, classes and scaling. Each host gives a
-// statement to all others: first a profile of its file, then also sums over its rows. Every host
+// statement to all others: first the heading of its file. Only if all headings fit, it adds classes
+// and levels, and then sums over its rows. Every host
 // derives the same scaling from the same statements. With keys, random masks hide the sums of a
 // single host, and cancel in the total.
 //
-//   profiles of all members -> columns, classes, exponents -> sums -> mean and deviation -> f_i
+//   headings -> profiles: classes, levels, exponents -> sums -> mean and deviation -> f_i
 //
 // Once a run has started, its agreement is fixed. A host that joins later uses it.
 class OwnRows {
@@ -33,8 +35,10 @@ class OwnRows {
   // experiment  of this node, with the rows as in the file; objective() scales them
   // keys        of this node; nothing: the sums are not masked
   // instance    another text at each start of the node, so that no mask is used twice
+  // warn  receives what this host learns about its columns when the run begins
   OwnRows(const Config& config, Experiment& experiment, NodeId self,
-          const std::optional<KeyBook>& keys, const std::string& instance);
+          const std::optional<KeyBook>& keys, const std::string& instance,
+          std::function<void(const std::string&)> warn = {});
 
   const std::string& statement() const { return statement_; }
   std::uint64_t revision() const { return revision_; }  // grows when the statement changes
@@ -61,7 +65,8 @@ class OwnRows {
  private:
   struct Statement;
   static Statement parse(const std::string& text, std::uint32_t node);
-  static data::Profile schema_of(std::span<const NodeId> members, std::span<const Statement> all);
+  void check_headings(std::span<const NodeId> members, std::span<const Statement> all,
+                      bool joins) const;
   bool agree(std::span<const NodeId> members, std::vector<Statement>& all);
   void add_sums(std::span<const NodeId> members, std::span<const Statement> all,
                 const data::Profile& schema);
@@ -71,7 +76,9 @@ class OwnRows {
   Experiment& experiment_;
   const NodeId self_;
   const std::optional<KeyBook> keys_;
-  Dataset raw_;  // until the run begins
+  const std::function<void(const std::string&)> warn_;
+  std::string profile_;  // the statement that follows the heading; empty: it has been given
+  Dataset raw_;          // until the run begins
   bool begun_ = false;
   std::string statement_, agreement_;
   std::uint64_t round_ = 0;  // identifies the profiles behind the sums

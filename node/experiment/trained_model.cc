@@ -5,15 +5,15 @@
 #include <unordered_map>
 
 #include "node/cli/error.h"
+#include "node/experiment/inference.h"
+#include "node/experiment/model_table.h"
 
 namespace starling::experiment {
 namespace {
 
 using Json = nlohmann::json;
 
-bool linear(const std::string& objective) {
-  return objective == "least_squares" || objective == "logistic" || objective == "softmax";
-}
+bool linear(const std::string& objective) { return find_objective(objective)->loss_curvature > 0; }
 
 std::string shape_text(const std::vector<std::uint64_t>& shape) { return Json(shape).dump(); }
 
@@ -81,6 +81,7 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
   model.missing = settings.missing;
 
   if (x.empty()) return model;
+  store_table(model, data.form, table_options(settings));
   const std::string full = with_statistics_in_x(model.settings);
   const std::vector<double> all =
       full == model.settings ? x : with_own_statistics(config.shared, local, x);
@@ -118,6 +119,9 @@ void write_trained_model(const std::string& path, const Config& config,
   for (std::uint32_t node = 0; node < experiment.nodes() && experiment.by_rows; ++node)
     if (adopted || std::find(members.begin(), members.end(), node) != members.end())
       model.rows += static_cast<std::uint64_t>(experiment.samples[node]);
+  if (linear(model.objective))
+    model.fit = fit_statistics(config.shared, experiment.data, {x.begin(), x.end()}, progress,
+                               model.rows, members.size());
   model.steps = progress.step;
   model.objective_value = progress.objective;
   model.gradient_bound = progress.gradient_bound;
@@ -146,6 +150,8 @@ Model load_model(const std::string& path) {
   const auto places = tensors_in_x(model.objective, with_statistics_in_x(model.settings),
                                    model.inputs, model.classes.size(), values);
   require(!places.empty(), "this version does not know " + printable(model.objective));
+  require(!linear(model.objective) || model.find("intercept"), "expected a tensor intercept");
+  require(model.objective != "logistic" || model.classes.size() == 2, "expected 2 classes");
   const auto require_shape = [&](const ModelTensor* tensor, const std::string& name,
                                  const std::vector<std::uint64_t>& shape) {
     require(tensor && tensor->shape == shape,

@@ -13,7 +13,7 @@ using Json = nlohmann::json;
 using Metadata = std::map<std::string, std::string>;
 
 constexpr const char* kVersionKey = "starling_model";
-constexpr int kVersion = 1;
+constexpr int kVersion = 2;
 
 std::string list_text(const std::vector<std::string>& list) {
   return Json(list).dump(-1, ' ', false, Json::error_handler_t::replace);
@@ -77,7 +77,7 @@ const ModelTensor& Model::tensor(std::string_view name) const {
 }
 
 void write_model(const std::string& path, const Model& model, TensorView x) {
-  Metadata metadata{{kVersionKey, std::to_string(kVersion)},
+  Metadata metadata{{kVersionKey, std::to_string(model.needs_table ? kVersion : 1)},
                     {"objective", model.objective},
                     {"settings", model.settings},
                     {"inputs", std::to_string(model.inputs)},
@@ -88,6 +88,8 @@ void write_model(const std::string& path, const Model& model, TensorView x) {
                     {"missing", model.missing},
                     {"rows", std::to_string(model.rows)},
                     {"steps", std::to_string(model.steps)}};
+  if (!model.table.empty()) metadata["table"] = model.table;
+  if (!model.fit.empty()) metadata["fit"] = model.fit;
   if (std::isfinite(model.objective_value))
     metadata["objective_value"] = Json(model.objective_value).dump();
   if (model.gradient_bound >= 0) metadata["gradient_bound"] = Json(model.gradient_bound).dump();
@@ -114,6 +116,9 @@ Model read_model(const std::string& path) {
   model.classes = description.list("classes");
   model.scale = description.text("scale");
   model.missing = description.text("missing");
+  model.table = description.text("table");
+  model.fit = description.text("fit");
+  model.needs_table = description.number(kVersionKey, 1) > 1;
   model.rows = description.number<std::uint64_t>("rows", 0);
   model.steps = description.number<std::uint64_t>("steps", 0);
   model.objective_value = description.number("objective_value", model.objective_value);

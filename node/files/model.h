@@ -29,6 +29,9 @@ struct Model {
   std::vector<std::string> classes;  // names; empty: the model predicts numbers
   std::string scale = "none";        // shared.objective.scale
   std::string missing = "refuse";    // shared.objective.missing
+  // JSON objects, or empty: how the training read its table, and the statistics of a linear model.
+  std::string table, fit;
+  bool needs_table = false;  // a program that does not know `table` would misread the rows
   std::uint64_t rows = 0, steps = 0;
   double objective_value = std::numeric_limits<double>::quiet_NaN();  // NaN: not measured
   double gradient_bound = -1;                                         // -1: not measured

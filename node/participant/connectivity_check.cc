@@ -188,6 +188,7 @@ std::string describe(const ProbeResult& result) {
 int check_node(const Config& config, std::uint32_t id) {
   const Experiment experiment = make_experiment(config, id);
   if (config.local.data.empty()) make_objective(config, experiment, id);
+  if (!config.local.data.empty()) require_public_classes(config, experiment.data, id);
   std::puts(describe_keys(config, id).c_str());
   std::puts("configuration OK");
   if (config.nodes.empty()) return exit_code(ExitCode::done);

@@ -11,6 +11,7 @@
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/experiment/cpu_affinity.h"
+#include "node/experiment/inference.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/checkpoints.h"
 #include "node/files/file.h"
@@ -60,7 +61,8 @@ struct Run {  // the parts of a running node
     p.kill_at = options.kill_at;
     if (!config.local.data.empty())
       own_rows = p.own_rows =
-          std::make_shared<OwnRows>(config, experiment, options.id, keys, random_instance());
+          std::make_shared<OwnRows>(config, experiment, options.id, keys, random_instance(),
+                                    [&log](const std::string& text) { log.warn("{}", text); });
     p.log = [&log](const std::string& text) { log.info("{}", text); };
     p.audit = [&log](const std::string& text) { log.debug("{}", text); };
     if (p.adoption)
@@ -149,6 +151,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         write_contraction(folder.file("contraction.safetensors"), context.recorder().records());
         folder.append_events(now.events);
       });
+  result.warning = with_column_names(result.warning, experiment.data, result.progress);
   if (knows_no_value) result.progress.objective = kUnknown;
   if (experiment.ledger) {
     result.epsilon = experiment.ledger->close(result.steps);

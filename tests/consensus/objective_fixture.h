@@ -15,7 +15,8 @@ struct SampleRows {
   std::vector<std::uint64_t> row_begin{0};
   std::vector<std::uint32_t> column;
   std::vector<double> value, label;
-  std::vector<double> penalty = {};  // of each column; empty: 1
+  std::vector<double> penalty = {};              // of each column; empty: 1
+  std::vector<double> offset = {}, weight = {};  // of each row, or empty
 
   starling_data view() const {
     return {rows,
@@ -25,7 +26,9 @@ struct SampleRows {
             column.empty() ? nullptr : column.data(),
             value.data(),
             label.data(),
-            penalty.empty() ? nullptr : penalty.data()};
+            penalty.empty() ? nullptr : penalty.data(),
+            offset.empty() ? nullptr : offset.data(),
+            weight.empty() ? nullptr : weight.data()};
   }
 };
 
@@ -69,6 +72,21 @@ inline SampleRows with_intercept(SampleRows data) {
   result.penalty.push_back(0);
   ++result.columns;
   return result;
+}
+
+inline SampleRows with_row_terms(SampleRows data) {
+  RandomStream random(7, Purpose::test);
+  for (std::uint64_t row = 0; row < data.rows; ++row) {
+    data.offset.push_back(random.normal());
+    data.weight.push_back(3 * random.uniform());
+  }
+  return data;
+}
+
+// Smaller values keep the exponential of a score near the counts.
+inline void make_counts(SampleRows& data) {
+  for (double& label : data.label) label = static_cast<int>(2 * label * label);
+  for (double& value : data.value) value /= 4;
 }
 
 // An objective with its configuration and data. rows = 0 stands for no data.
@@ -117,6 +135,10 @@ inline std::vector<ObjectiveCase> objective_cases() {
       for (const bool sparse : {false, true})
         cases.push_back({name + (sparse ? "_intercept_sparse" : "_intercept"), &entry, l2,
                          with_intercept(sample_rows(30, 11, classes, sparse, 1))});
+    if (entry.words.find("weights") != std::string_view::npos)
+      for (const bool sparse : {false, true})
+        cases.push_back({name + (sparse ? "_weighted_sparse" : "_weighted"), &entry, l2,
+                         with_row_terms(sample_rows(30, 11, classes, sparse, 1))});
     if (name != "mlp") continue;
     const auto rows = sample_rows(300, 5, classes, false, 4);  // more than a block
     cases.push_back({"mlp_gelu", &entry, R"({"hidden":"6,3","activation":"gelu"})", rows});
@@ -124,6 +146,8 @@ inline std::vector<ObjectiveCase> objective_cases() {
         {"mlp_tanh", &entry, R"({"hidden":"4","activation":"tanh","loss":"mse"})", rows});
     cases.push_back({"mlp_linear", &entry, R"({"hidden":"","l2":0.01})", rows});
   }
+  for (ObjectiveCase& one : cases)
+    if (one.entry->counts) make_counts(one.data);
   return cases;
 }
 

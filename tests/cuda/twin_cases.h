@@ -19,6 +19,10 @@ inline std::vector<ObjectiveCase> long_cases() {
       cases.push_back({std::string(kind) + (sparse ? "_long_sparse" : "_long"), entry, config,
                        sample_rows(5000, 9, classes, sparse, 6)});
   }
+  // Offsets and weights must follow their rows into the second block of a Hessian.
+  cases.push_back({"poisson_long", find_objective("poisson"), R"({"l2":0.05})",
+                   with_row_terms(sample_rows(17000, 3, 0, false, 6))});
+  make_counts(cases.back().data);
   return cases;
 }
 

@@ -6,8 +6,10 @@
 
 #include "node/cli/error.h"
 #include "node/config/config.h"
+#include "node/data/categories.h"
 #include "node/data/data.h"
 #include "node/data/loaders/loaders.h"
+#include "node/experiment/model_table.h"
 #include "node/files/safetensors.h"
 #include "tests/fuzz/targets.h"
 
@@ -79,9 +81,31 @@ void run_safetensors(Bytes input) {
   if (header.metadata != file.metadata || header.tensors.size() != views.size()) std::abort();
 }
 
+// The first line is the metadata `table` of a model with two inputs, the rest a file to predict.
+void run_model_table(Bytes input) {
+  std::string_view text = text_of(input);
+  Model model;
+  model.inputs = 2;
+  model.missing = "drop";
+  model.table = text.substr(0, text.find('\n'));
+  text.remove_prefix(model.table.size());
+  try {
+    TrainedTable table = trained_table(model);
+    table.options.labels = input.size() % 2 == 0;
+    Dataset rows =
+        parse_csv(*Source::memory("fuzz", text), table.options, LabelKind::values, {}, &table.data);
+    encode_categories(rows, std::vector(rows.form.variables));
+    split_row_terms(rows, {});
+    if (rows.columns != model.inputs || !rows.dense()) std::abort();
+  } catch (const std::runtime_error&) {
+    return;
+  }
+}
+
 constexpr FuzzTarget kFileTargets[] = {
     {"config", run_config},
     {"safetensors", run_safetensors},
+    {"model_table", run_model_table},
     {"csv",
      [](Bytes in) {
        check_data(in, [](Source& source) { return parse_csv(source, {}, LabelKind::classes); });

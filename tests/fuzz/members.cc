@@ -23,11 +23,12 @@ const KeyPair& own_keys() {
 
 // Node 0 of two, with rows of its own.
 struct Site {
-  explicit Site(const std::string& objective) {
+  explicit Site(const std::string& objective, const std::vector<std::string>& more = {}) {
     ConfigSources sources;
     sources.set = {"shared.topology.kind=path", "shared.topology.nodes=2",
                    "shared.objective.kind=" + objective,
                    std::string("local.data=") + STARLING_FUZZ_ROWS};
+    sources.set.insert(sources.set.end(), more.begin(), more.end());
     config = load_config(sources);
     experiment = make_experiment(config, 0);
   }
@@ -37,7 +38,10 @@ struct Site {
 
 // What a host accepts from another one gives an objective over its own rows, or an error.
 void check_own_rows(Bytes input, bool is_agreement) {
-  static const Site sites[] = {Site("softmax"), Site("least_squares")};
+  static const Site sites[] = {
+      Site("softmax"), Site("least_squares"),
+      Site("logistic", {"local.data=" STARLING_FUZZ_TABLE, "shared.objective.weights=years",
+                        "shared.objective.site_effects=true"})};
   const std::string text(text_of(input));
   const std::vector<NodeId> members{0, 1};
   for (const Site& site : sites) {

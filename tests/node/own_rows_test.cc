@@ -87,9 +87,7 @@ TEST(Schema, AMismatchNamesTheColumnOrTheClassAndTheHosts) {
   EXPECT_EQ(complaint({good, good, profile({"age", "weight"}, {"maybe"})}), "");
   EXPECT_EQ(complaint({good, good, profile({"age", "weight_kg"}, {"no", "yes"})}),
             "columns differ: column 2 is \"weight\" on nodes 0, 1 and \"weight_kg\" on node 2");
-  EXPECT_EQ(complaint({good, profile({"weight", "age"}, {"no"})}),
-            "columns differ in order: column 1 is \"age\" on node 0 and \"weight\" on node 1; fix "
-            "the order with shared.objective.columns = \"age, weight, ...\"");
+  EXPECT_EQ(complaint({good, profile({"weight", "age"}, {"no"})}), "");
   EXPECT_EQ(complaint({good, profile({"age", "weight"}, {"0", "1"})}),
             "classes differ in kind: node 0 has \"no\", \"yes\", node 1 has \"0\", \"1\"");
   EXPECT_EQ(complaint({good, profile({"age", "weight"}, {"Yes"})}),
@@ -146,6 +144,7 @@ class Hosts {
 TEST(OwnRows, GiveTheScalingOfOneSharedFile) {
   for (const bool with_keys : {false, true}) {
     Hosts three(with_keys);
+    EXPECT_FALSE(three.exchange({0, 1, 2})) << "there are only headings";
     EXPECT_FALSE(three.exchange({0, 1, 2})) << "the sums are missing";
     EXPECT_TRUE(three.exchange({0, 1, 2}));
     const Experiment together = make_experiment(three.config);
@@ -160,7 +159,7 @@ TEST(OwnRows, GiveTheScalingOfOneSharedFile) {
 
 TEST(OwnRows, KeysHideTheSumsOfAHost) {
   Hosts open(false), masked(true);
-  for (Hosts* three : {&open, &masked}) three->exchange({0, 1, 2});
+  for (Hosts* three : {&open, &masked, &open, &masked}) three->exchange({0, 1, 2});
   const auto sums = [](const OwnRows& host) {
     return host.statement().substr(host.statement().find("\"sums\""));
   };
@@ -170,8 +169,10 @@ TEST(OwnRows, KeysHideTheSumsOfAHost) {
 TEST(OwnRows, AHostThatJoinsLaterUsesTheScalingOfTheRun) {
   Hosts three(true);
   three.exchange({0, 1});
+  three.exchange({0, 1});
   ASSERT_TRUE(three.exchange({0, 1}));
   for (const NodeId i : {0u, 1u}) three.hosts[i]->begin();
+  three.exchange({0, 1, 2}, three.hosts[0]->agreement());
   ASSERT_TRUE(three.exchange({0, 1, 2}, three.hosts[0]->agreement()));
   three.hosts[2]->objective();
   EXPECT_EQ(three.experiments[2].data.mean, three.experiments[0].data.mean);
@@ -184,6 +185,7 @@ TEST(OwnRows, RefuseAStatementWithAnUnusableKeyOrADeepValue) {
        {'"' + std::string(800, 'a') + '"', '"' + std::string(40, '0') + '"',
         std::string(R"("abcde")"), std::string(R"("")"), deep}) {
     Hosts three(true);
+    three.exchange({0, 1});
     const KeyPair& pair = three.keys[0]->own;  // without an address book, as with --meet
     OwnRows host(three.config, three.experiments[0], 0, KeyBook{pair, {}}, "x");
     std::vector<std::string> statements{"", three.hosts[1]->statement()};
@@ -198,11 +200,32 @@ TEST(OwnRows, RefuseAStatementWithAnUnusableKeyOrADeepValue) {
 TEST(OwnRows, IgnoreAnAgreementWithMoreSumsThanColumns) {
   Hosts three(false);
   three.exchange({0, 1});
+  three.exchange({0, 1});
   ASSERT_TRUE(three.exchange({0, 1}));
   std::string agreement = three.hosts[0]->agreement();
   agreement.insert(agreement.rfind('"'), 96, '0');
   three.exchange({2}, agreement);
   EXPECT_NE(three.hosts[2]->agreement(), agreement);
+}
+
+TEST(OwnRows, NoClassLeavesAHostWithAnotherLabelOrWithIdentifiers) {
+  for (const char* rows :
+       {"a,b,z\n1,2,secret\n2,1,secret\n", "a,b,y\n1,2,secret a\n2,1,secret b\n3,3,secret c\n"}) {
+    Hosts three(false);
+    three.folder_.write("rows-2.csv", rows);
+    Experiment experiment = make_experiment(three.config, 2);
+    three.hosts[2] = std::make_unique<OwnRows>(three.config, experiment, 2, std::nullopt, "x");
+    const std::vector<NodeId> members{0, 1, 2};
+    std::vector<std::string> statements;
+    for (const auto& host : three.hosts) statements.push_back(host->statement());
+    for (const auto& host : three.hosts)
+      EXPECT_THROW(host->update(members, statements, ""), ConfigError);
+    for (int round = 0; round < 3; ++round) three.exchange({0, 1});
+    EXPECT_THROW(three.hosts[2]->update(members, statements, three.hosts[0]->agreement()),
+                 ConfigError)
+        << "nor when it joins later";
+    EXPECT_EQ(three.hosts[2]->statement().find("secret"), std::string::npos);
+  }
 }
 
 // The first host that sees all columns may end before the others have them.

@@ -165,11 +165,11 @@ TEST_F(ModelFile, RefusesFilesThatItCannotApply) {
             file_ +
                 " is not a usable model: it does not say how to apply it: expected a "
                 "model.safetensors that this version of Starling wrote");
-  write_safetensors(file_, {{"starling_model", "2"}}, std::span(&view, 1));
+  write_safetensors(file_, {{"starling_model", "3"}}, std::span(&view, 1));
   EXPECT_EQ(complaint([&] { load_model(file_); }),
             file_ +
-                " is not a usable model: its format has version 2, but this program reads up "
-                "to 1; use a newer Starling");
+                " is not a usable model: its format has version 3, but this program reads up "
+                "to 2; use a newer Starling");
 
   const Model good = Training("softmax", {"a", "b"}, {"1", "2", "x"}).model(Values(9, 0.1));
   Model model = good;

@@ -62,6 +62,7 @@ class Subcommands(Commands):
             "graph inspect ring --nodes 5": "spectral_gap",
             "predict run/node-0/model.safetensors rows.libsvm": r"([-+]?1\n){270}",
             "evaluate run/node-0/model.safetensors rows.libsvm": "accuracy",
+            "summary run/node-0/model.safetensors": "not converged",
             "list codecs": "top_k",
             "sim --config run.toml --json": r'"steps": 2\b',
             "sim --config run.toml --executor network": "trace=",

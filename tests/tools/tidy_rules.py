@@ -21,6 +21,7 @@ MAY_INCLUDE = {
     r"<zlib": r"node/|tests/node/",
     r"<csv\.h": r"node/data/",
     r"<boost/program_options": r"node/|tools/|cuda/roofline|tests/",
+    r"<boost/math": r"tools/model/",
     r"<cuda|<cublas": r"cuda/",
 }
 

@@ -6,6 +6,7 @@
 #include <numeric>
 
 #include "node/cli/error.h"
+#include "node/experiment/model_table.h"
 #include "node/experiment/model_tensors.h"
 
 namespace starling::tools {
@@ -28,6 +29,11 @@ void to_probabilities(std::vector<double>& scores) {
 
 }  // namespace
 
+std::size_t most_probable(const std::vector<double>& classes) {
+  return static_cast<std::size_t>(std::max_element(classes.begin(), classes.end()) -
+                                  classes.begin());
+}
+
 Predictor::Predictor(const Model& model) : model_(model) {
   coefficients_ = model.find("coefficients");
   intercept_ = model.find("intercept");
@@ -46,30 +52,16 @@ Predictor::Predictor(const Model& model) : model_(model) {
   }
 }
 
-Dataset Predictor::load(const std::string& file, bool labels, const std::string& from) const {
-  Dataset trained;
-  trained.columns = model_.inputs;
-  trained.column_names = model_.columns;
-  trained.classes = model_.classes.size();
-  trained.class_names = model_.classes;
-  if (labels) trained.label_name = model_.label;
-  TableOptions options;
-  options.missing = "mean";  // keeps every row
-  options.labels = labels;
-  const ModelTensor* const fill = model_.find("training.fill");
-  trained.fill = fill ? fill->values : std::vector<double>(model_.inputs, std::nan(""));
-  Dataset rows = load_test_set(file, from, trained,
-                               model_.scale == "unit_rows" ? "unit_rows" : "none", options);
-  const auto* const missing = std::find_if(rows.value.begin(), rows.value.end(),
-                                           [](double value) { return std::isnan(value); });
-  if (missing != rows.value.end())
-    throw ConfigError(
-        printable(file) + ": a value is missing in row " +
-        std::to_string((missing - rows.value.begin()) / static_cast<std::ptrdiff_t>(rows.columns) +
-                       1) +
-        ", but the training of this model did not fill missing values; remove the "
-        "row, or train with missing = \"mean\"");
-  return rows;
+Dataset Predictor::load(const std::string& file, bool labels, const std::string& from,
+                        const std::string& site) const {
+  TrainedTable table = trained_table(model_);
+  if (!site.empty() &&
+      std::ranges::count(table.data.form.variables, Variable::Role::site, &Variable::role) == 0)
+    throw ConfigError("--site: this model has no site effects");
+  table.options.labels = labels;
+  table.options.site = site;
+  return load_test_set(file, from, table.data, model_.scale == "unit_rows" ? "unit_rows" : "none",
+                       table.options);
 }
 
 const std::vector<double>& Predictor::predict(const Dataset& rows, std::uint64_t row) {
@@ -93,6 +85,8 @@ void Predictor::score_linear(const Dataset& rows, std::uint64_t row) {
     for (std::size_t k = 0; k < outputs_.size(); ++k)
       outputs_[k] += weights[k * model_.inputs + column] * value;
   });
+  if (!rows.offset.empty()) outputs_[0] += rows.offset[row];
+  if (model_.objective == "poisson") outputs_[0] = std::exp(outputs_[0]);
 }
 
 void Predictor::complete(const Dataset& rows, std::uint64_t row) {

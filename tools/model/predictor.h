@@ -12,6 +12,9 @@
 
 namespace starling::tools {
 
+// The class with the highest probability, or the first of several.
+std::size_t most_probable(const std::vector<double>& classes);
+
 // Applies a trained model to rows.
 //
 // Requires  the model outlives this object and comes from load_model().
@@ -23,8 +26,10 @@ class Predictor {
   //
   // labels  whether to read them
   // from    the label file of an IDX or NPY file, or label=COLUMN
+  // site    of all rows, for a model with site effects; empty: a column has it
   // Errors  ConfigError with the file and the column, class or value that does not fit.
-  Dataset load(const std::string& file, bool labels, const std::string& from) const;
+  Dataset load(const std::string& file, bool labels, const std::string& from,
+               const std::string& site) const;
 
   // The predicted number, or a probability for each class; for a factorization a value for each
   // column. Valid until the next call.

@@ -36,12 +36,13 @@ void add_regression(Json& summary, Cluster& cluster, const Members& members, con
     }
   };
   each([&](const DataRows& data, std::uint64_t row) {
-    rows += 1;
-    mean += (data.label(row) - mean) / rows;
-    errors += std::pow(data.dot(row, x.data()) - data.label(row), 2);
+    rows += data.weight(row);
+    mean += data.weight(row) * (data.label(row) - mean) / rows;
+    errors += data.weight(row) *
+              std::pow(data.dot(row, x.data()) + data.offset(row) - data.label(row), 2);
   });
   each([&](const DataRows& data, std::uint64_t row) {
-    spread += std::pow(data.label(row) - mean, 2);
+    spread += data.weight(row) * std::pow(data.label(row) - mean, 2);
   });
   summary["r2"] = spread > 0 ? Json(1 - errors / spread) : Json(nullptr);
   summary["rmse"] = rows > 0 ? Json(std::sqrt(errors / rows)) : Json(nullptr);
@@ -62,7 +63,7 @@ void add_predictions(Json& summary, Cluster& cluster, const Members& members, co
   const bool known = !members.empty();
   summary["accuracy"] = {{"train", train_accuracy(cluster, members, x)},
                          {"test", known ? test_accuracy(cluster, x) : Json(nullptr)}};
-  if (objective.loss_curvature > 0 && !objective.classifies)
+  if (objective.loss_curvature > 0 && !objective.classifies && !objective.counts)
     add_regression(summary, cluster, members, x);
 }
 

@@ -11,6 +11,7 @@
 #include "node/cli/error.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
+#include "node/experiment/inference.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
@@ -185,7 +186,8 @@ class Simulation {
     summary["reason"] =
         executor_.runner(i).mixing_failed() ? Json(mixing.mismatches.back().what) : Json("");
     if (const std::string& note = executor_.context(i).fit().note; !note.empty())
-      summary[status_ == RunStatus::failed ? "reason" : "warning"] = note;
+      summary[status_ == RunStatus::failed ? "reason" : "warning"] =
+          with_column_names(note, cluster_.experiment.data, executor_.runner(i).progress());
     summary["status"] = std::string(to_string(status_));
     summary["steps"] = summary["step"];
     summary["wall_seconds"] = elapsed_;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "node/experiment/inference.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/file.h"
 
@@ -67,6 +68,9 @@ Json SimulatedRun::finish(const SimOutcome& outcome) {
     NodeResult result;
     result.summary =
         summary_json(end.node, cluster_.config.shared, end.result, end.drops, end.code, end.reason);
+    if (!end.result.warning.empty())
+      (*result.summary)["warning"] =
+          with_column_names(end.result.warning, cluster_.experiment.data, end.result.progress);
     if (folder_) single ? write<float>(end, *result.summary) : write<double>(end, *result.summary);
     if (single && !end.model.empty())
       result.model.emplace(values_of<float>(end).begin(), values_of<float>(end).end());

@@ -32,6 +32,8 @@ constexpr Subcommand kSubcommands[] = {
     {"check", "starling-node", "--check", "check a configuration and the connections to neighbors"},
     {"keygen", "starling-topology", "keys", "make a key pair for each node"},
     {"graph", "starling-topology", "", "generate, inspect, convert and draw graphs; plan a run"},
+    {"summary", "starling-model", "summary",
+     "print the estimates of a model, with standard errors"},
     {"predict", "starling-model", "predict", "apply a trained model to the rows of a file"},
     {"evaluate", "starling-model", "evaluate", "compare the predictions of a model with labels"},
     {"list", "starling-sim", "list", "describe the algorithms, codecs, objectives and more"},

@@ -1,15 +1,22 @@
 #include <algorithm>
 #include <cmath>
-#include <limits>
 #include <map>
 #include <set>
 
 #include "node/cli/error.h"
 #include "node/data/classes.h"
-#include "node/data/loaders/table_layout.h"
+#include "node/data/loaders/column_reader.h"
+#include "node/data/loaders/table_notes.h"
+#include "node/data/loaders/trained_layout.h"
 
 namespace starling::data {
 namespace {
+
+Records records_of(Source& source, const Dataset* trained) {
+  TableForm form = trained ? form_to_apply(*trained) : TableForm();
+  std::erase_if(form.variables, [](const Variable& v) { return v.role == Variable::Role::site; });
+  return Records(source, form.variables.size() == 1 ? &form : nullptr);
+}
 
 // Appends the rows of a table to a data set.
 class TableReader {
@@ -19,134 +26,89 @@ class TableReader {
       : source_(source),
         options_(options),
         kind_(kind),
-        records_(source),
-        decimal_comma_(records_.separator() != ','),
+        fill_(options.missing == "mean"),
+        records_(records_of(source, trained)),
+        table_{records_, options, layout_, trained},
         data_(store) {
     Fields fields;
     if (records_.sample().empty() && !records_.next(fields)) source.fail("has no rows");
-    if (records_.width() < 2 && !trained)
-      source.fail("has only one column: expected features and a label, separated by , ; tab or |");
+    if (records_.sample().empty() || (records_.width() < 2 && !trained))
+      source.fail(
+          "has only one column: expected features and a label, separated by , ; tab | or blanks");
     layout_ = layout_of(records_, source.name(), options, trained);
-    if (layout_.features.size() > kMaxColumns) source.fail("has too many columns");
-    if (layout_.header) {
+    if (layout_.form.variables.size() > kMaxColumns) source.fail("has too many columns");
+    if (layout_.form.header) {
       const auto& names = records_.sample().front();
       utf8_ = std::all_of(names.begin(), names.end(), is_utf8);
     }
-    for (const std::string& name : options.classes) declared_.insert(class_name(name));
+    for (const std::string& name : trained ? trained->class_names : options.classes)
+      declared_.insert(class_name(name));
+    const TableForm first = trained ? form_to_apply(*trained) : layout_.form;
+    for (std::size_t j = 0; j < first.variables.size(); ++j)
+      columns_.emplace_back(table_, layout_.form.variables[j], first.variables[j].field);
+    label_codes_.emplace(options, trained ? trained->label_name : layout_.name(first.label_field),
+                         first.label_field);
   }
 
   Dataset read();
 
  private:
-  double value(std::string_view field, std::size_t column);
-  double other_value(std::string_view field, std::size_t column);
+  void read_records();
+  void add_row(const Fields& fields, std::uint64_t line);
+  bool lacks_label(std::string_view field) const;
   double label(std::string_view field);
-  double missing(std::size_t column);
-  void check_decimal_mark(std::string_view field);
-  [[noreturn]] void refuse_text(std::string_view field, std::size_t column);
-  std::vector<std::string> text_columns() const;
+  void count_missing(std::size_t column, std::uint64_t line);
   void refuse_missing() const;
   void refuse_thousands();
   void describe();
-  void warn_of_row_numbers();
 
   Source& source_;
   const TableOptions& options_;
   const LabelKind kind_;
+  const bool fill_;
   Records records_;
-  const bool decimal_comma_;
   TableLayout layout_;
+  ColumnReader::Table table_;
+  std::vector<ColumnReader> columns_;
+  std::optional<MissingCodes> label_codes_;
   Dataset data_;
+  std::vector<double> row_;
 
   std::map<std::string, std::size_t, std::less<>> classes_;  // name -> position in class_names
   std::set<std::string> declared_;
   bool utf8_ = true;
   std::uint64_t missing_ = 0, dropped_ = 0, filled_ = 0;  // values, rows, values
+  std::uint64_t weightless_ = 0, total_line_ = 0;
   std::string first_missing_;
-  bool lacks_value_ = false, lacks_label_ = false;  // the record
-  DecimalMarks marks_;
 };
 
-double TableReader::missing(std::size_t column) {
+void TableReader::count_missing(std::size_t column, std::uint64_t line) {
   if (missing_++ == 0)
-    first_missing_ = "line " + std::to_string(records_.line()) + ", " + layout_.title(column);
-  return std::numeric_limits<double>::quiet_NaN();
+    first_missing_ = "line " + std::to_string(line) + ", " + layout_.title(column);
 }
 
-void TableReader::check_decimal_mark(std::string_view field) {
-  const std::string complaint = marks_.take(field, records_.line());
-  if (!complaint.empty()) records_.fail(complaint);
-}
-
-double TableReader::value(std::string_view field, std::size_t column) {
-  double number = 0;
-  if (!parse_number(field, number)) return other_value(field, column);
-  if (decimal_comma_ && !marks_.settled()) check_decimal_mark(field);
-  return number;
-}
-
-double TableReader::other_value(std::string_view field, std::size_t column) {
-  double number = 0;
-  if (is_missing(field)) {
-    lacks_value_ = true;
-    return missing(column);
-  }
-  if (parse_truth(field, number)) return number;
-  if (!parse_decimal(field, decimal_comma_, number)) refuse_text(field, column);
-  check_decimal_mark(field);
-  return number;
-}
-
-// The columns of the first records that have text instead of numbers.
-std::vector<std::string> TableReader::text_columns() const {
-  std::vector<std::string> names;
-  for (const std::size_t column : layout_.features)
-    for (std::size_t row = layout_.header ? 1 : 0; row < records_.sample().size(); ++row) {
-      const Record& record = records_.sample()[row];
-      if (column >= record.size() || is_missing(record[column]) ||
-          is_value(record[column], decimal_comma_))
-        continue;
-      names.push_back(layout_.name(column));
-      break;
-    }
-  return names;
-}
-
-void TableReader::refuse_text(std::string_view field, std::size_t column) {
-  std::string list;
-  auto names = text_columns();
-  if (names.empty()) names.push_back(layout_.name(column));
-  for (const std::string& name : names) {
-    const bool quotes = name.find(',') != std::string::npos;
-    list += (list.empty() ? "" : ", ") + (quotes ? "\"" + name + "\"" : name);
-  }
-  records_.fail(layout_.title(column) + ": " + in_quotes(to_utf8(field)) +
-                " is not a number: correct it, or set ignore = " + toml_quoted(list) +
-                (names.size() == 1 && options_.label.empty()
-                     ? ", or label = " + toml_quoted(names[0]) + " if the labels are there"
-                     : ""));
+bool TableReader::lacks_label(std::string_view field) const {
+  return label_codes_->contains(field) ||
+         (is_missing(field) && !declared_.contains(std::string(field)));
 }
 
 double TableReader::label(std::string_view field) {
   if (kind_ == LabelKind::values) {
-    double number = 0;
-    if (is_missing(field)) {
-      lacks_label_ = true;
-      return missing(*layout_.label);
-    }
-    if (!parse_decimal(field, decimal_comma_, number))
+    const auto refuse = [&](const char* why) {
       records_.fail(layout_.title(*layout_.label) + ": the label " + in_quotes(to_utf8(field)) +
-                    " is not a number: choose another column with label, or an objective that "
-                    "learns classes");
-    if (decimal_comma_) check_decimal_mark(field);
+                    why);
+    };
+    double number = 0;
+    if (!table_.parse(field, number))
+      refuse(options_.event.empty() ? " is not a number: choose another column with label, or an "
+                                      "objective that learns classes"
+                                    : " is not a number, but `event` is a threshold: correct it, "
+                                      "or list the classes in `classes`");
+    if (options_.counts && number < 0) refuse(" is negative, but must be a count");
     return number;
   }
-  std::string name = class_name(field, decimal_comma_);
-  if (is_missing(field) && !declared_.contains(name)) {
-    lacks_label_ = true;
-    return missing(*layout_.label);
-  }
-  const auto [found, added] = classes_.emplace(std::move(name), classes_.size());
+  const auto [found, added] =
+      classes_.emplace(class_name(field, records_.separator() != ','), classes_.size());
   if (added) utf8_ = utf8_ && is_utf8(field);
   if (classes_.size() > kMaxClasses)
     source_.fail(
@@ -164,9 +126,9 @@ void TableReader::refuse_missing() const {
 
 // A point is the usual mark, so it only deserves a note.
 void TableReader::refuse_thousands() {
-  const std::string example(marks_.maybe_thousands());
+  const std::string example(table_.marks.maybe_thousands());
   const auto comma = example.find(',');
-  if (comma == std::string::npos) return;
+  if (comma == std::string::npos || (table_.trained && table_.trained->form.decimal_comma)) return;
   std::string thousands = example, fraction = example;
   thousands.erase(comma, 1);
   fraction[comma] = '.';
@@ -174,46 +136,89 @@ void TableReader::refuse_thousands() {
                ": write all such numbers in one of these ways");
 }
 
-Dataset TableReader::read() {
-  const bool fill = options_.missing == "mean";
+void TableReader::add_row(const Fields& fields, std::uint64_t line) {
+  const auto& variables = layout_.form.variables;
+  const std::uint64_t missing = missing_;
+  bool usable = true, levels = false;
+  row_.resize(columns_.size());
+  for (std::size_t j = 0; j < columns_.size(); ++j) {
+    row_[j] = columns_[j].read(fields);
+    levels |= variables[j].has_levels();
+    if (!std::isnan(row_[j])) continue;
+    if (table_.trained && options_.missing == "refuse")
+      throw ConfigError(source_.name() + ":" + std::to_string(line) + ": " +
+                        layout_.title(variables[j].field) + ": a value is missing in row " +
+                        std::to_string(data_.value.size() / columns_.size() + dropped_ + 1) +
+                        ", but the training accepted no missing values; remove "
+                        "the row, or train with missing = \"mean\" or \"drop\"");
+    count_missing(variables[j].field, line);
+    usable &= fill_ && variables[j].is_term();
+  }
+  if (layout_.label && lacks_label(fields[*layout_.label])) {
+    count_missing(*layout_.label, line);
+    usable = false;
+  }
+  if (data_.value.size() + data_.gaps.size() + row_.size() > data_.store().max_values())
+    records_.fail(too_many(data_.store()));
+  if (!usable || (variables.back().role == Variable::Role::weight && row_.back() == 0)) {
+    ++(usable ? weightless_ : dropped_);
+    if (!options_.labels) data_.gaps.push_back(data_.value.size() / row_.size());
+    return;
+  }
+  for (std::size_t j = 0; levels && j < columns_.size(); ++j)
+    if (variables[j].has_levels() && !std::isnan(row_[j])) row_[j] = columns_[j].level(fields);
+  data_.value.append(row_.data(), row_.size());
+  filled_ += missing_ - missing;
+  if (layout_.label) data_.label.push_back(label(fields[*layout_.label]));
+  if (total_line_ == 0 && names_a_total(fields[0])) total_line_ = line;
+}
+
+// A row to predict counts even if all its fields are empty. At the end of a file it may be the
+// padding of a spreadsheet, and is therefore no error.
+void TableReader::read_records() {
   Fields fields;
-  std::vector<double> row;
-  if (layout_.header) records_.next(fields);
-  const std::uint64_t most = data_.store().max_values();
-  while (records_.next(fields)) {
-    records_.require_width(fields);
-    const std::uint64_t missing = missing_;
-    row.clear();
-    lacks_value_ = lacks_label_ = false;
-    for (const std::size_t column : layout_.features) row.push_back(value(fields[column], column));
-    const double target = layout_.label ? label(fields[*layout_.label]) : 0;
-    if (lacks_label_ || (lacks_value_ && !fill)) {
-      ++dropped_;
+  if (layout_.form.header) records_.next(fields);
+  std::uint64_t blanks = 0, first_blank = 0;
+  const auto add_blanks = [&] {
+    for (; blanks > 0; --blanks) add_row(Fields(records_.width()), first_blank);
+  };
+  while (records_.next(fields, !options_.labels)) {
+    if (is_blank(fields)) {
+      if (fields.size() == records_.width() && blanks++ == 0) first_blank = records_.line();
       continue;
     }
-    if (data_.value.size() + row.size() > most) records_.fail(too_many(data_.store()));
-    data_.value.append(row.data(), row.size());
-    filled_ += missing_ - missing;
-    if (layout_.label) data_.label.push_back(target);
+    add_blanks();
+    records_.require_width(fields);
+    add_row(fields, records_.line());
   }
-  if (missing_ > 0 && options_.missing == "refuse") refuse_missing();
+  if (options_.missing != "refuse" && records_.width() > 1) add_blanks();
+}
+
+Dataset TableReader::read() {
+  read_records();
+  if (missing_ > 0 && options_.missing == "refuse" && !table_.trained) refuse_missing();
   refuse_thousands();
-  if (data_.value.empty())
-    source_.fail(dropped_ == 0 ? "has no rows" : "has no row without a missing value");
-  Dataset result = dense_rows(std::move(data_.value), layout_.features.size());
+  if (data_.value.empty() && data_.gaps.empty())
+    source_.fail(weightless_ > 0 ? "has no row with a weight above 0"
+                 : dropped_ == 0 ? "has no rows"
+                                 : "has no row without a missing value");
+  Dataset result = dense_rows(std::move(data_.value), columns_.size());
   result.label = std::move(data_.label);
-  result.fills_missing = fill;
-  if (layout_.header)
-    for (const std::size_t column : layout_.features)
-      result.column_names.push_back(layout_.names[column]);
-  if (layout_.header && layout_.label) result.label_name = layout_.names[*layout_.label];
+  result.gaps = std::move(data_.gaps);
+  result.fills_missing = fill_;
+  result.form = layout_.form;
+  result.form.decimal_comma = table_.marks.has_comma();
+  if (result.form.named)
+    for (const Variable& variable : result.form.variables)
+      result.column_names.push_back(variable.name);
+  if (!layout_.names.empty() && layout_.label) result.label_name = layout_.names[*layout_.label];
   if (kind_ == LabelKind::classes) {
     result.class_names.resize(classes_.size());
     for (const auto& [name, position] : classes_) result.class_names[position] = name;
   }
   data_ = std::move(result);
   describe();
-  warn_of_row_numbers();
+  if (!table_.trained) note_suspicious_parts(data_);
   return std::move(data_);
 }
 
@@ -221,38 +226,26 @@ void TableReader::describe() {
   std::string text = counted(data_.rows(), "row") + " of " + counted(data_.columns, "column");
   if (layout_.label) text += "; the labels are in " + layout_.title(*layout_.label);
   if (!data_.class_names.empty()) text += " (" + counted(data_.class_names.size(), "class") + ")";
-  text += layout_.header ? "; the first line has the names" : "; the first line has no names";
+  text += layout_.form.header ? "; the first line has the names" : "; the first line has no names";
   if (!utf8_) text += "; the text is not UTF-8 and was read as Windows-1252";
   data_.description = text;
   if (dropped_ > 0)
-    data_.notes.push_back("left out " + counted(dropped_, "row") +
-                          " with missing values, the first in " + first_missing_);
-  if (filled_ > 0)
+    data_.notes.push_back((options_.labels ? "left out " : "no prediction for ") +
+                          counted(dropped_, "row") + " with missing values, the first in " +
+                          first_missing_);
+  if (weightless_ > 0)
+    data_.notes.push_back("left out " + counted(weightless_, "row") + " with weight 0");
+  if (total_line_ > 0)
+    data_.notes.push_back("line " + std::to_string(total_line_) +
+                          " looks like a total of other rows, but was read as data");
+  if (filled_ > 0 && !table_.trained)
     data_.notes.push_back(counted(filled_, "missing value") +
                           " replaced by the mean of the column");
-  if (const auto example = marks_.maybe_thousands();
+  if (const auto example = table_.marks.maybe_thousands();
       !example.empty() && records_.separator() == ';')
     data_.notes.push_back("numbers such as " + in_quotes(example) +
                           " were read with a decimal point, not in thousands");
   data_.notes.insert(data_.notes.end(), layout_.notes.begin(), layout_.notes.end());
-}
-
-// A model learns nothing useful from numbers of rows, but it fits them if the file is sorted.
-void TableReader::warn_of_row_numbers() {
-  constexpr std::uint64_t kLeastRows = 5;
-  const std::uint64_t d = data_.columns;
-  if (data_.rows() < kLeastRows) return;
-  for (std::uint64_t j = 0; j < d; ++j) {
-    const auto at = [&](std::uint64_t row) { return data_.value[row * d + j]; };
-    const double step = at(1) - at(0);
-    std::uint64_t row = 1;
-    while (row < data_.rows() && at(row) - at(row - 1) == step) ++row;
-    if (row < data_.rows() || step == 0) continue;
-    const std::size_t column = layout_.features[j];
-    data_.notes.push_back(layout_.title(column) + " grows by " + class_name(step) +
-                          " in every row: if it only numbers the rows, set ignore = " +
-                          toml_quoted(layout_.name(column)));
-  }
 }
 
 }  // namespace

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <cstdint>
 
 #include "node/data/loaders/fields.h"
@@ -58,6 +59,22 @@ bool is_value(std::string_view field, bool decimal_comma) {
   double number = 0;
   return is_missing(field) || parse_decimal(field, decimal_comma, number) ||
          parse_truth(field, number);
+}
+
+bool resembles_number(std::string_view field) {
+  std::string text = to_utf8(field);
+  for (const std::string_view sign :
+       {"\u20AC", "\u00A3", "\u00A5", "\u2212", "\u00A0", "\u202F", "\u2019"})
+    for (auto at = text.find(sign); at != text.npos; at = text.find(sign, at))
+      text.replace(at, sign.size(), sign.size(), ' ');
+  text.erase(0, text.find_first_not_of("+-$ "));
+  if (equal_ignoring_case(text, "inf") || equal_ignoring_case(text, "infinity")) return true;
+  if (text.find_first_of("0123456789") > 1) return false;
+  double number = 0;
+  const char* const end = text.data() + text.size();
+  if (std::from_chars(text.data(), end, number).ptr == end) return true;  // also out of range
+  const bool date = std::ranges::count(text, '-') >= 2 || std::ranges::count(text, '/') == 2;
+  return text.find_first_not_of(date ? "0123456789-/:.+TZ " : "0123456789.,%$'() ") == text.npos;
 }
 
 // Checks the number of continuation bytes, which Windows-1252 text almost never has.

@@ -20,6 +20,9 @@ bool is_missing(std::string_view field);
 // A number, a truth value, or missing.
 bool is_value(std::string_view field, bool decimal_comma);
 
+// What a person would read as a quantity or a date, but is no plain number: 1.234,5, 12 %, $5, inf.
+bool resembles_number(std::string_view field);
+
 // The field as UTF-8. Other bytes count as Windows-1252, which European spreadsheets write.
 bool is_utf8(std::string_view field);
 std::string to_utf8(std::string_view field);
@@ -30,6 +33,7 @@ class DecimalMarks {
  public:
   // Whether further numbers without a comma need no check.
   bool settled() const { return point_line_ > 0 && comma_line_ == 0 && !only_groups_; }
+  bool has_comma() const { return comma_line_ > 0; }
   // Takes a number of the file. Returns what is wrong, or nothing.
   std::string take(std::string_view field, std::uint64_t line);
   // After the last number: an example if all marks may be thousands separators, or nothing.

@@ -59,7 +59,8 @@ class Source {
 
 // Lines "label index:value ...", with ascending indices from 1. '#' begins a comment.
 Dataset parse_libsvm(Source& source, const DataStore& store = {});
-// Fields separated by ',', ';', tab or '|'. The labels are positions in `class_names`, or numbers.
+// Fields separated by ',', ';', tab, '|' or blanks. The labels are positions in `class_names`, or
+// numbers. Categories are not encoded yet (categories.h).
 //
 // trained  for test data: the training data, whose columns are found by name
 Dataset parse_csv(Source& source, const TableOptions& options, LabelKind kind,

@@ -5,12 +5,15 @@
 #include <tuple>
 
 #include "node/cli/error.h"
+#include "node/data/classes.h"
+#include "node/data/loaders/titles.h"
 
 namespace starling::data {
 namespace {
 
 constexpr std::size_t kSampleLines = 40, kSampleBytes = 1 << 20;
 constexpr std::size_t kMaxRecordBytes = 64 * 1024 * 1024;
+constexpr char kNoSeparator = '\0';
 constexpr std::string_view kBlanks = " \t";
 
 std::string_view trimmed(std::string_view text) {
@@ -38,8 +41,7 @@ Trial split_by(char separator, const std::vector<std::string>& lines) {
     if (state == Splitter::State::wrong) break;
     ++read;
     if (state == Splitter::State::open) continue;
-    if (std::all_of(fields.begin(), fields.end(), [](auto field) { return field.empty(); }))
-      continue;
+    if (is_blank(fields)) continue;
     trial.records.emplace_back(fields.begin(), fields.end());
     ++widths[fields.size()];
   }
@@ -53,6 +55,21 @@ Trial split_by(char separator, const std::vector<std::string>& lines) {
       for (const std::string& field : record) trial.values += is_value(field, separator != ',');
   trial.values /= even * static_cast<double>(trial.width);
   return trial;
+}
+
+// Blanks also occur inside of fields. So they separate only if nothing else does, or if the other
+// separator was a decimal comma or one of the blanks.
+bool blanks_separate(const Trial& blanks, const Trial& other) {
+  if (blanks.width < 2 || other.width < 2) return blanks.width >= 2;
+  const auto plain = [](const std::string& field) {
+    return field.find_first_of(",;|") == field.npos ||
+           (is_value(field, true) && !field.ends_with(',') && !field.starts_with(','));
+  };
+  const Record& last = blanks.records.back();
+  const auto value = [](const std::string& field) { return is_value(field, true); };
+  return (blanks.values > other.values || other.even < 0.5) && std::ranges::all_of(last, plain) &&
+         (blanks.even > other.even ||
+          (blanks.even == other.even && std::ranges::all_of(last, value)));
 }
 
 }  // namespace
@@ -73,8 +90,22 @@ void Splitter::end_field(void* text, std::size_t size, void* self) {
 
 void Splitter::end_record(int, void* self) { static_cast<Splitter*>(self)->ended_ = true; }
 
+std::string_view Splitter::with_single_blanks(std::string_view line) {
+  spaced_.clear();
+  bool quoted = open_;
+  for (const char c : trimmed(line)) {
+    quoted ^= c == '"';
+    if (quoted || kBlanks.find(c) == kBlanks.npos)
+      spaced_ += c;
+    else if (!spaced_.ends_with(' '))
+      spaced_ += ' ';
+  }
+  return spaced_;
+}
+
 Splitter::State Splitter::take(std::string_view line, Fields& fields) {
   fields.clear();
+  if (separator_ == ' ') line = with_single_blanks(line);
   if (!open_ && line.find('"') == std::string_view::npos) {
     for (;;) {
       const auto end = line.find(separator_);
@@ -103,16 +134,49 @@ Splitter::State Splitter::take(std::string_view line, Fields& fields) {
   return State::complete;
 }
 
-Records::Records(Source& source) : source_(source) {
+Records::Records(Source& source, const TableForm* single) : source_(source) {
   read_first_lines();
   choose_separator();
+  if (single && (width_ < 2 || is_single_column(*single))) {
+    separator_ = kNoSeparator;
+    sample_ = split_by(separator_, first_lines_).records;
+    width_ = 1;
+  }
   splitter_ = std::make_unique<Splitter>(separator_);
+  titles_ = count_titles(sample_, width_);
+  sample_.erase(sample_.begin(), sample_.begin() + static_cast<std::ptrdiff_t>(titles_));
+  Fields title;
+  for (std::size_t k = 0; k < titles_; ++k) next(title);
+  decimal_comma_ = separator_ != ',';
+  for (const Record& record : sample_)
+    for (const std::string& field : record)
+      decimal_comma_ |= field.find(',') != field.npos && is_value(field, true);
+}
+
+bool Records::is_single_column(const TableForm& form) const {
+  const auto whole = split_by(kNoSeparator, first_lines_).records;
+  if (whole.empty() || whole.size() < sample_.size()) return false;
+  const Variable& variable = form.variables[0];
+  const std::string first = to_utf8(whole[0][0]);
+  if ((form.named && folded(first) == folded(variable.name)) || find_name(variable.levels, first))
+    return true;
+  return form.decimal_comma &&
+         std::ranges::all_of(whole, [](const Record& record) { return is_value(record[0], true); });
+}
+
+bool Records::has_quotes() const {
+  return std::ranges::any_of(first_lines_,
+                             [](const std::string& line) { return line.find('"') != line.npos; });
 }
 
 void Records::read_first_lines() {
   std::size_t bytes = 0;
   std::string_view line;
   while (first_lines_.size() < kSampleLines && bytes < kSampleBytes && source_.line(line)) {
+    if (first_lines_.empty() && trimmed(line).empty()) {
+      ++reached_;
+      continue;
+    }
     first_lines_.emplace_back(line);
     bytes += line.size();
   }
@@ -132,6 +196,10 @@ void Records::choose_separator() {
     best = std::move(trial);
     separator_ = candidate;
   }
+  if (Trial blanks = split_by(' ', first_lines_); blanks_separate(blanks, best)) {
+    best = std::move(blanks);
+    separator_ = ' ';
+  }
   sample_ = std::move(best.records);
   width_ = best.width;
 }
@@ -145,7 +213,7 @@ bool Records::next_line(std::string_view& line) {
   return source_.line(line);
 }
 
-bool Records::next(Fields& fields) {
+bool Records::next(Fields& fields, bool also_blank) {
   std::string_view line;
   std::size_t bytes = 0;
   bool open = false;
@@ -157,8 +225,7 @@ bool Records::next(Fields& fields) {
     open = state == Splitter::State::open;
     if (open && (bytes += line.size()) > kMaxRecordBytes) break;
     if (open) continue;
-    if (std::any_of(fields.begin(), fields.end(), [](auto field) { return !field.empty(); }))
-      return true;
+    if (also_blank || !is_blank(fields)) return true;
   }
   if (open) fail("a field begins with a quote (\") that is never closed");
   return false;
@@ -185,6 +252,17 @@ std::vector<std::string> split_names(std::string_view key, const std::string& na
     throw ConfigError(std::string(key) + " = \"" + printable(names) +
                       "\": expected names separated by commas");
   return {fields.begin(), fields.end()};
+}
+
+std::pair<std::string, std::string> split_assignment(std::string_view text) {
+  const auto equals = text.find('=');
+  if (equals == text.npos) return {"", std::string(text)};
+  return {std::string(trimmed(text.substr(0, equals))),
+          std::string(trimmed(text.substr(equals + 1)))};
+}
+
+bool is_blank(const Fields& fields) {
+  return std::ranges::all_of(fields, [](auto field) { return field.empty(); });
 }
 
 }  // namespace starling::data

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "node/data/loaders/fields.h"
@@ -15,7 +16,8 @@ using Fields = std::vector<std::string_view>;
 using Record = std::vector<std::string>;
 
 // Splits lines into fields, without quotes and outer blanks (RFC 4180). libcsv reads the lines that
-// have quotes. The others need no library, and splitting them is three times as fast.
+// have quotes. The others need no library, and splitting them is three times as fast. The separator
+// ' ' stands for any number of blanks.
 class Splitter {
  public:
   enum class State {
@@ -33,30 +35,36 @@ class Splitter {
   State take(std::string_view line, Fields& fields);
 
  private:
+  std::string_view with_single_blanks(std::string_view line);
   static void end_field(void* text, std::size_t size, void* self);
   static void end_record(int, void* self);
 
   const char separator_;
   csv_parser parser_{};
   bool open_ = false, ended_ = false;
+  std::string spaced_;
   std::string text_;               // of all fields of a record with quotes
   std::vector<std::size_t> ends_;  // of each field in text_
 };
 
-// The records of a CSV file, without empty ones. The first lines decide which separator it has.
+// The records of a CSV file, without titles. The first lines decide which separator it has.
 //
 // Errors  ConfigError with the line.
 class Records {
  public:
-  explicit Records(Source& source);
+  // single  the form of a model that reads one column, in which a comma may separate nothing
+  explicit Records(Source& source, const TableForm* single = nullptr);
 
   char separator() const { return separator_; }
-  bool decimal_comma() const { return separator_ != ','; }
+  bool decimal_comma() const { return decimal_comma_; }
+  bool has_quotes() const;                        // in the first lines
+  std::size_t titles() const { return titles_; }  // records above the table
   // The first records. All other records should have `width` fields, as most of these have.
   const std::vector<Record>& sample() const { return sample_; }
   std::size_t width() const { return width_; }
 
-  bool next(Fields& fields);                    // begins with the first record; false at the end
+  // Begins with the first record of the table; false at the end.
+  bool next(Fields& fields, bool also_blank = false);
   std::uint64_t line() const { return line_; }  // where the last record begins, from 1
   // Refuses a record whose number of fields is not `width`.
   void require_width(const Fields& fields) const;
@@ -65,6 +73,7 @@ class Records {
  private:
   void read_first_lines();
   void choose_separator();
+  bool is_single_column(const TableForm& form) const;
   bool next_line(std::string_view& line);
 
   Source& source_;
@@ -74,12 +83,18 @@ class Records {
   char separator_ = 0;
   std::unique_ptr<Splitter> splitter_;
   std::vector<Record> sample_;
-  std::size_t width_ = 0;
+  std::size_t width_ = 0, titles_ = 0;
+  bool decimal_comma_ = false;
 };
 
 // Names separated by commas, as in `columns = "age, weight"`. A name with a comma needs quotes.
 //
 // Errors  ConfigError with the key.
 std::vector<std::string> split_names(std::string_view key, const std::string& names);
+
+// The two sides of "COLUMN=VALUE", without outer blanks. Without '=', the column is empty.
+std::pair<std::string, std::string> split_assignment(std::string_view text);
+
+bool is_blank(const Fields& fields);
 
 }  // namespace starling::data

@@ -1,12 +1,15 @@
 #include "node/data/loaders/loaders.h"
 
 #include <sys/stat.h>
+#include <unistd.h>
 #include <zlib.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
 #include <cstring>
 
+#include "node/cli/cli.h"
 #include "node/cli/error.h"
 
 namespace starling::data {
@@ -15,6 +18,28 @@ namespace {
 constexpr std::size_t kBufferBytes = 256 * 1024;
 constexpr std::size_t kMemoryBufferBytes = 64;  // small, so that lines of a test cross its end
 constexpr std::size_t kMaxLineBytes = 64 * 1024 * 1024;
+
+// Shows how much of a large file has been read: in place on a terminal, else in ever rarer lines.
+class ReadProgress {
+ public:
+  ~ReadProgress() {
+    if (terminal_ && shown_) std::fputs("\r\033[K", stderr);
+  }
+  void add(std::size_t bytes, const std::string& file) {
+    if ((read_ += bytes) < next_ || !runs_as_program()) return;
+    next_ += terminal_ ? kStep : next_;
+    shown_ = true;
+    const std::string name = printable(file.substr(file.rfind('/') + 1));
+    std::fprintf(stderr, terminal_ ? "\rreading %s: %zu MiB\033[K" : "reading %s: %zu MiB\n",
+                 name.c_str(), read_ >> 20);
+  }
+
+ private:
+  static constexpr std::size_t kStep = 16 << 20;
+  const bool terminal_ = isatty(STDERR_FILENO) != 0;
+  std::size_t read_ = 0, next_ = terminal_ ? kStep : 16 * kStep;
+  bool shown_ = false;
+};
 
 // zlib also reads files without compression.
 class FileSource final : public Source {
@@ -39,8 +64,10 @@ class FileSource final : public Source {
     if (code == Z_BUF_ERROR) fail("the gzip stream ends early: the file is cut off");
     if (code == Z_ERRNO) fail(std::strerror(errno));
     if (count < 0 || code != Z_OK) fail(std::string("the gzip stream is damaged (") + text + ")");
+    progress_.add(static_cast<std::size_t>(count), name());
     return static_cast<std::size_t>(count);
   }
+  ReadProgress progress_;
   std::unique_ptr<gzFile_s, int (*)(gzFile)> file_;
 };
 

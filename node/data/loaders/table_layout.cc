@@ -5,6 +5,8 @@
 #include <set>
 
 #include "node/cli/error.h"
+#include "node/data/classes.h"
+#include "node/data/loaders/trained_layout.h"
 #include "topology/text.h"
 
 namespace starling::data {
@@ -18,22 +20,29 @@ class Planner {
         width_(records.width()),
         file_(file),
         options_(options),
+        trained_(trained),
         first_(records.sample().front()) {
     align_first();
     while (used_ > 0 && blank(used_ - 1)) --used_;
-    plan_.header = has_header();
-    if (plan_.header)
-      for (const std::string& name : first_) plan_.names.push_back(to_utf8(name));
-    if (plan_.header && options.header == "auto" && counts())
-      plan_.notes.push_back(
-          "the first line counts 0, 1, 2, ...: it was read as the names of the columns");
-    if (trained) trained_columns_ = trained->columns - (trained->intercept ? 1 : 0);
-    if (trained && plan_.header && !trained->column_names.empty()) by_name_ = trained;
+    plan_.width = width_;
+    plan_.form.fields = used_;
+    plan_.form.header = has_header();
+    choose_names();
+    plan_.form.named = !plan_.names.empty();
   }
 
   TableLayout plan() {
-    choose_label();
-    choose_features();
+    if (trained_) {
+      if (!options_.label.empty() && options_.label != trained_->label_name &&
+          !is_number(options_.label))
+        find("label", options_.label);
+      match_training(plan_, *trained_, options_, file_);
+    } else {
+      plan_.form.label_field = options_.label.empty() ? used_ - 1 : find("label", options_.label);
+      plan_.label = plan_.form.label_field;
+      if (options_.own_rows) refuse_row_as_names(plan_.form.label_field);
+      choose_variables();
+    }
     if (!options_.labels) plan_.label.reset();
     return std::move(plan_);
   }
@@ -46,7 +55,10 @@ class Planner {
     return parse_decimal(field, records_.decimal_comma(), number);
   }
   bool is_text(const std::string& field) const {
-    return !is_missing(field) && !is_value(field, records_.decimal_comma());
+    return !is_value(field, records_.decimal_comma()) &&
+           std::ranges::none_of(options_.missing_codes, [&](const std::string& code) {
+             return folded(split_assignment(code).second) == folded(field);
+           });
   }
 
   // Whether a field below the first record passes the test.
@@ -75,7 +87,10 @@ class Planner {
     while (first_.size() > width_ && first_.back().empty()) first_.pop_back();
     if (first_.size() + 1 == width_) {
       first_.push_back("");
-      if (!blank(width_ - 1)) std::rotate(first_.begin(), first_.end() - 1, first_.end());
+      if (!blank(width_ - 1)) {
+        require_row_names();
+        std::rotate(first_.begin(), first_.end() - 1, first_.end());
+      }
     }
     if (first_.size() != width_)
       fail("the first line has " + counted(records_.sample().front().size(), "field") +
@@ -83,14 +98,66 @@ class Planner {
            ": remove lines that are not part of the table");
     const auto filled = std::count_if(first_.begin(), first_.end(),
                                       [](const std::string& field) { return !field.empty(); });
-    if (width_ > 2 && filled == 1 && records_.sample().size() > 1)
+    if (width_ > 2 && filled == 1 && !trained_ && records_.sample().size() > 1)
       fail("the first line has only the text " +
            double_quoted(to_utf8(*std::max_element(first_.begin(), first_.end()))) +
            ": remove lines above the names of the columns");
     used_ = width_;
   }
 
+  // A decimal comma, or a field that the first row lacks, also makes the other lines longer.
+  void require_row_names() const {
+    std::set<std::string> seen;
+    bool points = false;
+    for (std::size_t column = 0; column < width_; ++column)
+      points |=
+          below(column, [](const std::string& field) { return field.find('.') != field.npos; });
+    const bool commas =
+        records_.separator() == ',' && !points && !records_.has_quotes() && above_numbers(0);
+    if (commas || below(0, [&](const std::string& name) { return !seen.insert(name).second; }) ||
+        std::ranges::none_of(first_, [&](const std::string& field) { return is_text(field); }))
+      fail("the first line has " + counted(width_ - 1, "field") + ", but most lines have " +
+           std::to_string(width_) +
+           ": complete it, and put quotes around numbers with a decimal comma");
+  }
+
+  // The other hosts receive the names, so `header = true` must not turn a row into them.
+  void refuse_row_as_names(std::size_t label) const {
+    const auto number = [&](const std::string& field) { return is_number(field); };
+    if (!plan_.form.header || counts() || std::ranges::none_of(first_, number)) return;
+    if (repeated_below(label) ||
+        (number(first_[label]) && first_[label].find_first_of(".,") != std::string::npos))
+      fail(
+          "the first line looks like a row, which must not leave this host as names: add a line "
+          "with the names of the columns");
+  }
+
+  void choose_names() {
+    const bool guessed = options_.header == "auto" && !trained_;
+    if (records_.titles() > 0)
+      plan_.notes.push_back("left out " + counted(records_.titles(), "line") + " above the table");
+    if (plan_.form.header) {
+      for (const std::string& name : first_) plan_.names.push_back(to_utf8(name));
+      if (guessed && counts())
+        plan_.notes.push_back(
+            "the first line counts 0, 1, 2, ...: it was read as the names of the columns");
+      if (!options_.names.empty() && options_.names != plan_.names && !trained_)
+        plan_.notes.push_back("the names in the first line count, not those of the key `names`");
+    } else if (!options_.names.empty() && !trained_) {
+      if (options_.names.size() < used_ || options_.names.size() > width_)
+        fail("has " + counted(used_, "column") + ", but the key `names` has " +
+             counted(options_.names.size(), "name"));
+      plan_.form.fields = used_ = options_.names.size();
+      plan_.names = options_.names;
+      plan_.names.resize(width_);
+    } else if (guessed) {
+      plan_.notes.push_back("the first line was read as data: if it has names, set header = true");
+    }
+  }
+
   bool has_header() const {
+    if (const auto known = trained_ ? header_by_training(first_, *trained_) : std::nullopt)
+      return *known;
     if (options_.header != "auto") return options_.header == "true";
     if (names_a_column() || counts()) return true;
     bool number = false, text = false, name = false, data = false;
@@ -138,70 +205,66 @@ class Planner {
     return next >= 3 || (next == 2 && first_[0].empty() && rows.size() > 1 && rows[1][0] == "0");
   }
 
-  std::optional<std::size_t> find(const std::string& wanted) const {
-    const auto& names = plan_.names;
-    const auto found = std::find(names.begin(), names.end(), wanted);
-    if (found != names.end() && !wanted.empty()) {
-      if (std::find(found + 1, names.end(), wanted) != names.end())
-        fail("two columns have the name " + double_quoted(wanted) + ": rename one of them");
-      return static_cast<std::size_t>(found - names.begin());
-    }
-    std::size_t number = 0;
-    const char* const end = wanted.data() + wanted.size();
-    const auto [stop, error] = std::from_chars(wanted.data(), end, number);
-    if (error != std::errc() || stop != end || number < 1 || number > width_) return {};
-    return number - 1;
-  }
   // Finds a column by its name, or by its number from 1.
   std::size_t find(const std::string& key, const std::string& wanted) const {
-    if (const auto found = find(wanted)) return *found;
+    if (const auto found = plan_.find(wanted, file_)) return *found;
     std::vector<std::string> shown;
     for (const std::string& name : plan_.names) shown.push_back(printable(name));
     const std::vector<std::string_view> names(shown.begin(), shown.end());
     fail(key + " = " + double_quoted(wanted) + ": no such column" + did_you_mean(wanted, names) +
-         (plan_.header ? "; the columns are " + double_quoted(plan_.names)
-                       : "; the first line has no names, so expected a number from 1 to " +
-                             std::to_string(width_)));
+         (plan_.form.named ? "; the columns are " + double_quoted(plan_.names)
+                           : "; the first line has no names, so expected a number from 1 to " +
+                                 std::to_string(width_)));
   }
 
-  void choose_label() {
-    if (by_name_) {
-      plan_.label = find(options_.label.empty() ? by_name_->label_name : options_.label);
-    } else if (!options_.label.empty()) {
-      plan_.label = find("label", options_.label);
-    } else if (trained_columns_ != used_ - std::min(used_, options_.ignore.size())) {
-      plan_.label = used_ - 1;
-    }
+  std::vector<Variable> row_terms() const {
+    using Role = Variable::Role;
+    std::vector<Variable> terms;
+    const auto add = [&](const std::string& key, const std::string& name, Role role) {
+      if (name.empty()) return;
+      const std::size_t field = find(key, name);
+      if (field == plan_.label || (!terms.empty() && terms[0].field == field))
+        fail(key + " = " + double_quoted(name) + ": this column is already the " +
+             (field == plan_.label ? "label; set the key `label`" : "offset"));
+      terms.push_back({plan_.name(field), role, field});
+    };
+    add("offset", options_.offset, Role::offset);
+    add("exposure", options_.exposure, Role::exposure);
+    add("weights", options_.weights, Role::weight);
+    return terms;
   }
 
-  void choose_features() {
-    if (by_name_) {
-      for (std::size_t k = 0; k < trained_columns_; ++k) {
-        const auto found = find(by_name_->column_names[k]);
-        if (!found)
-          fail("has no column " + double_quoted(by_name_->column_names[k]) +
-               ", but the training data have; the columns are " + double_quoted(plan_.names));
-        plan_.features.push_back(*found);
-      }
-      return;
-    }
-    std::set<std::size_t> ignored;
-    if (plan_.label) ignored.insert(*plan_.label);
+  void choose_variables() {
+    using Role = Variable::Role;
+    auto& variables = plan_.form.variables;
+    const std::vector<Variable> last = row_terms();
+    std::set<std::size_t> ignored{*plan_.label}, categorical;
+    for (const Variable& variable : last) ignored.insert(variable.field);
     for (const std::string& name : options_.ignore) ignored.insert(find("ignore", name));
+    for (const std::string& name : options_.categorical)
+      categorical.insert(find("categorical", name));
+    for (const std::string& code : options_.missing_codes)
+      if (const std::string name = split_assignment(code).first; !name.empty())
+        find("missing_codes", name);
     const auto add = [&](std::size_t column) {
-      if (ignored.insert(column).second) plan_.features.push_back(column);
+      const bool declared = categorical.contains(column);
+      if (ignored.insert(column).second)
+        variables.push_back(
+            {plan_.name(column), declared ? Role::category : Role::number, column, {}, declared});
     };
     for (const std::string& name : options_.columns) add(find("columns", name));
     if (options_.columns.empty())
       for (std::size_t column = 0; column < used_; ++column)
         if (!ignored.contains(column) && !leave_out(column)) add(column);
-    if (plan_.features.empty()) fail("no column is left besides the label");
+    if (variables.empty()) fail("no column is left besides the label");
+    if (!options_.site.empty()) variables.push_back({"site", Role::site});
+    variables.insert(variables.end(), last.begin(), last.end());
     refuse_equal_names();
   }
 
   // Leaves out row numbers and blank columns, and says so.
   bool leave_out(std::size_t column) {
-    if (!plan_.header) return false;
+    if (!plan_.form.header) return false;
     const std::string& name = plan_.names[column];
     if (!name.empty() && !(column == 0 && name == "Unnamed: 0")) return false;
     const std::string number = std::to_string(column + 1);
@@ -216,25 +279,42 @@ class Planner {
 
   void refuse_equal_names() const {
     std::set<std::string> seen;
-    for (const std::size_t column : plan_.features)
-      if (plan_.header && !seen.insert(plan_.names[column]).second)
-        fail("two columns have the name " + double_quoted(plan_.names[column]) +
-             ": rename one of them, or leave one out by its number: ignore = \"" +
-             std::to_string(column + 1) + "\"");
+    for (const Variable& variable : plan_.form.variables) {
+      if (seen.insert(variable.name).second) continue;
+      if (variable.role == Variable::Role::site)
+        fail("site_effects adds a column \"site\", but the file has one: use only one of them");
+      fail("two columns have the name " + double_quoted(variable.name) +
+           ": rename one of them, or leave one out by its number: ignore = \"" +
+           std::to_string(variable.field + 1) + "\"");
+    }
   }
 
   const Records& records_;
   const std::size_t width_;
   const std::string& file_;
   const TableOptions& options_;
+  const Dataset* const trained_;  // null: this is no test data
   Record first_;
   std::size_t used_ = 0;  // without blank columns at the end
   TableLayout plan_;
-  std::uint64_t trained_columns_ = 0;  // 0: this is no test data
-  const Dataset* by_name_ = nullptr;   // training data whose columns are found by name
 };
 
 }  // namespace
+
+std::optional<std::size_t> TableLayout::find(const std::string& wanted,
+                                             const std::string& file) const {
+  if (const auto found = wanted.empty() ? std::nullopt : find_name(names, wanted)) {
+    if (std::ranges::count(names, names[*found]) > 1)
+      throw ConfigError(file + ": two columns have the name " + double_quoted(wanted) +
+                        ": rename one of them");
+    return found;
+  }
+  std::size_t number = 0;
+  const char* const end = wanted.data() + wanted.size();
+  const auto [stop, error] = std::from_chars(wanted.data(), end, number);
+  if (error != std::errc() || stop != end || number < 1 || number > width) return {};
+  return number - 1;
+}
 
 std::string TableLayout::name(std::size_t field) const {
   return names.empty() || names[field].empty() ? std::to_string(field + 1) : names[field];

@@ -10,12 +10,14 @@ namespace starling::data {
 
 // Which fields of a table are used, and what for.
 struct TableLayout {
-  bool header = false;             // the first record has names
-  std::vector<std::string> names;  // of all fields; empty without a header
-  std::vector<std::size_t> features;
+  TableForm form;
+  std::vector<std::string> names;  // of all fields; empty: they have none
   std::optional<std::size_t> label;
+  std::size_t width = 0;  // form.fields, and blank columns at the end
   std::vector<std::string> notes;
 
+  // By name, or by number from 1. Errors: ConfigError if two columns have this name.
+  std::optional<std::size_t> find(const std::string& wanted, const std::string& file) const;
   // What `ignore` accepts: "age", or "3" for a column without a name.
   std::string name(std::size_t field) const;
   std::string title(std::size_t field) const;  // column "age", or column 3
@@ -23,8 +25,7 @@ struct TableLayout {
 
 // Decides the layout from the first records.
 //
-// trained  for test data: the training data. Columns match by name if both have names, else by
-//          number. The label column may be absent.
+// trained  for test data: the training data (trained_layout.h)
 // Errors   ConfigError with the key or the line, and what to change.
 TableLayout layout_of(const Records& records, const std::string& file, const TableOptions& options,
                       const Dataset* trained);

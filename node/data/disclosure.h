@@ -1,0 +1,26 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "node/data/data.h"
+
+namespace starling::data {
+
+// The names of classes and levels reach the other hosts and the model. These checks come first.
+//
+// Requires  data whose categories are not encoded yet.
+// Errors    ConfigError with the column. It never contains a value of an identifier.
+
+// Refuses a category that looks like an identifier.
+//
+// trusts_declared  whether a column of `categorical` may even have mostly single rows
+void refuse_identifiers(const Dataset& data, const std::string& file, bool trusts_declared);
+// The same for the classes. Other hosts may see this message.
+void refuse_identifier_as_label(const Dataset& data, std::uint32_t node);
+
+// local.min_rows and local.min_level_rows.
+void require_rows(const Dataset& data, const std::string& file, std::uint64_t least,
+                  std::uint64_t least_per_level);
+
+}  // namespace starling::data

@@ -1,0 +1,142 @@
+#include "node/data/loaders/column_reader.h"
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+
+#include "node/cli/error.h"
+#include "node/data/categories.h"
+#include "node/data/classes.h"
+
+namespace starling::data {
+
+namespace {
+
+constexpr double kMissingValue = std::numeric_limits<double>::quiet_NaN();
+
+// Among numbers this word is a missing value. Next to "mild" and "severe" it is a level.
+bool is_none(std::string_view field) { return field.size() == 4 && folded(field) == "none"; }
+
+}  // namespace
+
+MissingCodes::MissingCodes(const TableOptions& options, const std::string& column,
+                           std::uint64_t field) {
+  for (const std::string& entry : options.missing_codes) {
+    const auto [name, code] = split_assignment(entry);
+    if (name.empty() || folded(name) == folded(column) || name == std::to_string(field + 1))
+      codes_.push_back(folded(class_name(code, true)));
+  }
+}
+
+bool MissingCodes::matches(std::string_view text) const {
+  return std::ranges::count(codes_, folded(class_name(text, true))) > 0;
+}
+
+bool ColumnReader::Table::parse(std::string_view field, double& number) {
+  if (parse_number(field, number)) {
+    if (!records.decimal_comma() || marks.settled()) return true;
+  } else if (!parse_decimal(field, records.decimal_comma(), number)) {
+    return false;
+  }
+  if (const std::string complaint = marks.take(field, records.line()); !complaint.empty())
+    records.fail(complaint);
+  return true;
+}
+
+ColumnReader::ColumnReader(Table& table, Variable& variable, std::uint64_t trained_field)
+    : table_(table),
+      variable_(variable),
+      codes_(table.options, variable.name, trained_field),
+      decided_(table.trained || variable.role != Variable::Role::number) {
+  if (!decided_) look_at_sample();
+}
+
+void ColumnReader::look_at_sample() {
+  const auto& sample = table_.records.sample();
+  std::size_t numbers = 0, words = 0;
+  for (std::size_t row = table_.layout.form.header; row < sample.size(); ++row) {
+    if (variable_.field >= sample[row].size()) continue;
+    const std::string& field = sample[row][variable_.field];
+    if (is_missing(field) || codes_.contains(field)) continue;
+    ++(is_value(field, true) || resembles_number(field) ? numbers : words);
+  }
+  decided_ = numbers + words > 0;
+  if (words > numbers) variable_.role = Variable::Role::category;
+}
+
+void ColumnReader::refuse(std::string_view field, const std::string& why) const {
+  const std::string column =
+      variable_.role == Variable::Role::site ? "the site" : table_.layout.title(variable_.field);
+  table_.records.fail(column + ": " + in_quotes(to_utf8(field)) + " " + why);
+}
+
+double ColumnReader::read_any(const Fields& fields) {
+  if (variable_.role == Variable::Role::site) return 0;
+  const std::string_view field = fields[variable_.field];
+  if (codes_.contains(field)) return kMissingValue;
+  if (variable_.has_levels()) return read_text(field);
+  if (double number = 0; table_.parse(field, number) || parse_truth(field, number)) {
+    decided_ = true;
+    plain_ = variable_.is_term() && codes_.empty() &&
+             (!table_.records.decimal_comma() || table_.marks.settled());
+    return variable_.is_term() ? number : as_row_term(field, number);
+  }
+  if (is_missing(field)) {
+    saw_none_ |= is_none(field);
+    return kMissingValue;
+  }
+  if (table_.trained || !variable_.is_term()) refuse(field, "is not a number: correct it");
+  if (decided_ || saw_none_ || resembles_number(field))
+    refuse(
+        field,
+        "is not a number: correct it, list it in `missing_codes`, or set categorical or ignore = " +
+            toml_quoted(variable_.name));
+  variable_.role = Variable::Role::category;
+  return 0;
+}
+
+double ColumnReader::read_text(std::string_view field) {
+  if (positions_.contains(field)) return 0;
+  if (is_missing(field)) return is_none(field) ? 0 : kMissingValue;
+  if (double number = 0;
+      !variable_.declared && !table_.trained && parse_decimal(field, true, number))
+    refuse(field,
+           "is a number, but the column has text: correct it, list codes in `missing_codes`, or "
+           "set categorical or ignore = " +
+               toml_quoted(variable_.name));
+  return 0;
+}
+
+double ColumnReader::as_row_term(std::string_view field, double number) const {
+  if (variable_.role == Variable::Role::weight && number < 0)
+    refuse(field, "is negative, but must be a weight");
+  if (variable_.role != Variable::Role::exposure) return number;
+  if (number <= 0) refuse(field, "is no exposure: expected a number above 0");
+  return std::log(number);
+}
+
+double ColumnReader::level(const Fields& fields) {
+  const std::string_view field =
+      variable_.role == Variable::Role::site ? table_.options.site : fields[variable_.field];
+  if (const auto known = positions_.find(field); known != positions_.end())
+    return static_cast<double>(known->second);
+  auto& levels = variable_.levels;
+  const std::string name = class_name(field, table_.records.decimal_comma());
+  auto position = static_cast<std::size_t>(std::ranges::find(levels, name) - levels.begin());
+  if (table_.trained) {
+    const auto found = find_name(levels, name);
+    if (!found) refuse(field, "is an unknown level: expected one of " + double_quoted(levels));
+    position = *found;
+  } else if (position == kMaxLevels) {
+    table_.records.fail(table_.layout.title(variable_.field) +
+                        " looks like an identifier, with more than " +
+                        counted(kMaxLevels, "different value") +
+                        ": leave it out with ignore = " + toml_quoted(variable_.name));
+  } else if (position == levels.size()) {
+    levels.push_back(name);
+  }
+  positions_.emplace(field, position);
+  return static_cast<double>(position);
+}
+
+}  // namespace starling::data

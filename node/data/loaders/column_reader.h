@@ -1,0 +1,67 @@
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "node/data/loaders/table_layout.h"
+
+namespace starling::data {
+
+// The values that the key `missing_codes` declares for one column. -9 also matches -9.0.
+class MissingCodes {
+ public:
+  MissingCodes(const TableOptions& options, const std::string& column, std::uint64_t field);
+  bool empty() const { return codes_.empty(); }
+  bool contains(std::string_view text) const { return !codes_.empty() && matches(text); }
+
+ private:
+  bool matches(std::string_view text) const;
+  std::vector<std::string> codes_;
+};
+
+// Reads the fields of one variable. A column has either numbers or text. Most of its first fields
+// decide which, unless the user or a trained model has done so.
+//
+// Errors  ConfigError with line and column.
+class ColumnReader {
+ public:
+  // What the columns of a table share. It must outlive them.
+  struct Table {
+    const Records& records;
+    const TableOptions& options;
+    const TableLayout& layout;
+    const Dataset* trained;  // null: this is the training
+    DecimalMarks marks = {};
+
+    bool parse(std::string_view field, double& number);  // also checks its decimal mark
+  };
+
+  // variable       receives role and levels
+  // trained_field  its place in the training data
+  ColumnReader(Table& table, Variable& variable, std::uint64_t trained_field);
+
+  // The number, or 0 for any level, or NaN for a missing value.
+  double read(const Fields& fields) {
+    double number = 0;
+    return plain_ && parse_number(fields[variable_.field], number) ? number : read_any(fields);
+  }
+  // The position of the level. A new one is added, so this is only for rows that are used.
+  double level(const Fields& fields);
+
+ private:
+  void look_at_sample();
+  double read_any(const Fields& fields);
+  double read_text(std::string_view field);
+  double as_row_term(std::string_view field, double number) const;
+  [[noreturn]] void refuse(std::string_view field, const std::string& why) const;
+
+  Table& table_;
+  Variable& variable_;
+  const MissingCodes codes_;
+  bool decided_, saw_none_ = false;
+  bool plain_ = false;  // a number with a point needs no further check
+  std::map<std::string, std::size_t, std::less<>> positions_;  // of each spelling of a level
+};
+
+}  // namespace starling::data

@@ -1,0 +1,72 @@
+#include "node/data/loaders/table_notes.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "node/cli/error.h"
+#include "node/data/classes.h"
+
+namespace starling::data {
+
+namespace {
+
+// A model learns nothing useful from numbers of rows, but it fits them if the file is sorted.
+void note_row_numbers(Dataset& data) {
+  for (std::uint64_t j = 0; j < data.columns; ++j) {
+    const Variable& variable = data.form.variables[j];
+    const auto at = [&](std::uint64_t row) { return data.value[row * data.columns + j]; };
+    const double step = at(1) - at(0);
+    if (variable.role != Variable::Role::number || step == 0) continue;
+    std::uint64_t row = 1;
+    while (row < data.rows() && at(row) - at(row - 1) == step) ++row;
+    if (row == data.rows())
+      data.notes.push_back(
+          data.form.title(variable) + " grows by " + class_name(step) +
+          " in every row: if it only numbers the rows, set ignore = " + toml_quoted(variable.name));
+  }
+}
+
+void note_totals(Dataset& data) {
+  const std::uint64_t d = data.columns,
+                      width = d + (data.class_names.empty() && !data.label.empty());
+  const auto at = [&](std::uint64_t row, std::uint64_t j) {
+    return j < d ? data.value[row * d + j] : data.label[row];
+  };
+  std::vector<double> sums(width);
+  std::vector<std::uint64_t> terms(width);
+  for (std::uint64_t row = 0; row < data.rows(); ++row)
+    for (std::uint64_t j = 0; j < width; ++j) {
+      if (!(std::abs(at(row, j)) > 0)) continue;
+      sums[j] += at(row, j);
+      ++terms[j];
+    }
+  for (const std::uint64_t row : {std::uint64_t{0}, data.rows() - 1}) {
+    std::uint64_t tested = 0, matching = 0;
+    for (std::uint64_t j = 0; j < width; ++j) {
+      if (terms[j] < 4 || (j < d && data.form.variables[j].has_levels())) continue;
+      ++tested;
+      matching += std::abs(2 * at(row, j) - sums[j]) < 1e-3 * std::abs(sums[j]);
+    }
+    if (matching > 0 && 2 * matching >= tested)
+      data.notes.push_back(std::string(row == 0 ? "the first" : "the last") +
+                           " row has the sums of the other rows: remove it if it is a total");
+  }
+}
+
+}  // namespace
+
+void note_suspicious_parts(Dataset& data) {
+  if (data.rows() < 5) return;
+  note_row_numbers(data);
+  note_totals(data);
+}
+
+bool names_a_total(std::string_view field) {
+  constexpr std::string_view kWords[] = {"total",       "totals", "subtotal",
+                                         "grand total", "sum",    "mean"};
+  if (field.ends_with(':')) field.remove_suffix(1);
+  return field.size() >= 3 && field.size() <= 11 && field[0] > '9' &&
+         std::ranges::count(kWords, folded(field)) > 0;
+}
+
+}  // namespace starling::data

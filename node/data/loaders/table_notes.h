@@ -1,0 +1,18 @@
+#pragma once
+
+#include <string_view>
+
+#include "node/data/data.h"
+
+namespace starling::data {
+
+// Warns of parts of a table that are probably no data: a column that numbers the rows, and a first
+// or last row with the sums of the others.
+//
+// Requires  data whose categories are not encoded yet.
+void note_suspicious_parts(Dataset& data);
+
+// "Total", "Sum" and the like.
+bool names_a_total(std::string_view field);
+
+}  // namespace starling::data

@@ -1,0 +1,129 @@
+#include "tools/model/summary.h"
+
+#include <algorithm>
+#include <boost/math/distributions/students_t.hpp>
+#include <cmath>
+#include <numbers>
+
+#include "node/cli/error.h"
+#include "node/data/event.h"
+#include "node/experiment/inference.h"
+#include "node/experiment/model_table.h"
+
+namespace starling::tools {
+
+namespace {
+
+Summary finite_or_null(double value) { return std::isfinite(value) ? Summary(value) : Summary(); }
+
+class WaldTest {
+ public:
+  // freedom  of Student's t; 0: the normal distribution
+  // ratio    the name of exp(estimate); empty: it has no meaning
+  WaldTest(double freedom, std::string ratio) : freedom_(freedom), ratio_(std::move(ratio)) {
+    if (freedom > 0) quantile_ = quantile(boost::math::students_t(freedom), 0.975);
+  }
+
+  void add_to(Summary& term, double estimate, double error) const {
+    const double statistic = estimate / error, lower = estimate - quantile_ * error,
+                 upper = estimate + quantile_ * error;
+    term["estimate"] = estimate;
+    term["standard_error"] = finite_or_null(error);
+    term["statistic"] = finite_or_null(statistic);
+    term["p_value"] = std::isfinite(statistic) ? Summary(p_value(statistic)) : Summary();
+    term["lower"] = finite_or_null(lower);
+    term["upper"] = finite_or_null(upper);
+    if (ratio_.empty()) return;
+    term[ratio_] = finite_or_null(std::exp(estimate));
+    term["ratio_lower"] = finite_or_null(std::exp(lower));
+    term["ratio_upper"] = finite_or_null(std::exp(upper));
+  }
+
+ private:
+  double p_value(double statistic) const {
+    if (freedom_ > 0) return 2 * cdf(boost::math::students_t(freedom_), -std::abs(statistic));
+    return std::erfc(std::abs(statistic) / std::numbers::sqrt2);
+  }
+
+  const double freedom_;
+  const std::string ratio_;
+  double quantile_ = 1.959963984540054;
+};
+
+Summary terms_of(const Model& model, const Dataset& data, const Summary& errors,
+                 const WaldTest& test) {
+  const auto &coefficients = model.tensor("coefficients").values,
+             &intercepts = model.tensor("intercept").values;
+  const bool contrasts = model.objective == "softmax";
+  const bool intercept =
+      Summary::parse(model.settings).value("intercept", true) || model.scale == "standardize";
+  const std::string constant =
+      std::ranges::count(model.columns, "intercept") > 0 ? "(intercept)" : "intercept";
+  const auto value = [&](std::size_t c, std::size_t j) {
+    return j == 0 ? intercepts[c] : coefficients[c * model.inputs + j - 1];
+  };
+  const std::vector<std::string> names = input_names(data);
+  Summary terms = Summary::array();
+  for (std::size_t c = contrasts, first = 0; c < intercepts.size(); ++c, first += model.inputs + 1)
+    for (std::size_t j = intercept ? 0 : 1; j <= model.inputs; ++j) {
+      Summary term{{"name", j == 0 ? constant : names[j - 1]}};
+      if (contrasts) term["class"] = model.classes[c];
+      const bool known = !errors.is_null() && !errors.at(first + j).is_null();
+      test.add_to(term, value(c, j) - (contrasts ? value(0, j) : 0),
+                  known ? errors.at(first + j).get<double>() : std::nan(""));
+      terms.push_back(std::move(term));
+    }
+  return terms;
+}
+
+void add_variables(Summary& summary, const TableForm& form) {
+  for (const Variable& variable : form.variables) {
+    if (variable.has_levels() && !variable.levels[0].empty())
+      summary["reference"][variable.name] = variable.levels[0];
+    if (variable.role == Variable::Role::offset) summary["offset"] = variable.name;
+    if (variable.role == Variable::Role::exposure) summary["exposure"] = variable.name;
+    if (variable.role == Variable::Role::weight) summary["weights"] = variable.name;
+  }
+}
+
+// Copying JSON is recursive, so deeper values are dropped.
+bool is_shallow(int depth, Summary::parse_event_t, Summary&) { return depth < 4; }
+
+}  // namespace
+
+Summary summary_of(const Model& model) try {
+  if (find_objective(model.objective)->loss_curvature == 0)
+    throw ConfigError("summary: a model of " + model.objective +
+                      " has no table of coefficients; use evaluate");
+  const Dataset data = trained_table(model).data;
+  Summary fit =
+      model.fit.empty()
+          ? Summary{{"no_standard_errors", "an earlier version wrote this model; fit it again"}}
+          : Summary::parse(model.fit, is_shallow);
+  const bool squares = model.objective == "least_squares";
+  const std::string label = label_of(data), ratio = squares                        ? ""
+                                                    : model.objective == "poisson" ? "rate_ratio"
+                                                                                   : "odds_ratio";
+  const WaldTest test(squares ? fit.value("residual_df", 0.0) : 0, ratio);
+  Summary summary{{"model", model.objective},
+                  {"label", label.empty() ? Summary() : Summary(label)},
+                  {"event", model.objective == "logistic" ? Summary(model.classes[1]) : Summary()}};
+  if (model.objective == "softmax") summary["base_class"] = model.classes.at(0);
+  add_variables(summary, data.form);
+  summary["rows"] = model.rows;
+  for (const char* key : {"sites", "deviance", "residual_df", "no_standard_errors"})
+    summary[key] = fit[key];
+  summary["warnings"] = fit.value("warnings", std::vector<std::string>());
+  if (model.scale == "unit_rows")
+    summary["warnings"].push_back("the estimates apply to rows that are divided by their length");
+  if (model.missing == "mean" && fit.contains("standard_errors"))
+    summary["warnings"].push_back(
+        "missing = \"mean\": the standard errors treat filled values as observed");
+  summary["ratio"] = squares ? Summary() : Summary(ratio);
+  summary["terms"] = terms_of(model, data, fit["standard_errors"], test);
+  return summary;
+} catch (const Summary::exception&) {
+  throw RunError("the metadata \"fit\" of the model are damaged");
+}
+
+}  // namespace starling::tools

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <nlohmann/json.hpp>
+
+#include "node/files/model.h"
+
+namespace starling::tools {
+
+using Summary = nlohmann::ordered_json;
+
+// The estimates of a linear model with Wald tests and 95 % intervals: the JSON of
+// docs/summary.md. Least squares uses Student's t, the others the normal distribution.
+//
+// Errors  ConfigError for another kind of model; RunError for damaged metadata.
+Summary summary_of(const Model& model);
+
+void print_summary_table(const Summary& summary);
+void print_summary_csv(const Summary& summary);  // with its warnings on stderr
+
+}  // namespace starling::tools

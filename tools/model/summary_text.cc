@@ -1,0 +1,116 @@
+#include <algorithm>
+#include <cstdio>
+
+#include "node/cli/csv_field.h"
+#include "node/cli/error.h"
+#include "tools/model/summary.h"
+
+namespace starling::tools {
+
+namespace {
+
+using Cells = std::vector<std::string>;
+
+std::string cell_of(const Summary& value, int digits = 6) {
+  if (value.is_string()) return printable(value.get<std::string>());
+  if (!value.is_number_float()) return value.is_null() ? "-" : value.dump();
+  char text[40];
+  std::snprintf(text, sizeof text, "%.*g", digits, value.get<double>());
+  return text;
+}
+
+std::size_t letters_of(const std::string& text) {
+  return static_cast<std::size_t>(
+      std::ranges::count_if(text, [](char c) { return (c & 0xC0) != 0x80; }));
+}
+
+// The first column is aligned to the left, the others to the right.
+void print_aligned(const std::vector<Cells>& lines) {
+  std::vector<std::size_t> widths(lines[0].size());
+  for (const Cells& cells : lines)
+    for (std::size_t k = 0; k < cells.size(); ++k)
+      widths[k] = std::max(widths[k], letters_of(cells[k]));
+  for (const Cells& cells : lines) {
+    std::string line = cells[0] + std::string(widths[0] - letters_of(cells[0]), ' ');
+    for (std::size_t k = 1; k < cells.size(); ++k)
+      line.append(2 + widths[k] - letters_of(cells[k]), ' ').append(cells[k]);
+    std::puts(line.c_str());
+  }
+}
+
+void print_caveats(const Summary& summary, std::FILE* out) {
+  const auto line = [&](const char* kind, std::string text) {
+    std::erase_if(text, [](unsigned char c) { return c < ' '; });
+    std::fprintf(out, "%s: %s\n", kind, text.c_str());
+  };
+  if (summary["no_standard_errors"].is_string())
+    line("no standard errors", summary["no_standard_errors"]);
+  for (const Summary& warning : summary["warnings"]) line("warning", warning);
+}
+
+std::string as_words(std::string key) {
+  std::ranges::replace(key, '_', ' ');
+  return key;
+}
+
+void print_facts(const Summary& summary) {
+  for (const char* key : {"model", "label", "event", "base_class", "offset", "exposure", "weights",
+                          "rows", "sites", "deviance", "residual_df"})
+    if (summary.contains(key) && !summary[key].is_null())
+      std::printf("%-12s %s\n", as_words(key).c_str(), cell_of(summary[key], 7).c_str());
+  if (!summary.contains("reference")) return;
+  std::string list;
+  for (const auto& [name, level] : summary["reference"].items())
+    list += (list.empty() ? "" : ", ") + printable(name) + "[" + cell_of(level) + "]";
+  std::printf("%-12s %s\n", "reference", list.c_str());
+}
+
+}  // namespace
+
+void print_summary_table(const Summary& summary) {
+  print_facts(summary);
+  const bool tested = summary["no_standard_errors"].is_null(), ratios = !summary["ratio"].is_null();
+  std::vector<Cells> lines{{"term"}};
+  for (const Summary& term : summary["terms"])
+    lines.push_back(
+        {(term.contains("class") ? cell_of(term["class"]) + ": " : "") + cell_of(term["name"])});
+  const auto add = [&](const std::string& title, const std::string& key, int digits) {
+    lines[0].push_back(title);
+    for (std::size_t k = 1; k < lines.size(); ++k) {
+      const Summary& value = summary["terms"][k - 1][key];
+      lines[k].push_back(key == "p_value" && value == 0 ? "<1e-300" : cell_of(value, digits));
+    }
+  };
+  add("estimate", "estimate", 6);
+  if (tested) {
+    add("std. error", "standard_error", 6);
+    add(ratios ? "z" : "t", "statistic", 3);
+    add("p-value", "p_value", 3);
+  }
+  if (ratios) add(as_words(summary["ratio"]), summary["ratio"], 4);
+  if (tested) {
+    add("95 % from", ratios ? "ratio_lower" : "lower", ratios ? 4 : 6);
+    add("to", ratios ? "ratio_upper" : "upper", ratios ? 4 : 6);
+  }
+  std::puts("");
+  print_aligned(lines);
+  if (!tested || !summary["warnings"].empty()) std::puts("");
+  print_caveats(summary, stdout);
+}
+
+void print_summary_csv(const Summary& summary) {
+  std::string line;
+  for (const auto& [key, value] : summary["terms"].at(0).items()) line += "," + key;
+  std::puts(line.c_str() + 1);
+  for (const Summary& term : summary["terms"]) {
+    line.clear();
+    for (const Summary& value : term)
+      line += "," + (value.is_string() ? spreadsheet_field(value.get<std::string>())
+                     : value.is_null() ? ""
+                                       : value.dump());
+    std::puts(line.c_str() + 1);
+  }
+  print_caveats(summary, stderr);
+}
+
+}  // namespace starling::tools
