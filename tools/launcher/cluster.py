@@ -12,6 +12,7 @@ from launcher import arguments as command_line
 from launcher import fault_proxy, fault_rules, results, run_folder, slow_nodes
 from launcher.addresses import make_keys, open_addresses
 from launcher.display import Display
+from launcher.estimates import Estimates, read_estimates
 from launcher.nodes import Nodes, fates, worst_code
 from launcher.project import (
     RunError, UsageError, command_name, complain, exit_code_of, find_program
@@ -95,9 +96,19 @@ def report(
         table.append(fault_proxy.table_row(given.out / "faults"))
     table += slow_nodes.rows(merged) + more_rows(given, merged)
     print(json.dumps(merged, indent=2) if given.json else results.as_text(table))
+    estimates = Estimates()
+    try:
+        model = given.out / f"node-{(merged.get('members') or [0])[0]}" / "model.safetensors"
+        kind = config["shared"].get("objective", {}).get("kind", "")
+        if merged.get("status") != "failed":
+            estimates = read_estimates(given.bin, model, kind)
+    except (RunError, UsageError) as error:
+        complain(NAME, f"no estimates: {error}")
+    if estimates.text and not given.json:
+        print(f"\n{estimates.text}", end="")
     try:
         title = config["shared"].get("name", "run")
-        path = write_report(given.out, title, table, merged, failures, nodes)
+        path = write_report(given.out, title, table, merged, failures, nodes, estimates.section)
         print(f"report: {path}", file=sys.stderr)
         if advice := slow_nodes.advice(merged, config):
             print(advice, file=sys.stderr)

@@ -99,7 +99,7 @@ def _details(summary: dict) -> str:
 
 def write_report(
     out: pathlib.Path, title: str, table: list[tuple[str, str]], summary: dict,
-    failures: list[str], nodes: int,
+    failures: list[str], nodes: int, estimates: str = "",
 ) -> pathlib.Path:
     """Writes OUT/report.html from the summary, the nodes' metrics and the picture of the graph."""
     failed = "".join(f'<p class="bad">{html.escape(line)}</p>\n' for line in failures)
@@ -112,6 +112,7 @@ def write_report(
         config = ""
     body = (
         f'{failed}<div class="beside"><table>\n{figures}</table>\n{_graph(out)}</div>\n'
+        f"{estimates}\n"
         f"{_charts(out, nodes)}\n{_details(summary)}\n{charts.code('Configuration', config)}"
     )
     path = out / "report.html"
