@@ -22,6 +22,7 @@ MAY_INCLUDE = {
     r"<csv\.h": r"node/data/",
     r"<httplib": r"node/web/",
     r"<boost/program_options": r"node/|tools/|cuda/roofline|tests/",
+    r"<boost/math": r"tools/model/",
     r"<cuda|<cublas": r"cuda/",
 }
 
