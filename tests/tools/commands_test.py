@@ -35,7 +35,7 @@ class Commands(unittest.TestCase):
 
 class Subcommands(Commands):
     def copy_what_the_quickstart_builds(self):
-        script = (ROOT / "tools/quickstart").read_text("utf-8")
+        script = (ROOT / "tools/quickstart").read_text("utf-8").replace("\\\n", "")
         targets = re.search(r"^tools/build release (.*)", script, re.MULTILINE).group(1)
         (self.folder / "bin").mkdir()
         for name in targets.replace("starling_node_program", "starling-node").split():
@@ -53,6 +53,8 @@ class Subcommands(Commands):
         alone = "--config run.toml --id 0 --set shared.topology.nodes=1"
         expected = {
             "run --config run.toml --out run --json": r'"steps": 2\b',
+            "status run": "node 1: ended at step 2",
+            "stop run --id 0": "node 0: ended at step 2",
             "launch --hosts hosts.txt --ssh ./ssh run.toml --json": r'"steps": 2\b',
             "compare run.toml --algorithms extra,dgd_atc": "dgd_atc",
             "collect run --out merged --json": r'"steps": 2\b',

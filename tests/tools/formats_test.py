@@ -110,10 +110,10 @@ class Networkx(Case):
         nodes, edges = node_link(str(self.file("theirs.graphml", text)))
         self.expect_same(graph, nodes, edges)
 
-    def test_we_refuse_a_directed_graph_of_networkx(self):
-        text = "\n".join(networkx.generate_graphml(networkx.DiGraph([(0, 1), (1, 2)])))
-        error = topology("inspect", str(self.file("directed.graphml", text)), code=2)
-        self.assertRegex(error, r"line \d+: a directed edge")
+    def test_we_read_a_directed_graph_of_networkx(self):
+        text = "\n".join(networkx.generate_graphml(networkx.DiGraph([(1, 0), (1, 2)])))
+        edges = topology("convert", str(self.file("directed.graphml", text)), "--to", "edges")
+        self.assertIn("# directed true\n1 0\n1 2\n", edges)
 
     def test_a_graph_has_the_same_spectrum_in_every_format(self):
         words = GRAPHS[3]

@@ -41,8 +41,7 @@ TEST(GraphReader, EveryFormAndEncodingGivesTheSamePath) {
       "Site A,Site B\nBonn,\"Ulm, Donau\"\nKiel,\"Ulm, Donau\"\n",
       "La Paz\tSan Jose\nNew York\tSan Jose\n",
       "host10 host9 {}\nhost10 host8 {}\n",
-      "# Undirected graph\n# Nodes: 3 Edges: 2\n# "
-      "FromNodeId\tToNodeId\n7\t90000000000\n12\t90000000000\n",
+      "# Nodes: 3 Edges: 2\n# FromNodeId\tToNodeId\n7\t90000000000\n12\t90000000000\n",
       "%%MatrixMarket matrix coordinate pattern symmetric\n3 3 2\n3 1\n3 2\n",
       "# by hand\nCreator \"x [1]\"\ngraph\n[\n" + kGmlNodes +
           "edge [ source 0 target 2 label \"a ] #\" style [ source 1 ] ]\nedge[source 1 target 2]]",
