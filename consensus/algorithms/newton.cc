@@ -17,7 +17,7 @@ namespace {
 //
 // Invariant  all nodes hold the same bits of x.
 // Mixes      one sum of d (d + 3) / 2 values for each trial point. A Hessian that has hardly
-//            changed is kept instead.
+//            changed is kept instead, and a costly one is updated while the fit converges fast.
 // Keeps      x, g and H.
 template <class Real>
 Program newton(Context<Real>& self) {
@@ -41,9 +41,13 @@ Program newton(Context<Real>& self) {
   x = here.x.cast<Real>();
 
   while (co_await self.next_step()) {
-    const Order order = quadratic || stop.in_last_steps(here, p) ? Order::gradient : Order::hessian;
+    const bool updates = model.may_update() && (stop.falls_fast() || here.x.isZero(0));
+    const Column from = here.x, slope = here.gradient;
+    const Order order =
+        quadratic || updates || stop.in_last_steps(here, p) ? Order::gradient : Order::hessian;
     const bool moved = co_await line_search(f, here, p, order, Acceptance::armijo);
     if (moved) {
+      if (updates) NewtonModel::update(here.hessian, here.x - from, here.gradient - slope);
       if (order == Order::hessian && model.choose_basis(here)) here = co_await f.at(here.x, order);
       p = model.direction(here);
       stop.judge(here, p);

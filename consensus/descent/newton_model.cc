@@ -105,6 +105,28 @@ bool NewtonModel::choose_basis(const Iterate& here) {
   return false;
 }
 
+bool NewtonModel::may_update() const {
+  return problem_.costly_hessian && problem_.classifies && problem_.outputs == 1 &&
+         problem_.smooth() && basis_.size() == 0;
+}
+
+// The weights of all rows change together, so the other directions follow that of the step, in part.
+void NewtonModel::update(Column& hessian, const Column& s, const Column& y) {
+  Column hs = Column::Zero(s.size());
+  for (Index i = 0; i < s.size(); ++i) {
+    const double* const row = &hessian[packed_size(i)];
+    hs[i] = inner(row, s.data(), i + 1);
+    add_multiple(s[i], row, i, hs.data());
+  }
+  const double assumed = inner(s, hs), found = inner(s, y);
+  if (!(assumed > 0 && found > 0.1 * assumed && found < 10 * assumed)) return;
+  const double scale = std::sqrt(found / assumed);
+  for (Index i = 0; i < s.size(); ++i) {
+    auto row = hessian.segment(packed_size(i), i + 1);
+    row = scale * (row - hs[i] / assumed * hs.head(i + 1)) + y[i] / found * y.head(i + 1);
+  }
+}
+
 Direction NewtonModel::direction(const Iterate& here) const {
   Direction direction;
   if (!std::isfinite(here.value)) return direction;

@@ -20,6 +20,11 @@ class NewtonModel {
   bool choose_basis(const Iterate& here);
   const Column& basis() const { return basis_; }  // columns x columns, row by row; empty: none
 
+  // Whether a Hessian costs so much more than a gradient that update() pays.
+  bool may_update() const;
+  // Fits the kept Hessian to a step s and the change y of the gradient (scaled BFGS).
+  static void update(Column& hessian, const Column& s, const Column& y);
+
   Direction direction(const Iterate& here) const;
   // Requires  a convex, smooth problem.
   Findings findings(const Iterate& here) const;

@@ -38,6 +38,8 @@ class StoppingRule {
   // Whether the step is so short that the Hessian will hardly change. A costly Hessian may
   // change by a percent, as long as each step still gains two digits of the decrement.
   bool in_last_steps(const Iterate& here, const Direction& direction) const;
+  // Whether the last step has cut the decrement to a fifth.
+  bool falls_fast() const { return rate_ < 0.2; }
 
  private:
   void observe(const Iterate& here, const Direction& next);

@@ -60,6 +60,22 @@ class Fits(unittest.TestCase):
         return np.column_stack([intercept, slopes]).squeeze()
 
 
+class ManyRows(Fits):
+    def test_a_costly_hessian_is_updated_and_the_optimum_stays(self):
+        random, folder = np.random.default_rng(1), scratch(self)
+        rows = random.normal(size=(28_000, 400))
+        labels = 1.0 * (random.uniform(size=len(rows)) < expit(rows[:, 0] - 0.5))
+        np.save(folder / "rows.npy", rows)
+        np.save(folder / "labels.npy", labels)
+        summary = self.simulate(data=folder / "rows.npy", labels=folder / "labels.npy", l2=1e-3,
+                                topology__nodes=2, algorithm__kind="newton")
+        model = oracles.read_safetensors(self.out / "node-1/model.safetensors")
+        slopes = np.array(model["coefficients"][1])
+        errors = expit(rows @ slopes + model["intercept"][1]) - labels
+        self.assertLess(np.linalg.norm(rows.T @ errors / len(rows) + 1e-3 * slopes), 1e-9)
+        self.assertLess(summary["bytes_sent"] / (8 * 401 * 402), 2.5, "Hessians of each node")
+
+
 class FewRounds(Fits):
     def expect(self, file, scale, l2, optimum, newton, lbfgs, kind="logistic"):
         """Optimum and counts of sums are those of both methods in NumPy, on the pooled rows."""
