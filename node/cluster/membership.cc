@@ -90,7 +90,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
         !may_prepare(view) || !agree_on_data(lock, view))
       continue;
     if (const std::pair next{view.id, scaling()}; prepared != next) {
-      // This node has dropped the streams of a view that it has left, while others may still run it.
+      // Others may still run a view whose streams this node has dropped.
       const bool left =
           !prepared_ids_.insert(view.id).second && (!prepared || prepared->first != view.id);
       if (left && network_.renew_view()) continue;

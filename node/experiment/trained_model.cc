@@ -110,14 +110,17 @@ template <class Real>
 void write_trained_model(const std::string& path, const Config& config,
                          const Experiment& experiment, const LocalObjective& local,
                          std::span<const Real> x, const Progress& progress,
-                         std::span<const std::uint32_t> members) {
+                         std::span<const std::uint32_t> members, const std::string& failure) {
   const bool predicts = experiment.objective->data == DataUse::rows;
   Model model = trained_model(config, experiment, local,
                               predicts ? std::vector<double>(x.begin(), x.end())
                                        : std::vector<double>());  // x may need most of the memory
   const bool adopted = config.shared.membership.on_death == "adopt";
-  for (std::uint32_t node = 0; node < experiment.nodes() && experiment.by_rows; ++node)
-    if (adopted || std::find(members.begin(), members.end(), node) != members.end())
+  model.unfinished = failure;
+  for (std::uint32_t node = 0; node < experiment.nodes(); ++node)
+    if (!adopted && std::find(members.begin(), members.end(), node) == members.end())
+      model.missing_nodes.push_back(node);
+    else if (experiment.by_rows)
       model.rows += static_cast<std::uint64_t>(experiment.samples[node]);
   if (linear(model.objective))
     model.fit = fit_statistics(config.shared, experiment.data, {x.begin(), x.end()}, progress,
@@ -129,10 +132,12 @@ void write_trained_model(const std::string& path, const Config& config,
 }
 template void write_trained_model<float>(const std::string&, const Config&, const Experiment&,
                                          const LocalObjective&, std::span<const float>,
-                                         const Progress&, std::span<const std::uint32_t>);
+                                         const Progress&, std::span<const std::uint32_t>,
+                                         const std::string&);
 template void write_trained_model<double>(const std::string&, const Config&, const Experiment&,
                                           const LocalObjective&, std::span<const double>,
-                                          const Progress&, std::span<const std::uint32_t>);
+                                          const Progress&, std::span<const std::uint32_t>,
+                                          const std::string&);
 
 Model load_model(const std::string& path) {
   Model model = read_model(path);

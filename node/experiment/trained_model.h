@@ -27,7 +27,7 @@ template <class Real>
 void write_trained_model(const std::string& path, const Config& config,
                          const Experiment& experiment, const LocalObjective& local,
                          std::span<const Real> x, const Progress& progress,
-                         std::span<const std::uint32_t> members);
+                         std::span<const std::uint32_t> members, const std::string& failure = {});
 
 // Reads a model and checks that its tensors fit its objective, its settings, columns and classes.
 //

@@ -38,6 +38,14 @@ class Description {
     const auto found = metadata_.find(key);
     return found == metadata_.end() ? std::string() : found->second;
   }
+  std::vector<std::uint32_t> ids(const std::string& key) const {
+    if (!metadata_.contains(key)) return {};
+    const Json json = Json::parse(text(key), nullptr, false);
+    if (!json.is_array() || !std::all_of(json.begin(), json.end(),
+                                         [](const Json& e) { return e.is_number_unsigned(); }))
+      refuse("\"" + key + "\" is not a list of ids");
+    return json.get<std::vector<std::uint32_t>>();
+  }
   std::vector<std::string> list(const std::string& key) const {
     if (!metadata_.contains(key)) return {};
     const Json json = Json::parse(text(key), nullptr, false);
@@ -63,6 +71,16 @@ class Description {
 };
 
 }  // namespace
+
+std::vector<std::string> Model::warnings() const {
+  std::vector<std::string> all;
+  std::string ids;
+  for (const std::uint32_t id : missing_nodes)
+    ids += (ids.empty() ? "" : ", ") + std::to_string(id);
+  if (!ids.empty()) all.push_back("this model lacks the data of node " + ids);
+  if (!unfinished.empty()) all.push_back("this model is unfinished: " + printable(unfinished));
+  return all;
+}
 
 const ModelTensor* Model::find(std::string_view name) const {
   const auto found = std::find_if(tensors.begin(), tensors.end(),
@@ -90,6 +108,8 @@ void write_model(const std::string& path, const Model& model, TensorView x) {
                     {"steps", std::to_string(model.steps)}};
   if (!model.table.empty()) metadata["table"] = model.table;
   if (!model.fit.empty()) metadata["fit"] = model.fit;
+  if (!model.missing_nodes.empty()) metadata["missing_nodes"] = Json(model.missing_nodes).dump();
+  if (!model.unfinished.empty()) metadata["unfinished"] = model.unfinished;
   if (std::isfinite(model.objective_value))
     metadata["objective_value"] = Json(model.objective_value).dump();
   if (model.gradient_bound >= 0) metadata["gradient_bound"] = Json(model.gradient_bound).dump();
@@ -119,6 +139,8 @@ Model read_model(const std::string& path) {
   model.table = description.text("table");
   model.fit = description.text("fit");
   model.needs_table = description.number(kVersionKey, 1) > 1;
+  model.missing_nodes = description.ids("missing_nodes");
+  model.unfinished = description.text("unfinished");
   model.rows = description.number<std::uint64_t>("rows", 0);
   model.steps = description.number<std::uint64_t>("steps", 0);
   model.objective_value = description.number("objective_value", model.objective_value);

@@ -33,10 +33,14 @@ struct Model {
   std::string table, fit;
   bool needs_table = false;  // a program that does not know `table` would misread the rows
   std::uint64_t rows = 0, steps = 0;
+  std::vector<std::uint32_t> missing_nodes;  // whose data the last steps did not use
+  std::string unfinished;                    // how its node lost the cluster; empty: it did not
   double objective_value = std::numeric_limits<double>::quiet_NaN();  // NaN: not measured
   double gradient_bound = -1;                                         // -1: not measured
   std::vector<ModelTensor> tensors;                                   // without x
 
+  // Why it may not be the model that the user has asked for.
+  std::vector<std::string> warnings() const;
   // Null when no tensor has this name.
   const ModelTensor* find(std::string_view name) const;
   // Errors  RunError when no tensor has this name.

@@ -11,6 +11,9 @@ void LargerCluster::admit(const Config& running, const Config& larger, std::uint
   if (larger.nodes.size() != larger.shared.topology.nodes ||
       encrypted(larger) != encrypted(running))
     throw ConfigError("a larger cluster needs an entry for each node, and the same encryption");
+  if (running.shared.objective.site_effects)
+    throw ConfigError(
+        "shared.objective.site_effects: a new site needs a new term, and so a new run");
   auto before = shared_values(running), all = before, after = shared_values(larger);
   all.insert(after.begin(), after.end());
   std::uint64_t digest = 0;

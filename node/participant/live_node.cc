@@ -164,7 +164,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         write_trained_model<Real>(folder.file("model.safetensors"), config, experiment,
                                   local ? *local : run.own_rows->local(),
                                   {x.data(), static_cast<std::size_t>(x.size())}, now.progress,
-                                  now.views.back().members);
+                                  now.views.back().members, now.lost ? now.reason : "");
         if (now.lost)
           return log.info("the last model, of step {}, is in {}", now.steps,
                           folder.file("model.safetensors"));

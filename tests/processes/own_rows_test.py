@@ -197,6 +197,30 @@ class OwnRows(unittest.TestCase):
         cluster.finish()
         self.check(cluster)
 
+    def test_a_model_without_a_host_says_so(self):
+        for on_death, code, said in (("drop", 0, "lacks the data of node 2"),
+                                     ("wait", 4, "is unfinished: lost node")):
+            keys = {"shared.membership.on_death": on_death, "local.hold_limit": 2.0}
+            cluster = self.cluster([self.rows[i::3] for i in range(3)], **keys)
+            self.start(cluster, [0, 1]).start([2], {2: (*self.own(2), "--kill-at", "2")})
+            self.assertEqual(cluster.wait(60), {0: code, 1: code, 2: 137}, cluster.messages())
+            model = cluster.node_folder(0) / "model.safetensors"
+            self.assertIn(said, run("starling", "predict", model, self.tables / "site-0.csv").stderr)
+            self.assertIn(said, run("starling", "summary", model).stdout)
+            if code == 0:
+                self.assertEqual(cluster.summary(1)["missing_nodes"], [2])
+                merged = cluster.folder / "merged"
+                run("tools/collect", cluster.out, "--out", merged, "--bin", programs())
+                report = (merged / "report.html").read_text("utf-8")
+                self.assertIn("without the data of node<td>2", report)
+
+    def test_the_rows_of_a_host_that_never_came_are_unknown(self):
+        keys = {"shared.membership.min_nodes": 2, "local.start_limit": 3.0}
+        cluster = self.cluster([self.rows[i::3] for i in range(3)], **keys)
+        self.start(cluster, [0, 1]).finish()
+        self.assertIsNone(cluster.summary(0)["samples_configured"])
+        self.assertIn("node 2: 180 of an unknown number of samples", cluster.log(0))
+
     def test_a_class_that_the_run_does_not_know_refuses_only_the_late_host(self):
         late = [[*row[:-1], "unclear"] for row in self.rows[2::3]]
         endless = {"shared.stop.gradient_norm": 0, "shared.stop.steps": 1_000_000_000}

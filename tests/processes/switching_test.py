@@ -73,7 +73,7 @@ class Switching(Cluster):
         self.reach(max(node.step() for node in self.nodes.values()) + 5, seconds)
 
     def open_edges(self) -> set[tuple[int, int]]:
-        """(i, j) if process i has an open connection to the port on which process j listens."""
+        """(i, j), i < j, if one has a connection to the other; also (j, i) if both have one."""
         ports = {self.port(j): j for j in range(self.size)}
         target = {}  # socket -> node at the other end
         for line in pathlib.Path("/proc/net/tcp").read_text("ascii").splitlines()[1:]:
@@ -90,7 +90,7 @@ class Switching(Cluster):
                     continue  # it was closed in the meantime
                 if what in target:
                     found.add((i, target[what]))
-        return found
+        return {(i, j) if i < j or (j, i) in found else (j, i) for i, j in found}
 
     def until_connected_as(self, kind: str) -> None:
         wanted = edges_of(kind, self.size)

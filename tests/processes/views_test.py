@@ -106,7 +106,7 @@ class Views(unittest.TestCase):
     def test_a_majority_continues(self):
         self.lose("complete", {3: 30, 5: 30, 6: 31})
 
-    def test_a_minority_ends_without_a_model_and_names_the_lost_nodes(self):
+    def test_a_minority_ends_with_an_unfinished_model_and_names_the_lost_nodes(self):
         endless = {"shared.stop.gradient_norm": 0.0, "shared.stop.steps": 10**9}
         _, cluster = self.cluster("complete", 5, **{"local.hold_limit": 2.0}, **endless)
         cluster.start().reach(20)
@@ -117,7 +117,7 @@ class Views(unittest.TestCase):
         for i in (1, 3):
             named = r"lost nodes 0, 2, 4 at step \d+: connection closed"
             self.assertRegex(cluster.nodes[i].errors(), named)
-            self.assertFalse((cluster.node_folder(i) / "model.safetensors").exists())
+            self.assertIn(b'"unfinished":"lost ', cluster.model_bytes(i))
 
     # --- the other nodes adopt the rows of lost nodes -------------------------------------------
 

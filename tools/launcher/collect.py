@@ -74,6 +74,7 @@ def figures_of_nodes(out: pathlib.Path, config: dict) -> dict:
         "algorithm_reason": last.get("algorithm_reason"),
         "nodes": nodes,
         "members": members,
+        "missing_nodes": last.get("missing_nodes", []),
         "steps": last.get("steps"),
         "gossip_steps": max(node.get("gossip_steps", 0) for node in found.values()),
         "monitor_gossip_steps": last.get("monitor_gossip_steps"),

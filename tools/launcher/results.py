@@ -150,7 +150,10 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
         table.append(("privacy of each row", spent))
     used, configured = get("samples_used"), get("samples_configured")
     if used != configured:
-        table.append(("samples", f"{count(used)} of {count(configured)}: nodes are missing"))
+        total = "an unknown number" if configured is None else count(configured)
+        table.append(("samples", f"{count(used)} of {total}: nodes are missing"))
+    if missing := get("missing_nodes"):
+        table.append(("without the data of node", ", ".join(map(str, missing))))
     return table + [
         ("steps", count(get("steps"))),
         ("gossip steps", count(get("gossip_steps"))),

@@ -111,6 +111,9 @@ int body(const Arguments& arguments) {
   const std::string command = words.empty() ? "" : words[0];
   check_usage(arguments, command);
   const Model model = load_model(words[1]);
+  if (command != "summary")
+    for (const std::string& warning : model.warnings())
+      std::fprintf(stderr, "warning: %s\n", warning.c_str());
   if (command == "summary") {
     const Summary summary = summary_of(model);
     if (arguments.has("json"))

@@ -114,6 +114,7 @@ Summary summary_of(const Model& model) try {
   for (const char* key : {"sites", "deviance", "residual_df", "no_standard_errors"})
     summary[key] = fit[key];
   summary["warnings"] = fit.value("warnings", std::vector<std::string>());
+  for (const std::string& warning : model.warnings()) summary["warnings"].push_back(warning);
   if (model.scale == "unit_rows")
     summary["warnings"].push_back("the estimates apply to rows that are divided by their length");
   if (model.missing == "mean" && fit.contains("standard_errors"))

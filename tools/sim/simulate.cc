@@ -255,6 +255,9 @@ void add_outcome(Json& summary, const Cluster& cluster, std::span<const std::uin
   summary["outcome"] =
       describe_end(status == "left" ? RunStatus::left : status_of(status), summary.at("steps"),
                    summary.at("wall_seconds"), cluster.config.shared.stop);
+  summary["missing_nodes"] = Json::array();
+  for (std::uint32_t i = 0; i < cluster.nodes(); ++i)
+    if (std::ranges::find(owners, i) == owners.end()) summary["missing_nodes"].push_back(i);
   summary["samples_used"] = summary["samples_configured"] = nullptr;
   if (!cluster.experiment.by_rows) return;
   double used = 0, configured = 0;
