@@ -1,6 +1,7 @@
 #include "node/experiment/experiment.h"
 
 #include <algorithm>
+#include <atomic>
 #include <climits>
 #include <new>
 #include <nlohmann/json.hpp>
@@ -375,7 +376,10 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
 
 Experiment make_experiment(const Config& config, std::optional<std::uint32_t> self,
                            const ProgramObjective& program) {
-  const EndOnSignal loading;
+  // At a later load, as when a cluster grows, the process has results to save.
+  static std::atomic<bool> loaded = false;
+  std::optional<EndOnSignal> loading;
+  if (!loaded.exchange(true)) loading.emplace();
   return explain_bad_alloc(config, [&] { return experiment_of(config, self, program); });
 }
 
