@@ -82,7 +82,9 @@ def run(arguments, config: dict, behavior: str) -> None:
             while must_wait(out, nodes, step) and not stopping and not (out / "lost").exists():
                 time.sleep(0.001)
             if arguments.kill_at == step or (kind == "fail" and int(rest[0]) == step):
-                (out / "lost").write_text(str(arguments.id), encoding="utf-8")
+                note = out / f"lost-{arguments.id}"  # the others must not read it half written
+                note.write_text(str(arguments.id), encoding="utf-8")
+                note.replace(out / "lost")
                 if kind == "fail":
                     complain(int(rest[1]), f"no space left at step {step}")
                 os.kill(os.getpid(), signal.SIGKILL)
