@@ -224,6 +224,7 @@ class Membership {
   bool is_whole(const View& view) const;
   bool needs_whole_graph() const;
   bool needs_all_nodes() const;
+  bool lacks_needed_node(const View& view) const;
   bool large_enough(std::size_t members, bool holds_lowest) const;
   bool large_enough(const View& view) const {
     return large_enough(view.size(), view.holds(0)) &&

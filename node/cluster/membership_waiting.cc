@@ -49,6 +49,16 @@ bool Membership::needs_all_nodes() const {
          options_.settings.stop.relative_error > 0;
 }
 
+// Requires  needs_all_nodes(). A running cluster does not wait for a new node before it has joined.
+bool Membership::lacks_needed_node(const View& view) const {
+  const bool all = needs_whole_graph() || options_.settings.stop.relative_error > 0 || !has_model_;
+  for (NodeId i = 0; i < num_nodes_; ++i)
+    if (!view.holds(i) &&
+        (all || state_.prepared(i) || (options_.grown && i < options_.grown->founders)))
+      return true;
+  return !large_enough(view);
+}
+
 // Whether no run has begun, and all nodes must take part in the first start.
 bool Membership::start_needs_all() const {
   if (started_id_ != 0 || has_model_ || options_.settings.membership.min_nodes > 0) return false;
@@ -84,7 +94,7 @@ bool Membership::may_prepare(const View& view) const {
 bool Membership::may_start(const View& view, const std::vector<Prepared>& records) const {
   if (needs_whole_graph() && !is_whole(view)) return false;
   if (view.size() == num_nodes_) return true;
-  if (needs_all_nodes() || !large_enough(view)) return false;
+  if (needs_all_nodes() ? lacks_needed_node(view) : !large_enough(view)) return false;
   // The neighbor that has just given its model is about to connect again.
   if (view.size() == 1 && started_id_ == 0 && fetched_at_ &&
       transport_.now() - *fetched_at_ < kRejoinLimit)
@@ -219,7 +229,7 @@ void Membership::check_deadlines(const LocalState& local, const View& view) {
                            ? std::max(options_.start_limit_s, options_.hold_limit_s)
                            : options_.hold_limit_s;
   const bool nodes_missing = needs_all_nodes()
-                                 ? view.size() < num_nodes_ || (schedule_ && !state_.complete())
+                                 ? lacks_needed_node(view) || (schedule_ && !state_.complete())
                                  : !large_enough(view);
   // With enough nodes, members agree within moments. A longer wait is an error, too.
   const double agreement = nodes_missing ? 0 : 2 * options_.grace_s + 10;

@@ -154,6 +154,10 @@ ParticipantResult Participant::run(const RunParameters& parameters,
     growth.model = view->local_state().model;
     result.status = RunStatus::left;
     result.steps = step_;
+    result.lost = true;
+    result.reason = "it was saved when the cluster grew";
+    result.progress = view->runner().progress();
+    deliver(view->context(), result);
     send_done(*view, result, true);
     throw;
   } catch (const NeighborDone& neighbor) {

@@ -51,7 +51,7 @@ struct ParticipantResult {
   std::string warning;             // about a result
   std::string reason;              // of a failure
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended
-  bool lost = false;               // the model is only the last one before a LostError
+  bool lost = false;               // the model is only the last one before a LostError or Growth
 };
 
 template <class Real>

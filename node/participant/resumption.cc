@@ -1,5 +1,7 @@
 #include "node/participant/resumption.h"
 
+#include <filesystem>
+
 #include "node/config/kept_settings.h"
 #include "node/config/released_settings.h"
 #include "node/experiment/experiment.h"
@@ -23,6 +25,9 @@ std::map<std::string, std::string> values_of_node(const Config& config, std::uin
 [[noreturn]] void refuse_checkpoint(const FoundCheckpoint& file, const std::string& why) {
   throw ConfigError(
       "cannot resume from " + file.path + ": " + why +
+      (why.starts_with("shared.topology.nodes")
+           ? "; restart with the nodes of the run, and add new ones with SIGHUP"
+           : "") +
       "; to start fresh, use another --out, or remove the folder checkpoints of every node");
 }
 
@@ -88,6 +93,11 @@ Resumption pin_stored_choices(Config& config, const std::string& run_folder, std
   resumption.folder = run_folder + "/node-" + std::to_string(id) + "/checkpoints";
   resumption.found = find_checkpoints(resumption.folder);
   resumption.values = values_of_node(config, id);
+  const std::string smaller =
+      resumption.folder + "-of-" + std::to_string(config.shared.topology.nodes) + "-nodes";
+  if (resumption.found.empty() && std::filesystem::exists(smaller))
+    resumption.warnings.push_back(
+        smaller + " is not used; to resume from it, rename it to checkpoints on every node");
   const Config given = config;
   for (const FoundCheckpoint& file : resumption.found) {
     if (!file.damage.empty()) {

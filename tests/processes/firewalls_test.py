@@ -149,6 +149,27 @@ class BehindNat(Hosts):
         sites.finish([*nodes, fifth])
         sites.expect_pooled_optimum()
 
+    def test_a_refused_site_does_not_hold_a_run_that_waits_for_its_members(self):
+        sites = Sites(self, 5, 'algorithm.kind = "mudag"\nstop.steps = 1000000000\n'
+                      'membership = { on_death = "wait", checkpoint_every = 10 }')
+        start = self.set_up(sites, 0)
+        nodes = [start(i, "--progress", "json") for i in range(4)]
+        until(lambda: min(node.step() for node in nodes) > 30, 60, "checkpoints")
+        write_table(sites.folder(4) / "rows.csv", [[*row[:-1], "new"] for row in sites.rows[4]])
+        sites.keygen(4)
+        sites.send_lines(range(5))
+        for node in nodes:
+            node.signal(signal.SIGHUP)
+        sites.logged(0, "running with 4 of 5")
+        self.assertTrue(list(sites.result(0, "checkpoints-of-4-nodes").iterdir()))
+        self.assertIn(b"cluster grew", sites.result(0, "model.safetensors").read_bytes())
+        sites.finish([sites.start(4, before=self.on(4))], 2)
+        later = nodes[0].step() + 300
+        until(lambda: nodes[0].step() > later, 60, "more steps")
+        nodes[0].signal(signal.SIGINT)
+        sites.finish(nodes)
+        self.assertEqual(sites.summary(1)["missing_nodes"], [4])
+
 
 class Names(Hosts):
     def test_a_name_with_only_an_ipv6_address_works(self):
