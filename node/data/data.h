@@ -77,6 +77,7 @@ struct TableOptions {
   bool counts = false;      // labels must not be negative
   bool all_levels = false;  // the first category has no reference, and replaces an intercept
   bool own_rows = false;    // categories keep the positions of their levels, until conform()
+  bool keeps_dropped_classes = false;  // a class counts although all its rows are left out
 };
 // Errors  ConfigError with the key: names without a comma between them.
 TableOptions table_options(const program::ObjectiveSettings& settings);

@@ -237,6 +237,31 @@ Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Pro
   return schema;
 }
 
+std::vector<std::string> coding_notes(std::span<const std::uint32_t> nodes,
+                                      std::span<const Profile> profiles, std::size_t own) {
+  const Profile& here = profiles[own];
+  std::vector<std::string> notes;
+  const auto compare = [&](const std::string& title, const auto& values_of) {
+    const std::vector<std::string> values = values_of(here);
+    if (values.size() < 2 || profiles.size() < 2) return;
+    for (const Profile& other : profiles)
+      if (&other != &here && std::ranges::find_first_of(values, values_of(other)) != values.end())
+        return;
+    notes.push_back(title + " has " + double_quoted(values) + " on node " +
+                    std::to_string(nodes[own]) +
+                    ", and none of these on the others: check that all sites use the same codes");
+  };
+  if (double number = 0; !here.classes.empty() && !parse_number(here.classes[0], number))
+    compare("the label", [](const Profile& p) { return p.classes; });
+  for (const auto& category : here.levels) {
+    const std::size_t j = category.first;
+    compare(
+        "column " + (here.columns.empty() ? std::to_string(j + 1) : double_quoted(here.columns[j])),
+        [&](const Profile& p) { return p.levels.at(places_in(p, here)[j]); });
+  }
+  return notes;
+}
+
 std::vector<std::int16_t> encoded_exponents(const Profile& schema) {
   std::vector<std::int16_t> exponents;
   for (std::size_t j = 0; j < schema.width; ++j) {

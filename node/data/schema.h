@@ -50,6 +50,12 @@ void require_heading_of_run(const Profile& own, const Profile& schema);
 Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Profile> profiles,
                        const TableForm& form = {}, const TableOptions& options = {});
 
+// Names the columns in which profiles[own] shares no value with any other host, as with M and F
+// against Male and Female.
+// Requires  profiles that merge_profiles() accepts.
+std::vector<std::string> coding_notes(std::span<const std::uint32_t> nodes,
+                                      std::span<const Profile> profiles, std::size_t own);
+
 // The exponents of the columns that conform() makes.
 std::vector<std::int16_t> encoded_exponents(const Profile& schema);
 

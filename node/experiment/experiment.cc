@@ -170,6 +170,9 @@ Dataset read_rows(const Config& config, const Experiment& experiment,
   const std::string file = owner ? own_data_file(config, *owner) : objective.data;
   TableOptions options = table_options(objective);
   options.own_rows = owner.has_value();
+  // Stored runs of gossip algorithms have parameters for such classes.
+  options.keeps_dropped_classes =
+      !uses_sums(config.shared) && objective.kind != "logistic" && local.min_level_rows == 0;
   if (owner && objective.site_effects)
     options.site = with_id(local.site.empty() ? "{id}" : local.site, *owner);
   Dataset rows = load_dataset(file, owner ? local.labels : objective.labels,
@@ -232,9 +235,11 @@ void read_own_rows(const Config& config, Experiment& experiment,
   for (Dataset& part : parts) data::conform(part, schema);
   experiment.data = data::concatenate(parts);
   const Statistics pooled = statistics_of(experiment.data);
-  for (const std::uint32_t node : ids)
-    for (std::string& note : unit_notes(parts[node], node, pooled, schema.rows))
-      experiment.data.notes.push_back(std::move(note));
+  const auto notes = std::back_inserter(experiment.data.notes);
+  for (const std::uint32_t node : ids) {
+    std::ranges::move(unit_notes(parts[node], node, pooled, schema.rows), notes);
+    std::ranges::move(coding_notes(ids, profiles, node), notes);
+  }
   scale_columns(config, experiment, pooled);
 }
 

@@ -255,8 +255,9 @@ bool OwnRows::agree(std::span<const NodeId> members, std::vector<Statement>& all
   if (const std::uint64_t round = hash_of(profiles); round != round_) {
     round_ = round;
     add_sums(members, all, schema);
-    all[static_cast<std::size_t>(std::ranges::find(members, self_) - members.begin())] =
-        parse(statement_, self_);
+    const auto rank = static_cast<std::size_t>(std::ranges::find(members, self_) - members.begin());
+    all[rank] = parse(statement_, self_);
+    if (warn_) std::ranges::for_each(coding_notes(members, each, rank), warn_);
   }
   std::vector<ColumnSums> total(number_of_sums(config_, schema));
   for (const Statement& statement : all) {

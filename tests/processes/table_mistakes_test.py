@@ -11,6 +11,45 @@ from harness import programs
 from studies import Study, oracle, patients, thirds
 
 
+class Codes(Study):
+    def test_a_site_with_other_codes_is_warned(self):
+        sites = thirds(patients("age smoker score"))
+        self.assertNotIn("same codes", self.fit(sites))
+        sites[1]["smoker"] = sites[1]["smoker"].str[0]
+        self.assertIn('"smoker" has "c", "f", "n" on node 1', self.fit(sites))
+        self.fit(sites, live=True)
+        self.assertIn("same codes", (self.out / "node-1/log.txt").read_text("utf-8"))
+
+    def test_values_that_would_pass_for_other_levels(self):
+        table = patients("age stage score")
+        for codes, code, said in (({2: "250.1", 9: "250.10"}, 2, "same value"),
+                                  ({2: "1E1"}, 2, "same value"), ({2: "9.0"}, 0, ""),
+                                  ({2: "#VALUE!"}, 2, "spreadsheet"), ({2: "<NA>"}, 2, "missing")):
+            coded = table.replace({"stage": codes})
+            self.assertIn(said, self.fit(coded, categorical="stage", code=code))
+
+    def test_the_label_none_is_named(self):
+        table = patients("age smoker").replace("never", "None")
+        for missing, code in (("refuse", 2), ("drop", 0)):
+            said = self.fit(table, "softmax", code, missing=missing)
+            self.assertIn("None counts as missing", said)
+
+    def test_gossip_keeps_a_class_of_dropped_rows_as_its_checkpoints_do(self):
+        table = patients("dose smoker")
+        table.loc[5] = [None, "pipe"]
+        for algorithm, classes in (("mudag", 4), ("auto", 3)):
+            more = {"shared.algorithm.kind": algorithm, "shared.stop.steps": 20}
+            self.fit(table, "softmax", missing="drop", l2=0.1, more=more)
+            self.assertEqual(len(set(self.figures("class"))), classes - 1)
+
+    def test_the_site_may_be_the_only_term(self):
+        table = patients("years events")
+        self.fit(table, "poisson", exposure="years", site_effects=True)
+        table["site"] = table.index // 40
+        self.expect(oracle("events ~ C(site)", table, "poisson", exposure=table["years"]))
+        self.assertIn("is not read", self.apply("predict", table, "--site", "1").stderr)
+
+
 class Sites(Study):
     def test_another_name_of_the_label(self):
         sites = thirds(patients("age dose died"))

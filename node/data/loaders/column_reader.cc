@@ -17,6 +17,13 @@ constexpr double kMissingValue = std::numeric_limits<double>::quiet_NaN();
 // Among numbers this word is a missing value. Next to "mild" and "severe" it is a level.
 bool is_none(std::string_view field) { return field.size() == 4 && folded(field) == "none"; }
 
+// 2, 2.0 and 02 are one level, whichever program wrote them. 250.1 and 250.10 may be two codes.
+bool is_plain_whole(std::string_view field) {
+  const std::size_t mark = std::min(field.find_first_of(".,"), field.size());
+  return field.find_first_not_of("+-0123456789") >= mark &&
+         field.find_first_not_of(".,0", mark) == field.npos;
+}
+
 }  // namespace
 
 MissingCodes::MissingCodes(const TableOptions& options, const std::string& column,
@@ -98,6 +105,8 @@ double ColumnReader::read_any(const Fields& fields) {
 double ColumnReader::read_text(std::string_view field) {
   if (positions_.contains(field)) return 0;
   if (is_missing(field)) return is_none(field) ? 0 : kMissingValue;
+  if (field.starts_with('#') && (field.ends_with('!') || field.ends_with('?')))
+    refuse(field, "is an error of a spreadsheet: correct it, or list it in `missing_codes`");
   if (double number = 0;
       !variable_.declared && !table_.trained && parse_decimal(field, true, number))
     refuse(field,
@@ -134,6 +143,11 @@ double ColumnReader::level(const Fields& fields) {
                         ": leave it out with ignore = " + toml_quoted(variable_.name));
   } else if (position == levels.size()) {
     levels.push_back(name);
+  } else {
+    for (const auto& [other, place] : positions_)
+      if (place == position && !(is_plain_whole(other) && is_plain_whole(field)))
+        refuse(field, "has the same value as " + in_quotes(to_utf8(other)) +
+                          ": write them alike, or put a letter in front if they are two codes");
   }
   positions_.emplace(field, position);
   return static_cast<double>(position);

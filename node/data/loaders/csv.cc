@@ -12,6 +12,9 @@
 namespace starling::data {
 namespace {
 
+constexpr const char* kNoneIsMissing =
+    "the label None counts as missing; if it is a class, list all classes in `classes`";
+
 Records records_of(Source& source, const Dataset* trained) {
   TableForm form = trained ? form_to_apply(*trained) : TableForm();
   std::erase_if(form.variables, [](const Variable& v) { return v.role == Variable::Role::site; });
@@ -76,7 +79,7 @@ class TableReader {
 
   std::map<std::string, std::size_t, std::less<>> classes_;  // name -> position in class_names
   std::set<std::string> declared_;
-  bool utf8_ = true;
+  bool utf8_ = true, none_labels_ = false;
   std::uint64_t missing_ = 0, dropped_ = 0, filled_ = 0;  // values, rows, values
   std::uint64_t weightless_ = 0, total_line_ = 0;
   std::string first_missing_;
@@ -121,7 +124,8 @@ double TableReader::label(std::string_view field) {
 void TableReader::refuse_missing() const {
   source_.fail(counted(missing_, "missing value") + ", the first in " + first_missing_ +
                ": set missing = \"drop\" to leave out such rows, or missing = \"mean\" to fill in "
-               "the mean of the column");
+               "the mean of the column" +
+               (none_labels_ ? std::string("; ") + kNoneIsMissing : ""));
 }
 
 // A point is the usual mark, so it only deserves a note.
@@ -157,6 +161,11 @@ void TableReader::add_row(const Fields& fields, std::uint64_t line) {
   if (layout_.label && lacks_label(fields[*layout_.label])) {
     count_missing(*layout_.label, line);
     usable = false;
+    const std::string_view field = fields[*layout_.label];
+    none_labels_ |=
+        kind_ == LabelKind::classes && folded(field) == "none" && !label_codes_->contains(field);
+  } else if (layout_.label && !usable && options_.keeps_dropped_classes) {
+    label(fields[*layout_.label]);
   }
   if (data_.value.size() + data_.gaps.size() + row_.size() > data_.store().max_values())
     records_.fail(too_many(data_.store()));
@@ -233,6 +242,7 @@ void TableReader::describe() {
     data_.notes.push_back((options_.labels ? "left out " : "no prediction for ") +
                           counted(dropped_, "row") + " with missing values, the first in " +
                           first_missing_);
+  if (none_labels_) data_.notes.emplace_back(kNoneIsMissing);
   if (weightless_ > 0)
     data_.notes.push_back("left out " + counted(weightless_, "row") + " with weight 0");
   if (total_line_ > 0)

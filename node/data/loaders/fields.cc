@@ -50,7 +50,8 @@ bool parse_truth(std::string_view field, double& number) {
 }
 
 bool is_missing(std::string_view field) {
-  constexpr std::string_view kWords[] = {"", "na", "n/a", "#n/a", "nan", "null", "none", "?", "."};
+  constexpr std::string_view kWords[] = {"",    "na",   "n/a",  "#n/a", "<na>",
+                                         "nan", "null", "none", "?",    "."};
   return std::any_of(std::begin(kWords), std::end(kWords),
                      [&](std::string_view word) { return equal_ignoring_case(field, word); });
 }

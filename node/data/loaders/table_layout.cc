@@ -256,7 +256,7 @@ class Planner {
     if (options_.columns.empty())
       for (std::size_t column = 0; column < used_; ++column)
         if (!ignored.contains(column) && !leave_out(column)) add(column);
-    if (variables.empty()) fail("no column is left besides the label");
+    if (variables.empty() && options_.site.empty()) fail("no column is left besides the label");
     if (!options_.site.empty()) variables.push_back({"site", Role::site});
     variables.insert(variables.end(), last.begin(), last.end());
     refuse_equal_names();

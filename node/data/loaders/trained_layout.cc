@@ -106,6 +106,9 @@ void match_training(TableLayout& layout, const Dataset& trained, const TableOpti
   const bool by_name = form.named && layout.form.header;
   layout.form.named = form.named;
   layout.form.variables = form.variables;
+  if (!options.site.empty() && find_name(layout.names, "site"))
+    layout.notes.push_back("all rows count as site " + double_quoted(options.site) +
+                           "; the column \"site\" is not read");
   for (Variable& variable : layout.form.variables) {
     if (variable.role != Variable::Role::site || !options.site.empty()) continue;
     if (!by_name || !find_name(layout.names, variable.name))
