@@ -49,6 +49,15 @@ class GraphFiles(unittest.TestCase):
         scipy.io.mmwrite(str(self.folder / "ring.mtx"), matrix)
         self.expect_the_ring("ring.mtx", "removed 1 loop")
 
+    def test_networkx_keeps_its_numbers_in_gml_and_gephi_has_no_weights(self):
+        graph = networkx.empty_graph([2, 0, 1, 3])
+        graph.add_edges_from(RING)
+        networkx.write_gml(graph, self.folder / "ring.gml")
+        self.expect_the_ring("ring.gml", "")
+        rows = "".join(f"{u},{v},Undirected,1.0\n" for u, v in RING)
+        (self.folder / "ring.csv").write_text("Source,Target,Type,Weight\n" + rows, "utf-8")
+        self.expect_the_ring("ring.csv", "")
+
     def test_real_nodes_run_on_the_table_of_a_spreadsheet(self):
         rows = "From\tTo\nBonn\tKöln\nKöln\tSt. Gallen\nSt. Gallen\tUlm\nUlm\tBonn\n"
         (self.folder / "sites.txt").write_text(rows, "utf-16")

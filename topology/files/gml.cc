@@ -1,6 +1,7 @@
 // GML is a list of keys, each with a number, a quoted text or another list in brackets.
 #include <algorithm>
 #include <map>
+#include <set>
 
 #include "topology/files/file_text.h"
 #include "topology/files/link_list.h"
@@ -26,10 +27,22 @@ class GmlParser {
     }
     LinkList list = nodes_.numbered(links_, line_);
     list.directed = directed_;
+    if (list.names.empty()) number_by_labels(list);
     return list;
   }
 
  private:
+  // networkx counts the ids anew, and keeps the user's number of a node as its label.
+  void number_by_labels(LinkList& list) {
+    std::set<std::string> labels;
+    for (NodeId i = 0; i < list.nodes; ++i) labels.insert(labels_[std::to_string(i)]);
+    for (NodeId i = 0; i < list.nodes; ++i)
+      if (!labels.contains(std::to_string(i))) return;
+    for (LinkList::Link& link : list.links)
+      for (NodeId* end : {&link.ends.u, &link.ends.v})
+        *end = static_cast<NodeId>(std::stoul(labels_[std::to_string(*end)]));
+  }
+
   std::string_view take(std::size_t length) {
     const std::string_view taken = text_.substr(0, length);
     line_ += static_cast<std::size_t>(std::count(taken.begin(), taken.end(), '\n'));
@@ -91,7 +104,8 @@ class GmlParser {
     const std::size_t line = line_;
     std::map<std::string, std::string> values;
     read_list(kind, [&](const std::string& key) {
-      if (kind == "node" ? key != "id" : key != "source" && key != "target" && key != "weight")
+      if (kind == "node" ? key != "id" && key != "label"
+                         : key != "source" && key != "target" && key != "weight")
         return skip_value(key);
       values.emplace(key, scalar(key));  // a later "ID" or "Source" is an attribute of the user
     });
@@ -99,7 +113,10 @@ class GmlParser {
       if (!values.contains(key)) refuse_line(line, kind + " without " + key);
       return values[key];
     };
-    if (kind == "node") return nodes_.add(required("id"), line);
+    if (kind == "node") {
+      labels_[required("id")] = values["label"];
+      return nodes_.add(values["id"], line);
+    }
     links_.push_back({required("source"), required("target"), line, std::nullopt});
     if (values.contains("weight")) links_.back().weight = parse_weight(values["weight"], line);
   }
@@ -108,6 +125,7 @@ class GmlParser {
   std::size_t line_ = 1;
   bool directed_ = false;
   DeclaredNodes nodes_;
+  std::map<std::string, std::string> labels_;  // by id
   std::vector<DeclaredNodes::Link> links_;
 };
 
