@@ -8,8 +8,7 @@ starling_module(data USES cli objectives LIBRARIES ZLIB::ZLIB libcsv)
 starling_module(transport USES cli LIBRARIES cppzmq PkgConfig::sodium)
 starling_module(status SMALL USES files LIBRARIES nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS})
 starling_module(config SMALL USES files transport
-  LIBRARIES tomlplusplus::tomlplusplus nlohmann_json::nlohmann_json PkgConfig::xxhash cppzmq
-    PkgConfig::sodium)
+  LIBRARIES tomlplusplus::tomlplusplus nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(discovery SMALL USES config
   LIBRARIES nlohmann_json::nlohmann_json PkgConfig::xxhash)
 starling_module(experiment SMALL USES config data

@@ -110,7 +110,7 @@ bool NewtonModel::may_update() const {
          problem_.smooth() && basis_.size() == 0;
 }
 
-// The weights of all rows change together, so the other directions follow that of the step, in part.
+// The weights of all rows change together, so other directions partly follow that of the step.
 void NewtonModel::update(Column& hessian, const Column& s, const Column& y) {
   Column hs = Column::Zero(s.size());
   for (Index i = 0; i < s.size(); ++i) {

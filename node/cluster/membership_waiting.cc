@@ -132,8 +132,8 @@ bool Membership::awaits_restart(const View& view, std::uint64_t step) const {
 
 // --- waiting
 
-// Records wait behind the vectors of the last view, and a guest fetches x. A member may lie about such vectors, so they
-// excuse only some minutes.
+// Records wait behind the vectors of the last view, and a guest fetches x. A member may lie about
+// such vectors, so they excuse only some minutes.
 double Membership::idle_seconds(Instant since) const {
   const Instant moved = std::clamp(network_.moved_at(), since, since + std::chrono::minutes(10));
   return std::chrono::duration<double>(transport_.now() - moved).count();

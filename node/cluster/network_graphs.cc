@@ -209,8 +209,8 @@ bool Network::may_dial(const Edge& edge) const {
   return edge.dialer.we_dial() || peer_is_late(edge);
 }
 
-// The peer should dial, but it has not. A firewall may stop its calls. Or it talks to another process
-// with the id of this node, and then it answers our call with that reason.
+// The peer should dial, but it has not. A firewall may stop its calls. Or it talks to another
+// process with the id of this node, and then it answers our call with that reason.
 bool Network::peer_is_late(const Edge& edge) const {
   if (edge.retired || edge.done || done_) return false;
   return !listens(options_.self) || edge.silence.silent_for(last_poll_) > kLate;

@@ -32,7 +32,7 @@ std::vector<NodeAddress> read_address_book(const std::vector<RawNode>& nodes);
 
 // Where node `id` listens: local.bind, or its address in the address book. Empty: it only dials.
 //
-// Errors  ConfigError: it has no entry or several addresses, or others could connect without encryption.
+// Errors  ConfigError: no entry, several addresses, or others could connect without encryption.
 std::string listen_address(const Config& config, std::uint32_t id);
 
 // Checks the address book against the rest of the configuration.

@@ -1,11 +1,9 @@
 #include "node/config/site_lines.h"
 
-#include <sodium.h>
-#include <zmq.h>
-#include <array>
 #include <set>
 
 #include "node/files/file.h"
+#include "node/transport/hex_key.h"
 #include "topology/text.h"
 
 namespace starling::config {
@@ -13,16 +11,6 @@ namespace starling::config {
 namespace {
 
 constexpr std::string_view kSiteMark = "starling-site-1";
-using KeyBytes = std::array<std::uint8_t, 32>;
-
-std::string key_from_hex(std::string_view hex, const std::string& place) {
-  KeyBytes bytes{};
-  if (hex.size() != 2 * bytes.size() || sodium_hex2bin(bytes.data(), bytes.size(), hex.data(),
-                                                       hex.size(), nullptr, nullptr, nullptr) != 0)
-    throw ConfigError(place + ": the key must have 64 hexadecimal digits; was the line cut?");
-  std::array<char, 41> text{};
-  return zmq_z85_encode(text.data(), bytes.data(), bytes.size());
-}
 
 // Editors and mail programs add these.
 std::string with_plain_blanks(std::string text) {
@@ -37,12 +25,8 @@ std::string with_plain_blanks(std::string text) {
 }  // namespace
 
 std::string site_line(std::uint32_t id, const std::string& listen, const std::string& public_key) {
-  KeyBytes bytes{};
-  std::array<char, 65> hex{};
-  if (public_key.size() != 40 || !zmq_z85_decode(bytes.data(), public_key.c_str()))
-    throw ConfigError("\"" + printable(public_key) + "\" is not a public key");
   return std::string(kSiteMark) + " " + std::to_string(id) + " " + (listen.empty() ? "-" : listen) +
-         " " + sodium_bin2hex(hex.data(), hex.size(), bytes.data(), bytes.size());
+         " " + hex_of_key(public_key);
 }
 
 std::vector<RawNode> read_site_lines(const std::string& path) {
@@ -66,7 +50,9 @@ std::vector<RawNode> read_site_lines(const std::string& path) {
     node.entries.push_back(
         {"node.id", {RawValue::Type::untyped, std::string(words[1])}, node.place, ""});
     if (words[2] != "-") node.addresses.emplace_back(words[2]);
-    node.public_keys.push_back(key_from_hex(words[3], node.place));
+    if (node.public_keys.emplace_back(key_of_hex(words[3])).empty())
+      throw ConfigError(node.place +
+                        ": the key must have 64 hexadecimal digits; was the line cut?");
   }
   for (std::size_t id = 0; id < std::max<std::size_t>(ids.size(), 2); ++id)
     if (!ids.contains(std::to_string(id)))

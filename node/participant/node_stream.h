@@ -36,8 +36,8 @@ struct MixSetup {
   }
 };
 
-// The values of this node are not finite, although those next to it are far from an overflow. So the
-// node is broken, and the run has not diverged.
+// The values of this node are not finite, although those next to it are far from an overflow. So
+// the node is broken, and the run has not diverged.
 struct LoneNan {
   NodeId source = 0;
 };

@@ -223,7 +223,7 @@ void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool
   result.control_bytes_sent = network_.control_bytes();
 }
 
-// The request travels with the vectors, where any member can write. Only the signed entry has a name.
+// The request travels with the vectors, where any member can write. So only signed names count.
 void Participant::report_stop() {
   const auto lock = driver_.lock();
   for (const NodeId i : membership_.view().members)

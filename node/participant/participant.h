@@ -62,8 +62,8 @@ using Deliver = std::function<void(Context<Real>&, const ParticipantResult&)>;
 // If the members change, the algorithm starts again from the current x of each node, with the
 // graph, the weights and the step size of the new view.
 //
-// Errors    ConfigError if configurations differ or two processes use one id; LostError; Growth; every
-//           exception of the objective.
+// Errors    ConfigError if configurations differ or two processes use one id; LostError; Growth;
+//           every exception of the objective.
 class Participant {
  public:
   // The pool must outlive the transport, because frames refer to its buffers.

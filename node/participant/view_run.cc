@@ -256,7 +256,7 @@ void Participant::ViewRun<Real>::require_progress() {
     throw LostError("stopped by a signal while waiting for node " + std::to_string(*waiting_for_));
 }
 
-// A neighbor that says that it waits itself gets twice the time, so the end of the chain goes first.
+// A neighbor that says it waits itself gets twice the time, so the end of the chain goes first.
 template <class Real>
 void Participant::ViewRun<Real>::exclude_broken_member() {
   if (const auto source = executor_.source_of_nan()) {

@@ -97,7 +97,7 @@ struct FaultRecipe {
   // swizzle: the links of several nodes stop one after the other, and continue in another order.
   // minority: fewer than half of the nodes are cut off forever, some of them in one direction only.
   // firewalls: some nodes only dial, but never both ends of an edge.
-  // distance: links down to 256 kbit/s with round trips up to 0.6 s; gradients longer than the grace.
+  // distance: links down to 256 kbit/s with round trips up to 0.6 s; very long gradients.
   enum class Also { nothing, swizzle, minority, firewalls, distance } also = Also::nothing;
 
   bool draws() const { return vary || most != std::array<int, kFaultKinds>{}; }

@@ -27,11 +27,13 @@ class Wires {
       std::vector<std::byte> bytes;
     };
     std::deque<Event> inbox;
+    Instant dialed_at{0}, pause{0};  // before the last dial
 
     Instant now() const override { return wires->time; }
     ConnectionId dial(const std::string&) override {
       const ConnectionId made = ++wires->made;
       wires->dials.push_back(wires->time);
+      pause = wires->time - std::exchange(dialed_at, wires->time);
       inbox.push_back({made, wires->refusing ? Event::kClosed : Event::kOpened, {}});
       return made;
     }
@@ -125,7 +127,7 @@ TEST_F(TwoNodes, DialACutLinkOftenWithinTheGraceAndALostLinkRarely) {
   run(seconds(60));
   EXPECT_FALSE(state[0].edge(0).up());
   EXPECT_EQ(state[0].edge(0).cause, Cause::closed);
-  EXPECT_GT(wires.dials.back() - wires.dials[wires.dials.size() - 2], seconds(3));
+  for (const Wires::End& end : wires.ends) EXPECT_GT(end.pause, seconds(3));
 }
 
 TEST_F(TwoNodes, ReplaceAStalledConnectionBeforeTheEdgeGoesDown) {

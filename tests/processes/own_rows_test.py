@@ -205,7 +205,8 @@ class OwnRows(unittest.TestCase):
             self.start(cluster, [0, 1]).start([2], {2: (*self.own(2), "--kill-at", "2")})
             self.assertEqual(cluster.wait(60), {0: code, 1: code, 2: 137}, cluster.messages())
             model = cluster.node_folder(0) / "model.safetensors"
-            self.assertIn(said, run("starling", "predict", model, self.tables / "site-0.csv").stderr)
+            predicted = run("starling", "predict", model, self.tables / "site-0.csv")
+            self.assertIn(said, predicted.stderr)
             self.assertIn(said, run("starling", "summary", model).stdout)
             if code == 0:
                 self.assertEqual(cluster.summary(1)["missing_nodes"], [2])
