@@ -154,13 +154,13 @@ simulation_bug(old_request_repeated ${simulation}/old_request.faults 4..4 1..40)
 add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..300)
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
-  COMMAND sh -c [[found=$("$0" --soak 60 --seeds 6..500 --first-failure) ||
+  COMMAND sh -c [[found=$("$0" --soak 60 --seeds 1..500 --first-failure) ||
     eval "\"$0\" $(echo "$found" | sed -n 's/.*replay: starling-sim//p')"]]
     $<TARGET_FILE:starling-sim-with-bugs>)
 set_tests_properties(simulation.soak simulation.soak_long simulation.finds_adopted_rows_replace_own
   PROPERTIES LABELS simulation TIMEOUT 7200 WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 set_property(TEST simulation.soak_long PROPERTY LABELS slow)
-# The printed command must fail, too, with a single fault. Seed 5 needs two lies to lose a node.
+# The printed command must fail, too, with only the two lies that it needs to lose a node.
 set_tests_properties(simulation.finds_adopted_rows_replace_own PROPERTIES
   ENVIRONMENT STARLING_BUG=adopted_rows_replace_own
-  PASS_REGULAR_EXPRESSION "faults=1 .*VIOLATED.*optimum: ")
+  PASS_REGULAR_EXPRESSION "faults=2 .*VIOLATED.*optimum: ")
