@@ -65,13 +65,15 @@ void Link::fit_window(Instant now, Instant round_trip) {
   counts_since_ = now;
   const auto positions = static_cast<double>(std::exchange(acknowledged_since_, 0));
   best_rate_ = std::max(best_rate_, positions / Seconds(span).count());
+  // On a short link, encrypting and mixing a chunk take about as long as its way.
+  const Instant delay = round_trip + std::min<Instant>(round_trip, std::chrono::milliseconds(5));
   needed_window_ = static_cast<std::uint32_t>(
-      std::min<double>(kProducts * best_rate_ * Seconds(round_trip).count(), limits_.window));
+      std::min<double>(kProducts * best_rate_ * Seconds(delay).count(), limits_.window));
 }
 
 bool Link::send(Transport& transport, ConnectionId connection, std::uint32_t session) {
   const std::uint32_t window =
-      std::min({limits_.window, peer_window_, std::max(limits_.first_window, needed_window_)});
+      std::min({limits_.window, peer_window_, limits_.first_window + needed_window_});
   // On a changing or directed graph, this node may be ahead of the neighbor by more streams than
   // the neighbor keeps open.
   const std::uint32_t end = std::max(finished_there_, first_stream_) + limits_.streams;
