@@ -2,6 +2,7 @@
 
 #include <set>
 
+#include "node/config/options.h"
 #include "node/files/file.h"
 #include "node/transport/hex_key.h"
 #include "topology/text.h"
