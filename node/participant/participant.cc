@@ -193,7 +193,7 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   result.mixing = view->runner().mixing();
   result.mixing.sums += totals.sums;
   result.algorithm = view->runner().algorithm();
-  if (const std::string& note = view->context().fit().note; !note.empty())
+  if (const std::string& note = view->context().fit().note; !note.empty() && !lost)
     (result.status == RunStatus::failed ? result.reason : result.warning) = note;
   deliver(view->context(), result);
   if (lost) std::rethrow_exception(lost);
