@@ -117,6 +117,8 @@ TEST_F(Loading, RefusesADamagedGzipFile) {
   std::string bytes = read_all(folder_.write_gzip("packed", text));
   bytes[bytes.size() - 6] = static_cast<char>(bytes[bytes.size() - 6] ^ 1);  // its checksum
   refused(folder_.write("damaged", bytes), "damaged");
+  bytes[2] = 7;  // its method
+  refused(folder_.write("header", bytes), "damaged");
 }
 
 TEST_F(Loading, RefusesMissingFilesAndFolders) {

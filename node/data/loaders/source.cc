@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <utility>
 
 #include "node/cli/cli.h"
 #include "node/cli/error.h"
@@ -61,12 +62,21 @@ class FileSource final : public Source {
     const int count = gzread(file_.get(), target, static_cast<unsigned>(size));
     int code = Z_OK;
     const char* text = gzerror(file_.get(), &code);
-    if (code == Z_BUF_ERROR) fail("the gzip stream ends early: the file is cut off");
+    if (code == Z_BUF_ERROR) fail(kCutOff);
     if (code == Z_ERRNO) fail(std::strerror(errno));
     if (count < 0 || code != Z_OK) fail(std::string("the gzip stream is damaged (") + text + ")");
+    if (std::exchange(at_start_, false))
+      refuse_unread_gzip({target, static_cast<std::size_t>(count)});
     progress_.add(static_cast<std::size_t>(count), name());
     return static_cast<std::size_t>(count);
   }
+  // Newer versions of zlib take a file for plain text unless four bytes of its header are right.
+  void refuse_unread_gzip(std::string_view start) {
+    if (!gzdirect(file_.get()) || !start.starts_with("\x1f\x8b")) return;
+    fail(start.size() < 4 ? kCutOff : "the gzip stream is damaged (incorrect header)");
+  }
+  static constexpr const char* kCutOff = "the gzip stream ends early: the file is cut off";
+  bool at_start_ = true;
   ReadProgress progress_;
   std::unique_ptr<gzFile_s, int (*)(gzFile)> file_;
 };
