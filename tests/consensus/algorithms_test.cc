@@ -163,9 +163,8 @@ TEST_P(EveryAlgorithm, IsStableWithItsAutomaticStepSizeAndOnePlainGossipStep) {
     Scenario<double> scenario(settings_of(entry.name, 0, "none", 1), graph, kQuadratic);
     if (entry.modes && scenario.parameters.mix.contraction > entry.modes->weakest_mix) continue;
     const Eigen::VectorXd optimum = scenario.quadratic_optimum();
-    const auto error = [&](std::uint64_t steps) {
-      return (state_of(*scenario.after(steps), graph.nodes()).rowwise() - optimum.transpose())
-          .norm();
+    const auto error = [&, nodes = graph.nodes()](std::uint64_t steps) {
+      return (state_of(*scenario.after(steps), nodes).rowwise() - optimum.transpose()).norm();
     };
     EXPECT_LT(error(1500), 2 * error(0) + 1) << name;
   }
