@@ -11,6 +11,11 @@ macro(starling_require found what package)
   endif()
 endmacro()
 
+# conda's compiler does not know the folder of Debian's libraries. The loader does, so the folder
+# stays out of the RPATH, where it would hide the libraries of the environment.
+set(debian_libraries /usr/lib/${CMAKE_SYSTEM_PROCESSOR}-linux-gnu)
+list(APPEND CMAKE_PLATFORM_IMPLICIT_LINK_DIRECTORIES ${debian_libraries})
+
 # starling_find(NAME HEADER PACKAGE [LIBRARY...]): the target starling::NAME, for a library without
 # a CMake file. The cache variables NAME_INCLUDE_DIR and NAME_LIBRARY say where it is.
 macro(starling_find name header package)
@@ -21,8 +26,7 @@ macro(starling_find name header package)
     starling_include(starling::${name} ${${name}_INCLUDE_DIR} ${header})
   endif()
   if(${name}_INCLUDE_DIR AND ${ARGC} GREATER 3)
-    find_library(${name}_LIBRARY NAMES ${ARGN} NAMES_PER_DIR
-      PATHS /usr/lib/${CMAKE_SYSTEM_PROCESSOR}-linux-gnu)  # conda's compiler does not know it
+    find_library(${name}_LIBRARY NAMES ${ARGN} NAMES_PER_DIR PATHS ${debian_libraries})
     starling_require(${name}_LIBRARY "the library of ${header}" ${package})
     target_link_libraries(starling::${name} INTERFACE ${${name}_LIBRARY})
   endif()
@@ -82,10 +86,10 @@ if(PKG_CONFIG_FOUND)
   pkg_check_modules(httplib QUIET IMPORTED_TARGET cpp-httplib)
   starling_require(sodium_FOUND sodium.h libsodium-dev)
 endif()
-if(httplib_FOUND)  # Debian splits this header into a header and a library
-  add_library(starling::httplib ALIAS PkgConfig::httplib)
-else()
-  starling_find(httplib httplib.h libcpp-httplib-dev)
+starling_find(httplib httplib.h libcpp-httplib-dev)
+# Debian splits this header into a header and a library. That library fits no other header.
+if(httplib_FOUND AND httplib_INCLUDE_DIR STREQUAL httplib_INCLUDEDIR)
+  target_link_libraries(starling::httplib INTERFACE PkgConfig::httplib)
 endif()
 if(STARLING_TESTS)
   find_package(GTest QUIET)
