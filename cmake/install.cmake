@@ -29,6 +29,10 @@ install(PROGRAMS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY}/starling-sim-network  # a lin
 install(RUNTIME_DEPENDENCY_SET programs
   PRE_EXCLUDE_REGEXES "^lib(c|m|dl|rt|pthread|resolv)\\.so" "^ld-linux"
   LIBRARY DESTINATION lib/starling COMPONENT libraries EXCLUDE_FROM_ALL)
+install(CODE "
+  execute_process(COMMAND ${PROJECT_SOURCE_DIR}/cmake/licenses.sh ${PROJECT_BINARY_DIR}
+    \$ENV{DESTDIR}\${CMAKE_INSTALL_PREFIX}/share/doc/starling/licenses COMMAND_ERROR_IS_FATAL ANY)"
+  COMPONENT libraries EXCLUDE_FROM_ALL)
 
 function(starling_install_common)  # the arguments name the component
   install(PROGRAMS tools/cluster tools/collect tools/compare tools/fault-proxy tools/launch

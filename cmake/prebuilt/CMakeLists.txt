@@ -5,3 +5,7 @@ project(starling_prebuilt NONE)
 
 add_custom_target(starling_install)
 install(CODE "include(\"${STARLING_BUILD}/cmake_install.cmake\")" COMPONENT wheel)
+install(CODE "
+  execute_process(COMMAND ${PROJECT_SOURCE_DIR}/../licenses.sh ${STARLING_BUILD}
+    \${CMAKE_INSTALL_PREFIX}/share/doc/starling/licenses COMMAND_ERROR_IS_FATAL ANY)"
+  COMPONENT wheel)

@@ -138,6 +138,7 @@ class Installations(unittest.TestCase):
         self.check_environment(venv)
         prefix = output_of(venv / "bin/python", "-m", "starling", "--prefix").strip()
         self.assertTrue(pathlib.Path(prefix, "py.typed").is_file())
+        self.assertTrue(pathlib.Path(prefix, "share/doc/starling/licenses/libzmq5.txt").is_file())
 
         folder = scratch(self)
         ssh = folder / "ssh"  # launch_test.py uses the real one

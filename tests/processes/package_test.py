@@ -89,6 +89,12 @@ class Packages(unittest.TestCase):
                 if not re.match(r"lib(c|m|dl|rt|pthread|resolv)\.so", name):
                     self.assertTrue(path.startswith(str(self.unpacked)), f"{program}: {path}")
 
+    def test_the_archive_has_the_licenses_of_loaded_libraries_and_of_headers(self):
+        licenses = self.unpacked / "share/doc/starling/licenses"
+        for package, word in (("libzmq5", "LGPL"), ("libssl3", "Apache"), ("libeigen3-dev", "MPL")):
+            self.assertIn(word, (licenses / f"{package}.txt").read_text("utf-8"))
+        self.assertTrue((licenses / "common-licenses/LGPL-3").is_file())
+
     def test_a_node_needs_python_and_libraries_only(self):
         needs = output_of("dpkg-deb", "-f", self.deb, "Depends")
         names = {need.split()[0] for need in needs.split(", ")}
