@@ -45,6 +45,19 @@ TEST(Weights, ThatAverageNodesAreRefusedIfSampleCountsDiffer) {
   }
 }
 
+TEST(Weights, ThatAverageNodesGetObjectivesScaledByTheirShareOfTheSamples) {
+  for (const char* rule : {"metropolis", "max_degree", "best_constant", "file"}) {
+    Settings settings;
+    settings.topology.weights = rule;
+    settings.topology.weighted_edges = path(5).edge_list();
+    settings.topology.edge_weights = {0.5, 0.25, 0.25, 0.5};
+    const Mixing mixing = make_mixing(settings, path(5), nullptr, kUnequal);
+    EXPECT_EQ(mixing.matrix.stationary, std::vector<double>(5, 0.2)) << rule;
+    EXPECT_EQ(mixing.objective_scale, (std::vector<double>{0.25, 0.5, 0.75, 1, 2.5})) << rule;
+    EXPECT_TRUE(make_mixing(settings, path(5), nullptr, kEqual).objective_scale.empty()) << rule;
+  }
+}
+
 TEST(Weights, AutoIsTheFastestRuleExceptForASinglePlainStep) {
   Settings settings;
   EXPECT_EQ(make_matrix(settings, path(5), kEqual).note.rule, "fdla");
