@@ -6,7 +6,9 @@ target_compile_features(starling_flags INTERFACE cxx_std_20)
 target_compile_options(starling_flags INTERFACE
   -Wall -Wextra -Wpedantic -Wshadow -Wconversion -ffp-contract=off -fno-semantic-interposition
   # g++ 12 warns falsely on std::string + (its bug 105651), and on coroutines in a unity build.
-  $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict -Wno-subobject-linkage>)
+  $<$<CXX_COMPILER_ID:GNU>:-Wno-restrict -Wno-subobject-linkage>
+  # clang counts this among the conversions, and g++ does not.
+  $<$<CXX_COMPILER_ID:Clang>:-Wno-sign-conversion>)
 target_include_directories(starling_flags INTERFACE ${PROJECT_SOURCE_DIR})
 if(STARLING_SANITIZE)
   add_compile_options(-fsanitize=${STARLING_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
