@@ -29,6 +29,20 @@ float best_factor(std::span<const float> change, std::span<const float> read) {
   return squares == 0 ? 0 : static_cast<float>(products / squares);
 }
 
+// The part of its error that a node expects in the mean of all errors. The messages tell how alike
+// the changes are: `share` if they are independent, 1 if they are equal.
+template <class Real>
+double common_part(const Real* error, std::span<const Real> sent, std::span<const Real> mean_sent,
+                   double share) {
+  double with_all = 0, with_own = 0;
+  for (std::size_t k = 0; k < sent.size(); ++k) {
+    const double change = double{error[k]} + sent[k];
+    with_all += change * mean_sent[k];
+    with_own += change * sent[k];
+  }
+  return with_own > 0 ? std::clamp(with_all / with_own, share, 1.0) : share;
+}
+
 void require_finite(bool finite) {
   if (!finite) throw std::overflow_error("diverged: the mean of the changes is no longer finite");
 }
@@ -145,15 +159,17 @@ void ChangeCoder::apply_as(const Part& part, std::span<const std::byte> result, 
     std::memcpy(static_cast<void*>(&heads[i]), result.data() + i * stride, sizeof(MessageHead));
     total += heads[i].weight;
   }
-  own_share_ = 0;
+  double own_share = 0;
   for (const MessageHead& head : heads)
-    if (head.node == node_ && head.weight > 0) own_share_ = head.weight / total;
+    if (head.node == node_ && head.weight > 0) own_share = head.weight / total;
+  common_parts_.clear();
   const std::byte* block = result.data() + (gathered ? sizeof(MessageHead) : 0);
-  std::vector<Real> change;
+  std::vector<Real> change, sent;
   std::vector<float> read;
   for (std::size_t first = 0; first < part.count; first += kCodedValues) {
     const std::size_t count = std::min(kCodedValues, part.count - first);
     change.assign(count, 0);
+    if (own_share > 0) sent.assign(count, 0);
     read.resize(count);
     if (wire_type_ == type_) {
       std::memcpy(change.data(), block, block_bytes(count));
@@ -173,7 +189,12 @@ void ChangeCoder::apply_as(const Part& part, std::span<const std::byte> result, 
       codec_.entry->decode(codec_, block + i * stride + sizeof factor, reading, read);
       const auto share = static_cast<Real>(factor * (heads[i].weight / total));
       for (std::size_t k = 0; k < count; ++k) change[k] += share * read[k];
+      if (heads[i].node == node_)
+        for (std::size_t k = 0; k < count; ++k) sent[k] = Real{factor} * read[k];
     }
+    if (own_share > 0)
+      common_parts_.push_back(
+          common_part<Real>(error_from<Real>(part.begin + first), sent, change, own_share));
     outer_.update<Real>(part.begin + first, change, mean);
     require_finite(
         !find_not_finite(type_, std::as_bytes(std::span(mean + part.begin + first, count))));
@@ -192,9 +213,9 @@ template <class Real>
 void ChangeCoder::write_own_result_as(const Part& part, const Real* mean, bool in_next_change,
                                       Real* x) {
   Real* const error = error_from<Real>(part.begin);
-  const auto share = static_cast<Real>(own_share_);
   mean += part.begin;
-  for (std::size_t k = 0; k < part.count; ++k) x[k] = mean[k] + share * error[k];
+  for (std::size_t k = 0; k < part.count; ++k)
+    x[k] = mean[k] + static_cast<Real>(common_parts_[k / kCodedValues]) * error[k];
   if (!in_next_change) return;
   for (std::size_t k = 0; k < part.count; ++k) error[k] -= x[k] - mean[k];
 }

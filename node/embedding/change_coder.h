@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <vector>
 
 #include "consensus/mixing/codec.h"
 #include "node/config/config.h"
@@ -18,11 +19,12 @@ namespace starling::embedding {
 //   q_i   = s C(d_i)               travels; s is the factor with the least error, for each block
 //   e_i   = d_i - q_i              what C has lost waits for the next mix
 //   mean  = outer step from mean, along the weighted mean of the q_i
-//   x_i   = mean + w_i e_i,  e_i -= w_i e_i          w_i: the share of node i in the weights
+//   c_i   = <d_i, that mean of the q_i> / <d_i, q_i>, for each block
+//   x_i   = mean + c_i e_i,  e_i -= c_i e_i          c_i between the node's share of weight and 1
 //
-// So x_i is the mean as if all of d_i had arrived. Without this term, a program repeats a change
-// until C selects it, and the sum of these repetitions can make the run diverge. For the same
-// reason each node draws its own random numbers: the nodes send a value in different mixes.
+// So x_i estimates the mean as if all changes had arrived. Without this term, a program repeats a
+// change until C selects it, and the sum of these repetitions can make the run diverge. For the
+// same reason each node draws its own random numbers: the nodes send a value in different mixes.
 //
 // Without a codec, and with float32 or bfloat16, the q_i are numbers, the nodes compute their mean
 // on the way, and there is no e_i. With other codecs every node receives all q_i.
@@ -51,9 +53,9 @@ class ChangeCoder {
   void apply(const Part& part, std::span<const std::byte> result, std::byte* mean);
 
   // Whether x_i differs from the mean after the latest apply().
-  bool has_own_result() const { return own_share_ > 0; }
+  bool has_own_result() const { return !common_parts_.empty(); }
   // Writes x_i for the part of that mix, at most once.
-  // in_next_change  the next encode() finds w_i e_i in its x, so that it leaves the error now
+  // in_next_change  the next encode() finds c_i e_i in its x, so that it leaves the error now
   void write_own_result(const Part& part, const std::byte* mean, bool in_next_change, std::byte* x);
 
   OuterOptimizer& outer() { return outer_; }
@@ -75,8 +77,8 @@ class ChangeCoder {
   const ValueType type_;
   const Codec codec_;
   const ValueType wire_type_;
-  Storage error_;  // empty if the changes travel as numbers
-  double own_share_ = 0;
+  Storage error_;                     // empty if the changes travel as numbers
+  std::vector<double> common_parts_;  // c_i for each block of the latest apply()
   OuterOptimizer outer_;
 };
 

@@ -81,12 +81,12 @@ TEST(ChangeCoder, MakesTheMixesOfAnExampleOnPaper) {
   Config config = with_codec("top_k");
   config.shared.compression.keep = 0.5;
   Nodes nodes(config, {1, 3, 0}, 2);
-  nodes.x = {{8, 4}, {-4, 16}, {100, 100}};
-  nodes.mix();  // (8, 0) and (0, 16) travel
+  nodes.x = {{8, 2}, {-4, 16}, {100, 100}};
+  nodes.mix();  // (8, 0) and (0, 16) travel; c is 40 / 64, and 3 / 4 instead of 184 / 256
   EXPECT_EQ(nodes.means, std::vector<Values>(3, {2, 12}));
-  EXPECT_EQ(nodes.x, (std::vector<Values>{{2, 13}, {-1, 12}, {2, 12}}));
-  nodes.mix();  // (0, 4) and (-4, 0)
-  EXPECT_EQ(nodes.x, std::vector<Values>(3, {-1, 13}));
+  EXPECT_EQ(nodes.x, (std::vector<Values>{{2, 13.25}, {-1, 12}, {2, 12}}));
+  nodes.mix();  // (0, 2) and (-4, 0)
+  EXPECT_EQ(nodes.x, std::vector<Values>(3, {-1, 12.5}));
 }
 
 TEST(ChangeCoder, KeepsTheWholeErrorIfTheNextChangeBeginsAtTheResult) {
@@ -172,6 +172,35 @@ TEST_P(EveryCodecOfAProgram, StaysNearTheOptimumIfLocalStepsConverge) {
     }
     EXPECT_LT(distance_to_mean(nodes.means[0], optima, nodes.weights), 0.3) << count << " nodes";
   }
+}
+
+// With equal data, all nodes select a value in the same mix, so their repetitions would add up.
+double distance_with_one_optimum(const Config& config, std::size_t count, double progress) {
+  RandomStream draw(4, Purpose::test);
+  Nodes nodes(config, Values(count, 1 / static_cast<double>(count)), 500);
+  const Values optimum = normals(500, draw);
+  for (int round = 0; round < 200; ++round) {
+    for (Values& x : nodes.x)
+      for (std::size_t k = 0; k < x.size(); ++k) x[k] += progress * (optimum[k] - x[k]);
+    nodes.mix();
+  }
+  return distance_to_mean(nodes.x[0], {optimum}, {1});
+}
+
+TEST_P(EveryCodecOfAProgram, ReachesAnOptimumThatAllNodesShare) {
+  for (const std::size_t count : {3U, 8U})
+    for (const double progress : {0.35, 1.0})
+      EXPECT_LT(distance_with_one_optimum(with_codec(GetParam()), count, progress), 1e-2)
+          << count << " nodes, " << progress << " of the way between two mixes";
+}
+
+TEST(ChangeCoder, ReachesAnOptimumThatAllNodesShareWithTheCodecForSlowLinks) {
+  Config config = with_codec("sparse");
+  config.shared.compression.keep = 0.05;
+  config.shared.compression.bits = 1;
+  for (const std::size_t count : {3U, 8U})
+    for (const double progress : {0.35, 1.0})
+      EXPECT_LT(distance_with_one_optimum(config, count, progress), 1e-9) << count << " nodes";
 }
 
 TEST_P(EveryCodecOfAProgram, ReportsAChangeThatIsTooLargeForIt) {
