@@ -249,6 +249,7 @@ class Membership {
   [[noreturn]] void give_up_start(const View& view, bool large_enough) const;
   double idle_seconds(Instant since) const;
   void report_waiting(const LocalState& local, const View& view);
+  void warn_before_start(const View& view);
   void check_deadlines(const LocalState& local, const View& view);
   std::string describe_missing(const View& view) const;
   std::string describe_undecided(const View& view) const;
@@ -279,6 +280,8 @@ class Membership {
   std::optional<Instant> fetched_at_, converged_at_;
   NodeId repair_to_ = 0;
   std::vector<NodeId> reported_missing_;  // in the log
+  std::set<NodeId> reported_mismatches_;
+  bool reported_long_wait_ = false;
   std::optional<MaskKeys> mask_keys_;
   std::unique_ptr<const SumMasks> masks_;
   ModelDonor donor_;

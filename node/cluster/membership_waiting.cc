@@ -189,6 +189,7 @@ void Membership::expect_frame(NodeId neighbor, const MayHaveEnded& may_have_ende
 void Membership::report_waiting(const LocalState& local, const View& view) {
   const bool waits = !local.has_model || needs_all_nodes() || !large_enough(view);
   if (!waits || transport_.now() - waits_since_ < std::chrono::seconds(1)) return;
+  if (!local.has_model) warn_before_start(view);
   std::vector<NodeId> missing;
   for (NodeId i = 0; i < num_nodes_; ++i)
     if (!view.holds(i)) missing.push_back(i);
@@ -198,6 +199,19 @@ void Membership::report_waiting(const LocalState& local, const View& view) {
   options_.log(missing.empty() ? "all nodes are present"
                                : "waiting for " + list(missing) + " (at most " +
                                      std::to_string(static_cast<int>(limit)) + " s)");
+}
+
+// A file for stderr receives only warnings and errors. A short wait soon ends with the error, but
+// sites may wait for days.
+void Membership::warn_before_start(const View& view) {
+  if (options_.start_limit_s <= 60) return;
+  for (const NodeId j : state_.graph().neighbors(options_.self))
+    if (const std::string& error = network_.last_error(j);
+        is_mismatch({2, error}) && reported_mismatches_.insert(j).second)
+      options_.warn(error + "; waiting for a node with the same configuration");
+  if (transport_.now() - waits_since_ > std::chrono::seconds(30) &&
+      !std::exchange(reported_long_wait_, true))
+    options_.warn("no start yet: " + describe_missing(view));
 }
 
 void Membership::check_deadlines(const LocalState& local, const View& view) {

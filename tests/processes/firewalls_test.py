@@ -198,6 +198,21 @@ class Names(Hosts):
         self.assertIn('set local.bind = "tcp://0.0.0.0:7700"', node.errors())
 
 
+class Waiting(unittest.TestCase):
+    def test_another_configuration_gives_a_warning_while_the_sites_wait(self):
+        sites = Sites(self, 3)
+        sites.keygen(0, "--listen", f"ipc://{sites.root}/socket")
+        sites.keygen(1)
+        sites.keygen(2)
+        sites.send_lines(range(3))
+        nodes = [sites.start(0), sites.start(1), sites.start(2, "--set", "shared.seed=7")]
+        for i in (0, 2):
+            until(lambda i=i: "shared.seed is" in nodes[i].errors(), 60, f"the warning of {i}")
+        end(nodes[2:], seconds=0)
+        sites.finish([*nodes[:2], sites.start(2)])
+        sites.expect_pooled_optimum()
+
+
 class Lines(unittest.TestCase):
     # The first format, which must stay readable. The keys are 32 bytes of 0 and of 255.
     A, B = f"starling-site-1 0 tcp://127.0.0.1:7000 {'0' * 64}", f"starling-site-1 1 - {'F' * 64}"
