@@ -37,7 +37,7 @@ class Place:
 
     def __init__(self, config: Any, options: Mapping[str, Any], slow_links: bool) -> None:
         self.options: dict[str, Any] = {"id": None, "meet": None, **options}
-        self.options["set"] = dict(options.get("set", {}))
+        self.options["set"] = dict(options.get("set") or {})
         self._given = _read(config) | self.options["set"]
         self._name = str(self._given.get("shared.name", "starling"))
         if slow_links:

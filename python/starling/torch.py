@@ -262,14 +262,17 @@ class ModelNode(_Attached, Node):
         was_closed, replica.closed = replica.closed, True
         if self._free.alive:
             last = all(other.closed for other, _ in self._replicas)
+            agrees = self._can.means and not (leave or end or was_closed)
             try:
                 self._stream.apply()
-                if self._can.means and not (leave or end or was_closed):
+                if agrees:
                     self._agree(replica, last)
                 if not (last or leave or end):
                     return 0
-            except Ended:
-                pass  # another process has ended the run, and nobody waits for this one
+            except Ended:  # nobody waits for this process
+                if agrees:
+                    warnings.warn("starling: the run was ended before close(), so the processes "
+                                  "may have different models", stacklevel=3)
             except Lost as error:
                 warnings.warn(f"starling: close() could not agree on a model: {error}",
                               stacklevel=3)

@@ -162,7 +162,8 @@ class End(Job):
             try:
                 train(model, optimizer, me, range((3, 10, 10**9)[me]))
             except starling.Ended:
-                return "Ended", node.optimizer_steps > 10, node.close()
+                with self.assertWarnsRegex(UserWarning, "may have different models"):
+                    return "Ended", node.optimizer_steps > 10, node.close()
             return node.close(leave=me == 0, end=me == 1)
 
         self.assertEqual(self.run_all(3, work), [0, 0, ("Ended", True, 0)])
