@@ -311,6 +311,9 @@ class Usage(ClusterCase):
         self.assertIn("--bogus", self.refused("--bogus"))
         self.assertIn("did you mean '--nodes'?", self.refused("--nodse", "3"))
         self.assertIn("other.key: no such section", self.refused("--set", "other.key=1"))
+        self.assertIn("second.toml", self.refused("second.toml"))
+        for check in ((), ("--check",)):
+            self.assertIn("write {id}", self.refused("--set", "local.data=north.csv", *check))
         self.config = self.folder / "absent.toml"
         self.assertIn("absent.toml", self.refused())
         self.assertFalse(self.out.exists())
@@ -324,6 +327,18 @@ class Usage(ClusterCase):
         done = self.run_in(self.folder)
         found = re.search(r"--config FILE is missing, e\.g\. --config (\S+)\n", done.stderr)
         self.assertTrue((self.folder / found.group(1)).is_file(), done.stderr)
+
+    def test_the_error_for_an_example_names_its_installed_copy(self):
+        for option in ((), ("--config",)):
+            done = self.run_in(self.folder, *option, "configs/quickstart.toml")
+            self.assertIn(f"did you mean {ROOT}/configs/quickstart.toml?", done.stderr)
+
+    def test_waiting_for_processes_needs_no_pidfd_open_which_the_python_of_conda_lacks(self):
+        program = ("import os; vars(os).pop('pidfd_open', None)\n"
+                   "from launcher.processes import run_together\n"
+                   "print(run_together([['sh', '-c', 'sleep 0.2; printf done']], 60))")
+        printed = subprocess.check_output([sys.executable, "-c", program], cwd=ROOT / "tools")
+        self.assertEqual(printed, b"['done']\n")
 
     def test_help_fits_on_one_screen_and_has_the_name_that_the_user_typed(self):
         text = self.run_in(self.folder, "--help", name="starling run").stdout

@@ -86,6 +86,7 @@ def _parser(name: str) -> ArgumentParser:
     add = parser.add_argument
     add("--config", metavar="FILE", type=pathlib.Path,
         help="the experiment (docs/configuration.md)")
+    add("file", nargs="?", type=pathlib.Path, help=argparse.SUPPRESS)  # as in launch and compare
     add("--nodes", metavar="N", type=_count, help="number of nodes")
     add("--out", metavar="DIR", type=pathlib.Path,
         help="run folder (default: runs/<config>-<time>)")
@@ -94,7 +95,7 @@ def _parser(name: str) -> ArgumentParser:
     add("--kill", metavar="I@STEP", type=_node_at_step, action="append", default=[],
         help="kill node I at this step")
     add("--restart", metavar="I@STEP", type=_node_at_step, action="append", default=[],
-        help="start node I again; the others wait for it at this step")
+        help="restart node I at once; the others wait at this step")
     add("--partition", metavar="A|B@S..T", type=_partition,
         help="separate nodes A from nodes B from step S to step T")
     add("--transport", metavar="tcp|ipc", type=_transport, default="tcp",
@@ -124,6 +125,11 @@ def _example_config() -> str:
     return f", e.g. --config {os.path.relpath(example)}" if example.is_file() else ""
 
 
+def _installed(config: pathlib.Path) -> str:
+    """The examples name configurations as seen from the source code."""
+    return f"; did you mean {ROOT / config}?" if (ROOT / config).is_file() else ""
+
+
 def parse(argv: list[str], name: str = "tools/cluster") -> argparse.Namespace:
     """The options by name. `kill` and `restart` map a node to a step.
 
@@ -134,10 +140,13 @@ def parse(argv: list[str], name: str = "tools/cluster") -> argparse.Namespace:
     if given.version:
         print(output_of([find_program(given.bin, "starling-node"), "--version"]), end="")
         sys.exit(0)
+    if given.config and given.file:
+        raise UsageError(f"unknown option '{given.file}'; see --help")
+    given.config = given.config or given.file
     if given.config is None:
         raise UsageError(f"--config FILE is missing{_example_config()}")
     if not given.config.is_file():
-        raise UsageError(f"--config: there is no file '{given.config}'")
+        raise UsageError(f"--config: there is no file '{given.config}'{_installed(given.config)}")
     if given.faults is not None:
         fault_rules.load(given.faults)
         if given.transport != "tcp":

@@ -137,19 +137,29 @@ def check_nodes(given: argparse.Namespace, nodes: int) -> None:
         fault_rules.check_nodes(fault_rules.load(given.faults), nodes)
 
 
+def check_data(config: dict, nodes: int) -> None:
+    """All nodes share this machine, so one path would count each row once for each node."""
+    path = config.get("local", {}).get("data", "")
+    if path and nodes > 1 and "{id}" not in path:
+        raise UsageError(f"local.data = {json.dumps(path)}: all {nodes} nodes would read this "
+                         "file; write {id} for the id of the node, or split one file with "
+                         "shared.objective.data")
+
+
 def run(given: argparse.Namespace, more_rows=lambda given, merged: []) -> int:
     """One run. more_rows(given, summary) returns rows for the end of the table."""
     program = find_program(given.bin, "starling-node")
-    if given.check:
-        options = [word for item in given.set for word in ("--set", item)]
-        command = [program, "--config", given.config, "--id", "0", *options, "--check"]
-        return subprocess.run(command, check=False).returncode
     text = run_folder.effective_config(program, given.config, given.set)
-    if given.print_config:
+    if given.print_config and not given.check:
         print(text, end="")
         return 0
     config = run_folder.parse_config(text)
     nodes = run_folder.nodes_of(config)
+    check_data(config, nodes)
+    if given.check:
+        options = [word for item in given.set for word in ("--set", item)]
+        command = [program, "--config", given.config, "--id", "0", *options, "--check"]
+        return subprocess.run(command, check=False).returncode
     check_nodes(given, nodes)
     folder = RunFolder(given.out, config)
     print(f"{nodes} nodes, run folder {given.out}", file=sys.stderr)

@@ -20,6 +20,7 @@ from launcher.project import RunError, UsageError
 PIPE = subprocess.PIPE
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
+_SYS_PIDFD_OPEN = 434  # on every architecture but Alpha and MIPS
 
 
 class Process:
@@ -74,6 +75,14 @@ class Process:
         self.popen.send_signal(number)
 
 
+def _descriptor_of(pid: int) -> int:
+    """Becomes readable when the process ends. Some builds of Python lack os.pidfd_open()."""
+    descriptor = int(_libc.syscall(_SYS_PIDFD_OPEN, pid, 0))
+    if descriptor < 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    return descriptor
+
+
 def as_they_end(processes, seconds: float):
     """Yields each process when it has ended. Errors: TimeoutError after this time."""
     deadline = time.monotonic() + seconds
@@ -81,7 +90,7 @@ def as_they_end(processes, seconds: float):
     try:
         for process in processes:
             if process.poll() is None:
-                descriptor = os.pidfd_open(process.pid)
+                descriptor = _descriptor_of(process.pid)
                 running[descriptor] = process
                 poller.register(descriptor, select.POLLIN)
             else:
