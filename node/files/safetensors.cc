@@ -76,6 +76,8 @@ class MappedFile {
     if (size_ > 0) data_ = mmap(nullptr, size_, PROT_READ, MAP_PRIVATE, descriptor, 0);
     const int error = errno;
     close(descriptor);
+    if (S_ISDIR(status.st_mode))
+      fail(path, "it is a folder; a run folder has the model in node-0/model.safetensors");
     if (!regular) fail(path, "it is not a regular file");
     if (data_ == MAP_FAILED) fail(path, std::strerror(error));
   }

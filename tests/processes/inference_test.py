@@ -156,6 +156,17 @@ class Output(Study):
         self.call("compare", self.config, "--sweep", "shared.name==1+1,b", "--out", self.out / "c")
         self.assertIn("'=1+1", (self.out / "c/compare.csv").read_text("utf-8"))
 
+    def test_a_ratio_near_one_keeps_its_digits(self):
+        table = patients("dose died")
+        table["dose"] *= 1e6
+        self.fit(table, "logistic")
+        expected = oracle("died ~ dose", table, "logistic")
+        cells = self.call("summary", self.model).stdout.split("\ndose")[1].split()[4:7]
+        np.testing.assert_allclose(np.log([float(cell) for cell in cells]),
+                                   [expected.params.dose, *expected.conf_int().loc["dose"]],
+                                   rtol=0.05)
+        self.assertIn("node-0/model.safetensors", self.call("summary", self.out, code=1).stderr)
+
     def test_the_readme_shows_the_table_of_its_example(self):
         sites, folder = ROOT / "examples/sites", scratch(self)
         for i, name in enumerate(("north", "south")):

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <cmath>
 #include <cstdio>
 
 #include "node/cli/csv_field.h"
@@ -17,6 +18,13 @@ std::string cell_of(const Summary& value, int digits = 6) {
   char text[40];
   std::snprintf(text, sizeof text, "%.*g", digits, value.get<double>());
   return text;
+}
+
+// A column in small units has a ratio such as 1.000032, which four digits would print as 1.
+int digits_of_ratio(const Summary& ratio) {
+  const double distance = ratio.is_number() ? std::abs(ratio.get<double>() - 1) : 0;
+  if (distance == 0 || !(distance < 1)) return 4;
+  return std::max(4, 2 - static_cast<int>(std::floor(std::log10(distance))));
 }
 
 std::size_t letters_of(const std::string& text) {
@@ -78,7 +86,8 @@ void print_summary_table(const Summary& summary) {
     lines[0].push_back(title);
     for (std::size_t k = 1; k < lines.size(); ++k) {
       const Summary& value = summary["terms"][k - 1][key];
-      lines[k].push_back(key == "p_value" && value == 0 ? "<1e-300" : cell_of(value, digits));
+      const int shown = key.find("ratio") == std::string::npos ? digits : digits_of_ratio(value);
+      lines[k].push_back(key == "p_value" && value == 0 ? "<1e-300" : cell_of(value, shown));
     }
   };
   add("estimate", "estimate", 6);
@@ -89,8 +98,8 @@ void print_summary_table(const Summary& summary) {
   }
   if (ratios) add(as_words(summary["ratio"]), summary["ratio"], 4);
   if (tested) {
-    add("95 % from", ratios ? "ratio_lower" : "lower", ratios ? 4 : 6);
-    add("to", ratios ? "ratio_upper" : "upper", ratios ? 4 : 6);
+    add("95 % from", ratios ? "ratio_lower" : "lower", 6);
+    add("to", ratios ? "ratio_upper" : "upper", 6);
   }
   std::puts("");
   print_aligned(lines);
