@@ -120,7 +120,11 @@ ConfiguredTopology configured_topology(const TopologySettings& t) {
     topology.notes = std::move(notes);
     require_connected(topology.graph);
   } catch (const GraphError& error) {
-    throw ConfigError(where + ": " + error.what());
+    const bool no_size = std::string_view(error.what()).find("needs nodes") != std::string::npos;
+    throw ConfigError(where + ": " + error.what() +
+                      (no_size ? "; set shared.topology.nodes, or start the nodes with a launcher "
+                                 "such as torchrun or srun"
+                               : ""));
   }
   const NodeId nodes = topology.graph.nodes();
   if (t.nodes != 0 && nodes != t.nodes)

@@ -202,11 +202,14 @@ std::string describe(const ProbeResult& result) {
   if (!result.difference.empty())
     return text + result.difference + "; use the same configuration on all nodes";
   if (result.reached) {
-    char figures[160];
+    char bandwidth[48] = "no time to measure the bandwidth", figures[160];
+    if (result.bytes_per_second > 0)
+      std::snprintf(bandwidth, sizeof bandwidth, "at least %.3g MB/s",
+                    result.bytes_per_second / 1e6);
     std::snprintf(figures, sizeof figures,
-                  "reached, %s; round trip %.3g ms, at least %.3g MB/s, clock difference %+.3g ms",
-                  result.running ? "in a run" : "checking", 1e3 * result.round_trip_s,
-                  result.bytes_per_second / 1e6, 1e3 * result.clock_offset_s);
+                  "reached, %s; round trip %.3g ms, %s, clock difference %+.3g ms",
+                  result.running ? "in a run" : "checking", 1e3 * result.round_trip_s, bandwidth,
+                  1e3 * result.clock_offset_s);
     text += figures;
   } else {
     text += result.endpoint.empty() ? "it only dials"

@@ -152,8 +152,8 @@ std::string describe_handshake_failure(const MonitorEvent& event, bool encrypted
       // has another key than we expect cannot read our first command and closes the connection. If
       // only one side is encrypted, either side may close first.
       return failed + (encrypted ? "the other side closed the connection: its key is not the "
-                                   "public_key in our address book, it has no key, or it does not "
-                                   "speak ZeroMQ"
+                                   "public_key in our address book, it has no key, it does not "
+                                   "speak ZeroMQ, or no node runs behind a forwarded port"
                                  : "the other side closed the connection or did not answer: it "
                                    "expects encryption or does not speak ZeroMQ");
   }

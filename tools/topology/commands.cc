@@ -326,7 +326,8 @@ int run_topology(int argc, char** argv) {
     usage.append(usage.empty() ? "" : "\n").append(program).append(" ").append(command.usage);
   const std::string summary =
       "Graphs for gossip, their weights and their spectra.\n"
-      "FILE is an edge list, GraphML or Matrix Market. COMMAND --help explains a command.";
+      "FILE is an edge list, CSV, GML, GraphML or Matrix Market.\n"
+      "COMMAND --help explains a command.";
   const CliProgram general{program, usage, summary, {}, "", {}};
   // The options of an unknown command are not parsed: they would hide the mistake.
   return run_program(general, name.starts_with('-') ? argc : 1, argv, [&](const Arguments&) -> int {
