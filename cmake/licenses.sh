@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# licenses.sh BUILD DIR: writes the license texts of the libraries that the programs in BUILD load or
-# contain. The wheel and the archive pass these libraries on. The texts come from Debian's packages.
+# licenses.sh BUILD DIR: writes the license texts of the libraries that the programs in BUILD load
+# or contain. The wheel and the archive pass these libraries on. The texts come from Debian.
 set -euo pipefail
 build=$1 out=$2
 headers=(boost/version.hpp eigen3/Eigen/Core nlohmann/json.hpp Random123/philox.h spdlog/spdlog.h
