@@ -53,9 +53,9 @@ def train(way: Way, seed: int, given: argparse.Namespace) -> Result:
                 return dict(json.loads(line))
     environment = PYTHON_ENVIRONMENT | {"PYTHONPATH": str(given.bin.resolve().parent / "python")}
     with tempfile.TemporaryDirectory(prefix="starling-bench-") as folder:
-        # With its own process ids, no process of the job outlives it.
+        # With its own process ids, no process of the job outlives it. OpenMP seeks them in /proc.
         command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--map-root-user", "--pid",
-                   "--kill-child", PYTHON,
+                   "--kill-child", "--mount-proc", PYTHON,
                    pathlib.Path(__file__).with_name("language_job.py"), "--folder", folder]
         (text,) = run_together([[*command, *options]], given.deadline, environment)
     result: Result = {"options": list(map(str, options)), **json.loads(text)}
