@@ -1,6 +1,8 @@
 // The inner loops of the linear models, compiled once per instruction set like mix_simd.cc.
 #include "consensus/kernels/row_blocks.h"
 
+#include <cstring>
+
 namespace starling::kernels::STARLING_SIMD {
 
 extern const RowBlockKernels kRowBlocks;
@@ -9,7 +11,7 @@ namespace {
 
 template <std::size_t kLanes>
 struct Vector {
-  using Type __attribute__((vector_size(8 * kLanes), aligned(8), may_alias)) = double;
+  using Type __attribute__((vector_size(8 * kLanes))) = double;
 };
 template <std::size_t kLanes>
 using Lanes = typename Vector<kLanes>::Type;
@@ -25,13 +27,16 @@ constexpr std::size_t kLanes = 2;
 constexpr std::size_t kDotLanes = 8;                   // as in dot_in_order()
 constexpr std::size_t kDotRows = kLanes >= 4 ? 4 : 1;  // their sums fit into the registers
 
+// p may have any alignment. clang drops the attribute `aligned` from a type in a template.
 template <std::size_t kWidth>
-const Lanes<kWidth>& at(const double* p) {
-  return *reinterpret_cast<const Lanes<kWidth>*>(p);
+Lanes<kWidth> at(const double* p) {
+  Lanes<kWidth> lanes;
+  std::memcpy(&lanes, p, sizeof lanes);
+  return lanes;
 }
 template <std::size_t kWidth>
-Lanes<kWidth>& at(double* p) {
-  return *reinterpret_cast<Lanes<kWidth>*>(p);
+void store(double* p, Lanes<kWidth> lanes) {
+  std::memcpy(p, &lanes, sizeof lanes);
 }
 
 // Calls visit<N>(r) for rows r .. r + N - 1, where N is kMost or 1, until all rows are covered.
@@ -73,7 +78,7 @@ void add_rows(const double* const* rows, std::size_t columns, const double* fact
   for (; k + kLanes <= columns; k += kLanes) {
     Lanes<kLanes> sum = at<kLanes>(y + k);
     for (std::size_t r = 0; r < kRows; ++r) sum += factors[r] * at<kLanes>(rows[r] + k);
-    at<kLanes>(y + k) = sum;
+    store<kLanes>(y + k, sum);
   }
   for (; k < columns; ++k)
     for (std::size_t r = 0; r < kRows; ++r) y[k] += factors[r] * rows[r][k];
@@ -102,7 +107,7 @@ void score_strip(const double* const* rows, std::size_t columns, const double* w
     const Lanes<kWidth> weights = at<kWidth>(w + j * classes);
     for (std::size_t r = 0; r < kRows; ++r) sum[r] += rows[r][j] * weights;
   }
-  for (std::size_t r = 0; r < kRows; ++r) at<kWidth>(z + r * classes) = sum[r];
+  for (std::size_t r = 0; r < kRows; ++r) store<kWidth>(z + r * classes, sum[r]);
 }
 
 void scores(const double* const* rows, std::size_t count, std::size_t columns, const double* w,
@@ -122,7 +127,7 @@ void outer_strip(const double* const* rows, std::size_t columns, const double* s
   for (std::size_t j = 0; j < columns; ++j) {
     Lanes<kWidth> sum = at<kWidth>(g + j * classes);
     for (std::size_t r = 0; r < kRows; ++r) sum += rows[r][j] * slope[r];
-    at<kWidth>(g + j * classes) = sum;
+    store<kWidth>(g + j * classes, sum);
   }
 }
 
@@ -141,7 +146,7 @@ void entry_scores(const std::uint32_t* column, const double* value, std::size_t 
     Lanes<kWidth> sum = {};
     for (std::size_t e = 0; e < size; ++e)
       sum += value[e] * at<kWidth>(w + column[e] * classes + c);
-    at<kWidth>(z + c) = sum;
+    store<kWidth>(z + c, sum);
   });
 }
 
@@ -150,7 +155,8 @@ void entry_outer(const std::uint32_t* column, const double* value, std::size_t s
   in_strips(classes, [&]<std::size_t kWidth>(std::size_t c) {
     const Lanes<kWidth> slope = at<kWidth>(slopes + c);
     for (std::size_t e = 0; e < size; ++e)
-      at<kWidth>(g + column[e] * classes + c) += value[e] * slope;
+      store<kWidth>(g + column[e] * classes + c,
+                    at<kWidth>(g + column[e] * classes + c) + value[e] * slope);
   });
 }
 
@@ -166,7 +172,9 @@ void gram_tile(const double* a, std::size_t count, std::size_t columns, const do
     for (std::size_t j = 0; j < kRows; ++j)
       for (std::size_t v = 0; v < kVectors; ++v) sum[j][v] += a[j] * at<kLanes>(strip + v * kLanes);
   for (std::size_t j = 0; j < kRows; ++j)
-    for (std::size_t v = 0; v < kVectors; ++v) at<kLanes>(h + j * stride + v * kLanes) += sum[j][v];
+    for (std::size_t v = 0; v < kVectors; ++v)
+      store<kLanes>(h + j * stride + v * kLanes,
+                    at<kLanes>(h + j * stride + v * kLanes) + sum[j][v]);
 }
 
 void gram(const double* a, std::size_t count, std::size_t columns, const double* weights,
@@ -178,7 +186,7 @@ void gram(const double* a, std::size_t count, std::size_t columns, const double*
       double* const to = scratch + r * kTileColumns;
       if (k + kTileColumns <= columns)
         for (std::size_t l = 0; l < kTileColumns; l += kLanes)
-          at<kLanes>(to + l) = weights[r] * at<kLanes>(from + l);
+          store<kLanes>(to + l, weights[r] * at<kLanes>(from + l));
       else
         for (std::size_t l = 0; l < kTileColumns; ++l)
           to[l] = k + l < columns ? weights[r] * from[l] : 0;
