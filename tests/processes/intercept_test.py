@@ -93,7 +93,8 @@ class Intercept(unittest.TestCase):
         found = self.reach("diabetes", "least_squares", 0.0, "none", 1e-5, 1000)
         self.assertAlmostEqual(found["r2"], 0.5177484222, delta=1e-9)
         self.assertAlmostEqual(found["rmse"], 53.47612876, delta=1e-7)
-        self.reach("diabetes", "least_squares", 1e-3, "standardize", 1e-5, 1000)
+        # With a penalty, R2 has a slope at the optimum: a gradient of 1e-5 allows an error of 2e-8.
+        self.reach("diabetes", "least_squares", 1e-3, "standardize", 1e-7, 1000)
 
     def test_after_the_loss_of_a_class_the_others_reach_the_optimum_without_it(self):
         rows, labels = datasets.load_iris(return_X_y=True)  # sorted: one class for each node
