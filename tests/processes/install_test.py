@@ -145,7 +145,8 @@ class Installations(unittest.TestCase):
         ssh.write_text(f'#!/bin/sh\nshift\nHOME={folder} exec sh -c "$1"\n', "utf-8")
         ssh.chmod(0o755)
         (folder / "hosts.txt").write_text("a\nb\n", "utf-8")
-        words = ["--hosts", "hosts.txt", "--ssh", ssh, f"{prefix}/{QUICKSTART}", "--json"]
+        words = ["--hosts", "hosts.txt", "--ssh", ssh, f"{prefix}/{QUICKSTART}", "--json",
+                 "--set", "shared.topology.nodes=2"]
         text = output_of(venv / "bin/starling", "launch", *words, folder=folder)
         self.assertEqual(json.loads(text)["status"], "converged")
 
