@@ -220,7 +220,7 @@ class EveryFormat : public Stores, public testing::WithParamInterface<const char
     std::string bytes{'\0', '\0', '\x08', '\2'};
     for (const std::size_t size : {kRows, kColumns})
       for (const int shift : {24, 16, 8, 0}) bytes += static_cast<char>(size >> shift & 255);
-    for (const double value : values) bytes += static_cast<char>(value * 50);
+    for (const double value : values) bytes += static_cast<char>(static_cast<int>(value * 50));
     return bytes;
   }
   // LIBSVM omits values below 0.3, sometimes a whole row.
