@@ -24,6 +24,7 @@ target_compile_definitions(executor_equality_large_test PRIVATE STARLING_LARGE_D
 # A program with nodes inside it sees the public headers only.
 starling_tests(embedding_tests FOLDER node SOURCES embedding_test LABELS threads
   LIBRARIES starling_library)
+target_compile_features(embedding_tests PRIVATE cxx_std_17)  # clang 14 starts at C++14
 starling_tests(membership_tests FOLDER node LABELS simulation
   SOURCES membership_test network_driver_test network_edge_test soak_case_test state_entries_test
   LIBRARIES starling::network_tool)
