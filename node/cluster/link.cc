@@ -80,8 +80,11 @@ void Link::fit_window(Instant now, Instant round_trip) {
       static_cast<std::uint32_t>(std::min<double>(std::max(product, queues), limits_.window));
 }
 
+// The acknowledgments of each end wait behind its data. So the rates of the two directions have the
+// ratio of their windows, and only equal windows fill both.
 std::uint32_t Link::window() const {
-  return std::min({limits_.window, peer_window_, limits_.first_window + needed_window_});
+  const std::uint32_t needed = std::max(needed_window_, needed_there_);
+  return std::min({limits_.window, peer_window_, limits_.first_window + needed});
 }
 
 bool Link::send(Transport& transport, ConnectionId connection, std::uint32_t session) {
@@ -134,6 +137,7 @@ FrameHeader Link::header(FrameType type, std::uint32_t session, std::uint32_t st
   h.stream = stream;
   h.finished_streams = announced_finished_ = finished_here_;
   h.position = session_sent_;
+  h.more_window = needed_window_;
   const auto found = streams_.find(stream);
   if (found != streams_.end()) {
     h.consumed = found->second.consumed;
@@ -165,6 +169,7 @@ const char* Link::receive(const DecodedFrame& frame, ReceivedBytes head, Receive
 
 void Link::acknowledge(const FrameHeader& header) {
   finished_there_ = std::max(finished_there_, header.finished_streams);
+  needed_there_ = std::min(header.more_window, limits_.window);
   const auto found = streams_.find(header.stream);
   if (found == streams_.end()) return;
   Stream& stream = found->second;

@@ -138,8 +138,8 @@ class Link {
   Limits limits_;
   std::uint64_t view_ = 0;
   std::uint32_t peer_window_ = 1;
-  std::uint32_t needed_window_ = 0;
-  std::uint64_t acknowledged_since_ = 0;  // positions
+  std::uint32_t needed_window_ = 0, needed_there_ = 0;  // beyond the first one
+  std::uint64_t acknowledged_since_ = 0;                // positions
   Instant counts_since_{0};
   double best_rate_ = 0;  // positions per second
   // Positions acknowledged in the second that has begun, and in the one before.

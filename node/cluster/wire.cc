@@ -29,7 +29,7 @@ constexpr std::size_t kPayloadBytesAt = 36;
 constexpr std::size_t kConsumedAt = 40;
 constexpr std::size_t kFinishedStreamsAt = 44;
 constexpr std::size_t kPositionAt = 48;
-constexpr std::size_t kZeroAt = 52;
+constexpr std::size_t kMoreWindowAt = 52;
 constexpr std::size_t kChecksumAt = 56;
 
 // Each field begins where the one before it ends.
@@ -48,8 +48,8 @@ static_assert(kPayloadBytesAt == kChunkAt + sizeof FrameHeader::chunk);
 static_assert(kConsumedAt == kPayloadBytesAt + sizeof FrameHeader::payload_bytes);
 static_assert(kFinishedStreamsAt == kConsumedAt + sizeof FrameHeader::consumed);
 static_assert(kPositionAt == kFinishedStreamsAt + sizeof FrameHeader::finished_streams);
-static_assert(kZeroAt == kPositionAt + sizeof FrameHeader::position);
-static_assert(kChecksumAt == kZeroAt + sizeof(std::uint32_t));
+static_assert(kMoreWindowAt == kPositionAt + sizeof FrameHeader::position);
+static_assert(kChecksumAt == kMoreWindowAt + sizeof FrameHeader::more_window);
 static_assert(kHeaderBytes == kChecksumAt + sizeof(std::uint64_t));
 
 // These work on any byte order. The compiler turns each loop into one store or load.
@@ -94,6 +94,7 @@ FrameHeader read_fields(const std::byte* at) {
   header.consumed = get<std::uint32_t>(at + kConsumedAt);
   header.finished_streams = get<std::uint32_t>(at + kFinishedStreamsAt);
   header.position = get<std::uint32_t>(at + kPositionAt);
+  header.more_window = get<std::uint32_t>(at + kMoreWindowAt);
   return header;
 }
 
@@ -147,7 +148,7 @@ void encode(const FrameHeader& header, std::span<std::byte, kHeaderBytes> out) {
   put(at + kConsumedAt, header.consumed);
   put(at + kFinishedStreamsAt, header.finished_streams);
   put(at + kPositionAt, header.position);
-  put(at + kZeroAt, std::uint32_t{0});
+  put(at + kMoreWindowAt, header.more_window);
   put(at + kChecksumAt, std::uint64_t{0});
 }
 

@@ -15,7 +15,7 @@ namespace starling::cluster {
 //    0 magic u32 | 4 version u8 | 5 type u8 | 6 zero u8 | 7 flags u8 | 8 view u64
 //   16 session u32 | 20 sender u32 | 24 stream u32 | 28 gossip step u16 | 30 piggyback bytes u16
 //   32 chunk u32 | 36 payload bytes u32 | 40 consumed u32 | 44 finished streams u32
-//   48 position u32 | 52 zero u32 | 56 checksum u64
+//   48 position u32 | 52 more window u32 | 56 checksum u64
 //
 //   checksum = XXH3-64(piggyback block, seed = XXH3-64(header with p in the checksum field))
 //   p        = XXH3-64(payload), or 0 if the payload is empty or not covered
@@ -51,6 +51,7 @@ struct FrameHeader {
   // only some gossip steps, so the index does not follow from k and chunk.
   // Other frames: the number of DATA frames that this session has carried in this direction.
   std::uint32_t position = 0;
+  std::uint32_t more_window = 0;  // positions that the sender needs beyond the first window
 
   bool operator==(const FrameHeader&) const = default;
 };

@@ -154,6 +154,35 @@ TEST(ALink, KeepsWhatItCarriesInASecondInFlightUpToALimit) {
   EXPECT_EQ(window_at(200), 4u + 12);
 }
 
+// With the smaller window, one direction would carry less than the other.
+TEST(ALink, UsesTheLargerWindowOfItsTwoEnds) {
+  const Link::Limits limits{.window = 64};
+  Link here(0, 1, limits), there(1, 0, limits);
+  Wire wire(there);
+  ReadyMix endless(10'000);
+  for (Link* link : {&here, &there}) link->set_peer_window(limits.window);
+  here.open(0, endless, 0);
+  EXPECT_TRUE(here.send(wire, 1, kSession));
+  for (int chunk = 0; chunk < 4; ++chunk) there.consume(0);
+  here.acknowledge(there.header(FrameType::BEAT, kSession, 0));
+  here.fit_window(std::chrono::seconds(1), std::chrono::milliseconds(2));
+  EXPECT_EQ(here.window(), 4u + 4);
+  EXPECT_EQ(there.window(), 4u);
+  EXPECT_TRUE(here.send(wire, 1, kSession));
+  EXPECT_EQ(there.window(), 4u + 4);
+
+  // Each end states only its own need, so the window can shrink again.
+  here.acknowledge(there.header(FrameType::BEAT, kSession, 0));
+  here.fit_window(std::chrono::seconds(2), std::chrono::milliseconds(2));
+  here.fit_window(std::chrono::seconds(3), std::chrono::milliseconds(2));
+  there.acknowledge(here.header(FrameType::BEAT, kSession, 0));
+  EXPECT_EQ(here.window(), 4u);
+  EXPECT_EQ(there.window(), 4u);
+
+  there.acknowledge({.more_window = UINT32_MAX});
+  EXPECT_EQ(there.window(), limits.window);
+}
+
 // A link keeps a finished stream until the neighbor has all of it. But the next acknowledgment is
 // about the stream after it.
 TEST(ALink, FindsTheOldestStreamThatIsNotFinished) {

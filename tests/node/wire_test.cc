@@ -121,6 +121,7 @@ TEST(Wire, DecodesWhatItEncodesInOnePartAndInTwo) {
     header.chunk = static_cast<std::uint32_t>(random());
     header.consumed = static_cast<std::uint32_t>(random());
     header.finished_streams = static_cast<std::uint32_t>(random());
+    header.more_window = static_cast<std::uint32_t>(random());
     const Bytes piggyback = counting(8 * (random() % 20), round);
     const Bytes payload = counting(random() % 700, round + 1);
     header.piggyback_bytes = static_cast<std::uint16_t>(piggyback.size());
