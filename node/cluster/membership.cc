@@ -308,7 +308,7 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
     for (const Prepared& record : records) keys.push_back(record.mask_key);
     masks_ = mask_keys_->begin_view(view.id, view.rank(options_.self), view.members, keys);
   }
-  if (started_id_ == 0 && !has_model_) report_detours(view);
+  report_detours(view, started_id_ == 0 && !has_model_);
   network_.begin_view(view.id);
   view_ = view;
   started_id_ = view.id;
@@ -355,6 +355,7 @@ bool Membership::changed(const MayHaveEnded& may_have_ended) {
   process_update();
   donor_.send_parts(network_);
   if (view_.size() < num_nodes_) repair(view_);
+  if (edges_due_at_ && transport_.now() > *edges_due_at_) report_detours(view_, true);
   bool changed = switched_to_dead_edge_;
   if (std::exchange(generation_, state_.generation()) != state_.generation())
     changed |= state_.view_with_leavers(options_.self, started_counters_).id != view_.id;

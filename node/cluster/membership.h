@@ -229,7 +229,7 @@ class Membership {
   void find_paths(const View& view);
   bool cannot_connect(const Edge& edge) const;
   bool has_first_graph(const View& view) const;
-  void report_detours(const View& view) const;
+  void report_detours(const View& view, bool edges_are_overdue);
 
   // membership_waiting.cc
   bool is_whole(const View& view) const;
@@ -281,6 +281,8 @@ class Membership {
   NodeId repair_to_ = 0;
   std::vector<NodeId> reported_missing_;  // in the log
   std::set<NodeId> reported_mismatches_;
+  std::set<Edge> reported_edges_;
+  std::optional<Instant> edges_due_at_;  // when to report those that the view still lacks
   bool reported_long_wait_ = false;
   std::optional<MaskKeys> mask_keys_;
   std::unique_ptr<const SumMasks> masks_;

@@ -64,18 +64,30 @@ bool Membership::has_first_graph(const View& view) const {
   return true;
 }
 
-void Membership::report_detours(const View& view) const {
+// Only the first start waits for edges. In a later view, those of a new node may be on their way.
+void Membership::report_detours(const View& view, bool edges_are_overdue) {
+  edges_due_at_.reset();
   std::string missing, added;
+  bool has_news = false;
   for (std::size_t e = 0; e < state_.edges().size(); ++e) {
     const auto [u, v] = state_.edges()[e];
     const bool up = state_.edge(e).up();
     if (!view.holds(u) || !view.holds(v) || !state_.required().adjacent(u, v) ||
         up != state_.is_repair_edge(u, v))
       continue;
+    if (!up) {
+      const bool has_worked = state_.edge(e).counter > 1;
+      if (has_worked && has_model_) continue;  // the log has its failure
+      if (!edges_are_overdue && !cannot_connect({u, v})) {
+        edges_due_at_ = transport_.now() + kEdgeOverdue;
+        continue;
+      }
+      has_news |= reported_edges_.insert({u, v}).second;
+    }
     std::string& names = up ? added : missing;
     names += (names.empty() ? "" : ", ") + std::to_string(u) + "-" + std::to_string(v);
   }
-  if (missing.empty()) return;
+  if (!has_news) return;
   options_.warn("neither end can reach the other on edge " + missing +
                 "; the run uses the other edges" + (added.empty() ? "" : " and " + added));
 }

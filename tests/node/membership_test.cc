@@ -18,7 +18,7 @@ class Membership : public ::testing::Test {
   SimOutcome run(const std::string& faults, const std::vector<std::string>& set) {
     std::vector<std::string> warnings;
     const auto cluster = cluster_of(kNodes, set);
-    plan_.faults = read_faults(faults, cluster->experiment.graph, warnings);
+    if (!faults.empty()) plan_.faults = read_faults(faults, cluster->experiment.graph, warnings);
     std::unique_ptr<Cluster> smaller;
     SimCluster::Options options = options_;
     if (const Fault* const join = plan_.first_of(Fault::Kind::join)) {
@@ -69,6 +69,44 @@ TEST_F(Membership, ANewNodeWaitsUntilAllMembersHaveAdmittedIt) {
     EXPECT_GT(end.views[0].at_s, 10);
     EXPECT_EQ(end.views.back().members.size(), kNodes);
   }
+}
+
+// The ring of three has the edge 0-2, and the ring of four has 2-3 and 0-3 instead.
+TEST_F(Membership, NamesTheUnreachableEdgesOfANewNodeOnce) {
+  plan_.link.delay_s = 0.05;
+  plan_.firewalled = {2, 3};
+  for (const bool declared : {false, true}) {
+    if (declared) plan_.dial_only = plan_.firewalled;
+    for (const SimEnding& end : run("at 3 node 3 join 0", {"shared.stop.steps=1000"}).nodes) {
+      ASSERT_EQ(end.code, 0) << end.reason;
+      expect_in(end.log, "neither end can reach the other on edge 2-3; the run uses the other");
+      EXPECT_EQ(end.log.find("neither end"), end.log.rfind("neither end")) << end.log;
+    }
+  }
+}
+
+TEST_F(Membership, AnEdgeThatIsOnlyLateIsNotCalledUnreachable) {
+  plan_.link.delay_s = 0.05;
+  const SimOutcome outcome = run("at 3 node 3 join 0; at 3 node 2 refuse 5; at 3 node 3 refuse 5",
+                                 {"shared.stop.steps=1000"});
+  for (const SimEnding& end : outcome.nodes) {
+    ASSERT_EQ(end.code, 0) << end.reason;
+    EXPECT_GT(end.views.size(), 1u) << end.log;
+    expect_not_in(end.log, "neither end");
+  }
+}
+
+TEST_F(Membership, AWarningNamesWhoIsMissingAfterHalfAMinute) {
+  options_.customize = [](NodeId, std::uint32_t, ParticipantOptions& node) {
+    node.start_limit_s = 100;
+  };
+  plan_.start_s[3] = 25;
+  expect_not_in(run("", {}).nodes[0].log, "no start yet");
+  plan_.start_s[3] = 45;
+  const SimEnding end = run("", {}).nodes[0];
+  EXPECT_EQ(end.code, 0);
+  expect_in(end.log, "no start yet: node 3 is missing");
+  EXPECT_EQ(end.log.find("no start yet"), end.log.rfind("no start yet")) << end.log;
 }
 
 // Node 2 arrives late in the larger cluster, so node 0 dies there before it has sent a record.
