@@ -116,6 +116,12 @@ TEST(Experiment, WithoutDataEveryNodeCountsOnce) {
   EXPECT_EQ(make_objective(config, experiment, 7)->objective->dimension(), 10u);
 }
 
+TEST(Experiment, SaysHowToGiveAMissingNumberOfNodes) {
+  const std::string said = complaint({"shared.objective.kind=reference_quadratic"});
+  EXPECT_NE(said.find("set shared.topology.nodes, or start the nodes with"), std::string::npos)
+      << said;
+}
+
 TEST(Experiment, AGraphFileDefinesTheNumberOfNodes) {
   const TemporaryFolder folder;
   std::ofstream(folder.file("g.edges"))
