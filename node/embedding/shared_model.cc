@@ -35,15 +35,15 @@ Storage SharedModel::part_of(const Storage& whole, const Collective& collective)
 
 void SharedModel::accept(const Request& request) {
   const Collective& what = request.collective;
-  Pending pending{what, {request.values, lease_}, request.weight, history_.mixes};
-  if (what.kind != Kind::mean && seen_.owner) {
+  Pending pending{what, request.values, {request.values, lease_}, request.weight, history_.mixes};
+  if (what.kind != Kind::mean && seen_.owner) latest_weight_ = request.weight;
+  if (what.kind == Kind::mix && seen_.owner) {
     const Storage seen = part_of(seen_, what);
     rebase(type_, request.values.data(), part_of(model_, what).bytes.data(), what.count,
            seen.bytes.data());
     pending.input = {seen.bytes, lease_};
-    if (what.kind == Kind::mix) pending.collective.channel = Collective::kLate;
-    latest_weight_ = request.weight;
-  } else if (what.kind != Kind::mean && stale_values_ > 0) {
+    pending.collective.channel = Collective::kLate;
+  } else if (what.kind != Kind::mean && !seen_.owner && stale_values_ > 0) {
     pending.only_receive();  // it would pull the others back
   }
   if (what.kind == Kind::mix && coder_ && pending.weight > 0) {
@@ -53,6 +53,17 @@ void SharedModel::accept(const Request& request) {
     pending.input = {message.bytes, lease_};
   }
   pending_ = std::move(pending);
+  rebase_last_change();
+}
+
+// Others may mix before the last mean, so this happens again for each model, and seen_ stays.
+// Frames may still refer to the input before.
+void SharedModel::rebase_last_change() {
+  if (!seen_.owner || !pending_ || pending_->collective.kind != Kind::finish) return;
+  const Storage input = copy_of(seen_.bytes);
+  rebase(type_, pending_->values.data(), model_.bytes.data(), dimension(), input.bytes.data());
+  pending_->input = input;
+  pending_->mixes = history_.mixes;
 }
 
 std::optional<Collective> SharedModel::wish() const {
@@ -154,8 +165,7 @@ Transfer SharedModel::transfer(const Collective& what, NodeId members) {
     transfer.input = pending_->input;
     transfer.weight = outdated ? 0 : pending_->weight;
   }
-  if (seen_.owner && what.kind != Kind::mean && (!asked_for(what) || outdated))
-    give_no_change(what, transfer);
+  if (seen_.owner && what.kind != Kind::mean && !asked_for(what)) give_no_change(what, transfer);
   if (what.kind == Kind::mean) {
     transfer.output = next_mean_ = allocate(what.count * size_of(what.type));
   } else if (what.kind == Kind::mix && coder_) {
@@ -195,6 +205,7 @@ void SharedModel::commit(const Exchange::Outcome& outcome, std::uint64_t view) {
       coder_->apply({what.begin, what.count}, used_changes_, model_.bytes.data());
       if (asked_for(what) && coder_->has_own_result()) return answer_with_own_result(what);
     }
+    rebase_last_change();
     if (pending_ && pending_->receives && pending_->collective.kind == Kind::mix)
       return answer_with_model();
     if (asked_for(what) && outcome.weight == 0 && !seen_.owner) {  // there is nothing to receive
@@ -238,6 +249,7 @@ void SharedModel::catch_up(const History& leader, std::vector<Storage> state, St
   const bool mixes = pending_ && pending_->collective.kind == Kind::mix;
   if (leader.mixes > own.mixes + (mixes ? 1 : 0)) stale_values_ = dimension();
   last_mean_ = std::move(mean);
+  if (leader.mixes > own.mixes) rebase_last_change();
   if (mixes && leader.mixes > own.mixes && leader.spoiled)
     pending_->only_receive();  // the result that it has missed is gone, so it takes the next one
   else if ((mixes && leader.mixes > own.mixes) || (last.kind == Kind::finish && asked_for(last)))

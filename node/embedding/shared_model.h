@@ -36,7 +36,7 @@ inline std::uint64_t most_mean_values(std::uint64_t dimension) {
 // nothing: the next view repeats it, or takes its result from a member that has completed it.
 //
 // Keeps     one copy of the model. With ChangeCoder also its messages and states. With
-//           `keeps_changes`, one more.
+//           `keeps_changes`, one more, and two while the program waits for the last mean.
 // Threads   that of the node. The program reads an answer while nothing writes to it.
 class SharedModel {
  public:
@@ -81,9 +81,10 @@ class SharedModel {
  private:
   struct Pending {
     Collective collective;
+    std::span<const std::byte> values;  // of the program
     Payload input;
     double weight = 0;
-    std::uint64_t mixes = 0;  // when the program asked
+    std::uint64_t mixes = 0;  // of the model that `input` belongs to
     bool receives = false;    // the next mix answers it, whatever its part
 
     void only_receive() {
@@ -94,6 +95,7 @@ class SharedModel {
   };
   Storage part_of(const Storage& whole, const Collective& collective) const;
   bool asked_for(const Collective& collective) const;
+  void rebase_last_change();
   void answer_with_model();
   void answer_with_own_result(const Collective& collective);
   void answer_with_mean(double weight);

@@ -112,8 +112,7 @@ class Node:
         try:
             self._wait(x)
         except BaseException:
-            self._free()
-            _open_nodes.discard(self)
+            self._destroy()
             raise
 
     def mix(self, x, *, weight=1.0, begin=None):
@@ -216,7 +215,11 @@ class Node:
         """Frees the node and keeps what the program may still ask for."""
         self._last = (self.id, self.size, self.members, self.step, self.stats() | stats)
         self._exit_code = exit_code
-        self._free()
+        self._destroy()
+
+    def _destroy(self) -> None:
+        if self._free.detach():  # a call of the finalizer would do nothing while Python exits
+            library.starling_free(self._node)
         _open_nodes.discard(self)
 
     def _abort(self) -> None:
@@ -225,7 +228,7 @@ class Node:
             self._release(1, status="failed")
         elif self._free.alive:  # after a fork, asking for figures could wait for a lock forever
             self._last, self._exit_code = (None, None, [], None, {"status": "failed"}), 1
-            self._free()
+            self._destroy()
 
     def __enter__(self):
         return self

@@ -105,7 +105,7 @@ def epochs():
 
 
 def exits():
-    """Program 0 ends without close(), with the status in the file."""
+    """Program 0 ends without close(), with the status in the file, or by an exception."""
     global node  # it lives until the interpreter ends
     x = np.zeros(10)
     node = node_of(x)
@@ -133,6 +133,22 @@ def pause():
             if ME == 0 and step == 15:
                 (FOLDER / "resume").touch()
             node.mix(x)
+        node.finish(x)
+    tell(x=list(x))
+
+
+def tail():
+    """Program 3 begins when the others are at their end. Each makes 9 steps after its mix."""
+    x = np.zeros(4)
+    with node_of(x) as node:
+        if ME == 3:
+            for other in range(3):
+                wait_for(f"finishes-{other}")
+        for step in range(1, 30):
+            x[ME] += 1
+            if step % 10 == 0:
+                node.mix(x)
+        (FOLDER / f"finishes-{ME}").touch()
         node.finish(x)
     tell(x=list(x))
 

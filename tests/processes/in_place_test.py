@@ -65,6 +65,7 @@ class InPlace(unittest.TestCase):
 
     def test_an_error_exit_ends_nobody_else_and_a_normal_exit_ends_the_run(self):
         for status, last in ((1, {"step": 20, "members": [1]}),
+                             ("no number", {"step": 20, "members": [1]}),
                              (0, {"step": 3, "members": [0, 1]})):
             run = self.programs("exits", **{"shared.topology.nodes": 2,
                                             "shared.topology.kind": "path"})
@@ -72,7 +73,7 @@ class InPlace(unittest.TestCase):
             first = run.start(range(2)).nodes.pop(0)
             self.assertEqual(run.finish(), [last])
             until(lambda first=first: first.poll() is not None, 60, "the end of program 0")
-            self.assertEqual(first.poll(), status)
+            self.assertEqual(first.poll(), 1 if status else 0)
 
     def test_mixes_continue_without_a_paused_program_and_keep_its_steps(self):
         for mode, codec in (("auto", "none"), ("async", "none"), ("ssp", "bfloat16")):
@@ -82,6 +83,13 @@ class InPlace(unittest.TestCase):
                 self.assertEqual(told, results[0])
             for entry in results[0]["x"]:  # each step counts a quarter, however late it is
                 self.assertAlmostEqual(entry, 25 / 4, delta=1e-9 if codec == "none" else 0.1)
+
+    def test_finish_brings_the_last_steps_of_programs_that_wait_for_a_slow_one(self):
+        for codec in ("none", "bfloat16"):
+            keys = {"shared.synchrony.mode": "async", "shared.compression.codec": codec}
+            for told in self.programs("tail", **keys).start().finish():
+                for entry in told["x"]:
+                    self.assertAlmostEqual(entry, 29 / 4, delta=1e-9 if codec == "none" else 0.1)
 
     def until_members(self, run, node, members):
         seen = len(run.told(node))
