@@ -14,6 +14,7 @@ from . import Refused
 from ._tensors import Flat, Role, Slot, bytes_of
 
 _CHUNK = 1 << 22  # values in one mean; this bounds the memory
+_TINY = 1e-20  # a weight that counts only if all others are as small
 
 # mean(values, weight, first) replaces the values by their exact mean. `first` marks the first mean
 # of an exchange. The later ones go before it, so a process that comes late cannot disturb them.
@@ -23,7 +24,8 @@ Mean = Callable[[torch.Tensor, float, bool], object]
 class Side:
     """Keeps these tensors equal in all processes. All of them call the same method together.
 
-    layout  describes the rest of the model; it must be equal, too
+    layout    describes the rest of the model; it must be equal, too
+    outdated  others have mixed since the state that load() has received, so it must not count
     """
 
     def __init__(self, slots: Sequence[Slot], layout: str, mean: Mean) -> None:
@@ -36,6 +38,7 @@ class Side:
         self._resting = self._with(Role.FROZEN, Role.BUFFER)
         self._watches = bool(self._resting)
         self._replaced: list[int] = []  # by begin()
+        self.outdated = False
 
     def _with(self, *roles: Role) -> list[int]:
         return [k for k, slot in enumerate(self._slots) if slot.role in roles]
@@ -114,7 +117,11 @@ class Side:
             self._mean(moved, 1.0, True)
             self._start_moving(moved.nonzero().flatten().tolist())
         # A process of weight 0 may be the last one that trains, and a mean needs some weight.
-        self._average(self._moving, weight or 1e-20, first=not self._watches)
+        self._average(self._moving, self._share(weight) or _TINY, first=not self._watches)
+        self.outdated = False
+
+    def _share(self, weight: float) -> float:
+        return weight * _TINY if self.outdated else weight
 
     def refuse_thawed(self) -> None:
         """For a run in which no process waits for another, so that mix() is not possible."""
@@ -128,7 +135,7 @@ class Side:
         if resized:
             warnings.warn(f"starling: the size of {self._names(resized)} differs between the "
                           "processes, so each keeps its own", stacklevel=2)
-        self._equalize(unequal, weight, me)
+        self._equalize(unequal, self._share(weight), me)
 
     def _equalize(self, indices: Sequence[int], weight: float, me: int) -> None:
         discrete = [k for k in indices if self._slots[k].role is Role.DISCRETE]

@@ -60,10 +60,17 @@ def _hook(optimizer: Any, before: Callable[[], None],
     return restore
 
 
+def _position(scheduler: Any) -> int:
+    """A ChainedScheduler has only those of its parts."""
+    if not hasattr(scheduler, "last_epoch") and getattr(scheduler, "_schedulers", None):
+        return _position(scheduler._schedulers[0])
+    return int(getattr(scheduler, "last_epoch", 0))
+
+
 def _advance(scheduler: Any, position: int) -> None:
     with warnings.catch_warnings():
         warnings.simplefilter("ignore")  # about a step before that of the optimizer
-        for _ in range(position - scheduler.last_epoch):
+        for _ in range(position - _position(scheduler)):
             scheduler.step()
 
 
@@ -71,15 +78,24 @@ class _Pace:
     """How far a scheduler moves with each step of the optimizer.
 
     missed  steps that the scheduler must make up for, as soon as its pace is known
+    ends    the counts of steps after which it has moved last, at most two: the ends of epochs
     """
 
-    def __init__(self, scheduler: Any, missed: int) -> None:
-        self.scheduler, self.missed = scheduler, missed
-        self.position = getattr(scheduler, "last_epoch", 0)  # during the latest step
+    def __init__(self, scheduler: Any, missed: int, ends: Sequence[int]) -> None:
+        self.scheduler, self.missed, self.ends = scheduler, missed, list(ends)
+        self.position = _position(scheduler)  # during the latest step
         self._moves: list[int] = []
 
-    def note_step(self) -> None:
-        position = getattr(self.scheduler, "last_epoch", 0)
+    def has_moved(self) -> bool:
+        """Since the latest step."""
+        return _position(self.scheduler) != self.position
+
+    def ends_after(self, steps: int) -> list[int]:
+        return [*self.ends[-1:], steps] if self.has_moved() else self.ends
+
+    def note_step(self, steps_before: int) -> None:
+        self.ends = self.ends_after(steps_before)
+        position = _position(self.scheduler)
         self._moves = [*self._moves[-2:], position - self.position]
         self.position = position
         if self.missed and (per_step := self.per_step()) is not None:
@@ -91,6 +107,26 @@ class _Pace:
         if isinstance(self.scheduler, lr_scheduler.ReduceLROnPlateau):
             return 0
         return max(0, min(self._moves)) if len(self._moves) > 1 else None
+
+
+def _skip_epochs(scheduler: Any, ends: Sequence[int], first: int, last: int) -> list[int]:
+    """Moves a scheduler for each epoch that ends after `first` to `last` steps, if epochs are as
+    long as the latest one. Returns the latest ends."""
+    if last < first:
+        return list(ends)
+    length = ends[1] - ends[0] if len(ends) == 2 else 0
+    if length <= 0 or ends[1] + length < first:
+        warnings.warn(f"starling: {type(scheduler).__name__} misses any epoch that has ended from "
+                      f"step {first} to {last}, since the length of an epoch is not known",
+                      stacklevel=2)
+        return []
+    epochs = (last - ends[1]) // length
+    if epochs and isinstance(scheduler, lr_scheduler.ReduceLROnPlateau):
+        warnings.warn(f"starling: ReduceLROnPlateau has missed the end of an epoch, so its rate "
+                      "may differ from that of the other processes", stacklevel=2)
+    else:
+        _advance(scheduler, _position(scheduler) + epochs)
+    return [end + epochs * length for end in ends]
 
 
 class Training:
@@ -114,6 +150,7 @@ class Training:
         self._stateful = list(stateful)
         self._paces: list[_Pace] | None = None
         self._missed: dict[int, int] = {}  # by the id of a scheduler; see _Pace
+        self._ends: dict[int, list[int]] = {}  # likewise
         self._waiting: tuple[dict[str, Any], int] | None = None
         self._unhooks: list[Callable[[], None]] = []
 
@@ -136,13 +173,12 @@ class Training:
     def note_step(self) -> None:
         self.steps += 1
         if self._paces is None:
-            # Each scheduler that can move with the steps leaves this key.
-            search = any("initial_lr" in item.param_groups[0] for item in self._optimizers)
-            self._paces = [_Pace(scheduler, self._missed.get(id(scheduler), 0))
-                           for scheduler in (self._schedulers() if search else ())]
+            self._paces = [_Pace(scheduler, self._missed.get(id(scheduler), 0),
+                                 self._ends.get(id(scheduler), [0] if self.steps == 1 else []))
+                           for scheduler in self._schedulers()]
         else:
             for pace in self._paces:
-                pace.note_step()
+                pace.note_step(self.steps - 1)
 
     def _schedulers(self) -> list[Any]:
         """An optimizer does not know its schedulers, so this searches all objects of Python."""
@@ -161,13 +197,15 @@ class Training:
 
     def state(self) -> dict[str, Any]:
         def describe(scheduler: Any) -> tuple[Any, ...]:
-            """With its pace, and how many steps it lacks before the next one of the optimizer."""
+            """With its pace, how many steps it lacks before the next one of the optimizer, and the
+            latest ends of epochs."""
             per_step, lacks = None, self._missed.get(id(scheduler), 0)
+            ends = self._ends.get(id(scheduler), [])
             for pace in self._paces or ():
                 if pace.scheduler is scheduler:
-                    has_moved = getattr(scheduler, "last_epoch", 0) != pace.position
-                    per_step, lacks = pace.per_step(), pace.missed + (not has_moved)
-            return type(scheduler).__name__, scheduler.state_dict(), per_step, lacks
+                    per_step, lacks = pace.per_step(), pace.missed + (not pace.has_moved())
+                    ends = pace.ends_after(self.steps)
+            return type(scheduler).__name__, scheduler.state_dict(), per_step, lacks, ends
 
         return {
             "steps": self.steps,
@@ -202,7 +240,7 @@ class Training:
         for optimizer, received in zip(self._optimizers, state["optimizers"]):
             _load_optimizer(optimizer, received)
         own = self._schedulers()
-        for kind, received, per_step, lacks in state["schedulers"]:
+        for kind, received, per_step, lacks, ends in state["schedulers"]:
             scheduler = next((item for item in own if type(item).__name__ == kind), None)
             if scheduler is None:
                 warnings.warn(f"starling: the other processes have a scheduler {kind}, but this "
@@ -213,7 +251,11 @@ class Training:
             if per_step is None:
                 self._missed[id(scheduler)] = max(0, lacks + lag)
             elif per_step:
-                _advance(scheduler, scheduler.last_epoch + per_step * (lacks + lag))
+                _advance(scheduler, _position(scheduler) + per_step * (lacks + lag))
+            else:
+                ends = _skip_epochs(scheduler, ends, state["steps"] + 1 - lacks,
+                                    state["steps"] + lag)
+            self._ends[id(scheduler)] = list(ends)
 
 
 def _settings_of(scheduler: Any) -> bytes:

@@ -86,8 +86,9 @@ class ModelNode(_Attached, Node):
         self._can = Abilities(settings(config, options["set"], id=options["id"]))
         if not self._can.means:
             self._slots = slots_of(models, caches=True)
-            for name, given in (("fragments", fragments != 1), ("weight", weight != 1),
-                                ("start", start != "equal"), ("stateful", stateful)):
+            for name, given in (("slow_links" if slow_links else "fragments", fragments != 1),
+                                ("weight", weight != 1), ("start", start != "equal"),
+                                ("stateful", stateful)):
                 if given:
                     self._require_means(name)
         carried, dtype = self._can.carried(self._slots)
@@ -150,6 +151,7 @@ class ModelNode(_Attached, Node):
         mix = self.step if index == 0 else state["rhythm"][0]
         # During a step, the schedulers have not moved yet, so that step can be made once more.
         lag = replica.rhythm.catch_up(state["rhythm"], mix, -1 if state["in_step"] else 0)
+        side.outdated = lag > 0 and self._can.waits
         replica.training.load(state["training"], lag)
 
     def _state_for_others(self) -> bytes:
@@ -292,7 +294,8 @@ class ModelNode(_Attached, Node):
             weight = 1.0
         dict(self._replicas)[replica].finish(weight, self.id)
         if last:
-            self.finish(self._stream.read(), weight=weight)
+            # Where mixes wait for nobody, the node carries the last change to the newest model.
+            self.finish(self._stream.read(), weight=weight if self._can.waits else replica.weight)
         elif replica is self._replica:
             self._relaying_mean(self._stream.read(), weight, 0)
         if replica is self._replica:

@@ -7,6 +7,7 @@ import subprocess
 import sys
 import time
 import unittest
+import warnings
 
 import torch_environment
 
@@ -265,6 +266,25 @@ class Join(Job):
         self.assertEqual(mixes, {step: ((step + 1) // 3, 0.1 * 0.01) for step in mixes})
         self.assert_one_model([state, *(result()[1] for result in first)])
 
+    def test_buffers_from_a_process_that_waits_at_its_end_do_not_pull_the_others_back(self):
+        def work(me):
+            """On a path, process 3 can only ask process 2, whose buffer stays at 2."""
+            model = network()
+            model.register_buffer("clock", torch.zeros(1))
+            optimizer = sgd(model)
+            keys, lags = {"shared.topology.kind": "path"}, []
+            with attach(me, 3, model, optimizer, keys) as node:
+                for step in range(2) if me == 2 else until_done(node, me == 3, False):
+                    model.clock += 1
+                    train(model, optimizer, me, [step])
+                    lags.append(step + 1 - model.clock.item())
+            return lags
+
+        first = [self.start(work, me) for me in range(3)]
+        until((self.folder / "running").exists, 60, "twelve steps")
+        for lags in (self.start(work, 3)(), *(result() for result in first)):
+            self.assertLess(max(map(abs, lags)), 1e-3)
+
     def test_a_returning_process_gets_both_of_its_models(self):
         def work(me, joins, dies):
             models = [network(1), network(2)]
@@ -306,12 +326,61 @@ class OldState(unittest.TestCase):
                     each_epoch.step()
             return optimizer.param_groups[0]["lr"], states
 
+        self.enterContext(warnings.catch_warnings())
+        warnings.filterwarnings("ignore", "starling: StepLR misses")
         states = run(8)[1]
         for taken in (1, 2, 8):  # at first, the pace of a scheduler is unknown
             for lag in (-1, 0, 5):
                 rate = run(20, states[taken - 1], lag)[0]
                 self.assertAlmostEqual(rate, 0.1 * 0.9**20 * 0.5, 12, (taken, lag))
         self.assertAlmostEqual(run(20, run(7, states[0], 5)[1][0], 3)[0], rate, 12, "handed on")
+
+    @staticmethod
+    def rates(make, every, steps, state=None, lag=0):
+        """The rate of each step, and the state from within it. An epoch has `every` steps."""
+        model, states, rates = network(), {}, {}
+        optimizer = sgd(model)
+        scheduler = make(optimizer)
+        training = _training.Training([optimizer], [])
+        if state:
+            training.load(_packing.unpack(state), lag)
+        training.hook(lambda: (training.note_step(),
+                               states.update({training.steps: _packing.pack(training.state())})))
+        for step in range(training.steps, steps):
+            rates[step] = optimizer.param_groups[0]["lr"]
+            train(model, optimizer, 0, [step])
+            if (step + 1) % every == 0:
+                scheduler.step(*[1.0] * isinstance(scheduler, lr_scheduler.ReduceLROnPlateau))
+        return rates, states
+
+    def test_a_scheduler_of_epochs_makes_up_for_the_ends_that_it_has_missed(self):
+        def run(*arguments):
+            return self.rates(lambda optimizer: lr_scheduler.StepLR(optimizer, 1, 0.5), 5, 30,
+                              *arguments)
+
+        self.enterContext(warnings.catch_warnings())
+        warnings.filterwarnings("error", "starling")
+        states = run()[1]
+        for taken in (6, 9, 10, 11):
+            for lag in (-1, 0, 1, 4, 12):
+                rates, later = run(states[taken], lag)
+                self.assertEqual(rates, {k: 0.1 * 0.5**(k // 5) for k in range(taken + lag, 30)})
+        self.assertEqual(run(later[27], 2)[0], {29: 0.1 * 0.5**5}, "handed on")
+        with self.assertWarnsRegex(UserWarning, "StepLR misses any epoch .* from step 4 to 6"):
+            run(states[4], 2)
+
+    def test_a_chain_of_schedulers_makes_up_for_its_steps(self):
+        def chain(optimizer):
+            return lr_scheduler.ChainedScheduler(
+                [lr_scheduler.ExponentialLR(optimizer, gamma) for gamma in (0.5, 0.25)])
+
+        state = self.rates(chain, 1, 5)[1][5]
+        self.assertEqual(self.rates(chain, 1, 9, state, 3)[0], {8: 0.1 * 0.125**8})
+
+    def test_a_scheduler_that_needs_a_metric_warns_of_a_missed_one(self):
+        state = self.rates(lr_scheduler.ReduceLROnPlateau, 5, 9)[1][9]
+        with self.assertWarnsRegex(UserWarning, "ReduceLROnPlateau has missed"):
+            self.rates(lr_scheduler.ReduceLROnPlateau, 5, 12, state, 1)
 
 
 class SeveralOptimizers(Job):

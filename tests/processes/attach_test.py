@@ -4,6 +4,7 @@
 import collections
 import pathlib
 import re
+import time
 import unittest
 import warnings
 
@@ -192,6 +193,8 @@ class Mixes(Job):
         for name, value in (("fragments", 2), ("weight", 2), ("start", 0)):
             self.assertRegex(refusal(attach, 0, 2, model, sgd(model), keys, every=2,
                                      **{name: value}), f"^{name} needs")
+        self.assertRegex(refusal(attach, 0, 2, model, sgd(model), keys, slow_links=True),
+                         "^slow_links needs")
 
     def test_a_slow_process_does_not_hold_up_the_others(self):
         def work(me):
@@ -207,6 +210,25 @@ class Mixes(Job):
             return values(model)
 
         self.assert_one_model(self.run_all(3, work))
+
+    def test_the_steps_after_the_last_mix_count_alike_for_fast_and_slow_processes(self):
+        def work(me):
+            model = torch.nn.Linear(1, 1, bias=False)
+            torch.nn.init.zeros_(model.weight)
+            optimizer = sgd(model, 1)
+            with attach(me, 3, model, optimizer, {"shared.synchrony.mode": "async"}, every=10):
+                if me == 2:
+                    until(pathlib.Path("done").exists, 60, "the steps of the others")
+                for _ in range(19):
+                    model.weight.grad = torch.tensor([[-(1.0, 2.0, 6.0)[me]]])
+                    optimizer.step()
+                    if me == 2:
+                        time.sleep(0.02)  # the others are most likely in close() by its mix
+                pathlib.Path("done").touch()
+            return model.weight.item()
+
+        for weight in self.run_all(3, work):
+            self.assertAlmostEqual(weight, 19 * 3, delta=1e-4)
 
     def test_mistakes_in_the_arguments_are_refused(self):
         model = network()
