@@ -312,6 +312,7 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   network_.begin_view(view.id);
   view_ = view;
   started_id_ = view.id;
+  is_only_listener_ = view.size() > 2 && others_only_dial(view);
   started_counters_ = state_.counters();
   generation_ = state_.generation();
   switched_to_dead_edge_ = false;

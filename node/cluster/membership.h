@@ -40,6 +40,7 @@ struct Growth {
   std::uint64_t step = 0;
   std::vector<std::byte> model;
   Statement agreement;  // on the data (own_rows.h)
+  Instant elapsed{0};   // of the run, for stop.seconds
 };
 
 // Everything that a participant needs except its objective.
@@ -173,6 +174,8 @@ class Membership {
   void on_switched(const Proposal& made, const RunParameters& parameters);
   // Whether the others can continue without this member.
   bool can_spare(NodeId member) const;
+  // Whether the others could not connect without this node.
+  bool is_only_listener() const { return is_only_listener_; }
   // The same for a node that announces its departure: the majority shrinks with it.
   bool may_leave() const;
   void announce_departure();
@@ -215,8 +218,11 @@ class Membership {
                          const std::vector<Prepared>& records) const;
 
   // membership_growth.cc
+  std::uint64_t admission(std::uint64_t published) const;
   void publish_wishes(bool stop = false);
   void grow_if_admitted(bool others_have_grown);
+  std::string obstacle_to_growth() const;
+  void explain_late_growth();
   bool awaits_founders() const;
 
   // membership_departure.cc
@@ -228,10 +234,12 @@ class Membership {
   void repair(const View& view);
   void find_paths(const View& view);
   bool cannot_connect(const Edge& edge) const;
+  bool others_only_dial(const View& view) const;
   bool has_first_graph(const View& view) const;
   void report_detours(const View& view, bool edges_are_overdue);
 
   // membership_waiting.cc
+  static std::string list(const std::vector<NodeId>& nodes);
   bool is_whole(const View& view) const;
   bool needs_whole_graph() const;
   bool needs_all_nodes() const;
@@ -284,6 +292,9 @@ class Membership {
   std::set<Edge> reported_edges_;
   std::optional<Instant> edges_due_at_;  // when to report those that the view still lacks
   bool reported_long_wait_ = false;
+  std::optional<Instant> explains_growth_at_;
+  std::string reported_obstacle_;
+  bool is_only_listener_ = false;
   std::optional<MaskKeys> mask_keys_;
   std::unique_ptr<const SumMasks> masks_;
   ModelDonor donor_;

@@ -32,6 +32,11 @@ bool Membership::cannot_connect(const Edge& edge) const {
   return !network_.listens(edge.u) && !network_.listens(edge.v);
 }
 
+bool Membership::others_only_dial(const View& view) const {
+  return std::ranges::none_of(
+      view.members, [this](NodeId i) { return i != options_.self && network_.listens(i); });
+}
+
 // Before the first view, a node cannot tell a late neighbor from one behind a firewall. So it looks
 // for other paths, and gives them up if the configured graph turns out to work.
 void Membership::find_paths(const View& view) {

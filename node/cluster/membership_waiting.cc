@@ -11,12 +11,6 @@ namespace starling::cluster {
 
 namespace {
 
-std::string list(const std::vector<NodeId>& nodes) {
-  std::string text = nodes.size() == 1 ? "node " : "nodes ";
-  for (std::size_t i = 0; i < nodes.size(); ++i) text += (i ? ", " : "") + std::to_string(nodes[i]);
-  return text;
-}
-
 void append(std::string& edges, const Edge& edge) {
   edges += (edges.empty() ? "" : ", ") + std::to_string(edge.u) + "-" + std::to_string(edge.v);
 }
@@ -30,6 +24,12 @@ std::string claim(const DoneBody& done) {
 }
 
 }  // namespace
+
+std::string Membership::list(const std::vector<NodeId>& nodes) {
+  std::string text = nodes.size() == 1 ? "node " : "nodes ";
+  for (std::size_t i = 0; i < nodes.size(); ++i) text += (i ? ", " : "") + std::to_string(nodes[i]);
+  return text;
+}
 
 // --- conditions for a view
 
@@ -187,7 +187,8 @@ void Membership::expect_frame(NodeId neighbor, const MayHaveEnded& may_have_ende
 
 // Logs the missing nodes after a second, and again when they change.
 void Membership::report_waiting(const LocalState& local, const View& view) {
-  const bool waits = !local.has_model || needs_all_nodes() || !large_enough(view);
+  const bool waits =
+      !local.has_model || needs_all_nodes() || !large_enough(view) || awaits_founders();
   if (!waits || transport_.now() - waits_since_ < std::chrono::seconds(1)) return;
   if (!local.has_model) warn_before_start(view);
   std::vector<NodeId> missing;

@@ -93,6 +93,7 @@ RunParameters ProgramRun::join() try {
     const auto lock = cluster_.driver.lock();
     context_.started_at = context_.last_mix_at = cluster_.transport.now();
     if (options_.grown) {
+      context_.started_at -= options_.grown->elapsed;
       local_ = {true, options_.grown->step, {}, {}};
       cluster_.network.set_has_model();
     }
@@ -137,7 +138,8 @@ ParticipantResult ProgramRun::run() {
     announce_departure();
     send_done(RunStatus::left, true);
     if (options_.signal() == SIGKILL) throw LostError("this node has ended at once");
-  } catch (const Growth&) {
+  } catch (Growth& growth) {
+    growth.elapsed = cluster_.transport.now() - context_.started_at;
     send_done(RunStatus::left, true);
     throw;
   } catch (const LostError& error) {

@@ -13,9 +13,10 @@ namespace starling::participant {
 void update_addresses(Network& network, const Config& before, const Config& now, std::uint32_t id) {
   if (!std::ranges::equal(now.nodes, before.nodes, {}, &NodeAddress::id, &NodeAddress::id) ||
       encrypted(now) != encrypted(before))
-    throw ConfigError((now.sources.sites.empty() ? now.file : now.sources.sites) +
-                      ": a running cluster accepts new addresses, keys and further nodes, but no "
-                      "other nodes in their place, and no start or end of encryption");
+    throw ConfigError(
+        (now.sources.sites.empty() ? now.file : now.sources.sites) +
+        ": a running cluster accepts new addresses, keys and further nodes, but no "
+        "fewer nodes, no other nodes in their place, and no start or end of encryption");
   auto keys = key_book(now, id);
   Config changed = before;
   changed.nodes = now.nodes;

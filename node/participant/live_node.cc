@@ -223,8 +223,8 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
 NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& lasting) {
   const HostProgram* const program = options.program;
   pin_to_cpus(config.local.cpus);
-  const Resumption resumption =
-      pin_stored_choices(config, options.out, options.id, program ? program->start : "");
+  const Resumption resumption = pin_stored_choices(
+      config, options.out, options.id, program ? program->start : "", lasting.grown != nullptr);
   Experiment experiment =
       make_experiment(config, options.id, program ? program->objective : ProgramObjective());
   if (config.shared.privacy.on())
@@ -307,6 +307,8 @@ NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& 
     if (!result.warning.empty())  // a launcher shows it once, in its table
       log->log(options.progress_lines ? spdlog::level::info : spdlog::level::warn, "warning: {}",
                result.warning);
+    if (lasting.larger.digest() != 0)
+      log->warn("the run has ended before the cluster grew, so the new nodes had no part in it");
     const SampleCount samples = count_samples(config, experiment, run.state, result);
     report.finish(result, run.drops(), code, result.reason, samples);
     log->debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);

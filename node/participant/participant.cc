@@ -62,6 +62,7 @@ RunParameters Participant::join(Objective* own) {
     const auto lock = driver_.lock();
     started_at_ = transport_.now();
     if (const auto& grown = options_.grown) {
+      started_at_ -= grown->elapsed;
       local_ = {true, grown->step, grown->model, {}};
       if (grown->agreement.complete())
         state_.merge_statement(state_.graph().nodes(), grown->agreement.revision,
@@ -156,6 +157,7 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   } catch (Growth& growth) {
     view->executor().detach();
     growth.model = view->local_state().model;
+    growth.elapsed = transport_.now() - started_at_;
     result.status = RunStatus::left;
     result.steps = step_;
     result.lost = true;

@@ -29,7 +29,8 @@ std::map<std::string, std::string> values_of_node(const Config& config, std::uin
   throw ConfigError(
       "cannot resume from " + file.path + ": " + why +
       (why.starts_with("shared.topology.nodes")
-           ? "; restart with the nodes of the run, and add new ones with SIGHUP"
+           ? "; restart with the nodes of the run, and add new ones with SIGHUP; if the others "
+             "have grown without this node, move only its folder checkpoints away"
            : "") +
       "; to start fresh, use another --out, or remove the folder checkpoints of every node");
 }
@@ -88,21 +89,29 @@ void keep_values(Config& config, const StoredSettings& stored, const FoundCheckp
   }
 }
 
+void name_checkpoints_before_growth(Resumption& resumption, std::uint32_t most_nodes) {
+  for (std::uint32_t nodes = most_nodes; nodes > 0; --nodes) {
+    const std::string folder = resumption.folder + "-of-" + std::to_string(nodes) + "-nodes";
+    if (std::filesystem::exists(folder))
+      return resumption.warnings.push_back(
+          folder + " is not used, so a restart of all nodes begins at step 0; to resume from it, " +
+          "rename it to checkpoints on every node, and start the first " + std::to_string(nodes) +
+          " nodes with their address book of that time");
+  }
+}
+
 }  // namespace
 
 Resumption pin_stored_choices(Config& config, const std::string& run_folder, std::uint32_t id,
-                              const std::string& start) {
+                              const std::string& start, bool has_grown) {
   Resumption resumption;
   resumption.start = start;
   if (config.shared.membership.checkpoint_every == 0) return resumption;
   resumption.folder = run_folder + "/node-" + std::to_string(id) + "/checkpoints";
   resumption.found = find_checkpoints(resumption.folder);
   resumption.values = values_of_node(config, id);
-  const std::string smaller =
-      resumption.folder + "-of-" + std::to_string(config.shared.topology.nodes) + "-nodes";
-  if (resumption.found.empty() && std::filesystem::exists(smaller))
-    resumption.warnings.push_back(
-        smaller + " is not used; to resume from it, rename it to checkpoints on every node");
+  if (resumption.found.empty() && !has_grown)
+    name_checkpoints_before_growth(resumption, config.shared.topology.nodes);
   const Config given = config;
   for (const FoundCheckpoint& file : resumption.found) {
     if (!file.damage.empty()) {

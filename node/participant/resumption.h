@@ -24,9 +24,10 @@ struct Resumption {
 // Gives a configuration the defaults and the choices of "auto" with which the checkpoints of this
 // node were written. Call it before the experiment is built. It writes nothing.
 //
+// has_grown  this process comes from a smaller cluster with its model, and needs no checkpoint.
 // Errors  ConfigError if a checkpoint does not fit: it names the key, and how to start fresh.
 Resumption pin_stored_choices(Config& config, const std::string& run_folder, std::uint32_t id,
-                              const std::string& start = {});
+                              const std::string& start = {}, bool has_grown = false);
 
 // The checkpoints of the run; null if it has none. New ones store `config`. A choice that is made
 // after pin_stored_choices() goes into config.values, where `by_default` stays true.

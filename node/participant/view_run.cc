@@ -213,7 +213,8 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
         report_progress(report);
       const int signal = options.signal();
       if (signal == SIGKILL) throw LostError("this node has ended at once");
-      const bool leaves = signal == SIGTERM && node_.membership_.can_spare(options.self);
+      const bool leaves = signal == SIGTERM && node_.membership_.can_spare(options.self) &&
+                          !node_.membership_.is_only_listener();
       if (signal != 0) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
       if (stop.seconds > 0 && node_.elapsed() > stop.seconds)
         runner_.request(Piggyback::kOutOfTime);
@@ -235,7 +236,7 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
         node_.membership_.expect_frame(missing->peer(), may_have_ended);
       node_.network_.poll(executor_.idle_time(milliseconds(100)));
       if (node_.membership_.changed(may_have_ended)) return false;
-      executor_.advance();
+      if (executor_.advance()) waiting_for_.reset();
     }
   } catch (const Leave&) {
     return false;

@@ -71,6 +71,48 @@ TEST_F(Membership, ANewNodeWaitsUntilAllMembersHaveAdmittedIt) {
   }
 }
 
+// Node 0 admits node 3 after 1 s, node 1 after 2 s and node 2 after 3 s.
+TEST_F(Membership, TheAdmissionOfADeadMemberDoesNotEndTheRun) {
+  plan_.link.delay_s = 0.05;
+  const SimOutcome outcome =
+      run("at 3 node 3 join 3; at 4.2 node 0 kill", {"shared.stop.steps=600"});
+  for (const NodeId i : {1, 2}) {
+    const SimEnding& end = outcome.nodes[i];
+    ASSERT_EQ(end.code, 0) << end.log;
+    EXPECT_EQ(end.configured, 3u);
+    EXPECT_EQ(end.result.steps, 600u);
+    expect_in(end.log, "the cluster does not grow yet: it needs node 0, with the old address book");
+  }
+}
+
+TEST_F(Membership, AWarningNamesWhoHasNotAdmittedTheNewNode) {
+  plan_.link.delay_s = 0.05;
+  const SimOutcome outcome = run("at 3 node 3 join 1000", {"shared.stop.steps=8000"});
+  expect_in(outcome.nodes[0].log, "does not grow yet: no admission yet from nodes 1, 2");
+  expect_not_in(outcome.nodes[1].log, "does not grow");
+}
+
+TEST_F(Membership, GrowthDoesNotRenewTheBudgetOfTime) {
+  plan_.link.delay_s = 0.05;
+  const SimOutcome outcome =
+      run("at 8 node 3 join 0", {"shared.stop.steps=100000", "shared.stop.seconds=12"});
+  for (const SimEnding& end : outcome.nodes) {
+    EXPECT_EQ(end.configured, kNodes);
+    EXPECT_EQ(end.code, 0) << end.log;
+    EXPECT_NEAR(end.at_s, 12, 1.5);
+  }
+}
+
+TEST_F(Membership, TheOnlyNodeThatListensStopsTheRunInsteadOfLeaving) {
+  plan_.link.delay_s = 0.05;
+  plan_.dial_only = plan_.firewalled = {0, 1, 3};
+  for (const SimEnding& end : run("at 8 node 2 leave", {}).nodes) {
+    EXPECT_EQ(end.code, 0) << end.log;
+    EXPECT_EQ(end.result.status, RunStatus::stopped);
+  }
+  EXPECT_EQ(run("at 8 node 1 leave", {}).nodes[1].result.status, RunStatus::left);
+}
+
 // The ring of three has the edge 0-2, and the ring of four has 2-3 and 0-3 instead.
 TEST_F(Membership, NamesTheUnreachableEdgesOfANewNodeOnce) {
   plan_.link.delay_s = 0.05;

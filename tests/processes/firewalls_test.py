@@ -169,6 +169,24 @@ class BehindNat(Hosts):
         nodes[0].signal(signal.SIGINT)
         sites.finish(nodes)
         self.assertEqual(sites.summary(1)["missing_nodes"], [4])
+        self.assertNotIn("begins at step 0", nodes[0].errors())
+        again = start(0)
+        until(lambda: "checkpoints-of-4-nodes is not used, so a restart of all nodes begins at "
+              "step 0" in again.errors(), 60, "the warning")
+
+    def test_a_run_that_ends_before_it_grows_says_so(self):
+        sites = Sites(self, 5, 'algorithm.kind = "mudag"\nstop.steps = 1000000000')
+        start = self.set_up(sites, 0)
+        nodes = [start(i) for i in range(4)]
+        sites.logged(1, "running with 4 of 4")
+        sites.keygen(4)
+        sites.send_lines([1])
+        nodes[1].signal(signal.SIGHUP)
+        sites.logged(1, "admits a cluster of 5 nodes")
+        nodes[0].signal(signal.SIGTERM)  # the only site that listens
+        sites.finish(nodes)
+        self.assertEqual({sites.summary(i)["status"] for i in range(4)}, {"stopped"})
+        self.assertIn("the run has ended before the cluster grew", nodes[1].errors())
 
 
 class Names(Hosts):

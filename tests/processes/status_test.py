@@ -5,6 +5,7 @@ import contextlib
 import json
 import shutil
 import signal
+import time
 import unittest
 
 from harness import ROOT, Cluster, heart, run, scratch, until
@@ -39,6 +40,16 @@ class Commands(unittest.TestCase):
         step, = {cluster.summary(i)["step"] for i in range(3)}
         self.assertEqual(said, f"node 1: ended at step {step}: stopped\n")
         self.assertEqual(self.expect(0, "status", cluster.out).count("ended"), 3)
+
+    def test_a_wait_is_never_older_than_the_latest_step(self):
+        cluster = Cluster(self, heart(3, **NEVER_DEAD, **{"shared.topology.kind": "star"})).start()
+        cluster.reach(50)
+        for _ in range(10):
+            began, step = time.monotonic(), status_of(cluster, 1)["step"]
+            until(lambda step=step: status_of(cluster, 1)["step"] > step + 500, 60, "more steps")
+            for wait in status_of(cluster, 1)["waits"]:
+                if wait["node"] == 1:
+                    self.assertLessEqual(wait["seconds"], time.monotonic() - began)
 
     def test_a_node_answers_and_stops_before_the_others_have_come(self):
         cluster = Cluster(self, heart(3, **PATIENT))
