@@ -174,11 +174,11 @@ class Membership {
   void on_switched(const Proposal& made, const RunParameters& parameters);
   // Whether the others can continue without this member.
   bool can_spare(NodeId member) const;
-  // Whether the others could not connect without this node.
-  bool is_only_listener() const { return is_only_listener_; }
   // The same for a node that announces its departure: the majority shrinks with it.
   bool may_leave() const;
   void announce_departure();
+  // Whether the others could not connect without this node.
+  bool is_only_listener() const { return is_only_listener_; }
   // Tells all nodes, with a signature, that the request to stop comes from this one.
   void sign_stop() { publish_wishes(true); }
   // The view has converged. Returns whether it still waits for a lost node with rows of its own.

@@ -122,7 +122,7 @@ def _skip_epochs(scheduler: Any, ends: Sequence[int], first: int, last: int) -> 
         return []
     epochs = (last - ends[1]) // length
     if epochs and isinstance(scheduler, lr_scheduler.ReduceLROnPlateau):
-        warnings.warn(f"starling: ReduceLROnPlateau has missed the end of an epoch, so its rate "
+        warnings.warn("starling: ReduceLROnPlateau has missed the end of an epoch, so its rate "
                       "may differ from that of the other processes", stacklevel=2)
     else:
         _advance(scheduler, _position(scheduler) + epochs)
