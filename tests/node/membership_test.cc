@@ -92,6 +92,13 @@ TEST_F(Membership, AWarningNamesWhoHasNotAdmittedTheNewNode) {
   expect_not_in(outcome.nodes[1].log, "does not grow");
 }
 
+TEST_F(Membership, ANodeThatAdmitsBeforeItsFirstStartSaysWhyNothingHappens) {
+  plan_.link.delay_s = 0.05;
+  plan_.start_s[2] = 22;
+  expect_in(run("at 1 node 3 join 24", {"shared.stop.steps=1"}).nodes[0].log,
+            "does not grow yet: this node has not joined the run");
+}
+
 TEST_F(Membership, GrowthDoesNotRenewTheBudgetOfTime) {
   plan_.link.delay_s = 0.05;
   const SimOutcome outcome =
@@ -173,6 +180,20 @@ TEST_F(Membership, AWaitingRunKeepsAllFoundersWheneverOneRestartsDuringGrowth) {
     for (const SimEnding& end : outcome.nodes)
       for (const SimView& view : end.views)
         EXPECT_EQ(std::ranges::count_if(view.members, [](NodeId i) { return i < 3; }), 3) << ms;
+  }
+}
+
+// Node 2 admits, dies, starts in the larger cluster, and dies again before it has sent a record.
+TEST_F(Membership, AWaitingRunKeepsAFounderThatHasOnlyCalled) {
+  plan_.link.delay_s = 0.05;
+  options_.limit_s = 10;
+  for (int ms = 600; ms < 2000; ms += 50) {
+    const SimOutcome outcome = run("at 3 node 3 join 0; at 3.04 node 2 kill restart 0.5; at " +
+                                       std::to_string(3 + ms / 1e3) + " node 2 kill",
+                                   {"shared.membership.on_death=wait"});
+    ASSERT_EQ(outcome.nodes[0].configured, kNodes);
+    for (const SimView& view : outcome.nodes[0].views)
+      EXPECT_EQ(std::ranges::count(view.members, 2u), 1) << ms;
   }
 }
 

@@ -5,6 +5,7 @@
 
 #include <cmath>
 #include <cstdlib>
+#include <deque>
 #include <map>
 
 #include "tests/node/sim_programs.h"
@@ -225,6 +226,26 @@ TEST(ProgramFaults, CallsInDifferentOrdersAndNumbersAllComplete) {
 }
 
 TEST(ProgramFaults, TheLastProgramFinishesWhenAllOthersHaveLeft) { run_seeds({.leaves = true}); }
+
+// Program 0 leaves, and then one of the other two dies.
+TEST(ProgramFaults, HalfOfThoseWhoStayContinueOnlyWithTheLowestOfThem) {
+  for (const NodeId dead : {1, 2}) {
+    SimProgram::World world({"shared.topology.nodes=3", "local.hold_limit=5"}, 1, uneven_links());
+    std::deque<SimProgram> programs;
+    const auto react = [&](SimProgram& program, const Values& x) {
+      if (program.id() == 0 && program.step == 5) return program.signal(SIGTERM);
+      if (program.id() == dead && program.step == 20) return program.kill();
+      if (program.step == 40) return program.signal(SIGINT);
+      program.ask(Kind::mix, x);
+    };
+    for (NodeId i = 0; i < 3; ++i) programs.emplace_back(world, i, Values(3), react);
+    const SimProgram& last = programs[3 - dead];
+    while (!last.ended() && world.events.now() < std::chrono::minutes(1)) world.events.step();
+    EXPECT_EQ(programs[0].end, "left");
+    EXPECT_TRUE(last.end.starts_with(dead == 2 ? "stopped" : "lost node 1")) << last.end;
+    EXPECT_EQ(last.step, dead == 2 ? 40u : 20u);
+  }
+}
 
 TEST(ProgramFaults, AMemberThatSendsNanIsLeftOut) { run_seeds({.spoils = true}); }
 
