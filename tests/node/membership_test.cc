@@ -187,11 +187,11 @@ TEST_F(Membership, AWaitingRunKeepsAllFoundersWheneverOneRestartsDuringGrowth) {
 TEST_F(Membership, AWaitingRunKeepsAFounderThatHasOnlyCalled) {
   plan_.link.delay_s = 0.05;
   options_.limit_s = 10;
-  for (int ms = 600; ms < 2000; ms += 50) {
-    const SimOutcome outcome = run("at 3 node 3 join 0; at 3.04 node 2 kill restart 0.5; at " +
+  for (int ms = 2100; ms < 3500; ms += 50) {
+    const SimOutcome outcome = run("at 3 node 3 join 0; at 3.04 node 2 kill restart 2; at " +
                                        std::to_string(3 + ms / 1e3) + " node 2 kill",
                                    {"shared.membership.on_death=wait"});
-    ASSERT_EQ(outcome.nodes[0].configured, kNodes);
+    ASSERT_EQ(outcome.nodes[2].configured, kNodes);
     for (const SimView& view : outcome.nodes[0].views)
       EXPECT_EQ(std::ranges::count(view.members, 2u), 1) << ms;
   }
