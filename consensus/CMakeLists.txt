@@ -16,7 +16,8 @@ starling_module(execution USES algorithms robust monitoring)
 set_source_files_properties(execution/runner.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # g++ 12 vectorizes the optimizers' loops only with -O3.
-set_source_files_properties(optimizers/optimizer.cc PROPERTIES COMPILE_OPTIONS -O3)
+set_source_files_properties(optimizers/optimizer.cc PROPERTIES COMPILE_OPTIONS -O3
+  SKIP_PRECOMPILE_HEADERS ON)
 
 # The same holds for the codecs. Nobody reads floating-point flags, so min and max need no branch.
 set_source_files_properties(mixing/codec.cc PROPERTIES COMPILE_OPTIONS "-O3;-fno-trapping-math"

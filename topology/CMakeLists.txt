@@ -29,4 +29,4 @@ target_compile_options(starling_topology PRIVATE $<$<CONFIG:Release>:-O2>)
 
 # Templates of Eigen and Spectra, and little else. Above -O1 they take much longer to compile and run
 # hardly faster; the warnings are about these libraries.
-set_source_files_properties(dense.cc PROPERTIES COMPILE_OPTIONS "-O1;-w")
+set_source_files_properties(dense.cc PROPERTIES COMPILE_OPTIONS "-O1;-w" SKIP_PRECOMPILE_HEADERS ON)
