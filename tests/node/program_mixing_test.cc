@@ -155,6 +155,32 @@ TEST(TreeMean, EachNodeOfASymmetricGraphSendsWhatAnAllReduceSends) {
   }
 }
 
+TEST(SharedModel, AProgramThatWaitsInFinishAddsItsChangeToEachNewerModel) {
+  const auto stored = [](double x) { return copy_of(std::as_bytes(std::span(&x, 1))); };
+  const Collective mix{Collective::Kind::mix, Collective::kLate, 0, 1, ValueType::float64};
+  const Collective finish{Collective::Kind::finish, 0, 0, 1, ValueType::float64};
+  SharedModel model(SimProgram::World::configure({"shared.topology.nodes=2"}), 0,
+                    ValueType::float64, stored(10), true);
+  const auto expect_to_give = [&](double x) {
+    const Transfer transfer = model.transfer(finish, 2);
+    EXPECT_TRUE(std::ranges::equal(transfer.input.bytes, stored(x).bytes)) << x;
+    EXPECT_EQ(transfer.weight, 5);
+  };
+  model.whole_model();
+  const Storage own = stored(13);
+  model.accept({finish, own.bytes, 5});
+  expect_to_give(13);
+
+  copy_bytes(stored(20).bytes, model.transfer(mix, 2).output.bytes);
+  model.commit({mix, 6, {}}, 1);
+  expect_to_give(23);
+
+  History leader = model.history();
+  leader.collectives = leader.mixes = 7;
+  model.catch_up(leader, {stored(40)}, {});
+  expect_to_give(43);
+}
+
 // The oracle is the recurrence of mixer.h with dense matrices.
 TEST(ChunkGossip, NamedMixersApplyTheirPolynomial) {
   for (const char* mixer : {"shared.mixing.acceleration=chebyshev", "shared.mixing.steps=1",
