@@ -252,7 +252,10 @@ TEST_F(Encrypted, AReplayedConnectionIsRefused) {
                            return !listener.journal.frames.empty();
                          }).by_dialer;
   ASSERT_TRUE(same(listener.journal.frames[0].head, pattern(64, 7)));
-  EXPECT_TRUE(std::ranges::search(recorded, pattern(64, 7)).empty()) << "not encrypted";
+  const auto plain = pattern(64, 7);
+  EXPECT_EQ(std::search(recorded.begin(), recorded.end(), plain.begin(), plain.end()),
+            recorded.end())
+      << "not encrypted";
 
   RawSocket replay(port_of(at()));
   std::size_t written = 0;
