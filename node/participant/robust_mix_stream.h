@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <vector>
 
@@ -56,7 +57,8 @@ class RobustMixStream : public NodeStream<Real> {
 
   RobustMix<Real>& robust_;
   GossipRow row_;
-  bool computing_ = false, finished_ = false;
+  std::atomic<bool> computing_ = false;  // set on the thread of compute()
+  bool finished_ = false;
 };
 
 // The stream for a robust mix. With a SendOverride, the node sends other vectors than its own;
