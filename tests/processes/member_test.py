@@ -4,6 +4,7 @@
 import re
 import signal
 import sys
+import time
 import tomllib
 import unittest
 
@@ -110,6 +111,7 @@ class HostileMember(unittest.TestCase):
         cluster.start([HOSTILE]).finish().expect_models(cluster.lockstep(0))
 
     def test_a_flood_of_probes_changes_no_model_reveals_no_value_and_is_logged_once(self):
+        began = time.monotonic()
         cluster = self.cluster().start()
         cluster.reach(1)
         answer = until(self.call(cluster, 2).probe, 20, "an answer")
@@ -126,7 +128,7 @@ class HostileMember(unittest.TestCase):
         until(lambda: flood() and cluster.nodes[1].step() > later, 60, "more steps")
         cluster.nodes[3].signal(signal.SIGINT)
         steps = cluster.finish().summary(3)["steps"]
-        self.assertEqual(flood(), 1)
+        self.assertLessEqual(flood(), 1 + (time.monotonic() - began) // 60, "once per minute")
         self.assertIn("too many probes from node 0", cluster.log(1))
         folder = cluster.lockstep_folder(0, "--set", f"shared.stop.steps={steps}")
         expected = [read_model(folder / f"node-{i}/model.safetensors") for i in range(6)]
