@@ -14,8 +14,8 @@ add_library(starling_topology STATIC
   files/graphml.cc files/link_list.cc files/matrix_market.cc files/schedule_file.cc files/writers.cc
   graphs/elementary.cc graphs/expanders.cc graphs/parameters.cc graphs/random_degrees.cc
   graphs/random_graphs.cc
-  schedules/base_graph.cc schedules/finite_time.cc schedules/listed.cc schedules/random_rounds.cc
-  schedules/restricted.cc schedules/weighted_arcs.cc
+  schedules/base_graph.cc schedules/finite_time.cc schedules/link_matchings.cc schedules/listed.cc
+  schedules/random_rounds.cc schedules/restricted.cc schedules/weighted_arcs.cc
   spectrum/closed_form.cc spectrum/contraction.cc
   weights/directed_rules.cc weights/rules.cc
 )

@@ -67,6 +67,22 @@ TEST(RandomMatching, DrawsEveryMatchingAlikeAndContractsAtTheRateOfThemAll) {
   }
 }
 
+TEST(RandomMatching, OnAGraphItUsesOnlyItsLinksAndContractsAtTheRateOfAllDraws) {
+  for (const char* graph : {"ring", "exponential", "star"})
+    for (const std::uint64_t n : {3u, 8u, 21u}) {
+      GraphParameters given = of_nodes(n);
+      const Graph links = make_graph(graph, given);
+      given.graphs = graph;
+      const auto schedule = make_schedule("random_matching", given);
+      EXPECT_EQ(schedule->links().edge_list(), links.edge_list());
+      EXPECT_EQ(links_of_rounds(*schedule, 500).edge_list(), links.edge_list());
+      const auto draws = draws_of(*schedule, 3000);
+      expect_uniform(draws, draws.size(), 3000, graph);
+      EXPECT_NEAR(known_rate_squared(*schedule), rate_squared(matrices(draws, schedule->nodes())),
+                  1e-9);
+    }
+}
+
 TEST(OdEquidyn, DrawsEveryShiftAlikeAndContractsAtTheRateOfThemAll) {
   for (const NodeId n : {2u, 3u, 8u, 13u})
     for (const double eta : {0.25, 0.5, 0.8, 1.0}) {

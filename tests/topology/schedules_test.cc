@@ -419,8 +419,10 @@ TEST(EverySchedule, RefusesWhatItCannotMakeInOneLine) {
   EXPECT_EQ(message_of("od_equidyn", {}), "kind od_equidyn needs nodes; allowed: 1..10000000");
   EXPECT_EQ(message_of("od_equidyn", with([](P p) { p.degree = 2; })),
             "kind od_equidyn does not read degree; allowed: nodes seed");
-  EXPECT_EQ(message_of("random_matching", with([](P p) { p.graphs = "ring"; })),
-            "kind random_matching does not read graphs; allowed: nodes seed");
+  EXPECT_EQ(message_of("od_equidyn", with([](P p) { p.graphs = "ring"; })),
+            "kind od_equidyn does not read graphs; allowed: nodes seed");
+  EXPECT_EQ(message_of("random_matching", with([](P p) { p.degree = 3; })),
+            "kind random_matching reads only nodes and seed, unless graphs names a graph");
   EXPECT_EQ(message_of("hypercube_exchange", of_nodes(12)),
             "kind hypercube_exchange: nodes = 12; allowed: powers of two; one_peer_exponential and "
             "base_graph take any number");

@@ -136,6 +136,9 @@ class OuEquidyn final : public RandomRounds {
 }  // namespace
 
 std::unique_ptr<Schedule> random_matching(const GraphParameters& given) {
+  if (!given.graphs.empty()) return matchings_on_links(given);
+  if (given.degree || given.rows || given.columns || given.probability || given.radius)
+    throw GraphError("kind random_matching reads only nodes and seed, unless graphs names a graph");
   const NodeId n = Reader{"random_matching", given}.nodes();
   return std::make_unique<RandomMatching>(n, given.seed);
 }

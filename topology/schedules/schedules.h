@@ -20,6 +20,9 @@ std::unique_ptr<Schedule> ou_equidyn(const GraphParameters& given);
 std::unique_ptr<Schedule> laplacian_factors(const GraphParameters& given);
 std::unique_ptr<Schedule> alternating(const GraphParameters& given);
 
+// random_matching on the links of given.graphs.
+std::unique_ptr<Schedule> matchings_on_links(const GraphParameters& given);
+
 // EquiDyn with a share eta of the exchange other than 1/2; 0 < eta <= 1.
 std::unique_ptr<Schedule> od_equidyn(NodeId nodes, std::uint64_t seed, double eta);
 std::unique_ptr<Schedule> ou_equidyn(NodeId nodes, std::uint64_t seed, double eta);
