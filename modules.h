@@ -37,7 +37,7 @@ namespace experiment { using namespace config; using namespace data; }
 namespace cluster { using namespace experiment; using namespace discovery; }
 namespace participant { using namespace cluster; using namespace status; }
 namespace embedding { using namespace participant; }
-namespace simulation { using namespace participant; }
+namespace simulation { using namespace embedding; }
 
 // cuda/: gradients on a GPU, loaded at run time
 namespace cuda { using namespace optimizers; }

@@ -20,7 +20,7 @@ starling_module(embedding USES participant LIBRARIES starling::xxhash)
 # g++ 12 vectorizes the loops over values only with -O3, and without the precompiled header.
 set_source_files_properties(embedding/value_type.cc embedding/change_coder.cc
   embedding/outer_optimizer.cc PROPERTIES COMPILE_OPTIONS -O3 SKIP_PRECOMPILE_HEADERS ON)
-starling_module(simulation USES participant LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
+starling_module(simulation USES embedding LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
 # These run for every frame: optimized for size, they slow down rounds with small vectors. -O3 only
 # takes longer to compile.
 foreach(module transport cluster participant embedding simulation)
@@ -30,7 +30,7 @@ endforeach()
 add_executable(starling_node_program main.cc)
 set_target_properties(starling_node_program PROPERTIES OUTPUT_NAME starling-node)
 starling_compile(starling_node_program SMALL)
-target_link_libraries(starling_node_program PRIVATE starling::participant)
+target_link_libraries(starling_node_program PRIVATE starling::embedding)
 
 # libstarling.so exports the functions of include/starling/starling.h and nothing else.
 add_library(starling_library SHARED library.cc)

@@ -11,6 +11,7 @@
 #include "node/config/identity.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
+#include "node/embedding/pairwise_algorithm.h"
 #include "node/experiment/objective_library.h"
 #include "node/participant/connectivity_check.h"
 #include "node/participant/live_node.h"
@@ -120,6 +121,7 @@ int body(const Arguments& arguments) {
   if (const auto text = arguments.value("apart")) options.isolation = parse_apart(*text, nodes);
   options.progress_lines = progress.has_value();
   options.reload = load;
+  options.run_pairwise = embedding::run_pairwise_algorithm;
   // SIGHUP is blocked in all threads, so that it interrupts nothing. The node asks for it.
   const sigset_t sighup = only_sighup();
   pthread_sigmask(SIG_BLOCK, &sighup, nullptr);

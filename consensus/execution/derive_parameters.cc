@@ -176,7 +176,7 @@ Mixing make_mixing(const Settings& settings, const Graph& graph,
                    std::shared_ptr<const Schedule> schedule, std::span<const double> samples) {
   // With W weighted by samples, a node with few rows would hardly pass on what it receives.
   const bool averages_nodes = settings.mixing.robust() || settings.synchrony.parcels() ||
-                              settings.synchrony.balances_rows() ||
+                              settings.synchrony.pairwise() || settings.synchrony.balances_rows() ||
                               knows_no_samples(settings.topology.weights);
   if (!schedule && !averages_nodes) return make_matrix(settings, graph, samples);
   if (!schedule) {  // nothing tells how many samples are behind a vector

@@ -113,6 +113,26 @@ WayEntry parcels_way() {
       .local_weights = "each node divides its values equally"};
 }
 
+WayEntry pairwise_way() {
+  constexpr std::string_view kOneTransfer = "a mix is one transfer with one neighbor";
+  return {
+      .way = MixingWay::pairwise,
+      .title = "pairwise",
+      .selected_by =
+          [](const Settings& s) {
+            return given_if(s.synchrony.pairwise(), "synchrony.mode = \"pairwise\"", "\"bsp\"");
+          },
+      .excludes_others = kOneTransfer,
+      .limits = {{{Feature::several_steps, Feature::forced_interval, Feature::estimated_spectrum},
+                  kOneTransfer},
+                 {{Feature::gradient_target, Feature::regular_checks},
+                  "the gradient bound needs all nodes at one step"},
+                 {{Feature::moving_rows}, "no node waits for a slow one"}},
+      .accepts = [](const Settings&, const AlgorithmEntry& a) { return a.name == "dgd_atc"; },
+      .why_not_accepted = "it needs vectors of the same step from its neighbors",
+      .contracts = false};
+}
+
 // An attack that replaces vectors needs them whole, as a robust rule does.
 Given robust_setting(const Settings& s) {
   if (s.mixing.robust())
@@ -214,8 +234,8 @@ std::optional<std::string_view> WayEntry::why_not(Feature feature) const {
 }
 
 std::span<const WayEntry> all_ways() {
-  static const WayEntry ways[] = {compressed_way(), parcels_way(),   robust_way(), exact_sums_way(),
-                                  relay_way(),      chebyshev_way(), plain_way()};
+  static const WayEntry ways[] = {compressed_way(), parcels_way(), pairwise_way(),  robust_way(),
+                                  exact_sums_way(), relay_way(),   chebyshev_way(), plain_way()};
   return ways;
 }
 

@@ -342,6 +342,7 @@ struct SynchronySettings {
 
   bool late_gradients() const { return (mode == "ssp" || parcels()) && bound > 0; }
   bool parcels() const { return mode == "async"; }
+  bool pairwise() const { return mode == "pairwise"; }
   bool balances_rows() const { return balance == "speed"; }
 
   template <class Keys>
@@ -349,7 +350,7 @@ struct SynchronySettings {
     key("mode", mode,
         "bsp: wait for all gradients and neighbors; ssp: not for late gradients; async: nor for "
         "late neighbors; auto: ssp with patience 2 where the algorithm allows it, else bsp; "
-        "pairwise: a program averages with one neighbor at a time, and waits for nobody")
+        "pairwise: a program or dgd_atc averages with one neighbor at a time, and waits for nobody")
         .one_of("bsp ssp async pairwise auto");
     key("patience", patience,
         "longest wait for a gradient, as a multiple of the time in which half of the nodes finish "

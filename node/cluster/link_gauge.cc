@@ -49,6 +49,10 @@ bool LinkGauge::observe(const Traffic& traffic, Instant now) {
   return true;
 }
 
+Instant LinkGauge::delay(Instant now) const {
+  return round_trip() / 2 + grace_for_speed(now) / kFramesPerGrace;
+}
+
 Instant LinkGauge::grace_for_delay() const {
   return kRoundTripsPerGrace * std::max(round_trip_.value_or(guess_), traffic_.round_trip);
 }

@@ -24,6 +24,8 @@ class LinkGauge {
   // fill a frame whose length is damaged, and would keep it alive for minutes.
   bool observe(const Traffic& traffic, Instant now);
 
+  // The time of a frame on its way: half a round trip, and the longest recent arrival.
+  Instant delay(Instant now) const;
   // The silence that an edge with this delay needs to replace a connection.
   Instant grace_for_delay() const;
   // The silence that lost packets cause on a link that is so slow.

@@ -116,6 +116,7 @@ void Membership::offer_model(std::span<const std::byte> model, std::uint64_t ste
     donor_.keep({model.begin(), model.end()}, step, transport_.now());
     options_.on_transfer(model, false);
   } else if (auto instead = options_.model_for_guests()) {
+    options_.on_transfer(*instead, false);
     donor_.keep(std::move(*instead), step, transport_.now());
   }
 }
@@ -247,9 +248,13 @@ void Membership::prepare(std::unique_lock<std::mutex>& lock, const Settings& set
   if (computable) {
     const MixingNeed need = options_.mixing_need(settings, has_schedule());
     mixing = mixing_in(settings, view, whole, need, samples);
-    if (need == MixingNeed::spectrum)
-      record = rounded(propose(settings, mixing, own(view), view.rank(options_.self)),
-                       options_.rounding);
+    const NodeId rank = view.rank(options_.self);
+    if (need == MixingNeed::spectrum) {
+      record = rounded(propose(settings, mixing, own(view), rank), options_.rounding);
+    } else if (settings.synchrony.pairwise()) {  // of an algorithm, whose step size needs L
+      record.constants = scaled(own(view), mixing, rank);
+      record.constants.size = {};  // as in propose()
+    }
   }
   lock = driver_.lock();
   own_record_ = record;

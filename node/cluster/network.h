@@ -188,6 +188,7 @@ class Network final : public TransportEvents {
   CostShares data_bytes() const;
   DropCounts drops() const;                              // also those of the transport
   std::vector<NeighborReport> neighbor_reports() const;  // by ascending id
+  std::pair<NodeId, Instant> slowest_link() const;       // its peer, and LinkGauge::delay()
   // poll() calls this whenever it sends heartbeats.
   void call_at_beats(std::function<void()> observer) { at_beats_ = std::move(observer); }
 

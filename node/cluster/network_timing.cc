@@ -21,6 +21,15 @@ void Network::measure_links() {
   }
 }
 
+std::pair<NodeId, Instant> Network::slowest_link() const {
+  std::pair<NodeId, Instant> slowest{options_.self, 0};
+  for (const auto& edge : edges_)
+    if (const Instant delay = edge->gauge.delay(last_poll_);
+        edge->session && delay > slowest.second)
+      slowest = {edge->link.peer(), delay};
+  return slowest;
+}
+
 Instant Network::grace_of(const Edge& edge) const {
   const Instant needed = std::max(edge.gauge.grace_for_delay(), grace_for_speed_);
   return std::max(options_.grace, std::min(needed, options_.grace_max));

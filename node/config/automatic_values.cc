@@ -87,19 +87,30 @@ void choose_synchrony(Config& config) {
     synchrony.mode = "bsp";
 }
 
+// What else pairwise gossip excludes for a built-in algorithm, beside the limits of its MixingWay.
+std::optional<std::string> obstacle_for_algorithm(const Config& config) {
+  const Settings& s = config.shared;
+  if (s.stop.relative_error > 0) return "shared.stop.relative_error";
+  if (s.membership.on_death == "adopt") return "shared.membership.on_death";
+  if (!needs_all_links(configured_topology(s.topology).schedule.get())) return std::nullopt;
+  return s.topology.file.empty() ? "shared.topology.kind" : "shared.topology.file";
+}
+
 void check_pairwise(const Config& config) {
   const Settings& s = config.shared;
   if (!names_pairwise(config)) return;
-  if (s.objective.kind != "program")
+  const bool is_program = s.objective.kind == "program";
+  if (!is_program && !config.sources.program.empty())
     throw ConfigError(shown(config, "shared.synchrony.mode") +
-                      "needs a program that makes its own steps; use \"async\"");
+                      "cannot find the minimum of a function; use \"async\"");
   const std::string way = s.mixing.acceleration;
   const std::optional<std::string> key = s.compression.on()       ? "shared.compression.codec"
                                          : s.outer.kind != "none" ? "shared.outer.kind"
                                          : s.mixing.steps > 1     ? "shared.mixing.steps"
                                          : way != "auto" && way != "none"
                                              ? "shared.mixing.acceleration"
-                                             : why_not_in_place(s);
+                                         : is_program ? why_not_in_place(s)
+                                                      : obstacle_for_algorithm(config);
   if (key)
     throw ConfigError(
         shown(config, *key) +

@@ -2,14 +2,21 @@
 
 #include <utility>
 
+#include "consensus/robust/aggregator.h"
 #include "node/config/configured_graph.h"
 
 namespace starling::config {
 
 bool names_gossip(const Settings& settings) {
   const MixingSettings& mixing = settings.mixing;
+  if (mixing.robust()) return true;
   if (mixing.acceleration != "auto") return mixing.acceleration != "relay";
   return mixing.steps > 0 || settings.topology.weights != "auto";
+}
+
+bool mixes_in_place(const Settings& settings) {
+  return settings.synchrony.pairwise() ||
+         (settings.objective.kind == "program" && !why_not_in_place(settings));
 }
 
 bool names_pairwise(const Config& config) {
@@ -18,6 +25,7 @@ bool names_pairwise(const Config& config) {
 
 std::optional<std::string> why_not_in_place(const Settings& s) {
   const bool gossips = names_gossip(s), codes = s.compression.on() || s.outer.kind != "none";
+  const AggregatorEntry* const rule = find_aggregator(s.mixing.aggregator);
   const std::pair<bool, const char*> obstacles[] = {
       {s.objective.kind != "program", "objective.kind"},
       {s.algorithm.kind != "auto" && s.algorithm.kind != "dgd_atc", "algorithm.kind"},
@@ -25,12 +33,11 @@ std::optional<std::string> why_not_in_place(const Settings& s) {
       {s.objective.lower.has_value(), "objective.lower"},
       {s.objective.upper.has_value(), "objective.upper"},
       {!s.objective.start.empty(), "objective.start"},
-      {s.mixing.robust(), "mixing.aggregator"},
+      {rule && (rule->reads_loss || s.synchrony.mode != "bsp"), "mixing.aggregator"},
       {s.mixing.lambda_2.has_value(), "mixing.lambda_2"},
       {s.mixing.lambda_n.has_value(), "mixing.lambda_n"},
       {s.topology.spectrum != "edges", "topology.spectrum"},
       {s.attack.kind != "none", "attack.kind"},
-      {codes && s.membership.checkpoint_every > 0, "membership.checkpoint_every"},
       {s.synchrony.parcels() && s.synchrony.bound == 0, "synchrony.mode"},
       {gossips && s.compression.on(), "compression.codec"},
       {gossips && s.outer.kind != "none", "outer.kind"}};

@@ -14,6 +14,9 @@ namespace starling::config {
 // all nodes decide alike.
 std::optional<std::string> why_not_in_place(const Settings& settings);
 
+// Whether the nodes mix in place: programs as above, and any node with pairwise gossip.
+bool mixes_in_place(const Settings& settings);
+
 // Whether the settings ask for gossip steps instead of the exact mean.
 bool names_gossip(const Settings& settings);
 

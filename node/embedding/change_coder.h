@@ -59,6 +59,7 @@ class ChangeCoder {
   void write_own_result(const Part& part, const std::byte* mean, bool in_next_change, std::byte* x);
 
   OuterOptimizer& outer() { return outer_; }
+  const Storage& error() const { return error_; }  // e_i; without an owner if there is none
 
  private:
   template <class Real>

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "consensus/mixing/mixing.h"
+#include "node/embedding/gossip_mix.h"
 #include "node/embedding/outbox.h"
 
 namespace starling::embedding {
@@ -16,24 +17,18 @@ namespace starling::embedding {
 // few other chunks are open, so no y_k exists as a whole vector.
 //
 // Cost      one vector to each target of each step; memory for the open chunks.
-// Errors    BadFrame
-class ChunkGossip {
+class ChunkGossip final : public GossipMix {
  public:
-  // The row of W in one gossip step. Nodes are neighbors of the outbox.
-  struct Row {
-    std::vector<std::size_t> sources, targets;
-    std::vector<double> weights;  // of the sources, times the scale of the plan
-  };
   // rows: one for each step, or one for all. omega: MixPlan::omega; it must outlive this mix.
   ChunkGossip(const Framing& framing, Outbox& outbox, const Label& label, Transfer transfer,
               std::vector<Row> rows, std::span<const double> omega);
 
-  void receive(Arrival arrival);
-  void advance();
-  // Completes the mix with what has arrived. The weight of a missing value stays with this node.
-  void finish_alone();
-  bool finished() const { return next_ == chunks_.count() && open_.empty(); }
-  std::optional<std::size_t> waiting_for() const;  // a neighbor
+  void receive(Arrival arrival) override;
+  void advance() override;
+  // The weight of a missing value stays with this node.
+  void finish_alone() override;
+  bool finished() const override { return next_ == chunks_.count() && open_.empty(); }
+  std::optional<std::size_t> waiting_for() const override;
 
  private:
   struct Chunk {

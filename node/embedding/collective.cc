@@ -18,7 +18,9 @@ LabelWords encode_label(const Label& label) {
           std::bit_cast<std::uint64_t>(label.weight),
           label.votes.least,
           label.votes.most,
-          what.step};
+          what.step,
+          label.laggards.host_word,
+          label.laggards.link_word};
 }
 
 std::optional<Label> decode_label(std::span<const std::byte> bytes) {
@@ -32,7 +34,8 @@ std::optional<Label> decode_label(std::span<const std::byte> bytes) {
                     at(3) != 0,
                     std::bit_cast<double>(words[4]),
                     {words[5], words[6]},
-                    static_cast<std::uint32_t>(words[1] >> 32)};
+                    static_cast<std::uint32_t>(words[1] >> 32),
+                    {words[8], words[9]}};
   const Collective& what = label.collective;
   if (what.kind > Collective::Kind::goodbye || what.type > ValueType::float64 ||
       label.role > Label::Role::decline || !std::isfinite(label.weight) || label.weight < 0 ||

@@ -9,6 +9,7 @@
 #include <string>
 #include <tuple>
 
+#include "node/embedding/laggards.h"
 #include "node/embedding/storage.h"
 #include "node/embedding/value_type.h"
 #include "topology/graph.h"
@@ -70,10 +71,11 @@ struct Label {
   double weight = 0;    // behind the values; 0: the frame has none
   SwitchVotes votes = {};
   std::uint32_t collectives = 0;  // gossip in step: that the sender has completed in this view
+  Laggards laggards = {};         // as far as the sender knows
 };
 
-// Eight little-endian words. decode_label() returns nothing for invalid ones.
-using LabelWords = std::array<std::uint64_t, 8>;
+// Ten little-endian words. decode_label() returns nothing for invalid ones.
+using LabelWords = std::array<std::uint64_t, 10>;
 LabelWords encode_label(const Label& label);
 std::optional<Label> decode_label(std::span<const std::byte> bytes);
 

@@ -34,8 +34,9 @@ bool Exchange::notice(const Collective& seen) {
   return std::exchange(smallest_, least) != least;
 }
 
-void Exchange::begin(const Collective& wish, std::uint64_t vote) {
+void Exchange::begin(const Collective& wish, std::uint64_t vote, const Laggards& own) {
   vote_ = vote;
+  own_laggards_ = own;
   notice(wish);
   disagrees_ |= rules_.announces || wish.kind == Collective::Kind::stop;
   restart();
@@ -52,7 +53,8 @@ void Exchange::restart() {
     announced_.reset();
   }
   if (route_->one_tree && !transfer.gathers && !transfer.root) transfer.root = first_root_;
-  tree_.emplace(*route_, outbox_, *smallest_, std::move(transfer), first_root_, vote_);
+  tree_.emplace(*route_, outbox_, *smallest_, std::move(transfer), first_root_, vote_,
+                own_laggards_);
 }
 
 void Exchange::announce() {
@@ -92,7 +94,7 @@ void Exchange::advance() {
   outbox_.trim();
   if (!tree_->finished()) return;
   finished_ = true;
-  outcome_ = {*smallest_, tree_->weight(), tree_->votes()};
+  outcome_ = {*smallest_, tree_->weight(), tree_->votes(), tree_->laggards()};
   outbox_.release_input();
   tree_.reset();
 }

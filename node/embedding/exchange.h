@@ -36,7 +36,7 @@ class Exchange {
   const std::optional<Collective>& smallest() const { return smallest_; }
   bool begun() const { return tree_.has_value(); }
   // vote: stands for the switch that this node is ready for; 0: none.
-  void begin(const Collective& wish, std::uint64_t vote = 0);
+  void begin(const Collective& wish, std::uint64_t vote = 0, const Laggards& own = {});
   // Requires  begun(), and some member waits for this mix. So no member completes a larger wish.
   void lower(const Collective& wish);
   // Uses the frames that have arrived.
@@ -53,6 +53,7 @@ class Exchange {
     Collective collective;
     double weight = 0;  // of all members
     SwitchVotes votes;
+    Laggards laggards;
   };
   const Outcome& outcome() const { return outcome_; }
 
@@ -66,6 +67,7 @@ class Exchange {
   const std::uint32_t stream_;
   const Rules rules_;
   std::uint64_t vote_ = 0;
+  Laggards own_laggards_;
   const NodeId first_root_;
   Outbox outbox_;
   std::optional<Collective> smallest_, announced_;

@@ -37,7 +37,10 @@ MixingNode::Status MixingNode::wait(void* x, std::chrono::milliseconds limit) {
   if (closing_) return end_status();
   if (!pending_ && !program_.slot.ended())
     return refuse("there is no mix in flight: start one first");
-  if (!program_.slot.wait(limit)) return Status::busy;
+  const auto began = std::chrono::steady_clock::now();
+  const bool answered = program_.slot.wait(limit);
+  waited_ += std::chrono::steady_clock::now() - began;
+  if (!answered) return Status::busy;
   pending_ = false;
   const std::optional<Answer> answer = program_.slot.take_answer();
   if (!answer) return end_status();
@@ -56,12 +59,15 @@ MixingNode::Status MixingNode::submit(const Collective& collective, const void* 
     append_shortest(text, weight);
     return refuse(text + ": expected a number from 0 to 1e100");
   }
+  if (program_.rule && collective.kind != Collective::Kind::mean && weight != 1)
+    return refuse("a weight does not work with shared.mixing.aggregator: no rule can check it");
   const std::span bytes(static_cast<const std::byte*>(values),
                         collective.count * size_of(collective.type));
   if (const auto at = find_not_finite(collective.type, bytes))
     return refuse("x[" + std::to_string(collective.begin + *at) +
                   "] is not finite; a mix would spread it to all nodes");
-  program_.slot.submit({collective, bytes, weight});
+  program_.slot.submit({collective, bytes, weight, waited_});
+  if (collective.kind == Collective::Kind::mix) waited_ = Instant(0);
   pending_ = true;
   return Status::ok;
 }
@@ -125,6 +131,9 @@ HostProgram MixingNode::host(const Config& config, std::uint32_t id) {
     throw ConfigError(shown(config, settings.compression.on() ? "shared.compression.codec"
                                                               : "shared.outer.kind") +
                       "needs float32 or float64, but x has " + extras_.unusual());
+  if (extras_.own_start && settings.mixing.robust())
+    throw ConfigError(shown(config, "shared.mixing.aggregator") +
+                      "does not work with different start values: no rule can check them");
   if (extras_.start_node && *extras_.start_node >= settings.topology.nodes)
     throw ConfigError("the start values of node " + std::to_string(*extras_.start_node) +
                       " are missing: the ids end at " +

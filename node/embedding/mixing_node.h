@@ -57,6 +57,7 @@ class MixingNode final : public ProgramNode {
   ProgramState program_;
   bool pending_ = true;  // a request is submitted, and its answer not fetched yet
   bool opened_ = false;  // the first answer is fetched
+  Instant waited_{0};    // in wait(), since the latest mix has begun
 };
 
 }  // namespace starling::embedding

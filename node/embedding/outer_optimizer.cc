@@ -1,6 +1,7 @@
 #include "node/embedding/outer_optimizer.h"
 
 #include <algorithm>
+#include <cstring>
 #include <vector>
 
 #include "consensus/optimizers/outer_rule.h"
@@ -17,6 +18,26 @@ OuterOptimizer::OuterOptimizer(const OuterSettings& settings, std::size_t dimens
   state_ = allocate(sizeof(std::uint64_t) +
                     static_cast<std::size_t>(entry_->states) * dimension * value_bytes);
   std::ranges::fill(state_.bytes, std::byte{0});
+}
+
+std::vector<Storage> OuterOptimizer::vectors() const {
+  const auto count = static_cast<std::size_t>(entry_ ? entry_->states : 0);
+  std::vector<Storage> all;
+  for (std::size_t s = 0; s < count; ++s) {
+    const std::size_t bytes = (state_.bytes.size() - sizeof(std::uint64_t)) / count;
+    all.push_back(state_.part(sizeof(std::uint64_t) + s * bytes, bytes));
+  }
+  return all;
+}
+
+std::uint64_t OuterOptimizer::updated() const {
+  std::uint64_t values = 0;
+  if (entry_) std::memcpy(&values, state_.bytes.data(), sizeof values);
+  return values;
+}
+
+void OuterOptimizer::set_updated(std::uint64_t values) {
+  if (entry_) std::memcpy(state_.bytes.data(), &values, sizeof values);
 }
 
 template <class Real>

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <span>
+#include <vector>
 
 #include "consensus/optimizers/optimizer.h"
 #include "node/embedding/storage.h"
@@ -23,6 +24,10 @@ class OuterOptimizer {
 
   // All that a member needs to make the same updates; empty if there is nothing.
   Storage& state() { return state_; }
+  // The same in parts: vectors of the size of the model, and the number of values updated so far.
+  std::vector<Storage> vectors() const;
+  std::uint64_t updated() const;
+  void set_updated(std::uint64_t values);
 
  private:
   const OptimizerEntry* entry_;  // null: none

@@ -5,14 +5,16 @@
 
 namespace starling::embedding {
 
-// The checkpoint of a program that mixes in place (docs/failures.md):
+// The checkpoint of a program that mixes in place (docs/failures.md). Its first scalar is a version.
 //
-//   state "model"   the model after a mix; values of 16 bits as float32
-//   scalars         kProgramCheckpointVersion, History::keeps_gossip
+//   1  state "model"   the model after a mix; values of 16 bits as float32
+//      second scalar   History::keeps_gossip
+//   2  the same with a codec or an outer optimizer, and
+//      state "error"   what a coarse codec has left out so far
+//      "outer.0", ...  the vectors of the outer optimizer
+//      third scalar    the number of values that it has updated
 //
 // A checkpoint with a state "x" is that of dgd_atc inside the node, which gossips by default.
-inline constexpr std::uint64_t kProgramCheckpointVersion = 1;
-
 Snapshot snapshot_of(const SharedModel& model);
 
 // Errors    ConfigError if the snapshot is of another program or version.

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "node/cli/error.h"
+#include "node/embedding/inner_program.h"
 #include "node/embedding/program_checkpoints.h"
 
 namespace starling::embedding {
@@ -51,15 +52,27 @@ void ProgramContext::take_request(Lock& lock) {
   program.model->accept(*request);
   lock = cluster.driver.lock();
   if (program.patience) program.patience->program_has_asked();
-  if (pairs && request->collective.kind == Collective::Kind::mix)
+  if (request->collective.kind != Collective::Kind::mix) return;
+  if (pairs)
     pairs->count_mix(request->collective, program.model->mixes());
+  else if (!program.rule)
+    program.advice.begin_mix(cluster.transport.now(), request->waited);
+  if (const auto advice = program.advice.take()) cluster.options.warn(result.advice = *advice);
 }
 
-void ProgramContext::end_mix(Lock& lock) {
+Laggards ProgramContext::own_laggards() const {
+  const NodeId self = cluster.options.self;
+  const auto [peer, delay] = cluster.network.slowest_link();
+  return Laggards::of(self, program.advice.work(), {std::min(self, peer), std::max(self, peer)},
+                      delay);
+}
+
+void ProgramContext::end_mix(Lock& lock, const Laggards& of_all) {
   const SharedModel& model = *program.model;
   const Instant now = cluster.transport.now();
   result.step_times.add(seconds_in(now - std::exchange(last_mix_at, now)));
   membership.set_step(model.mixes());
+  program.advice.end_mix(now, of_all);
   if (program.patience) program.patience->begin_waiting(now);
   answer(lock);
   const auto& checkpoints = cluster.options.checkpoints;
@@ -82,7 +95,15 @@ void ProgramContext::answer(Lock& lock) {
   lock = cluster.driver.lock();
 }
 
-void ProgramContext::serve_pairs(Lock& lock, bool may_mix) {
+void ProgramContext::advance_inner(Lock& lock) {
+  if (!program.inner || !program.opened) return;
+  lock.unlock();
+  program.inner->advance(program);
+  lock = cluster.driver.lock();
+}
+
+void ProgramContext::serve_beside_views(Lock& lock, bool may_mix) {
+  advance_inner(lock);
   if (!pairs || !program.opened || pairs_rest) return;
   SharedModel& model = *program.model;
   if (may_mix) take_request(lock);
@@ -96,6 +117,7 @@ void ProgramContext::serve_pairs(Lock& lock, bool may_mix) {
   cluster.network.flush();
   model.answer_pairwise_mix();
   end_mix(lock);
+  advance_inner(lock);
 }
 
 void ProgramContext::report() {
@@ -107,8 +129,9 @@ void ProgramContext::report() {
                         cluster.network.data_bytes(),
                         result.gossip_steps,
                         cluster.network.control_bytes(),
-                        waiting_for,
-                        waiting_for ? seconds_in(reported_at - waiting_since) : 0};
+                        watch.peer(),
+                        watch.seconds(reported_at)};
+  now.advice = result.advice;
   if (pairs) {
     now.transfers = pairs->counts();
     now.gossip_steps.algorithm = result.gossip_steps.algorithm = now.transfers->completed;

@@ -28,8 +28,7 @@ struct ProgramContext {
   Switching::Request last_request = {};
   ParticipantResult result = {};
   Instant started_at{0}, last_mix_at{0}, reported_at{0};
-  std::optional<NodeId> waiting_for = {};
-  Instant waiting_since{0};
+  NeighborWatch watch{cluster.options, cluster.network};
   std::optional<PairGossip> pairs = {};  // it also works between views
   bool pairs_rest = false;               // during the last mean
 
@@ -40,12 +39,16 @@ struct ProgramContext {
   void leave_if_asked() const;
 
   void take_request(Lock& lock);
+  Laggards own_laggards() const;  // the work of this program, and the slowest link of this node
   // This node has made a mix: counts it, answers the program, and writes a checkpoint if it is due.
-  void end_mix(Lock& lock);
+  void end_mix(Lock& lock, const Laggards& of_all = {});
   void answer(Lock& lock);
-  // Moves pairwise transfers, and answers the mixes of the program if `may_mix`.
-  void serve_pairs(Lock& lock, bool may_mix);
+  // What goes on in and between views: an inner program, and pairwise transfers. With `may_mix`,
+  // it answers pairwise mixes.
+  void serve_beside_views(Lock& lock, bool may_mix);
   void report();
+
+  void advance_inner(Lock& lock);
 };
 
 }  // namespace starling::embedding

@@ -9,6 +9,7 @@
 
 #include "node/cli/error.h"
 #include "node/config/in_place.h"
+#include "node/embedding/inner_program.h"
 #include "node/embedding/program_checkpoints.h"
 #include "node/embedding/program_view.h"
 
@@ -49,6 +50,7 @@ class ProgramRun {
   RunParameters join();
   RunParameters next_view();
   Membership::Start agree();
+  void start_inner_program();
   void resume(const Membership::Start& start);
   void save(const std::string& failure = {});
   void announce_departure();
@@ -79,7 +81,7 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
   };
   options_.while_waiting = [this](ProgramContext::Lock& lock, bool enough) {
     if (program_.opened) context_.leave_if_asked();
-    context_.serve_pairs(lock, enough);
+    context_.serve_beside_views(lock, enough);
   };
   if (const Settings& settings = options_.settings; program.model->is_pairwise())
     context_.pairs.emplace(PairGossip::Options{options_.self, program.model->type(), settings.seed,
@@ -104,8 +106,20 @@ std::optional<std::vector<std::byte>> ProgramRun::state_for_guest() {
 }
 
 Membership::Start ProgramRun::agree() {
-  return membership_.agree(
-      context_.settings, [](const View&) { return Constants{}; }, local_);
+  const auto constants = [inner = program_.inner](const View& view) {
+    return inner ? inner->constants(view) : Constants{};
+  };
+  return membership_.agree(context_.settings, constants, local_);
+}
+
+// The objective of a node with rows of its own exists only when the members have agreed.
+void ProgramRun::start_inner_program() {
+  Storage start = program_.inner->start_values();
+  const Growth* const grown = options_.grown.get();
+  const bool continues = grown && grown->model.size() == start.bytes.size();
+  if (continues) copy_bytes(grown->model, start.bytes);
+  program_.model->start_with(std::move(start),
+                             continues ? std::optional(grown->step) : std::nullopt);
 }
 
 void ProgramRun::resume(const Membership::Start& start) {
@@ -130,13 +144,16 @@ RunParameters ProgramRun::join() try {
   }
   if (options_.checkpoints && !options_.grown) local_.snapshots = options_.checkpoints->held();
   Membership::Start start = agree();
+  if (program_.inner) start_inner_program();
   if (options_.checkpoints) resume(start);
   if (!local_.model.empty()) {
     program_.joined_state = unsealed(local_.model);
     program_.model->lose_model();
   }
-  options_.log("running with " + std::to_string(membership_.view().size()) + " of " +
-               std::to_string(options_.settings.topology.nodes) + " nodes, mixing in place");
+  options_.log(
+      "running with " + std::to_string(membership_.view().size()) + " of " +
+      std::to_string(options_.settings.topology.nodes) + " nodes, " +
+      (program_.inner ? "algorithm " + start.parameters.algorithm.kind : "mixing in place"));
   return std::move(start.parameters);
 } catch (const NeighborDone& neighbor) {
   throw LostError(ended_before_joining(neighbor));
@@ -186,6 +203,9 @@ void ProgramRun::save(const std::string& failure) {
   ParticipantResult& result = context_.result;
   result.steps = result.progress.step = model.mixes();
   result.wall_seconds = context_.elapsed();
+  result.has_last_mean = model.has_finished();
+  if (program_.rule) program_.rule->describe(result.mixing);
+  if (program_.inner) program_.inner->conclude(result);
   // A model file holds float32 or float64.
   if (program_.opened && !result.views.empty() && size_of(model.type()) > 2)
     cluster_.save(model.last_values(), result, failure);
@@ -204,14 +224,9 @@ void ProgramRun::send_done(RunStatus status, bool abandon) {
   const auto lock = cluster_.driver.lock();
   Network& network = cluster_.network;
   ParticipantResult& result = context_.result;
-  network.finish({program_.model->mixes(), 0, std::string(to_string(status)), ""}, abandon);
-  const Instant begin = cluster_.transport.now();
-  const auto in_time = [&] {
-    if (options_.signal() == SIGKILL)
-      return cluster_.transport.now() - begin < std::chrono::seconds(1);
-    return cluster_.transport.now() - std::max(begin, network.moved_at()) < kLastWait;
-  };
-  while (!network.finished() && in_time()) network.poll(std::chrono::milliseconds(50));
+  send_done_and_wait(network, cluster_.transport, options_,
+                     {program_.model->mixes(), 0, std::string(to_string(status)), ""}, abandon,
+                     [] { return true; });
   result.status = status;
   result.bytes_sent = network.data_bytes();
   result.control_bytes_sent = network.control_bytes();

@@ -15,6 +15,7 @@ void ProgramState::prepare(const Config& config, NodeId node, ValueType type, St
     patience.emplace(synchrony.patience,
                      mode == "async" ? std::numeric_limits<std::uint64_t>::max() : synchrony.bound);
   in_lockstep = !patience && !names_pairwise(config);
+  if (config.shared.mixing.robust()) rule.emplace(config.shared.mixing);
   model.emplace(config, node, type, std::move(start), patience.has_value());
 }
 

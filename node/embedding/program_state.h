@@ -7,15 +7,19 @@
 
 #include "node/embedding/patient_mixes.h"
 #include "node/embedding/request_slot.h"
+#include "node/embedding/robust_gossip.h"
 #include "node/embedding/shared_model.h"
+#include "node/embedding/wait_advice.h"
 
 namespace starling::embedding {
+
+class InnerProgram;
 
 // What a node inside a program keeps from view to view, and when its cluster grows.
 //
 // Threads   that of the node, unless a member says more.
 struct ProgramState {
-  // Makes `model` and `patience`.
+  // Makes `model`, `patience` and `rule`.
   void prepare(const Config& config, NodeId node, ValueType type, Storage start);
 
   RequestSlot slot;  // also for the program
@@ -24,6 +28,10 @@ struct ProgramState {
   bool in_lockstep = true;  // all programs make the same mixes
   std::optional<SharedModel> model;
   std::optional<PatientMixes> patience;  // nothing: no mix takes place without the program
+  std::optional<RobustRule> rule;        // nothing: W mixes
+  WaitAdvice advice;
+  InnerProgram* inner = nullptr;         // null: the program has a thread of its own
+  bool others_finish = false;            // in pairwise gossip, a member waits for the last mean
   std::optional<double> start_weight;    // as in synchronize()
   bool gives_state = false;              // the program has something for processes that join
   // What a neighbor has given to this process. The program reads it after the first answer.

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "node/cli/error.h"
 #include "node/config/in_place.h"
+#include "node/embedding/inner_program.h"
 #include "node/embedding/view_sync.h"
 
 namespace starling::embedding {
@@ -13,8 +13,6 @@ namespace {
 
 constexpr Instant kLongestPoll = std::chrono::milliseconds(100);
 constexpr Instant kReportEvery = std::chrono::milliseconds(200);
-
-double in_seconds(Instant span) { return std::chrono::duration<double>(span).count(); }
 
 }  // namespace
 
@@ -41,7 +39,7 @@ ProgramView::~ProgramView() {
   exchanges_.clear();
   steps_.reset();
   context_.pairs_rest = false;
-  context_.waiting_for.reset();
+  context_.watch.reset();
 }
 
 void ProgramView::use_graph() {
@@ -73,11 +71,16 @@ void ProgramView::use_graph() {
 }
 
 void ProgramView::use_gossip() {
+  ProgramState& program = context_.program;
   if (context_.pairs) context_.pairs->use(context_.membership.view(), *parameters_);
+  if (program.inner) program.inner->use(context_.membership.view(), *parameters_);
+  program.advice.forget();
   if (!model_.in_step()) return;
   if (!steps_)
-    steps_.emplace(context_.framing(), std::move(first_mix_),
-                   [this](const Collective& mix) { return model_.allows(mix); });
+    steps_.emplace(
+        context_.framing(), std::move(first_mix_),
+        [this](const Collective& mix) { return model_.allows(mix); },
+        program.rule ? &*program.rule : nullptr);
   steps_->use(*route_, *parameters_);
 }
 
@@ -145,12 +148,13 @@ bool ProgramView::serve(Lock& lock) {
   lock = cluster_.driver.lock();
   context_.pairs_rest = what.kind == Kind::settle;
   if (context_.pairs && context_.pairs_rest) context_.pairs->forget_requests();
-  if (what.kind == Kind::mix && !what.is_refusal()) next_is_exact_ = outcome.weight != members;
+  if (what.kind == Kind::mix && !what.is_refusal())
+    next_is_exact_ = outcome.weight != members && !model_.is_robust();
   const bool mixed = model_.mixes() > before;
   if (mixed && members > 1)
     context_.result.gossip_steps.algorithm += 2 * std::uint64_t{route_->trees.radius()};
   switch_if_agreed(outcome.votes);
-  mixed ? context_.end_mix(lock) : context_.answer(lock);
+  mixed ? context_.end_mix(lock, outcome.laggards) : context_.answer(lock);
   return true;
 }
 
@@ -160,22 +164,29 @@ Exchange& ProgramView::open(Exchange::Rules rules) {
 }
 
 Exchange::Outcome ProgramView::complete(Exchange& exchange, Lock& lock) try {
+  // With a robust rule, gossip may be open beside a collective. A mean or the end of the mixes must
+  // follow it, and any other collective replaces it.
+  const auto is_complete = [&] {
+    if (!exchange.finished() || !steps_ || !steps_->open()) return exchange.finished();
+    if (exchange.outcome().collective.kind <= Collective::Kind::mix) steps_->cancel();
+    return !steps_->open();
+  };
   for (;;) {
     exchange.advance();
-    if (exchange.finished()) break;
-    context_.serve_pairs(lock, true);
+    if (is_complete()) break;
+    context_.serve_beside_views(lock, true);
     Instant most = kLongestPoll;
     if (!exchange.begun()) most = choose(exchange, lock, most);
     if (advance_gossip(exchange, lock)) most = Instant(0);
     exchange.advance();
-    if (exchange.finished()) break;
+    if (is_complete()) break;
     note_stop(exchange.smallest());
     const bool gossips = steps_ && steps_->open();
     wait(gossips ? steps_->waiting_for() : exchange.waiting_for(), most, lock);
   }
   network_.finish_streams(++streams_);
   network_.flush();
-  context_.waiting_for.reset();
+  context_.watch.reset();
   return exchange.outcome();
 } catch (const BadFrame& frame) {
   network_.expel(frame.peer, frame.what());
@@ -190,10 +201,10 @@ bool ProgramView::advance_gossip(Exchange& exchange, Lock& lock) {
     // The program waits in another call. Its neighbors must not wait for it.
     if (const Wish other = steps_->begun_elsewhere(model_.mixes(), streams_);
         other && exchange.begun())
-      exchange.lower(*other);
-    return false;
+      model_.is_robust() ? gossip_while_waiting(*other) : exchange.lower(*other);
+    return steps_->open().has_value();
   }
-  const StepGossip::Progress progress = steps_->advance();
+  const StepGossip::Progress progress = steps_->advance(lock, cluster_.driver);
   if (progress == StepGossip::Progress::waits) return false;
   if (progress == StepGossip::Progress::finished) {
     end_gossip(*mix, lock);
@@ -204,13 +215,19 @@ bool ProgramView::advance_gossip(Exchange& exchange, Lock& lock) {
   return true;
 }
 
+// No exact mean may stand in for a robust mix, so this node takes part with its latest model.
+void ProgramView::gossip_while_waiting(const Collective& mix) {
+  if (mix.step == model_.mixes() && !(given_up_ && given_up_->step == mix.step))
+    steps_->begin(mix, model_.gossip_transfer(mix), streams_, {});
+}
+
 void ProgramView::end_gossip(const Collective& mix, Lock& lock) {
   network_.flush();
   model_.commit_gossip(mix);
   if (!route_->links.empty())
     context_.result.gossip_steps.algorithm += parameters_->mix.omega.size();
-  context_.waiting_for.reset();
-  context_.end_mix(lock);
+  context_.watch.reset();
+  context_.end_mix(lock, steps_->laggards());
 }
 
 // Every frame that has arrived is used by now, so a neighbor that has ended sends no further one.
@@ -238,18 +255,12 @@ void ProgramView::wait(const Link* missing, Instant most, Lock& lock) {
 
 void ProgramView::watch_neighbor(const Link* missing) {
   const Instant now = cluster_.transport.now();
-  const auto peer = missing ? std::optional(missing->peer()) : std::nullopt;
-  Instant& since = context_.waiting_since;
-  if (std::exchange(context_.waiting_for, peer) != peer || !peer) since = now;
-  network_.set_status({model_.mixes(), peer, in_seconds(now - since), 0});
-  if (!peer) return;
+  NeighborWatch& watch = context_.watch;
+  watch.wait_for(missing, now);
+  network_.set_status({model_.mixes(), watch.peer(), watch.seconds(now), 0});
   // After close(), programs that are behind in their gossip still make their steps.
-  const bool is_patient = context_.program.stop_at > 0;
-  if (cluster_.options.signal() != 0 && !signaled_at_) signaled_at_ = now;
-  if (signaled_at_ && !is_patient &&
-      now - std::max({*signaled_at_, since, network_.moved_at()}) > kLastWait)
-    throw LostError("stopped by a signal while waiting for node " + std::to_string(*peer));
-  expel_if_stalled(network_, *peer, since, now, cluster_.options.stall_limit_s);
+  if (context_.program.stop_at.value_or(0) == 0) watch.require_progress(now);
+  watch.expel_if_stalled(now);
 }
 
 // Stands for the switch that this node is ready for; 0: none. In step, all members must switch

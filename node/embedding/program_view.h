@@ -40,6 +40,7 @@ class ProgramView {
   Exchange& open(Exchange::Rules rules);
   Exchange::Outcome complete(Exchange& exchange, Lock& lock);
   bool advance_gossip(Exchange& exchange, Lock& lock);
+  void gossip_while_waiting(const Collective& mix);
   void end_gossip(const Collective& mix, Lock& lock);
   void wait(const Link* missing, Instant most, Lock& lock);
   void watch_neighbor(const Link* missing);
@@ -66,7 +67,6 @@ class ProgramView {
   std::deque<std::unique_ptr<Exchange>> exchanges_;  // until the neighbors have their frames
   std::uint32_t streams_ = 0;
   std::uint64_t generation_ = 0;
-  std::optional<Instant> signaled_at_;
 
   std::vector<std::uint64_t> first_mix_;  // of each member in this view
   std::optional<StepGossip> steps_;       // if the run gossips in step

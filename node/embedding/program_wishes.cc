@@ -34,7 +34,7 @@ Instant ProgramView::choose(Exchange& exchange, Lock& lock, Instant most) {
 
   Wish wish = context_.pairs ? wish_beside_pairs(seen) : own_wish(seen, most);
   if (steps_) wish = wish_in_step(wish, seen);
-  if (wish) exchange.begin(*wish, vote_ = vote());
+  if (wish) exchange.begin(*wish, vote_ = vote(), context_.own_laggards());
   return most;
 }
 
@@ -74,7 +74,7 @@ ProgramView::Wish ProgramView::wish_in_step(Wish wish, const Wish& seen) {
     const bool is_plain = gossips_ && !next_is_exact_ && !given_up_ && !wish->is_refusal() &&
                           wish->step == model_.mixes() && model_.weight() == 1;
     if (!steps_->open() && is_plain && vote() == 0)
-      steps_->begin(*wish, model_.transfer(*wish, route_->trees.nodes()), streams_);
+      steps_->begin(*wish, model_.gossip_transfer(*wish), streams_, context_.own_laggards());
     if (steps_->open()) wish.reset();
   }
   if (wish && steps_->open()) {
@@ -87,7 +87,8 @@ ProgramView::Wish ProgramView::wish_in_step(Wish wish, const Wish& seen) {
 
 ProgramView::Wish ProgramView::wish_beside_pairs(const Wish& seen) {
   using Kind = Collective::Kind;
-  const ProgramState& program = context_.program;
+  ProgramState& program = context_.program;
+  program.others_finish |= is_a(seen, Kind::settle);
   // A process that joins after the last mean must not make the others wait for a second one.
   if (program.stop_at || (program.says_goodbye && model_.has_finished()))
     return Collective{Kind::stop};

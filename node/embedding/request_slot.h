@@ -18,6 +18,7 @@ struct Request {
   Collective collective;
   std::span<const std::byte> values;
   double weight = 1;
+  std::optional<Instant> waited = {};  // in wait(), since the mix before; nothing: not measured
 };
 
 struct Answer {

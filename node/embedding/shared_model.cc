@@ -23,7 +23,10 @@ Storage first_of(Storage& buffer, std::size_t bytes) {
 
 SharedModel::SharedModel(const Config& config, NodeId node, ValueType type, Storage start,
                          bool keeps_changes)
-    : type_(type), pairwise_(names_pairwise(config)), model_(std::move(start)) {
+    : type_(type),
+      pairwise_(names_pairwise(config)),
+      robust_(config.shared.mixing.robust()),
+      model_(std::move(start)) {
   history_.has_model = 1;
   if (keeps_changes || pairwise_) seen_ = allocate(model_.bytes.size());
   if (config.shared.compression.on() || config.shared.outer.kind != "none")
@@ -45,6 +48,8 @@ void SharedModel::accept(const Request& request) {
     add_change(type_, request.values.data(), part_of(seen_, what).bytes.data(), what.count,
                part_of(model_, what).bytes.data());
     pending.input = {};
+  } else if (robust_) {
+    if (what.kind == Kind::finish) copy_bytes(request.values, model_.bytes);
   } else if (what.kind == Kind::mix && seen_.owner) {
     const Storage seen = part_of(seen_, what);
     rebase(type_, request.values.data(), part_of(model_, what).bytes.data(), what.count,
@@ -182,7 +187,7 @@ void SharedModel::give_no_change(const Collective& what, Transfer& transfer) {
 Transfer SharedModel::transfer(const Collective& what, NodeId members) {
   Transfer transfer{what.type, what.count};
   writes_model_ = false;
-  if (what.count == 0) return transfer;
+  if (what.count == 0 || (robust_ && what.kind != Kind::mean)) return {what.type};
   if (has_passed(what)) return transfer;  // its result is final, so it only passes values on
   // A program that has waited through the mixes of others has nothing new for the last mean.
   const bool outdated = what.kind == Kind::finish && pending_ && pending_->mixes != history_.mixes;
@@ -216,7 +221,7 @@ void SharedModel::commit(const Exchange::Outcome& outcome, std::uint64_t view) {
   last_mean_ = {};
   const bool asked = asked_for(what);
   if (has_passed(what) || what.kind == Kind::vote || what.kind == Kind::settle) return;
-  if (what.is_refusal()) {
+  if (what.is_refusal() || (robust_ && what.kind == Kind::mix)) {
     if (what.kind == Kind::mix && in_step()) history_.mixes = what.step + 1;  // as on far nodes
     if (asked) refuse_call();
     return;
@@ -252,6 +257,12 @@ void SharedModel::commit_mix(const Exchange::Outcome& outcome, bool asked) {
 
 // --- gossip
 
+Transfer SharedModel::gossip_transfer(const Collective& mix) {
+  if (!robust_) return transfer(mix, 0);
+  const Storage own = part_of(model_, mix);
+  return {type_, mix.count, asked_for(mix) ? pending_->input : Payload(own), 1, own};
+}
+
 void SharedModel::commit_gossip(const Collective& mix) {
   require(in_step() && mix.step == history_.mixes, "gossip makes one mix after the other");
   const bool asked = asked_for(mix);
@@ -273,11 +284,21 @@ void SharedModel::answer_pairwise_mix() {
 
 // --- the start of a view
 
+void SharedModel::start_with(Storage values, std::optional<std::uint64_t> mixes) {
+  require(!begun_ && !coder_, "only a plain model gets its start value late");
+  model_ = std::move(values);
+  if (seen_.owner) seen_ = allocate(model_.bytes.size());
+  if (!mixes) return;
+  history_.mixes = *mixes;
+  history_.collectives = history_.model = 1;  // on all members, so each keeps its own
+}
+
 // The node with the latest checkpoint leads the first view, and gives its model to those behind.
 void SharedModel::resume(std::uint64_t mixes, bool keeps_gossip) {
   history_.mixes = mixes;
   history_.collectives = history_.model = mixes + 1;
-  history_.keeps_gossip = keeps_gossip ? 1 : 0;
+  // Changes need equal models, which gossip has not left. So all nodes take that of the leader.
+  (coder_ ? history_.spoiled : history_.keeps_gossip) = keeps_gossip ? 1 : 0;
 }
 
 History SharedModel::history() const {

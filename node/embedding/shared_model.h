@@ -38,6 +38,9 @@ class SharedModel {
   std::span<const std::byte> values() const { return model_.bytes; }
   std::uint64_t mixes() const { return history_.mixes; }
   bool codes_changes() const { return coder_ != nullptr; }
+  ChangeCoder* coder() const { return coder_.get(); }  // null: none
+  // With a robust rule, no collective writes to the model: any member could falsify it.
+  bool is_robust() const { return robust_; }
   bool is_pairwise() const { return pairwise_; }
   bool in_step() const { return history_.in_step != 0; }
   bool keeps_gossip() const { return history_.keeps_gossip != 0; }
@@ -64,7 +67,8 @@ class SharedModel {
   }  // a part of the result is written
 
   // --- gossip
-  // The mix has written its transfer() without a collective.
+  Transfer gossip_transfer(const Collective& mix);
+  // The mix has written its gossip_transfer().
   void commit_gossip(const Collective& mix);
   const Storage& pairwise_model() const { return model_; }
   void answer_pairwise_mix();
@@ -78,6 +82,8 @@ class SharedModel {
   }
 
   // --- the start of a view
+  // Replaces the start value of the constructor. mixes: of a model from a smaller cluster.
+  void start_with(Storage values, std::optional<std::uint64_t> mixes);
   // Continues a checkpoint, whose values the caller has written into model_state().
   void resume(std::uint64_t mixes, bool keeps_gossip);
   void confirm_view() { history_.confirmed = history_.begun; }
@@ -119,7 +125,7 @@ class SharedModel {
   void give_no_change(const Collective& what, Transfer& transfer);
 
   const ValueType type_;
-  const bool pairwise_;
+  const bool pairwise_, robust_;
   bool knows_weight_ = false, has_finished_ = false;
   bool begun_ = false;  // the program has its first model
   Storage model_;

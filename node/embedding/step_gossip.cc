@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "node/embedding/chunk_gossip.h"
 #include "node/embedding/invariant.h"
 
 namespace starling::embedding {
@@ -12,10 +13,11 @@ constexpr std::uint32_t kStream = Link::kParcels;
 }  // namespace
 
 StepGossip::StepGossip(const Framing& framing, std::vector<std::uint64_t> first_mix,
-                       std::function<bool(const Collective&)> allows)
+                       std::function<bool(const Collective&)> allows, RobustRule* rule)
     : framing_(framing),
       first_mix_(std::move(first_mix)),
       allows_(std::move(allows)),
+      rule_(rule),
       outbox_(kStream, framing.hashes) {}
 
 void StepGossip::use(const Route& route, const RunParameters& parameters) {
@@ -54,9 +56,9 @@ std::optional<Collective> StepGossip::begun_elsewhere(std::uint64_t mixes,
   return earliest;
 }
 
-ChunkGossip::Row StepGossip::row_in(std::uint64_t round, std::uint64_t mix) {
+GossipMix::Row StepGossip::row_in(std::uint64_t round, std::uint64_t mix) {
   const GossipRow row = rows_->row(round, self_);
-  ChunkGossip::Row present;
+  GossipMix::Row present;
   for (std::size_t k = 0; k < row.sources.size(); ++k) {
     if (mix < first_mix_[row.sources[k]]) continue;
     present.sources.push_back(neighbor_of_[row.sources[k]]);
@@ -68,25 +70,35 @@ ChunkGossip::Row StepGossip::row_in(std::uint64_t round, std::uint64_t mix) {
 }
 
 // A source that is no target gets a frame without values, so that it hears of this mix, too.
-void StepGossip::begin(const Collective& mix, Transfer transfer, std::uint32_t collectives) {
+void StepGossip::begin(const Collective& mix, Transfer transfer, std::uint32_t collectives,
+                       const Laggards& own) {
   require(!open_, "one mix is open at a time");
   const std::uint64_t steps = plan_->omega.size();
-  std::vector<ChunkGossip::Row> rows;
+  std::vector<GossipMix::Row> rows;
   std::set<std::size_t> only_sources;
   for (std::uint64_t k = 0; k < (rows_->changes() ? steps : 1); ++k) {
-    const ChunkGossip::Row& row = rows.emplace_back(row_in(mix.step * steps + k, mix.step));
+    const GossipMix::Row& row = rows.emplace_back(row_in(mix.step * steps + k, mix.step));
     only_sources.insert(row.sources.begin(), row.sources.end());
     silent_.insert(row.targets.begin(), row.targets.end());
   }
   std::erase_if(only_sources, [this](std::size_t j) { return !silent_.insert(j).second; });
-  Label label{.collective = mix, .collectives = collectives};
+  laggards_ = laggards_.faded();
+  laggards_.merge(own);
+  Label label{.collective = mix, .collectives = collectives, .laggards = laggards_};
   outbox_.send(std::vector(only_sources.begin(), only_sources.end()), label, 0);
   label.role = Label::Role::gossip;
   open_ = mix;
-  chunks_.emplace(framing_, outbox_, label, std::move(transfer), std::move(rows), plan_->omega);
+  if (!rule_) {
+    chunks_ = std::make_unique<ChunkGossip>(framing_, outbox_, label, std::move(transfer),
+                                            std::move(rows), plan_->omega);
+    return;
+  }
+  chunks_ = std::make_unique<RobustGossip>(framing_, outbox_, label, std::move(transfer),
+                                           rows_->row(0, self_), rows[0].sources, *rule_);
 }
 
-StepGossip::Progress StepGossip::advance() {
+StepGossip::Progress StepGossip::advance(std::unique_lock<std::mutex>& lock,
+                                         NetworkDriver& driver) {
   require(open_ && chunks_, "a mix is open");
   for (std::size_t j = 0; j < outbox_.neighbors(); ++j) {
     Link& link = outbox_.link(j);
@@ -95,19 +107,25 @@ StepGossip::Progress StepGossip::advance() {
          link.consume(kStream)) {
       if (label->collective != *open_) return Progress::disagrees;
       silent_.erase(j);
+      laggards_.merge(label->laggards);
       if (label->role == Label::Role::gossip)
         chunks_->receive(Arrival::of(j, *label, *link.front(kStream)));
     }
   }
   outbox_.trim();
   chunks_->advance();
+  if (chunks_->must_compute()) {
+    lock.unlock();
+    chunks_->compute();
+    lock = driver.lock();
+  }
   if (!chunks_->finished() || !silent_.empty()) return Progress::waits;
   cancel();
   return Progress::finished;
 }
 
 void StepGossip::finish_alone() {
-  require(chunks_.has_value(), "a mix is open");
+  require(chunks_ != nullptr, "a mix is open");
   chunks_->finish_alone();
   require(chunks_->finished(), "a mix without neighbors waits for nothing");
   cancel();

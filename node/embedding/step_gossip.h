@@ -2,13 +2,14 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <set>
 #include <vector>
 
 #include "consensus/program/run_parameters.h"
-#include "node/cluster/cluster_state.h"
-#include "node/embedding/chunk_gossip.h"
+#include "node/cluster/network_driver.h"
+#include "node/embedding/robust_gossip.h"
 
 namespace starling::embedding {
 
@@ -30,8 +31,9 @@ class StepGossip {
  public:
   // first_mix: by rank, the number of the first mix that each member makes in this view. A link
   // carries only mixes that both ends make. allows: as Exchange::Rules::allows.
+  // rule: it replaces W, and must outlive this object; null: none.
   StepGossip(const Framing& framing, std::vector<std::uint64_t> first_mix,
-             std::function<bool(const Collective&)> allows);
+             std::function<bool(const Collective&)> allows, RobustRule* rule);
 
   // Mixes use these parameters from now on. They must stay alive. Requires: no mix is open.
   void use(const Route& route, const RunParameters& parameters);
@@ -40,14 +42,17 @@ class StepGossip {
   // given numbers of mixes, and of collectives in this view.
   std::optional<Collective> begun_elsewhere(std::uint64_t mixes, std::uint32_t collectives);
 
-  void begin(const Collective& mix, Transfer transfer, std::uint32_t collectives);
+  void begin(const Collective& mix, Transfer transfer, std::uint32_t collectives,
+             const Laggards& own);
   const std::optional<Collective>& open() const { return open_; }
   enum class Progress {
     waits,
     finished,
     disagrees  // a partner mixes other values
   };
-  Progress advance();
+  // It releases the lock while a robust rule computes.
+  Progress advance(std::unique_lock<std::mutex>& lock, NetworkDriver& driver);
+  const Laggards& laggards() const { return laggards_; }  // that this node has heard of
   // The view ends. Completes the open mix without the values that are missing.
   void finish_alone();
   // Forgets the open mix. Its output may have changed.
@@ -55,19 +60,21 @@ class StepGossip {
   const Link* waiting_for() const;  // null: none
 
  private:
-  ChunkGossip::Row row_in(std::uint64_t round, std::uint64_t mix);
+  GossipMix::Row row_in(std::uint64_t round, std::uint64_t mix);
   std::optional<Label> next_label(std::size_t neighbor, std::uint64_t mix);
 
   const Framing framing_;
   const std::vector<std::uint64_t> first_mix_;
   const std::function<bool(const Collective&)> allows_;
+  RobustRule* const rule_;
   Outbox outbox_;
   NodeId self_ = 0;
   const MixPlan* plan_ = nullptr;
   std::optional<Gossip> rows_;
   std::vector<std::size_t> neighbor_of_;  // by rank: its number in the outbox
   std::optional<Collective> open_;
-  std::optional<ChunkGossip> chunks_;
+  std::unique_ptr<GossipMix> chunks_;
+  Laggards laggards_;
   std::set<std::size_t> silent_;  // partners without a frame of the open mix
 };
 

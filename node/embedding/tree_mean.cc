@@ -32,7 +32,7 @@ Chunks cut(const Transfer& transfer, const Route& route) {
 }  // namespace
 
 TreeMean::TreeMean(const Route& route, Outbox& outbox, const Collective& collective,
-                   Transfer transfer, NodeId first_root, std::uint64_t vote)
+                   Transfer transfer, NodeId first_root, std::uint64_t vote, const Laggards& own)
     : route_(route),
       outbox_(outbox),
       collective_(collective),
@@ -40,7 +40,8 @@ TreeMean::TreeMean(const Route& route, Outbox& outbox, const Collective& collect
       first_root_(first_root),
       vote_(vote),
       pieces_(cut(transfer_, route)),
-      stages_(std::size_t{pieces_.count()} * (transfer_.gathers ? route.trees.nodes() : 1)) {}
+      stages_(std::size_t{pieces_.count()} * (transfer_.gathers ? route.trees.nodes() : 1)),
+      laggards_(own) {}
 
 NodeId TreeMean::root_of(std::uint32_t segment) const {
   return transfer_.root.value_or((first_root_ + segment) % route_.trees.nodes());
@@ -113,11 +114,13 @@ void TreeMean::receive(Arrival arrival) {
 void TreeMean::pass_up(std::uint32_t segment) {
   FromChildren& below = open_[segment];
   Label label{collective_, Label::Role::up, transfer_.output.owner != nullptr, 0, {vote_, vote_}};
+  label.laggards = laggards_;
   Payload values = mean_of(segment, below, label.weight);
   for (auto& child : below) {
     label.wanted |= child->label.wanted;
     label.votes = {std::min(label.votes.least, child->label.votes.least),
                    std::max(label.votes.most, child->label.votes.most)};
+    label.laggards.merge(child->label.laggards);
     child->values = {};
   }
   stages_[segment] = Stage::sent_up;
@@ -184,6 +187,7 @@ void TreeMean::pass_down(std::uint32_t segment, Label label, Payload values) {
   outbox_.send(others, label, segment);
   open_.erase(segment);
   if (segment == 0) votes_ = label.votes;
+  laggards_.merge(label.laggards);
   weight_ = std::max(weight_, label.weight);
   stages_[segment] = Stage::complete;
   while (!finished() && stages_[oldest_] == Stage::complete) ++oldest_;

@@ -30,7 +30,7 @@ class TreeMean {
  public:
   // first_root: of segment 0, unless the transfer names one.
   TreeMean(const Route& route, Outbox& outbox, const Collective& collective, Transfer transfer,
-           NodeId first_root, std::uint64_t vote);
+           NodeId first_root, std::uint64_t vote, const Laggards& own);
 
   void receive(Arrival arrival);
   // Starts as many segments as the links can carry.
@@ -42,6 +42,7 @@ class TreeMean {
   // Of all members. Valid when finished.
   double weight() const { return weight_; }
   const SwitchVotes& votes() const { return votes_; }
+  const Laggards& laggards() const { return laggards_; }
 
  private:
   enum class Stage : std::uint8_t { waiting, sent_up, complete };
@@ -69,6 +70,7 @@ class TreeMean {
   bool has_written_ = false;
   double weight_ = 0;
   SwitchVotes votes_;
+  Laggards laggards_;
 };
 
 }  // namespace starling::embedding

@@ -51,6 +51,7 @@ class Standings {
         gossips_(model.in_step() || model.is_pairwise()),
         pairwise_(model.is_pairwise()),
         codes_changes_(model.codes_changes()),
+        robust_(model.is_robust()),
         confirmed_(std::ranges::max(all_, {},
                                     [](const History& history) {
                                       return std::pair(history.confirmed.number, history.mixes);
@@ -74,6 +75,7 @@ class Standings {
 
   bool lacks_model(NodeId rank) const {
     const History& member = all_[rank];
+    if (robust_) return !member.has_model;
     // The next mix overwrites a spoiled model, unless it only adds changes.
     const bool spoiled = codes_changes_ && (member.spoiled || leader().spoiled);
     const bool outdated = was_absent(member) && (pairwise_ || member.mixes < leader().mixes);
@@ -105,7 +107,7 @@ class Standings {
   }
 
   const std::vector<History> all_;
-  const bool gossips_, pairwise_, codes_changes_;
+  const bool gossips_, pairwise_, codes_changes_, robust_;
   const History::NumberedView confirmed_;  // the latest of any member
   const NodeId leader_;
 };
@@ -154,6 +156,8 @@ std::vector<std::uint64_t> synchronize(SharedModel& model, const View& view, Nod
   } else {
     std::vector<Storage> state = share_model(model, standings, rank, perform);
     Storage mean = share_mean(model, standings, rank, perform);
+    // The histories have passed other members, too.
+    if (model.is_robust() && model.history().has_model) state.clear();
     if (!state.empty()) on_new_model();
     model.catch_up(standings.history_of(rank, view.id), std::move(state), std::move(mean));
   }

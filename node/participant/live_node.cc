@@ -119,6 +119,29 @@ struct Run {  // the parts of a running node
   std::optional<Participant> participant;
 };
 
+void close_ledger(PrivacyLedger& ledger, ParticipantResult& result, const NodeFolder& folder,
+                  spdlog::logger& log) {
+  result.epsilon = ledger.close(result.steps);
+  result.epsilon_is_complete = ledger.complete();
+  if (!result.epsilon_is_complete)
+    log.warn(
+        "epsilon is unknown, and may exceed {:.3g}: this node joined a run without {}, which "
+        "counts its earlier gradients",
+        *result.epsilon, folder.file("privacy.json"));
+}
+
+// failure: why the run is unfinished; nothing: it is not.
+template <class Real>
+void save_model(std::span<const Real> x, const Config& config, const Experiment& experiment,
+                const LocalObjective& local, const ParticipantResult& result,
+                const std::optional<std::string>& failure, const NodeFolder& folder,
+                spdlog::logger& log) {
+  if (const auto kept = failure ? keep_finished_model(folder.path()) : std::nullopt)
+    log.warn("the model of an earlier run is now {}", *kept);
+  write_trained_model<Real>(folder.file("model.safetensors"), config, experiment, local, x,
+                            result.progress, result.views.back().members, failure.value_or(""));
+}
+
 template <class Real>
 ParticipantResult run_participant(const Config& config, const Experiment& experiment, Run& run,
                                   LocalObjective* local, NodeFolder& folder, NodeReport& report,
@@ -168,12 +191,9 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
               std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))),
               now);
         const bool unfinished = now.lost || now.status == RunStatus::failed;
-        if (const auto kept = unfinished ? keep_finished_model(folder.path()) : std::nullopt)
-          log.warn("the model of an earlier run is now {}", *kept);
-        write_trained_model<Real>(folder.file("model.safetensors"), config, experiment,
-                                  local ? *local : run.own_rows->local(),
-                                  {x.data(), static_cast<std::size_t>(x.size())}, now.progress,
-                                  now.views.back().members, unfinished ? now.reason : "");
+        save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
+                         local ? *local : run.own_rows->local(), now,
+                         unfinished ? std::optional(now.reason) : std::nullopt, folder, log);
         if (now.lost)
           return log.info("the last model, of step {}, is in {}", now.steps,
                           folder.file("model.safetensors"));
@@ -182,41 +202,38 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
       });
   result.warning = with_column_names(result.warning, experiment.data, result.progress);
   if (knows_no_value) result.progress.objective = kUnknown;
-  if (experiment.ledger) {
-    result.epsilon = experiment.ledger->close(result.steps);
-    result.epsilon_is_complete = experiment.ledger->complete();
-    if (!result.epsilon_is_complete)
-      log.warn(
-          "epsilon is unknown, and may exceed {:.3g}: this node joined a run without {}, which "
-          "counts its earlier gradients",
-          *result.epsilon, folder.file("privacy.json"));
-  }
   const auto& mixing = result.mixing;
   log_mixing(mixing.mismatches, mixing.estimate ? &*mixing.estimate : nullptr);
   return result;
 }
 
+// Runs a program, or a built-in algorithm by pairwise gossip.
 ParticipantResult run_in_place(const Config& config, const Experiment& experiment, Run& run,
-                               NodeFolder& folder, NodeReport& report, const HostProgram& program) {
+                               LocalObjective* local, NodeFolder& folder, NodeReport& report,
+                               const LiveNodeOptions& options, spdlog::logger& log) {
+  const HostProgram* const program = options.program;
   const auto tell = [&](const ParticipantReport& now) {
     report.update(now);
     run.control.report(now);
-    program.on_report(now);
+    if (program) program->on_report(now);
   };
   const auto save = [&](std::span<const std::byte> x, const ParticipantResult& result,
                         const std::string& failure) {
+    const LocalObjective none;
+    const LocalObjective& rows = program ? none : local ? *local : run.own_rows->local();
     const auto write = [&]<class Real>(const Real* values) {
-      write_trained_model<Real>(folder.file("model.safetensors"), config, experiment, {},
-                                {values, x.size() / sizeof(Real)}, result.progress,
-                                result.views.back().members, failure);
+      save_model<Real>({values, x.size() / sizeof(Real)}, config, experiment, rows, result,
+                       failure.empty() ? std::nullopt : std::optional(failure), folder, log);
     };
     if (config.shared.precision == Precision::float32)
       write(reinterpret_cast<const float*>(x.data()));
     else
       write(reinterpret_cast<const double*>(x.data()));
   };
-  return program.run(
-      {run.participation, run.state, run.network, run.driver, run.transport, run.pool, tell, save});
+  const LiveCluster cluster{run.participation, run.state, run.network, run.driver,
+                            run.transport,     run.pool,  tell,        save};
+  return program ? program->run(cluster)
+                 : options.run_pairwise(cluster, config, local ? local->objective.get() : nullptr);
 }
 
 // Errors    Growth
@@ -294,13 +311,15 @@ NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& 
     return NodeEnd{code, reason};
   };
   try {
-    const ParticipantResult result =
-        in_place ? run_in_place(config, experiment, run, folder, report, *program)
+    ParticipantResult result =
+        in_place || config.shared.synchrony.pairwise()
+            ? run_in_place(config, experiment, run, local.get(), folder, report, options, *log)
         : config.shared.precision == Precision::float32
             ? run_participant<float>(config, experiment, run, local.get(), folder, report, program,
                                      *log)
             : run_participant<double>(config, experiment, run, local.get(), folder, report, program,
                                       *log);
+    if (experiment.ledger) close_ledger(*experiment.ledger, result, folder, *log);
     const std::string status(to_string(result.status));
     const int code = exit_code(exit_code_of_status(status));
     if (code == 1) log->error("{}", result.reason);
@@ -314,10 +333,12 @@ NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& 
     log->debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);
     // A launcher that reads the progress lines reports lost nodes itself.
     const bool warns = !samples.missing.empty() && !options.progress_lines;
-    log->log(warns ? spdlog::level::warn : spdlog::level::info,
-             "{} (step {}, {:.1f} s); results: {}{}",
-             describe_end(result.status, result.steps, result.wall_seconds, config.shared.stop),
-             result.steps, result.wall_seconds, folder.path(), samples.missing);
+    log->log(
+        warns ? spdlog::level::warn : spdlog::level::info, "{} (step {}, {:.1f} s); results: {}{}",
+        result.has_last_mean && result.status == RunStatus::stopped
+            ? "finished"
+            : describe_end(result.status, result.steps, result.wall_seconds, config.shared.stop),
+        result.steps, result.wall_seconds, folder.path(), samples.missing);
     return {code, result.reason};
   } catch (const std::exception& error) {
     const ExitCode code = exit_code_of(error);

@@ -54,6 +54,8 @@ struct LiveNodeOptions {
   std::function<bool()> reload_requested = [] { return false; };
   std::string meet;                      // the meeting folder; empty: address book
   const HostProgram* program = nullptr;  // null: the process belongs to the node
+  // Replaces the Participant with shared.synchrony.mode = "pairwise" (pairwise_algorithm.h).
+  std::function<ParticipantResult(const LiveCluster&, const Config&, Objective* own)> run_pairwise;
   // For tests, as in ParticipantOptions.
   std::optional<std::uint64_t> kill_at;
   std::vector<ParticipantOptions::Await> awaited;

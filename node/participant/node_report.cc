@@ -168,6 +168,7 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
   if (result.epsilon)
     summary[result.epsilon_is_complete ? "epsilon" : "epsilon_estimate"] = *result.epsilon;
   if (!result.warning.empty()) summary["warning"] = result.warning;
+  if (!result.advice.empty()) summary["advice"] = result.advice;
   summary["switches"] = Json::array();
   for (const auto& s : result.switches)
     summary["switches"].push_back(

@@ -217,14 +217,9 @@ void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool
                    : result.status == RunStatus::failed ? 1
                                                         : 0;
   const std::string status(code == 1 ? kFailedTogether : to_string(result.status));
-  network_.finish({result.steps, code, status, result.reason}, abandon);
-  Instant signaled_at = transport_.now();
-  while (!network_.finished() &&
-         transport_.now() - std::max(signaled_at, network_.moved_at()) <= kLastWait) {
-    if (options_.signal() == 0) signaled_at = transport_.now();
-    network_.poll(milliseconds(50));
-    view.executor().advance();
-  }
+  send_done_and_wait(
+      network_, transport_, options_, {result.steps, code, status, result.reason}, abandon,
+      [this] { return options_.signal() != 0; }, [&view] { view.executor().advance(); });
   result.bytes_sent = network_.data_bytes();
   result.control_bytes_sent = network_.control_bytes();
 }

@@ -23,6 +23,7 @@ struct ParticipantReport {
   const SpectrumEstimate* estimate = nullptr;    // by gossip; null: none yet
   double gradient_age = 0;                       // mean in this view, in steps
   std::optional<TransferCounts> transfers = {};  // of pairwise gossip
+  std::string advice = {};                       // ParticipantResult::advice
 };
 
 struct ParticipantResult {
@@ -53,6 +54,8 @@ struct ParticipantResult {
   AlgorithmChoice algorithm;       // of the last view; empty before the first
   std::string warning;             // about a result
   std::string reason;              // of a failure
+  std::string advice;              // to a program that waits much
+  bool has_last_mean = false;      // a program has ended with finish
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended
   bool lost = false;               // the model is only the last one before a LostError or Growth
 };

@@ -71,6 +71,7 @@ std::string ProgramNode::stats() const {
   nlohmann::ordered_json json = progress_json(now.id, now.report);
   json["step"] = now.step;
   json["status"] = now.status;
+  if (!now.report.advice.empty()) json["advice"] = now.report.advice;
   if (!now.warning.empty()) json["warning"] = now.warning;
   return json.dump();
 }

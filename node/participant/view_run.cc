@@ -77,7 +77,6 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
       return next;
     });
   }
-  waiting_since_ = node.transport_.now();
   totals.result.views.push_back({node.membership_.view().members, first_step});
   node.options_.on_view_start(
       {node.membership_.view(), parameters_, first_step,
@@ -157,16 +156,11 @@ void Participant::ViewRun<Real>::report_progress(
   const Instant now = node_.transport_.now();
   CostShares gossip_steps = totals_.gossip_steps;
   gossip_steps += context_.gossip_steps();
-  ParticipantReport current{runner_.progress(),
-                            node_.elapsed(),
-                            data_bytes_,
-                            gossip_steps,
-                            control_bytes_,
-                            waiting_for_,
-                            seconds_between(waiting_since_, now),
-                            runner_.mismatches(),
-                            runner_.estimate(),
-                            executor_.gradient_use().mean_age()};
+  ParticipantReport current{runner_.progress(),  node_.elapsed(),
+                            data_bytes_,         gossip_steps,
+                            control_bytes_,      watch_.peer(),
+                            watch_.seconds(now), runner_.mismatches(),
+                            runner_.estimate(),  executor_.gradient_use().mean_age()};
   current.progress.step = node_.step_;
   report(current);
   reported_step_ = node_.step_;
@@ -193,10 +187,8 @@ bool Participant::ViewRun<Real>::may_have_ended(const DoneBody& done) {
 template <class Real>
 BeatBody Participant::ViewRun<Real>::status() {
   const Instant now = node_.transport_.now();
-  const Link* missing = executor_.waiting_for();
-  if (!missing || waiting_for_ != missing->peer()) waiting_since_ = now;
-  waiting_for_ = missing ? std::optional(missing->peer()) : std::nullopt;
-  return {node_.step_, waiting_for_, waiting_for_ ? seconds_between(waiting_since_, now) : 0,
+  watch_.wait_for(executor_.waiting_for(), now);
+  return {node_.step_, watch_.peer(), watch_.seconds(now),
           executor_.computing() ? seconds_between(totals_.last_step, now) : 0};
 }
 
@@ -226,17 +218,17 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
       data_bytes_ = node_.network_.data_bytes();
       control_bytes_ = node_.network_.control_bytes();
       if (executor_.advance()) {
-        waiting_for_.reset();
+        watch_.reset();
         continue;
       }
       node_.network_.set_status(status());
-      if (signal != 0) require_progress();
+      watch_.require_progress(node_.transport_.now());
       exclude_broken_member();
       if (const Link* missing = executor_.needs_frame_of())
         node_.membership_.expect_frame(missing->peer(), may_have_ended);
       node_.network_.poll(executor_.idle_time(milliseconds(100)));
       if (node_.membership_.changed(may_have_ended)) return false;
-      if (executor_.advance()) waiting_for_.reset();
+      if (executor_.advance()) watch_.reset();
     }
   } catch (const Leave&) {
     return false;
@@ -245,16 +237,6 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
   node_.step_ = runner_.progress().step;
   node_.membership_.expect_departure();
   return false;
-}
-
-// A node that was asked to end waits for its neighbors while vectors travel.
-template <class Real>
-void Participant::ViewRun<Real>::require_progress() {
-  const Instant now = node_.transport_.now();
-  if (signaled_at_ == Instant(0)) signaled_at_ = now;
-  if (waiting_for_ &&
-      now - std::max({signaled_at_, waiting_since_, node_.network_.moved_at()}) > kLastWait)
-    throw LostError("stopped by a signal while waiting for node " + std::to_string(*waiting_for_));
 }
 
 template <class Real>
@@ -267,9 +249,7 @@ void Participant::ViewRun<Real>::exclude_broken_member() {
     node_.network_.expel(*source, "it sends values that are not finite");
     throw Leave{};
   }
-  if (waiting_for_)
-    expel_if_stalled(node_.network_, *waiting_for_, waiting_since_, node_.transport_.now(),
-                     node_.options_.stall_limit_s);
+  watch_.expel_if_stalled(node_.transport_.now());
 }
 
 template <class Real>

@@ -36,7 +36,6 @@ class Participant::ViewRun {
   void report_progress(const std::function<void(const ParticipantReport&)>& report);
   bool finished();
   bool this_node_leaves() const;
-  void require_progress();
   void exclude_broken_member();
   std::span<const std::byte> model_bytes();
   void publish_pace();
@@ -52,8 +51,8 @@ class Participant::ViewRun {
   std::optional<Switching> switching_;  // only if all nodes are members
   Runner<Real> runner_;
   std::optional<RowPace> row_pace_;  // only if rows move by speed
-  std::optional<NodeId> waiting_for_;
-  Instant waiting_since_{0}, reported_at_{0}, signaled_at_{0};
+  NeighborWatch watch_{node_.options_, node_.network_};
+  Instant reported_at_{0};
   std::uint64_t reported_step_ = UINT64_MAX, control_bytes_ = 0;
   CostShares data_bytes_;
 };

@@ -1,24 +1,49 @@
 #pragma once
 
-#include <algorithm>
 #include <chrono>
+#include <functional>
+#include <optional>
 
-#include "node/cluster/network.h"
+#include "node/cluster/membership.h"
+
+// How long a node waits inside a view and at its end, whether it runs an algorithm or a program.
 
 namespace starling::participant {
 
-// How long a node that was asked to end waits for a neighbor.
-inline constexpr Instant kLastWait = std::chrono::seconds(10);
+// The neighbor whose frame a view waits for.
+//
+// Threads   with the lock of the driver.
+class NeighborWatch {
+ public:
+  NeighborWatch(const ParticipantOptions& options, Network& network)
+      : options_(options), network_(network) {}
 
-// Keeps a neighbor out that has sent no vector for local.stall_limit; 0: no limit. A neighbor that
-// says it waits itself gets twice the time, so the end of the chain goes first.
-inline void expel_if_stalled(Network& network, NodeId neighbor, Instant waiting_since, Instant now,
-                             double limit_s) {
-  if (limit_s == 0) return;
-  const auto [data_at, waits] = network.last_data_of(neighbor);
-  const std::chrono::duration<double> waited = now - std::max(waiting_since, data_at);
-  if (waited.count() > (waits ? 2 : 1) * limit_s)
-    network.expel(neighbor, "it has sent only heartbeats for local.stall_limit");
-}
+  void wait_for(const Link* missing, Instant now);  // null: for nobody
+  void reset() { peer_.reset(); }
+  const std::optional<NodeId>& peer() const { return peer_; }
+  double seconds(Instant now) const;  // 0 without a peer
+
+  // A node that was asked to end waits only while vectors travel. Errors: LostError.
+  void require_progress(Instant now);
+  // Keeps a neighbor out that has sent no vector for local.stall_limit. A neighbor that says it
+  // waits itself gets twice the time, so the end of the chain goes first.
+  void expel_if_stalled(Instant now) const;
+
+ private:
+  const ParticipantOptions& options_;
+  Network& network_;
+  std::optional<NodeId> peer_;
+  Instant since_{0};
+  std::optional<Instant> signaled_at_;
+};
+
+// Sends DONE, and waits until the neighbors have it.
+//
+// is_hurried  whether to give up after some seconds in which no vector has traveled
+// meanwhile   is called after each poll
+void send_done_and_wait(
+    Network& network, Transport& transport, const ParticipantOptions& options, const DoneBody& done,
+    bool abandon, const std::function<bool()>& is_hurried,
+    const std::function<void()>& meanwhile = [] {});
 
 }  // namespace starling::participant

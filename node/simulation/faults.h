@@ -72,6 +72,7 @@ struct FaultPlan {
   std::set<NodeId> firewalled, dial_only;
   double expected_s = 0;  // a guess of the duration of the run; 0: none
   std::vector<Fault> faults;
+  double deaths_per_s = 0;  // beside these; SimOutcome::deaths lists them afterwards
 
   // Whether the others may rightly declare a node dead. If not, the models equal those of lockstep.
   // An outage that stops all nodes at once does not count.

@@ -31,8 +31,8 @@ class GrowthJudge {
     }
   }
 
-  // With parcels, a node may be far ahead, and a view does not begin with the step of that one.
-  void judge_models(bool parcels) const {
+  // With steps of its own, a node may be far ahead, and a view does not begin with that step.
+  void judge_models(bool own_steps) const {
     std::uint64_t slowest = std::numeric_limits<std::uint64_t>::max();
     for (const SimEnding* before : smaller_)
       if (before->growth) slowest = std::min(slowest, before->growth->step);
@@ -43,7 +43,7 @@ class GrowthJudge {
         if (continues && after->views[0].model != before->model)
           report(*after, "did not keep its model");
         if (continues &&
-            after->views[0].step + after->configured < (parcels ? slowest : before->growth->step))
+            after->views[0].step + after->configured < (own_steps ? slowest : before->growth->step))
           report(*after, "went back to step " + std::to_string(after->views[0].step));
       }
   }
@@ -94,7 +94,7 @@ void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config
                   SimVerdict& verdict) {
   const GrowthJudge judge(outcome, *plan.first_of(Fault::Kind::join), verdict);
   judge.judge_order();
-  judge.judge_models(config.shared.synchrony.parcels());
+  judge.judge_models(config.shared.synchrony.parcels() || config.shared.synchrony.pairwise());
   FaultPlan others = plan;
   std::erase_if(others.faults, [](const Fault& fault) { return fault.kind == Fault::Kind::join; });
   if (!others.may_lose_nodes(config.local.grace))

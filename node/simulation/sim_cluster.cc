@@ -1,6 +1,7 @@
 #include "node/simulation/sim_cluster.h"
 
 #include <algorithm>
+#include <cmath>
 #include <cstdio>
 
 #include "node/participant/live_node.h"
@@ -10,6 +11,7 @@ namespace starling::simulation {
 namespace {
 
 constexpr std::uint64_t kMostEvents = 100'000'000;
+constexpr double kReturn_s = 1;     // of a node after FaultPlan::deaths_per_s
 constexpr double kReload_s = 0.01;  // a node that grows reads its data again
 
 // Node 0 of this purpose belongs to the connections (sim_network.h), so nodes begin at 1.
@@ -45,7 +47,8 @@ SimCluster::SimCluster(const Config& config, const Experiment& experiment,
       graph_requests_(experiment.nodes()),
       frame_counter_(experiment.nodes(), network_options(all_.config, 0, {}).limits.window),
       network_(events_, plan_.link, options.seed, experiment.nodes(), trace_, frame_counter_),
-      began_(events_.now()) {
+      began_(events_.now()),
+      death_draws_(options.seed, Purpose::simulation, 0, UINT32_MAX - 1) {
   for (NodeId i = 0; i < experiment.nodes(); ++i) disks_.push_back(std::make_shared<SimDisk>());
   for (const NodeId i : plan_.firewalled) network_.add_firewall(i);
   if (smaller_) smaller_->config = with_addresses(smaller_->config, smaller_->experiment->nodes());
@@ -97,8 +100,8 @@ void SimCluster::start(NodeId i) {
     participant.switch_request = [this, i] { return graph_requests_[i]; };
     participant.grown = grown;
     if (&stage != &all_) participant.admits = [this, i] { return admitting_.count(i); };
-    if (target_)
-      participant.on_step_start = [this, i](const StepStart& start) { watch_target(i, start); };
+    if (target_ || options_.on_step)
+      participant.on_step_start = [this, i](const StepStart& start) { watch_step(i, start); };
     options_.customize(i, starts_[i] - 1, participant);
   };
   options.on_report = [this, i](const ParticipantReport& now) { options_.on_report(i, now); };
@@ -110,14 +113,41 @@ void SimCluster::start(NodeId i) {
   if (nodes_[i]) graph_requests_[i].clear();
   if (nodes_[i]) earlier_.push_back(std::move(nodes_[i]));
   nodes_[i] = std::make_unique<SimNode>(std::move(options), stage.config, *stage.experiment,
-                                        *stage.objectives[i], events_, network_, frame_counter_);
+                                        stage.objectives[i], events_, network_, frame_counter_);
   trace_.record(events_.now(), "started", i, i);
   nodes_[i]->start();
 }
 
-void SimCluster::watch_target(NodeId i, const StepStart& start) {
-  const double now = std::chrono::duration<double>(events_.now() - began_).count();
-  if (!target_->enter(i, nodes_[i]->ending().views.back(), start, now)) return;
+double SimCluster::seconds() const {
+  return std::chrono::duration<double>(events_.now() - began_).count();
+}
+
+// A Poisson process. It spares the first start, which needs all nodes, and stops at the first end.
+void SimCluster::draw_death() {
+  const double gap_s = -std::log1p(-death_draws_.uniform()) / plan_.deaths_per_s;
+  events_.at(events_.now() + seconds_of(std::min(gap_s, Fault::kForever_s)), [this, gap_s] {
+    std::vector<NodeId> members;
+    bool has_begun = true;
+    for (const auto& node : nodes_) {
+      if (node && node->ended() && node->ending().code >= 0) return;
+      if (node && !node->ended() && !node->ending().views.empty()) members.push_back(node->id());
+      has_begun &= node && (node->ending().start > 0 || !node->ending().views.empty());
+    }
+    if (has_begun && members.size() > 1 && gap_s < Fault::kForever_s) {
+      Fault& death = deaths_.emplace_back();
+      death.kind = Fault::Kind::kill;
+      death.at_s = seconds();
+      death.node = members[death_draws_.below(members.size())];
+      death.restart_after_s = kReturn_s;
+      apply(death);
+    }
+    draw_death();
+  });
+}
+
+void SimCluster::watch_step(NodeId i, const StepStart& start) {
+  if (options_.on_step) options_.on_step(i, start, seconds());
+  if (!target_ || !target_->enter(i, nodes_[i]->ending().views.back(), start, seconds())) return;
   for (const auto& node : nodes_)
     if (node && !node->ended()) node->signal(SIGINT);
 }
@@ -128,6 +158,7 @@ SimOutcome SimCluster::run() {
     start_after(plan_.start_s[i] + (join && i >= join->node ? join->at_s : 0), i);
   for (const Fault& fault : plan_.faults)
     events_.at(began_ + seconds_of(fault.at_s), [this, &fault] { apply(fault); });
+  if (plan_.deaths_per_s > 0) draw_death();
   const Instant limit = began_ + seconds_of(options_.limit_s);
   SimOutcome outcome;
   while (!ended() && !events_.empty() && events_.now() < limit && outcome.events < kMostEvents) {
@@ -135,7 +166,7 @@ SimOutcome SimCluster::run() {
     ++outcome.events;
     if (options_.signal && *options_.signal) return {};
   }
-  outcome.virtual_s = std::chrono::duration<double>(events_.now() - began_).count();
+  outcome.virtual_s = seconds();
   if (!ended()) outcome.stuck = describe_stuck();
   for (const auto& node : nodes_) outcome.nodes.push_back(node ? node->ending() : SimEnding{});
   if (target_) {
@@ -148,12 +179,13 @@ SimOutcome SimCluster::run() {
   outcome.wire = frame_counter_.counts();
   outcome.after_outage = after_outage_;
   outcome.requested_s = requested_s_;
+  outcome.deaths = deaths_;
   return outcome;
 }
 
-void SimCluster::start_after(double seconds, NodeId i, bool outage) {
+void SimCluster::start_after(double delay_s, NodeId i, bool outage) {
   ++pending_starts_;
-  events_.at(events_.now() + seconds_of(seconds), [this, i, outage] {
+  events_.at(events_.now() + seconds_of(delay_s), [this, i, outage] {
     --pending_starts_;
     start(i);
     if (outage && pending_starts_ == 0) after_outage_ = disks_now();
@@ -163,6 +195,7 @@ void SimCluster::start_after(double seconds, NodeId i, bool outage) {
 void SimCluster::kill(NodeId i, bool silent, std::optional<double> restart_after_s, bool outage) {
   if (!nodes_[i] || nodes_[i]->ended()) return;
   nodes_[i]->kill(silent);
+  if (options_.on_kill) options_.on_kill(i);
   if (restart_after_s) start_after(*restart_after_s, i, outage);
 }
 
@@ -192,7 +225,7 @@ void SimCluster::request_graph(NodeId node) {
   static constexpr const char* kKinds[] = {"ring", "star", "complete", "path"};
   const MixingSettings& mixing = all_.config.shared.mixing;
   const std::string steps = mixing.steps > 0 ? std::to_string(mixing.steps) : "\"auto\"";
-  requested_s_.push_back(std::chrono::duration<double>(events_.now() - began_).count());
+  requested_s_.push_back(seconds());
   const std::size_t number = requested_s_.size();
   graph_requests_[node] = "[shared.topology]\nfrom_step = " + std::to_string(number) +
                           "\nkind = \"" + kKinds[number % std::size(kKinds)] +

@@ -22,6 +22,7 @@ struct SimOutcome {
   FrameCounter::Counts wire;
   std::vector<double> requested_s;  // each request for a graph; its from_step is its number, from 1
   std::string stuck;                // if some nodes never ended: what each of them was doing
+  std::vector<Fault> deaths;        // that FaultPlan::deaths_per_s has caused
   // The checkpoints on all disks when the last node was started after kill_all.
   struct Disks {
     std::optional<HeldSnapshot> common;  // the newest that all nodes have
@@ -34,7 +35,7 @@ struct SimOutcome {
 // Runs the production code of a whole cluster in one thread and in virtual time. The configuration,
 // the plan and the seed determine everything.
 //
-// Requires  objectives[i] belongs to node i.
+// Requires  objectives[i] belongs to node i. For programs, all are null.
 // Errors    of a node become its ending.
 class SimCluster {
  public:
@@ -51,6 +52,9 @@ class SimCluster {
     std::vector<double> rounding;  // of each node (ParticipantOptions), or empty
     bool watch_target = false;     // stop.relative_error is tested by RelativeTarget
     std::function<void(NodeId, const ParticipantReport&)> on_report = [](NodeId, auto&) {};
+    // A node starts a step at this time, or is killed. Null: nobody watches.
+    std::function<void(NodeId, const StepStart&, double now_s)> on_step;
+    std::function<void(NodeId)> on_kill;
     std::function<void(NodeId, std::uint32_t start, ParticipantOptions&)> customize = [](auto, auto,
                                                                                          auto&) {};
     const volatile std::sig_atomic_t* signal = nullptr;  // once set, run() returns an empty outcome
@@ -67,9 +71,11 @@ class SimCluster {
   void start(NodeId node);
   const Stage& stage_for_start(NodeId node);
   void admit_newcomers(const Fault& fault);
-  void watch_target(NodeId node, const StepStart& start);
+  void watch_step(NodeId node, const StepStart& start);
+  void draw_death();
+  double seconds() const;
   void apply(const Fault& fault);
-  void start_after(double seconds, NodeId node, bool outage = false);
+  void start_after(double delay_s, NodeId node, bool outage = false);
   void kill(NodeId node, bool silent, std::optional<double> restart_after_s, bool outage = false);
   void kill_all(const Fault& fault);
   void fill_disk(const Fault& fault);
@@ -97,6 +103,8 @@ class SimCluster {
   FrameCounter frame_counter_;
   SimNetwork network_;
   const Instant began_;
+  RandomStream death_draws_;
+  std::vector<Fault> deaths_;
   int pending_starts_ = 0;
 };
 

@@ -1,6 +1,8 @@
 #include "node/simulation/sim_node.h"
 
 #include "node/cli/error.h"
+#include "node/config/in_place.h"
+#include "node/embedding/pairwise_algorithm.h"
 #include "node/participant/live_node.h"
 
 namespace starling::simulation {
@@ -48,7 +50,7 @@ void SimDisk::node_starts(RandomStream draw, const SimDisk& other) {
 }
 
 SimNode::SimNode(Options options, const Config& config, const Experiment& experiment,
-                 Objective& objective, EventQueue& events, SimNetwork& network,
+                 Objective* objective, EventQueue& events, SimNetwork& network,
                  FrameCounter& frame_counter)
     : options_(std::move(options)),
       config_(config),
@@ -89,6 +91,7 @@ void SimNode::live() {
     options_.customize(network_setup, participant_setup);
     participant_setup.signal = [this] { return static_cast<int>(signal_); };
     participant_setup.on_view_start = [this](const ViewStart& view) { begins(view); };
+    participant_setup.on_waiting = [this] { in_view_ = false; };
     participant_setup.log = participant_setup.warn = [this](const std::string& text) {
       ending_.log += "at " + std::to_string(seconds_since_start()) + " " + text + "\n";
     };
@@ -111,14 +114,18 @@ void SimNode::live() {
                           RandomStream(options_.seed, Purpose::simulation, 1 + options_.self,
                                        0x10000 + options_.start)),
             relative_rows));
-    Participant participant(std::move(participant_setup), cluster_state, network, driver,
-                            transport_, pool_);
+    Participant participant(participant_setup, cluster_state, network, driver, transport_, pool_);
     try {
-      if (config_.shared.precision == Precision::float32)
+      if (mixes_in_place(config_.shared))
+        mix_in_place(
+            {participant_setup, cluster_state, network, driver, transport_, pool_, {}, {}});
+      else if (config_.shared.precision == Precision::float32)
         take_part<float>(participant);
       else
         take_part<double>(participant);
+      conclude();
     } catch (Growth& growth) {
+      ending_.model = growth.model;
       ending_.code = SimEnding::kGrown;
       ending_.growth = std::make_shared<const Growth>(std::move(growth));
     } catch (const std::exception& error) {
@@ -155,6 +162,7 @@ double SimNode::seconds_since_start() const {
 }
 
 void SimNode::begins(const ViewStart& view) {
+  in_view_ = true;
   frame_counter_.begins(options_.self, view.view.id);
   ending_.views.push_back({view.view.id,
                            view.view.members,
@@ -173,18 +181,9 @@ void SimNode::begins(const ViewStart& view) {
 template <class Real>
 void SimNode::take_part(Participant& participant) {
   const RunParameters parameters =
-      participant.join(config_.local.data.empty() ? &objective_ : nullptr);
+      participant.join(config_.local.data.empty() ? objective_ : nullptr);
   ending_.result = participant.run<Real>(
-      parameters,
-      [this](const ParticipantReport& now) {
-        if (now.progress.step != step_) moved_at_ = events_.now();
-        step_ = now.progress.step;
-        waiting_for_ = now.waiting_for;
-        ending_.views.back().until_s = seconds_since_start();
-        const std::uint64_t bytes = now.bytes_sent.algorithm + now.bytes_sent.monitor;
-        if (std::exchange(bytes_sent_, bytes) != bytes) ending_.sent_s = seconds_since_start();
-        options_.on_report(now);
-      },
+      parameters, [this](const ParticipantReport& now) { note(now); },
       [this](Context<Real>& context, const ParticipantResult&) {
         const auto& x = context.state("x");
         const auto bytes =
@@ -195,6 +194,34 @@ void SimNode::take_part(Participant& participant) {
             ending_.states[name].assign(value.data(), value.data() + value.size());
         ending_.mixes = std::move(context.recorder().records());
       });
+}
+
+void SimNode::mix_in_place(LiveCluster cluster) {
+  cluster.report = [this](const ParticipantReport& now) { note(now); };
+  cluster.save = [this](std::span<const std::byte> x, const ParticipantResult&, const auto&) {
+    ending_.model.assign(x.begin(), x.end());
+  };
+  if (objective_) {
+    Objective* const own = config_.local.data.empty() ? objective_ : nullptr;
+    ending_.result = run_pairwise_algorithm(cluster, config_, own);
+    return;
+  }
+  const RandomStream draw(options_.seed, Purpose::test, options_.self, options_.start);
+  ProbeProgram program(cluster, draw, ending_.probe);
+  ending_.result = run_inner_program(cluster, config_, program);
+}
+
+void SimNode::note(const ParticipantReport& now) {
+  if (now.progress.step != step_) moved_at_ = events_.now();
+  step_ = now.progress.step;
+  waiting_for_ = now.waiting_for;
+  if (in_view_) ending_.views.back().until_s = seconds_since_start();
+  const std::uint64_t bytes = now.bytes_sent.algorithm + now.bytes_sent.monitor;
+  if (std::exchange(bytes_sent_, bytes) != bytes) ending_.sent_s = seconds_since_start();
+  options_.on_report(now);
+}
+
+void SimNode::conclude() {
   for (auto& made : ending_.result.switches) made.at = options_.transport.clock.true_span(made.at);
   ending_.code = exit_code(exit_code_of_status(to_string(ending_.result.status)));
   ending_.reason = ending_.result.reason;

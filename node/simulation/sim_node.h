@@ -14,6 +14,7 @@
 #include "node/files/checkpoints.h"
 #include "node/participant/participant.h"
 #include "node/simulation/fiber.h"
+#include "node/simulation/probe_program.h"
 #include "node/simulation/speeds.h"
 #include "topology/random.h"
 
@@ -116,6 +117,7 @@ struct SimEnding {
   std::vector<SimView> views;                            // all that this node began
   std::shared_ptr<const Growth> growth;                  // with kGrown
   std::vector<std::uint64_t> rows;  // of the last view, if rows can move (adoption.h)
+  ProbeRecord probe;                // of a program
   double at_s = 0;
 };
 
@@ -134,7 +136,8 @@ class SimNode {
     std::function<void(const ParticipantReport&)> on_report = [](auto&) {};
     std::function<void()> on_growth = [] {};  // the node has ended with kGrown
   };
-  SimNode(Options options, const Config& config, const Experiment& experiment, Objective& objective,
+  // objective: null for a program, which is a ProbeProgram.
+  SimNode(Options options, const Config& config, const Experiment& experiment, Objective* objective,
           EventQueue& events, SimNetwork& network, FrameCounter& frame_counter);
 
   void start() { fiber_.resume(); }
@@ -159,11 +162,14 @@ class SimNode {
   double seconds_since_start() const;
   template <class Real>
   void take_part(Participant& participant);
+  void mix_in_place(LiveCluster cluster);
+  void note(const ParticipantReport& now);
+  void conclude();
 
   const Options options_;
   const Config& config_;
   const Experiment& experiment_;
-  Objective& objective_;
+  Objective* const objective_;
   EventQueue& events_;
   SimNetwork& network_;
   FrameCounter& frame_counter_;
@@ -172,7 +178,7 @@ class SimNode {
   SimTransport transport_;
   SimEnding ending_;
   std::shared_ptr<OwnRows> own_rows_;  // null: all nodes read the same data
-  bool silent_ = false;
+  bool silent_ = false, in_view_ = false;
   volatile std::sig_atomic_t signal_ = 0;
   std::uint64_t step_ = 0, bytes_sent_ = 0;
   std::optional<NodeId> waiting_for_;

@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "node/cli/error.h"
+#include "node/config/in_place.h"
 
 namespace starling::simulation {
 
@@ -93,7 +94,8 @@ bool left_behind(const SimEnding& end, const SimOutcome& outcome, const SimRefer
 // Then lockstep cannot repeat what the nodes compute.
 bool timing_decides(const Settings& settings) {
   const SynchronySettings& synchrony = settings.synchrony;
-  return synchrony.late_gradients() || synchrony.parcels() || synchrony.balances_rows();
+  return synchrony.late_gradients() || synchrony.parcels() || synchrony.balances_rows() ||
+         mixes_in_place(settings);
 }
 
 // No step size is known to be safe for every delay of the gradients in L-BFGS.
@@ -113,6 +115,7 @@ class Judge {
         node_left_(plan.contains(Fault::Kind::leave)),
         all_froze_(plan.contains(Fault::Kind::freeze_all)),
         timing_decides_(timing_decides(config.shared)),
+        in_place_(mixes_in_place(config.shared)),
         may_diverge_(may_diverge(config.shared)),
         enough_(can_continue(outcome, plan, reference, config.shared)) {}
 
@@ -187,7 +190,7 @@ class Judge {
   std::string violation_without_losses(const SimEnding& end, std::size_t i) const {
     if (end.start > 0 && outcome_.after_outage) {
       const SimOutcome::Disks& disks = *outcome_.after_outage;
-      if (disks.no_common && !plan_.contains(Fault::Kind::spoil))
+      if (disks.no_common && !in_place_ && !plan_.contains(Fault::Kind::spoil))
         return "checkpoints: every node has some, but there is no common one";
       const bool finished_without_it =
           std::any_of(outcome_.nodes.begin(), outcome_.nodes.end(), [&](const SimEnding& other) {
@@ -201,7 +204,7 @@ class Judge {
       if (finished_without_it && fewer && reference_.allows(end.code)) return {};
       const bool before_the_outage = std::ranges::any_of(
           outcome_.nodes, [&](const SimEnding& other) { return other.start > end.start; });
-      if (disks.common && !before_the_outage &&
+      if (disks.common && !before_the_outage && !in_place_ &&
           (end.views.empty() || !end.views[0].resumed || end.views[0].step != disks.common->step))
         return "checkpoints: not resumed at step " + std::to_string(disks.common->step) + ": " +
                describe(end);
@@ -221,7 +224,7 @@ class Judge {
   const FaultPlan& plan_;
   const SimReference& reference_;
   const double grace_s_;
-  const bool may_lose_, node_left_, all_froze_, timing_decides_, may_diverge_, enough_;
+  const bool may_lose_, node_left_, all_froze_, timing_decides_, in_place_, may_diverge_, enough_;
 };
 
 // needed: the nodes with lower ids take part from the start.
@@ -252,13 +255,18 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
     return verdict;
   }
   // A member that lies can shorten the wait for a missing node. No run waits for a new node.
+  // Nodes that mix in place report a view only when they have compared their models in it.
   const Fault* const join = plan.first_of(Fault::Kind::join);
-  if (!plan.contains(Fault::Kind::lie) && (!join || join->node == outcome.nodes.size()))
+  const bool may_hide_start =
+      mixes_in_place(config.shared) && plan.may_lose_nodes(config.local.grace);
+  if (!plan.contains(Fault::Kind::lie) && !may_hide_start &&
+      (!join || join->node == outcome.nodes.size()))
     judge_start(outcome, config.shared, verdict);
   judge_members(outcome, config.shared.membership, join ? join->node : outcome.nodes.size(),
                 verdict);
   judge_history(outcome, plan, config, verdict);
   judge_views(outcome, config.shared, reference, objectives_of, verdict);
+  if (mixes_in_place(config.shared)) judge_mixes(outcome, config, verdict);
   for (std::size_t i = 0; i < outcome.nodes.size(); ++i)
     if (std::string violation = judge.violation_of(outcome.nodes[i], i); !violation.empty())
       violations.push_back(std::move(violation));

@@ -68,6 +68,12 @@ struct SimVerdict {
 //                  target. This rule uses neither the weights of the run nor rows that have moved.
 //   sums           with parcels, no weight and no share of a gradient is lost or counted twice.
 //
+// Nodes that mix in place have this rule instead of `bits`, `checkpoints` and `rounds`:
+//
+//   mixes          members that finish have one model. Each result of a ProbeProgram is a linear
+//                  mix, with equal bits for an exact mean. The last mean has all changes; after
+//                  a new view, at least half of those of each node that has always been a member.
+//
 // If gradients or neighbors may be late, `bits` does not apply, and `rounds` follows the events.
 SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimReference& reference,
                  const Config& config, const ObjectivesOf& objectives_of);
@@ -88,7 +94,8 @@ void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config
 // The longest time from the last fault to the last view.
 double seconds_to_settle(const SimOutcome& outcome, const Config& config);
 
-// Parts of judge(), which add to a verdict (view_rules.cc, history_rules.cc).
+// Parts of judge(), which add to a verdict (view_rules.cc, history_rules.cc, mix_rules.cc).
+void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
 void judge_start(const SimOutcome& outcome, const Settings& settings, SimVerdict& verdict);
 void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                    SimVerdict& verdict);

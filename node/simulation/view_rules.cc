@@ -9,15 +9,16 @@
 #include "consensus/execution/events.h"
 #include "consensus/execution/lockstep.h"
 #include "node/cli/error.h"
+#include "node/config/in_place.h"
 #include "node/simulation/verdict.h"
 
 namespace starling::simulation {
 namespace {
 
-// All numbers on which the members of a view agree.
-std::vector<double> numbers_of(const SimView& view) {
+// All numbers on which the members of a view agree. In place, gossip leaves each its own step.
+std::vector<double> numbers_of(const SimView& view, bool in_place) {
   const RunParameters& a = *view.parameters;
-  std::vector<double> all{static_cast<double>(view.step),
+  std::vector<double> all{in_place ? 0 : static_cast<double>(view.step),
                           static_cast<double>(view.resumed.has_value()),
                           a.spectrum.gap_2,
                           a.spectrum.lambda_n,
@@ -225,13 +226,14 @@ void judge_views(const SimOutcome& outcome, const Settings& settings, const SimR
   std::map<std::uint64_t, BegunByMembers> views;
   std::map<std::uint64_t, std::vector<const SimEnding*>> last;
   const std::size_t violations = verdict.violations.size();
+  const bool in_place = mixes_in_place(settings);
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
       for (const SimView& view : end.views) {
         BegunByMembers& begun = views[view.id];
         if (!begun.first) {
           begun.first = &view;
-          begun.numbers = numbers_of(view);
+          begun.numbers = numbers_of(view, in_place);
           begun.start = end.start;
         }
         const bool twice = !begun.by_node.emplace(end.node, &view).second;
@@ -239,7 +241,7 @@ void judge_views(const SimOutcome& outcome, const Settings& settings, const SimR
         if (begun.reused_id) continue;
         if (twice)
           verdict.violations.push_back("agreement: " + describe(end, view.id) + " began twice");
-        if (begun.numbers != numbers_of(view))
+        if (begun.numbers != numbers_of(view, in_place))
           verdict.violations.push_back("agreement: " + describe(end, view.id) +
                                        " has other members or parameters");
       }
@@ -253,7 +255,7 @@ void judge_views(const SimOutcome& outcome, const Settings& settings, const SimR
           std::ranges::find_first_of(one.first->members, other.first->members) ==
               one.first->members.end())
         verdict.violations.push_back("parts: two parts of the cluster ran on their own");
-  if (verdict.violations.size() > violations) return;
+  if (verdict.violations.size() > violations || in_place) return;
   for (const auto& [id, ended] : last) {
     const BegunByMembers& begun = views[id];
     if (begun.reused_id || begun.by_node.size() < begun.first->members.size()) continue;

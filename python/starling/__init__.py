@@ -11,9 +11,11 @@ import array
 import atexit
 import ctypes
 import json
+import logging
 import numbers
 import os
 import sys
+import time
 import weakref
 from typing import Any, Mapping, NamedTuple, Optional, Union
 
@@ -24,6 +26,7 @@ __all__ = ["Ended", "Lost", "Minimum", "Mixing", "Node", "Refused", "minimize", 
 __version__ = library.starling_version().decode()
 
 _PAUSE = 200  # milliseconds in C before Python can handle Ctrl-C
+_ADVICE_EVERY = 2.0  # seconds between two looks for the advice of a node
 
 
 class Ended(Exception):
@@ -81,6 +84,7 @@ class Node:
 
     _leaves_at_exit = False
     _state = None
+    _advice_due = 0.0
 
     def __init__(self, config, x, *, id=None, meet=None, out=None, set={}, start="equal",
                  state=None):
@@ -263,7 +267,7 @@ class Node:
         return library.starling_step(self._node) if self._free.alive else self._last[3]
 
     def stats(self):
-        """The latest figures: the keys of metrics.jsonl, and `status`."""
+        """The latest figures: the keys of metrics.jsonl, `status`, and perhaps `advice`."""
         if not self._free.alive:
             return self._last[4]
         text = ctypes.create_string_buffer(4096)
@@ -295,6 +299,15 @@ class Node:
             status = library.starling_wait(self._node, vector.address, _PAUSE)
         self._in_flight = None
         self._check(status)
+        if time.monotonic() >= self._advice_due:
+            self._pass_on_advice()
+
+    def _pass_on_advice(self) -> None:
+        """A node gives at most one advice. As a warning, it could end a program with -W error."""
+        advice = self.stats().get("advice")
+        self._advice_due = float("inf") if advice else time.monotonic() + _ADVICE_EVERY
+        if advice:
+            logging.getLogger("starling").warning("starling: %s", advice)
 
 
 _open_nodes = weakref.WeakSet()

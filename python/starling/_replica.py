@@ -26,7 +26,9 @@ class Abilities:
     """What the settings of a node allow. Reads the result of starling.settings()."""
 
     def __init__(self, keys: Mapping[str, Any]) -> None:
-        self.means = bool(keys["in_place"])
+        self.in_place = bool(keys["in_place"])
+        # Exact means of tensors would let any member past a robust rule.
+        self.means = self.in_place and keys["shared.mixing.aggregator"] == "none"
         self.outer = keys["shared.outer.kind"] != "none"
         self.plain = not self.outer and keys["shared.compression.codec"] == "none"
         self.waits = keys["shared.synchrony.mode"] == "bsp"

@@ -87,11 +87,14 @@ class ModelNode(_Attached, Node):
         if self._can.carries_all:
             self._slots = slots_of(models, caches=True)
         if not self._can.means:
-            for name, given in (("slow_links" if slow_links else "fragments", fragments != 1),
-                                ("weight", weight != 1), ("start", start != "equal"),
+            if fragments != 1:
+                self._require_in_place("slow_links" if slow_links else "fragments")
+            for name, given in (("weight", weight != 1), ("start", start != "equal"),
                                 ("stateful", stateful)):
                 if given:
-                    self._require_means(name)
+                    self._require_in_place(name)
+                    raise Refused(f"{name} does not work with shared.mixing.aggregator: no rule "
+                                  "can check it")
         carried, dtype = self._can.carried(self._slots)
         if not any(slot.is_parameter for slot in carried):
             raise Refused("the model has no parameters that require a gradient")
@@ -118,8 +121,8 @@ class ModelNode(_Attached, Node):
         self._replica.training.hook(self.after_step)
         _open_nodes[self._place.address] = self
 
-    def _require_means(self, name: str) -> None:
-        if not self._can.means:
+    def _require_in_place(self, name: str) -> None:
+        if not self._can.in_place:
             raise Refused(f"{name} needs the default way of mixing, but these settings run an "
                           "algorithm inside the node; see docs/pytorch.md")
 
@@ -202,7 +205,7 @@ class ModelNode(_Attached, Node):
                 tensor or array, which is changed in place and returned
         Errors  Ended, Lost, Refused
         """
-        self._require_means("mean()")
+        self._require_in_place("mean()")
         if not 0 <= channel < _ARRIVAL - _METRICS:
             raise Refused(f"channel = {channel}: expected 0 to {_ARRIVAL - _METRICS - 1}")
         self._in_metric = True

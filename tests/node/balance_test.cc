@@ -42,7 +42,7 @@ Json run(const std::vector<std::string>& set) {
   options.configure = [=](NodeId) { return config_of(set); };
   options.nodes = {8, 8};
   options.recipe = find_fault_recipe("none");
-  options.slow = {"3:10"};
+  options.conditions.slow = {"3:10"};
   const Json summary = run_seed(options, std::nullopt);
   EXPECT_EQ(summary["status"], "converged");
   EXPECT_FALSE(summary.contains("violations")) << summary["violations"];
@@ -64,7 +64,7 @@ TEST(Balance, LeavesTheRowsWhereTheyAreIfAllNodesAreFast) {
   options.configure = [](NodeId) { return config_of({"shared.synchrony.balance=speed"}); };
   options.nodes = {8, 8};
   options.recipe = find_fault_recipe("none");
-  options.speeds = "uniform";
+  options.conditions.speeds = "uniform";
   const Json summary = run_seed(options, std::nullopt);
   EXPECT_EQ(summary["views"].size(), 1u) << summary["views"];
 }

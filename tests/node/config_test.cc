@@ -441,7 +441,7 @@ TEST(PairwiseMode, TakesAWellConnectedGraphAndNamesWhatItCannotDo) {
        {std::tuple("program", "shared.compression.codec=bfloat16", "shared.compression.codec"),
         {"program", "shared.mixing.steps=3", "shared.mixing.steps"},
         {"program", "shared.topology.kind=directed_ring", "shared.topology.kind"},
-        {"", "shared.objective.kind=reference_quadratic", "shared.synchrony.mode"}}) {
+        {"function", "shared.seed=2", "shared.synchrony.mode"}}) {
     try {
       load(program, more);
       ADD_FAILURE() << more;

@@ -27,7 +27,7 @@ Json on_a_network(const std::vector<std::string>& set, SeedsOptions options) {
   };
   options.nodes = {8, 8};
   options.recipe = find_fault_recipe("none");
-  options.speeds = "constant";
+  options.conditions.speeds = "constant";
   const Json summary = run_seed(options, std::nullopt);
   EXPECT_FALSE(summary.contains("violations")) << summary["violations"];
   EXPECT_GT(summary["accuracy"]["train"], 0.78);
@@ -52,7 +52,7 @@ TEST(EveryMethod, ContinuesAfterADeathAndAReturn) {
 
 TEST(LateGradients, AlsoHelpWithACodecWithNoiseAndWithARobustRule) {
   SeedsOptions options;
-  options.slow = {"3:10"};
+  options.conditions.slow = {"3:10"};
   for (std::vector<std::string> set : std::initializer_list<std::vector<std::string>>{
            {"shared.compression.codec=dither", "shared.algorithm.kind=exact_diffusion"},
            {"shared.privacy.noise=1", "shared.algorithm.batch=8", "shared.algorithm.step_size=0.1",

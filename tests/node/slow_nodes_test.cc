@@ -57,8 +57,8 @@ Json run(const char* toml, const std::string& mode, const std::string& target,
   };
   options.nodes = {8, 8};
   options.recipe = find_fault_recipe("none");
-  options.speeds = speeds;
-  if (speeds == std::string("constant")) options.slow = {slow};
+  options.conditions.speeds = speeds;
+  if (speeds == std::string("constant")) options.conditions.slow = {slow};
   const Json summary = run_seed(options, std::nullopt);
   EXPECT_EQ(summary["status"], "converged") << mode << " " << target;
   EXPECT_FALSE(summary.contains("violations")) << summary["violations"];

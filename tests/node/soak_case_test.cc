@@ -16,7 +16,8 @@ TEST(SoakCases, HaveEveryFeature) {
   for (const char* feature :
        {"'growth'", "local.data=", "privacy.noise=", "min_nodes=", "on_death=adopt", "mode=async",
         "checkpoint_every=", "balance=", "aggregator=", "codec=", "kind=newton", "intercept=true",
-        "relative_error=", "objective.scale=", "objective.upper=", "topology.weights="})
+        "relative_error=", "objective.scale=", "objective.upper=", "topology.weights=",
+        "--programs", "mode=pairwise"})
     EXPECT_NE(commands.find(feature), std::string::npos) << feature;
 }
 

@@ -67,6 +67,26 @@ class Gossip(Job):
                 self.assert_one_model(states)
                 self.assert_close(states[0], {"weight": torch.full((1, 4), 50 / 4)}, 1e-3)
 
+    def test_a_robust_rule_also_protects_the_buffers_and_the_end(self):
+        keys = {"shared.mixing.aggregator": "coordinate_median", "shared.topology.kind": "complete"}
+
+        def work(me):
+            model = torch.nn.BatchNorm1d(2)
+            optimizer = sgd(model)
+            node = attach(me, 3, model, optimizer, keys, every=2, fragments=2)
+            for _ in range(8):
+                if me == 0:
+                    model.running_mean.fill_(1e6)
+                    model.weight.data.fill_(1e6)
+                optimizer.step()
+            metric = node.mean(me)
+            node.close()
+            return metric, values(model)
+
+        for metric, state in self.run_all(3, work)[1:]:
+            self.assertEqual(metric, 1)
+            self.assert_close(state, values(torch.nn.BatchNorm1d(2)), 0)
+
     def test_a_process_dies_and_returns(self):
         def work(me, keys, dies):
             model = network()

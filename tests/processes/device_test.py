@@ -113,6 +113,22 @@ class Device(unittest.TestCase):
                 for mine, theirs in zip(device, cpu):
                     self.assertAlmostEqual(mine, theirs, delta=1e-12)
 
+    def test_pairwise_gossip_takes_its_local_steps_on_the_device(self):
+        self.add_fake_module(self.bin.parent / "lib")
+        keys = {"shared.synchrony.mode": "pairwise", "shared.algorithm.kind": "dgd_atc",
+                "shared.algorithm.local_steps": 5, "shared.algorithm.batch": 16}
+        found = []
+        # Virtual time repeats the transfers. There the five steps of a device take one gradient.
+        for device, gradient in (("cuda", "50ms"), ("cpu", "10ms")):
+            config = PatientCluster(self, self.config(**keys, **{"local.device": device}))
+            done = run(self.bin / "starling-sim", "--config", config.config_file, "--out",
+                       config.out, "--compute-time", gradient)
+            self.assertEqual(done.returncode, 0, done.stderr)
+            found.append(config.models()[0])
+        self.assertNotEqual(*found, "the device must have rounded differently")
+        for mine, theirs in zip(*found):
+            self.assertAlmostEqual(mine, theirs, delta=1e-12)
+
     def version(self) -> str:
         return run(self.bin / "starling-node", "--version").stdout
 

@@ -198,4 +198,47 @@ def checkpoints():
             tell(refusal=str(error))
 
 
+def robust():
+    """Program 0 lies, and program 3 makes fewer mixes."""
+    for kind in (np.float64, np.float16):
+        x = np.zeros(6, kind)
+        with node_of(x, kind.__name__) as node:
+            x[:] = 1000 if ME == 0 else ME
+            node.mix(x)
+            first = x.tolist()
+            for _ in range(3 if ME == 3 else 7):
+                node.mix(x[2:], begin=2)
+            weight, metric = refusal(lambda: node.mix(x, weight=2)), node.mean(ME)
+            x[:] = 1000 if ME == 0 else ME
+            node.finish(x)
+            tell(first=first, last=x.tolist(), weight=weight, metric=metric)
+
+
+def coded_checkpoints():
+    """One job makes 40 mixes at once, and another one in two starts."""
+    for name, last in (("whole", 40), ("halves", 20), ("halves", 40)):
+        x = np.zeros(500)
+        with node_of(x, name) as node:
+            first = node.step
+            while node.step < last:
+                x -= 0.05 * (ME + 1) * (x - values_of(ME, 500))
+                node.mix(x)
+            node.mean(0)
+        tell(first=first, x=x.tolist())
+
+
+def advice():
+    """Program 3 is slow until all others have been told."""
+    x = np.zeros(4)
+    with node_of(x) as node:
+        while x[0] < 0.7:
+            time.sleep(0.2 if ME == 3 else 0.01)
+            x[0] = "advice" in node.stats()
+            node.mix(x)
+        for _ in range(15):
+            time.sleep(0.2)
+            node.mix(x)
+        tell(advice=node.stats().get("advice"))
+
+
 globals()[PROGRAM]()

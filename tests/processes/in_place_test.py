@@ -185,6 +185,34 @@ class InPlace(unittest.TestCase):
             self.assertAlmostEqual(again["start"], 20, delta=19 if keys is PAIRWISE else 0)
             self.assertRegex(other["refusal"], "checkpoints/step-.*other values of x")
 
+    def test_checkpoints_keep_the_outer_momentum_and_the_error_of_a_codec(self):
+        for keys, error in (({"shared.outer.kind": "nesterov"}, 0), (
+                {"shared.outer.kind": "adam", "shared.compression.codec": "bfloat16"}, 0),
+                ({"shared.compression.codec": "sparse"}, 0.05)):
+            run = self.programs("coded_checkpoints", **keys,
+                                **{"shared.membership.checkpoint_every": 10})
+            run.start().finish()
+            whole, _, resumed = run.told(1)
+            self.assertEqual((whole["first"], resumed["first"]), (0, 20))
+            differences = [abs(a - b) for a, b in zip(whole["x"], resumed["x"])]
+            self.assertLessEqual(sum(differences) / 500, error, keys)
+
+    def test_all_calls_work_with_a_robust_rule_and_none_lets_a_lie_into_a_model(self):
+        run = self.programs("robust", **{"shared.mixing.aggregator": "coordinate_median",
+                                         "shared.topology.kind": "complete"})
+        run.start().finish()
+        for i in (1, 2, 3):
+            for told in run.told(i):
+                self.assertEqual((told["first"], told["metric"]), ([2.5] * 6, 1.5))
+                self.assertEqual(told["last"], [i] * 6)
+                self.assertIn("no rule can check it", told["weight"])
+
+    def test_programs_that_wait_for_a_slow_one_are_told_once_what_to_set(self):
+        run = self.programs("advice").start()
+        for i, told in enumerate(run.finish()[:3]):
+            self.assertRegex(told["advice"], r"% of its time for node 3, .*mode = .pairwise")
+            self.assertEqual(run.nodes[i].errors(), f"starling: {told['advice']}\n")
+
 
 if __name__ == "__main__":
     unittest.main()

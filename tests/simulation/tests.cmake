@@ -73,6 +73,17 @@ set(async --set shared.synchrony.mode=async --set shared.algorithm.kind=push_dig
   --set shared.membership.checkpoint_every=0
   --set shared.objective.kappa=2 --set shared.stop.gradient_norm=1e-2)
 simulation_seeds(parcels mixed 1..100 SET ${async})
+set(pairwise --set shared.synchrony.mode=pairwise --set shared.algorithm.kind=dgd_atc
+  --set shared.mixing.steps=1 --set shared.mixing.acceleration=auto
+  --set shared.stop.check_every=auto --set shared.stop.gradient_norm=0 --set shared.stop.steps=200)
+foreach(faults mixed outages growth)
+  simulation_seeds(pairwise_${faults} ${faults} 1..60 NODES 5..8 SET ${pairwise})
+endforeach()
+simulation_seeds(programs mixed 1..150 CONFIG programs SET --programs)
+simulation_seeds(programs_in_step mixed 1..150 CONFIG programs
+  SET --programs --set shared.topology.kind=base_graph --set shared.mixing.steps=1)
+simulation_seeds(programs_pairwise mixed 1..150 CONFIG programs
+  SET --programs --set shared.synchrony.mode=pairwise)
 simulation_seeds(quick_restart ${simulation}/quick_restart.faults 1..40)
 simulation_seeds(old_request ${simulation}/old_request.faults 1..40 NODES 4..4)
 simulation_seeds(done_and_dead ${simulation}/done_and_dead.faults 1..40 NODES 4..7)
@@ -119,9 +130,7 @@ foreach(module algorithms execution cluster participant files experiment embeddi
   set_target_properties(starling_${module}_with_bugs PROPERTIES UNITY_BUILD_BATCH_SIZE 30)
   starling_compile(starling_${module}_with_bugs SMALL)
   target_link_libraries(starling_${module}_with_bugs PRIVATE ${libraries})
-  if(NOT module STREQUAL "embedding")
-    target_link_libraries(starling-sim-with-bugs PRIVATE starling_${module}_with_bugs)
-  endif()
+  target_link_libraries(starling-sim-with-bugs PRIVATE starling_${module}_with_bugs)
 endforeach()
 target_link_libraries(starling-sim-with-bugs PRIVATE starling::network_tool)
 target_link_options(starling-sim-with-bugs PRIVATE -Wl,--allow-multiple-definition)
@@ -183,7 +192,13 @@ simulation_bug(torn_checkpoint_accepted outages 3..10 220..700)
 simulation_bug(first_part_sent_again crashes)
 simulation_bug(old_request_repeated ${simulation}/old_request.faults 4..4 1..40)
 
-# The simulator runs no programs, so their tests look for the bugs of pairwise gossip.
+add_test(NAME simulation.programs_find_reply_lost
+  COMMAND starling-sim-with-bugs --config ${simulation}/programs.toml --executor network --programs
+          --faults delays --seeds 1..20 --first-failure --set shared.synchrony.mode=pairwise)
+set_tests_properties(simulation.programs_find_reply_lost PROPERTIES LABELS simulation
+  ENVIRONMENT STARLING_BUG=reply_lost PASS_REGULAR_EXPRESSION "mixes: node")
+
+# The tests of pairwise gossip must find its bugs, too.
 add_executable(program_tests_with_bugs $<TARGET_OBJECTS:program_tests>)
 target_link_libraries(program_tests_with_bugs PRIVATE starling_embedding_with_bugs
   starling::simulation GTest::gtest_main)

@@ -233,8 +233,8 @@ SeedsOptions one_seed(const Config& config, const std::vector<std::string>& slow
   options.configure = [config](NodeId) { return config; };
   options.nodes = {config.shared.topology.nodes, config.shared.topology.nodes};
   options.recipe = find_fault_recipe("none");
-  options.speeds = "constant";
-  options.slow = slow;
+  options.conditions.speeds = "constant";
+  options.conditions.slow = slow;
   return options;
 }
 
@@ -335,7 +335,7 @@ TEST(VirtualTime, RefusesUnknownSpeedsNodesAndForms) {
   for (const char* slow : {"6:10", "0-6:2", "3", "3:", "a:2", "3:-1", "3=10"})
     EXPECT_THROW(run_seed(one_seed(config, {slow}), std::nullopt), ConfigError) << slow;
   SeedsOptions options = one_seed(config, {});
-  options.speeds = "fast";
+  options.conditions.speeds = "fast";
   EXPECT_THROW(run_seed(options, std::nullopt), ConfigError);
 }
 

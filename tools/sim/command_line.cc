@@ -8,11 +8,12 @@ namespace starling::tools {
 
 Config configuration(const Arguments& arguments, std::optional<std::uint64_t> nodes) {
   const auto file = arguments.value("config");
-  if (!file && !arguments.has("set"))
+  if (!file && !arguments.has("set") && !arguments.has("programs"))
     throw ConfigError("--config is missing; example: --config configs/quickstart.toml");
   ConfigSources sources;
   if (file) sources.file = *file;
   sources.set = arguments.values("set");
+  if (arguments.has("programs")) sources.program = "program";
   sources.environment = environment_of_process();
   if (!nodes) nodes = arguments.integer("nodes", 1, 10'000'000);
   if (nodes) sources.set.push_back("shared.topology.nodes=" + std::to_string(*nodes));

@@ -2,13 +2,14 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 
 #include "node/cli/cli.h"
 #include "node/cli/error.h"
 #include "node/experiment/cpu_affinity.h"
-#include "node/simulation/faults.h"
 #include "tools/sim/command_line.h"
+#include "tools/sim/conditions.h"
 #include "tools/sim/simulate.h"
 
 namespace starling::tools {
@@ -31,18 +32,17 @@ CliProgram describe() {
       {"seed", "S", "seed of the run (shared.seed)"},
       {"out", "FOLDER", "write a run folder"},
       {"json", "", "print JSON"},
-      {"curve", "", "lockstep: add objective and costs during the run to the JSON"},
+      {"curve", "", "add objective and costs during the run to the JSON"},
       {"executor", "NAME", "lockstep (default), or network: the code of real nodes"},
       {"faults", "PRESET|FILE", std::string(kFaultPresets) + "; or a file"},
       {"seeds", "A..B", "network: one run with random faults per seed (default: 1..1)"},
       {"soak", "MINUTES", "run random configurations and faults; shrink those that fail"},
       {"first-failure", "", "network: stop after the first violation"},
       {"trace", "FILE", "network: write the events of the last seed, for chrome://tracing"},
-      {"speeds", "KIND", "network: how long gradients take: " + std::string(Speeds::kKinds)},
-      {"slow", "NODE:FACTOR", "network: its gradients take FACTOR times as long; links: I-J:FACTOR",
-       true},
+      {"programs", "", "network: the nodes are programs that check the results of their mixes"},
   };
   program.options.insert(program.options.end(), std::begin(options), std::end(options));
+  std::ranges::copy(Conditions::options(), std::back_inserter(program.options));
   program.footer =
       "example: starling-sim --config configs/quickstart.toml --executor network --faults mixed\n"
       "The language of faults: docs/failures.md";
@@ -51,23 +51,27 @@ CliProgram describe() {
 
 int run(const Arguments& arguments) {
   if (arguments.has("soak")) return run_network(arguments);
-  const std::string executor = arguments.value("executor").value_or("lockstep");
-  if (executor != "lockstep" && executor != "network")
-    throw ConfigError("--executor = \"" + executor + "\": allowed are lockstep, network");
-  if (executor == "lockstep")
-    for (const char* name : {"faults", "seeds", "speeds", "slow", "trace", "first-failure"})
-      if (arguments.has(name))
-        throw ConfigError("--" + std::string(name) + ": only with --executor network");
-  if (executor == "network" && arguments.has("curve"))
-    throw ConfigError("--curve: only with --executor lockstep");
-  if (executor == "network" && !arguments.has("print-config") && !arguments.has("keys") &&
-      !arguments.has("check")) {
+  const bool runs =
+      !arguments.has("print-config") && !arguments.has("keys") && !arguments.has("check");
+  const std::optional<std::string> given = arguments.value("executor");
+  if (given && given != "lockstep" && given != "network")
+    throw ConfigError("--executor = \"" + *given + "\": allowed are lockstep, network");
+  if (given != "network") {
+    const bool is_pairwise = runs && configuration(arguments).shared.synchrony.pairwise();
+    if (is_pairwise && given)
+      throw ConfigError("--executor lockstep: pairwise gossip depends on time; use network");
+    if (is_pairwise) return run_network(arguments);
+    std::vector<std::string> names{"faults", "seeds", "trace", "first-failure", "programs"};
+    for (const CliOption& option : Conditions::options()) names.emplace_back(option.name);
+    for (const std::string& name : names)
+      if (arguments.has(name)) throw ConfigError("--" + name + ": only with --executor network");
+  } else if (runs) {
     return run_network(arguments);
   }
   if (print_asked(arguments, [&] { return configuration(arguments); })) return 0;
   const Config config = configuration(arguments);
   if (arguments.has("check")) {
-    make_cluster(config);
+    arguments.has("programs") ? cluster_of_programs(config) : make_cluster(config);
     std::puts("the configuration is valid");
     return 0;
   }

@@ -30,9 +30,9 @@ std::pair<std::uint64_t, std::uint64_t> range(const std::string& option, const s
 
 // This command line without --seeds, --trace, --out and --json, quoted for a shell.
 std::string replay_command(const Arguments& arguments) {
-  std::string command = "starling-sim";
-  for (const char* name :
-       {"config", "executor", "faults", "speeds", "slow", "nodes", "seed", "set"})
+  std::string command = arguments.has("programs") ? "starling-sim --programs" : "starling-sim";
+  for (const char* name : {"config", "executor", "faults", "speeds", "slow", "compute-time",
+                           "latency", "bandwidth", "deaths", "nodes", "seed", "set"})
     for (const std::string& value : arguments.values(name)) {
       const bool plain = value.find_first_not_of(
                              "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUV"
@@ -63,7 +63,8 @@ int run_network(const Arguments& arguments) {
   options.signal = catch_signals();
   if (const auto minutes = arguments.integer("soak", 1, 1'000'000)) {
     for (const char* name :
-         {"config", "set", "faults", "nodes", "seed", "speeds", "slow", "out", "trace"})
+         {"config", "set", "faults", "nodes", "seed", "speeds", "slow", "compute-time", "latency",
+          "bandwidth", "deaths", "programs", "curve", "out", "trace"})
       if (arguments.has(name))
         throw ConfigError("--" + std::string(name) +
                           ": --soak draws its own runs; remove one of the two");
@@ -88,13 +89,19 @@ int run_network(const Arguments& arguments) {
   else
     options.nodes.first = options.nodes.second = configuration(arguments).shared.topology.nodes;
   options.trace = arguments.value("trace");
-  options.speeds = arguments.value("speeds");
-  options.slow = arguments.values("slow");
+  options.conditions = Conditions::read(arguments);
+  options.curve = arguments.has("curve");
   options.replay = replay_command(arguments);
   const bool one = options.first == options.last;
-  if (arguments.has("out") && !one) throw ConfigError("--out: only with one seed");
-  return one && (options.json || arguments.has("out")) ? run_one(arguments, options)
-                                                       : run_seeds(options);
+  const bool programs = arguments.has("programs");
+  for (const char* name : {"out", "curve"})
+    if (arguments.has(name) && (!one || programs))
+      throw ConfigError("--" + std::string(name) +
+                        (programs ? ": programs have no objective" : ": only with one seed"));
+  // Without --executor, the user expects a summary, as of lockstep.
+  const bool summarizes =
+      options.json || options.curve || arguments.has("out") || !arguments.has("executor");
+  return one && summarizes && !programs ? run_one(arguments, options) : run_seeds(options);
 }
 
 }  // namespace starling::tools

@@ -72,24 +72,67 @@ CostShares sent_bytes(const NodeCosts& costs) {
           costs.frame_bytes.monitor + costs.frames.monitor * kHeaderBytes};
 }
 
-template <class Real>
-Curve<Real>::Curve(Cluster& cluster, Lockstep<Real>& executor)
-    : cluster_(cluster), executor_(executor), test_(test_set(cluster)) {
+ModelQuality::ModelQuality(Cluster& cluster) : cluster_(cluster), test_(test_set(cluster)) {
   for (NodeId i = 0; i < cluster.nodes(); ++i)
     if (!cluster.config.shared.attack.by(i)) honest_.push_back(i);
 }
+
+template <class Real>
+double ModelQuality::objective_at(const std::vector<Real>& x) {
+  double value = 0, mass = 0;
+  for (const NodeId i : honest_) {
+    value += cluster_.share(i) * cluster_.objective(i).gradient<Real>(x.data(), nullptr);
+    mass += cluster_.share(i);
+  }
+  return honest_.size() == cluster_.nodes() ? value : value / mass;
+}
+
+template <class Real>
+void ModelQuality::add_figures(Json& point, const Values& sum, double mass) {
+  std::vector<Real> x;
+  for (const double value : sum) x.push_back(static_cast<Real>(value / mass));
+  point["objective"] = objective_at(x);
+  if (test_)
+    point["accuracy"] =
+        static_cast<double>(cluster_.objective(0).correct<Real>(x.data(), test_->view())) /
+        static_cast<double>(test_->rows());
+}
+
+template <class Real>
+Json ModelQuality::as_curve(const std::vector<Json>& points) {
+  Json curve = Json::object();
+  for (const Json& point : points)
+    for (const auto& [key, value] : point.items()) curve[key].push_back(value);
+  curve["optimum"] = nullptr;
+  if (cluster_.objective(0).has_optimum()) {
+    const Values optimum = cluster_.objective(0).optimum();
+    curve["optimum"] = objective_at(std::vector<Real>(optimum.begin(), optimum.end()));
+  }
+  return curve;
+}
+
+template void ModelQuality::add_figures<float>(Json&, const Values&, double);
+template void ModelQuality::add_figures<double>(Json&, const Values&, double);
+template Json ModelQuality::as_curve<float>(const std::vector<Json>&);
+template Json ModelQuality::as_curve<double>(const std::vector<Json>&);
+
+template <class Real>
+Curve<Real>::Curve(Cluster& cluster, Lockstep<Real>& executor)
+    : cluster_(cluster), executor_(executor), quality_(cluster) {}
 
 template <class Real>
 void Curve<Real>::visit(NodeId i, std::uint64_t step) {
   if (step < next_) return;
   if (i == 0) {
     mean_.assign(cluster_.objective(0).dimension(), 0.0);
+    mass_ = 0;
     gossip_steps_ = gradients_ = messages_ = bytes_ = busiest_bytes_ = 0;
   }
   if (!cluster_.config.shared.attack.by(i)) {
     const Vector<Real>& x = executor_.model(i);
     for (std::size_t k = 0; k < mean_.size(); ++k)
       mean_[k] += cluster_.pi(i) * static_cast<double>(x[static_cast<Eigen::Index>(k)]);
+    mass_ += cluster_.pi(i);
   }
   const NodeCosts costs = executor_.costs(i);
   gossip_steps_ = std::max(gossip_steps_, executor_.context(i).gossip_steps().algorithm);
@@ -104,32 +147,14 @@ void Curve<Real>::visit(NodeId i, std::uint64_t step) {
 template <class Real>
 void Curve<Real>::add_point(std::uint64_t step) {
   next_ = step + std::max<std::uint64_t>(step / 10, 1);
-  double mass = 0;
-  for (const NodeId i : honest_) mass += cluster_.pi(i);
-  std::vector<Real> x;
-  for (const double value : mean_) x.push_back(static_cast<Real>(value / mass));
   Json point{{"step", step},
              {"gossip_steps", gossip_steps_},
              {"gradients", gradients_},
              {"messages", messages_},
              {"bytes", bytes_},
-             {"busiest_bytes", busiest_bytes_},
-             {"objective", objective_at(x)}};
-  if (test_)
-    point["accuracy"] =
-        static_cast<double>(cluster_.objective(0).correct<Real>(x.data(), test_->view())) /
-        static_cast<double>(test_->rows());
+             {"busiest_bytes", busiest_bytes_}};
+  quality_.add_figures<Real>(point, mean_, mass_);
   points_.push_back(std::move(point));
-}
-
-template <class Real>
-double Curve<Real>::objective_at(const std::vector<Real>& x) {
-  double value = 0, mass = 0;
-  for (const NodeId i : honest_) {
-    value += cluster_.share(i) * cluster_.objective(i).gradient<Real>(x.data(), nullptr);
-    mass += cluster_.share(i);
-  }
-  return honest_.size() == cluster_.nodes() ? value : value / mass;
 }
 
 template <class Real>
@@ -139,15 +164,7 @@ Json Curve<Real>::finish() {
   while (!points_.empty() && points_.back()["step"] >= last) points_.pop_back();
   next_ = 0;
   for (NodeId i = 0; i < cluster_.nodes(); ++i) visit(i, last);
-  Json curve = Json::object();
-  for (const auto& [key, value] : points_[0].items())
-    for (const Json& point : points_) curve[key].push_back(point[key]);
-  curve["optimum"] = nullptr;
-  if (cluster_.objective(0).has_optimum()) {
-    const Values optimum = cluster_.objective(0).optimum();
-    curve["optimum"] = objective_at(std::vector<Real>(optimum.begin(), optimum.end()));
-  }
-  return curve;
+  return quality_.as_curve<Real>(points_);
 }
 
 template class Curve<float>;

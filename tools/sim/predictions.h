@@ -26,6 +26,28 @@ void add_predictions(Json& summary, Cluster& cluster, const Members& members, co
 // The bytes that a node would send over a network, with the headers of its frames.
 CostShares sent_bytes(const NodeCosts& costs);
 
+// Objective and accuracy of a model, for the points of a curve.
+class ModelQuality {
+ public:
+  explicit ModelQuality(Cluster& cluster);
+
+  // Of the model sum / mass, rounded to Real.
+  template <class Real>
+  void add_figures(Json& point, const Values& sum, double mass);
+  // One list for each figure of the points, and `optimum`: f at the optimum of a reference problem,
+  // or null.
+  template <class Real>
+  Json as_curve(const std::vector<Json>& points);
+
+ private:
+  template <class Real>
+  double objective_at(const std::vector<Real>& x);
+
+  Cluster& cluster_;
+  std::vector<NodeId> honest_;
+  std::optional<Dataset> test_;
+};
+
 // How far a run in lockstep has come after some of its steps, and what that has cost.
 //
 //   objective   f(mean), as in summarize(), but in the precision of the run
@@ -43,20 +65,18 @@ class Curve {
 
   // Node i begins this step, or has ended. All nodes call this in their order.
   void visit(NodeId i, std::uint64_t step);
-  // Adds the result of the run as the last point. Returns one list for each figure, and `optimum`:
-  // f at the optimum of a reference problem, or null.
+  // Adds the result of the run as the last point. Returns ModelQuality::as_curve().
   Json finish();
 
  private:
   void add_point(std::uint64_t step);
-  double objective_at(const std::vector<Real>& x);
 
   Cluster& cluster_;
   Lockstep<Real>& executor_;
-  std::vector<NodeId> honest_;
-  std::optional<Dataset> test_;
+  ModelQuality quality_;
   std::uint64_t next_ = 0;  // the next step that is a point
   Values mean_;
+  double mass_ = 0;  // of the nodes in mean_
   std::uint64_t gossip_steps_ = 0, gradients_ = 0, messages_ = 0, bytes_ = 0, busiest_bytes_ = 0;
   std::vector<Json> points_;
 };

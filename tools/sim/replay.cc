@@ -75,6 +75,10 @@ std::vector<std::uint32_t> replay_folder(const std::string& folder) {
   ConfigSources sources;
   sources.file = (fs::path(folder) / "config.toml").string();
   Config config = load_config(sources);
+  if (config.shared.synchrony.pairwise())
+    throw RunError(folder +
+                   ": nodes do not record their pairwise transfers, so nobody can repeat "
+                   "this run");
   if (config.shared.privacy.on() && !run.contains("virtual_seconds"))
     throw RunError(
         folder + ": nodes keep the noise of shared.privacy secret, so nobody can repeat this run");

@@ -2,167 +2,28 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <functional>
 #include <map>
 #include <nlohmann/json.hpp>
 
 #include "consensus/execution/lockstep.h"
 #include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
+#include "node/config/in_place.h"
 #include "node/files/file.h"
 #include "node/simulation/verdict.h"
 #include "tools/sim/simulated_run.h"
+#include "tools/sim/tally.h"
+#include "tools/sim/timed_curve.h"
 #include "topology/random.h"
 
 namespace starling::tools {
 
 namespace {
 
-double quantile(std::vector<double> values, double q) {
-  if (values.empty()) return 0;
-  std::sort(values.begin(), values.end());
-  return values[static_cast<std::size_t>(q * static_cast<double>(values.size() - 1))];
-}
-
-// Counts the events of all seeds. The table shows what the series has covered.
-class Tally {
- public:
-  void add(const FaultPlan& plan, const SimOutcome& outcome, const SimVerdict& verdict,
-           double grace_s);
-  std::uint64_t failed() const { return failed_; }
-  Json json() const;
-  void print() const;
-
- private:
-  std::vector<std::pair<std::string, std::uint64_t>> rows() const;
-  void add_views(const SimEnding& end);
-
-  std::uint64_t seeds_ = 0, failed_ = 0, may_lose_ = 0, disturbed_ = 0, misconfigured_ = 0;
-  std::uint64_t compared_ = 0;
-  std::uint64_t faults_[kFaultKinds] = {}, effective_[kFaultKinds] = {};  // before the run's end
-  std::uint64_t restarts_ = 0, joined_ = 0, resumed_ = 0, switched_ = 0, grown_ = 0;
-  std::uint64_t views_ = 0, smaller_ = 0, larger_ = 0, relinked_ = 0;  // summed over nodes
-  std::uint64_t lost_ = 0, too_late_ = 0;
-  FrameCounter::Counts wire_;
-  SimNetwork::Counts network_;
-  std::map<std::string, std::uint64_t> drops_;
-  double virtual_s_ = 0;
-  std::vector<double> recovery_s_;  // from the last fault to the first step of the last view
-};
-
-void Tally::add_views(const SimEnding& end) {
-  views_ += end.views.size();
-  switched_ += end.result.switches.size();
-  grown_ += end.growth != nullptr;
-  if (!end.views.empty() && end.start > 0) {
-    ++joined_;
-    resumed_ += end.views[0].resumed.has_value();
-  }
-  for (std::size_t v = 1; v < end.views.size(); ++v) {
-    const auto before = end.views[v - 1].members.size(), now = end.views[v].members.size();
-    ++(now < before ? smaller_ : now > before ? larger_ : relinked_);
-  }
-  for (const auto& [reason, count] : end.drops) drops_[reason] += count;
-  if (end.code != exit_code(ExitCode::lost)) return;
-  ++(end.reason.find("the run has ended") == std::string::npos ? lost_ : too_late_);
-}
-
-void Tally::add(const FaultPlan& plan, const SimOutcome& outcome, const SimVerdict& verdict,
-                double grace_s) {
-  ++seeds_;
-  failed_ += !verdict.violations.empty();
-  compared_ += verdict.compared;
-  may_lose_ += plan.may_lose_nodes(grace_s);
-  misconfigured_ += plan.misconfigured.has_value();
-  bool disturbed = false;
-  for (const Fault& fault : plan.faults) {
-    const bool effective = fault.at_s < outcome.virtual_s;
-    ++faults_[static_cast<int>(fault.kind)];
-    effective_[static_cast<int>(fault.kind)] += effective;
-    disturbed |= effective;
-  }
-  disturbed_ += disturbed;
-  restarts_ += outcome.earlier.size();
-  double last_view = 0;
-  for (const auto* endings : {&outcome.earlier, &outcome.nodes})
-    for (const SimEnding& end : *endings) {
-      add_views(end);
-      if (!end.views.empty()) last_view = std::max(last_view, end.views.back().at_s);
-    }
-  if (last_view > plan.last_s() && plan.may_lose_nodes(grace_s))
-    recovery_s_.push_back(last_view - plan.last_s());
-  wire_ += outcome.wire;
-  network_.frames += outcome.network.frames;
-  network_.resets += outcome.network.resets;
-  network_.damaged += outcome.network.damaged;
-  network_.duplicated += outcome.network.duplicated;
-  network_.most_queued = std::max(network_.most_queued, outcome.network.most_queued);
-  virtual_s_ += outcome.virtual_s;
-}
-
-std::vector<std::pair<std::string, std::uint64_t>> Tally::rows() const {
-  return {{"seeds", seeds_},
-          {"seeds that failed", failed_},
-          {"seeds with a fault before the end of the run", disturbed_},
-          {"seeds in which nodes may be declared dead", may_lose_},
-          {"seeds with a misconfigured node", misconfigured_},
-          {"models compared with lockstep", compared_},
-          {"views, summed over nodes", views_},
-          {"views with fewer members than before", smaller_},
-          {"views with more members than before", larger_},
-          {"views with as many members as before", relinked_},
-          {"nodes started again", restarts_},
-          {"nodes started again that joined a view", joined_},
-          {"nodes that continued from a checkpoint", resumed_},
-          {"changes of the graph, summed over nodes", switched_},
-          {"nodes that entered a larger cluster", grown_},
-          {"nodes that lost the cluster", lost_},
-          {"nodes that returned after the end", too_late_},
-          {"frames", network_.frames},
-          {"DATA frames sent", wire_.data},
-          {"DATA frames sent again in a resumed session", wire_.resent},
-          {"DATA frames of a view that the receiver had not begun", wire_.early},
-          {"DATA frames of a view that the receiver had left", wire_.late},
-          {"new sessions", wire_.fresh},
-          {"resumed sessions", wire_.resumed},
-          {"sessions with a joining node", wire_.guests},
-          {"parts of a model sent to a joining node", wire_.parts},
-          {"DONE frames sent again in another session", wire_.done_again},
-          {"connections reset", network_.resets},
-          {"frames damaged", network_.damaged},
-          {"frames duplicated", network_.duplicated},
-          {"most frames queued in one connection", network_.most_queued}};
-}
-
-Json Tally::json() const {
-  Json out;
-  for (const auto& [what, count] : rows()) out[what] = count;
-  out["virtual seconds"] = virtual_s_;
-  for (int k = 0; k < kFaultKinds; ++k)
-    out["faults"][name(static_cast<Fault::Kind>(k))] = {{"drawn", faults_[k]},
-                                                        {"before_end", effective_[k]}};
-  out["recovery_s"] = {{"p50", quantile(recovery_s_, 0.5)}, {"p99", quantile(recovery_s_, 0.99)}};
-  out["drops"] = drops_;
-  return out;
-}
-
-void Tally::print() const {
-  const auto as = [](std::uint64_t value) { return static_cast<unsigned long long>(value); };
-  for (const auto& [what, count] : rows()) std::printf("%12llu  %s\n", as(count), what.c_str());
-  std::printf("%12.0f  virtual seconds\n", virtual_s_);
-  if (!recovery_s_.empty())
-    std::printf(
-        "%12.2f  seconds from the last fault to the last view: median (99th percentile: %.2f)\n",
-        quantile(recovery_s_, 0.5), quantile(recovery_s_, 0.99));
-  for (int k = 0; k < kFaultKinds; ++k)
-    if (faults_[k])
-      std::printf("%12llu  faults: %s (%llu before the end of the run)\n", as(faults_[k]),
-                  name(static_cast<Fault::Kind>(k)).c_str(), as(effective_[k]));
-  for (const auto& [reason, count] : drops_)
-    std::printf("%12llu  dropped frames and sessions: %s\n", as(count), reason.c_str());
-}
-
 constexpr std::uint64_t kLinesFor = 20;  // up to this many seeds get a line each
 constexpr double kLimit_s = 1200;        // of virtual time; nodes that still run then are stuck
+constexpr double kLimitWithConditions_s = 1e7;  // a user's gradients may take minutes
 
 template <class Real>
 SimReference reference_of(Cluster& cluster, const std::vector<Objective*>& objectives) {
@@ -204,10 +65,6 @@ class Seeds {
                         ": the network executor has virtual time; use shared.stop.steps");
   }
 
-  // For options.speeds and options.slow, one gradient takes this time on a normal node: ten times
-  // the delay of a link.
-  static constexpr double kGradient_s = 0.01;
-
   int run() {
     for (std::uint64_t seed = options_.first; seed <= options_.last; ++seed) {
       if (options_.first_failure && tally_.failed()) break;
@@ -238,16 +95,6 @@ class Seeds {
   }
 
  private:
-  bool timed() const { return options_.speeds || !options_.slow.empty(); }
-
-  void set_speeds(FaultPlan& plan) const {
-    if (!timed()) return;
-    plan.speeds.gradient_s = kGradient_s;
-    plan.speeds.kind = Speeds::kind_of(options_.speeds.value_or("constant"));
-    for (const std::string& slow : options_.slow)
-      read_slow(slow, static_cast<NodeId>(plan.start_s.size()), plan.speeds, plan.link);
-  }
-
   bool stopped() const { return options_.signal && *options_.signal; }
 
   // Shared by all seeds with the same number of nodes.
@@ -271,14 +118,22 @@ class Seeds {
     auto& setup = setups_[nodes];
     if (setup) return *setup;
     setup = std::make_unique<Setup>();
-    setup->cluster = make_cluster(
-        options_.configure(nodes),
-        wants_summary_ && !options_.recipe->draws() ? std::vector<double>() : roundings(nodes));
+    const Config config = options_.configure(nodes);
+    setup->reference.needs_all_nodes = config.shared.membership.on_death == "wait";
+    if (config.shared.objective.kind == "program") {
+      setup->cluster = cluster_of_programs(config);
+      setup->objectives.resize(nodes);
+      return *setup;
+    }
+    setup->cluster =
+        make_cluster(config, wants_summary_ && !options_.recipe->draws() ? std::vector<double>()
+                                                                         : roundings(nodes));
     Cluster& cluster = *setup->cluster;
     for (NodeId i = 0; i < nodes; ++i) setup->objectives.push_back(&cluster.objective(i));
     if (moves_rows(cluster.config.shared))
       for (NodeId i = 0; i < nodes; ++i)
         setup->adoptions.emplace_back(cluster.config, cluster.experiment, i);
+    if (mixes_in_place(config.shared)) return *setup;  // lockstep cannot repeat that
     setup->reference = cluster.config.shared.precision == Precision::float32
                            ? reference_of<float>(cluster, setup->objectives)
                            : reference_of<double>(cluster, setup->objectives);
@@ -288,7 +143,7 @@ class Seeds {
   double span_of(Setup& setup) {
     if (setup.span_s > 0 || !options_.recipe->draws() || options_.faults) return setup.span_s;
     FaultPlan plan = plain_plan(setup.cluster->nodes());
-    set_speeds(plan);
+    options_.conditions.apply_to(plan);
     return setup.span_s = simulate(setup, plan, 1, false).virtual_s;
   }
 
@@ -308,22 +163,32 @@ class Seeds {
     return verdict;
   }
 
-  // run: receives the reports of the nodes; null: nobody reads them.
+  // run, curve: they receive the reports of the nodes; null: nobody reads them.
   SimOutcome simulate(Setup& setup, const FaultPlan& plan, std::uint64_t seed, bool traced,
-                      SimulatedRun* run = nullptr) {
+                      SimulatedRun* run = nullptr, TimedCurve* curve = nullptr) {
     SimCluster::Options options;
     options.seed = seed;
-    options.limit_s = kLimit_s + 10 * plan.expected_s;
+    const Conditions& given = options_.conditions;
+    options.limit_s = given.gradient_s || given.latency_s || given.bandwidth || given.deaths_per_s
+                          ? kLimitWithConditions_s
+                          : kLimit_s + 10 * plan.expected_s;
     options.keep_trace = traced;
     options.rounding = setup.cluster->rounding;
     options.signal = options_.signal;
-    options.watch_target = timed() || run;
+    options.watch_target = options_.conditions.any() || run;
     if (const Fault* join = plan.first_of(Fault::Kind::join)) {
       const Setup& smaller = setup_of(join->node);
       options.smaller = {smaller.cluster->config, &smaller.cluster->experiment, smaller.objectives};
     }
     if (run)
-      options.on_report = [run](NodeId i, const ParticipantReport& now) { run->report(i, now); };
+      options.on_report = [run, curve](NodeId i, const ParticipantReport& now) {
+        run->report(i, now);
+        if (curve) curve->report(i, now);
+      };
+    if (curve) {
+      options.on_step = std::bind_front(&TimedCurve::step, curve);
+      options.on_kill = std::bind_front(&TimedCurve::forget, curve);
+    }
     SimCluster cluster(setup.cluster->config, setup.cluster->experiment, setup.objectives, plan,
                        options);
     SimOutcome outcome = cluster.run();
@@ -352,17 +217,23 @@ class Seeds {
     FaultPlan plan =
         draw_plan(*options_.recipe, setup.cluster->experiment.graph, seed, span_s, grace_s);
     if (options_.faults) plan.faults = given_faults(setup.cluster->experiment.graph);
-    set_speeds(plan);
+    options_.conditions.apply_to(plan);
     std::optional<SimulatedRun> run;
     if (wants_summary_) run.emplace(*setup.cluster, out_);
     const bool traced = options_.trace && seed == options_.last;
-    const SimOutcome outcome = simulate(setup, plan, seed, traced, run ? &*run : nullptr);
+    std::optional<TimedCurve> curve;
+    if (run && options_.curve) curve.emplace(*setup.cluster);
+    const SimOutcome outcome =
+        simulate(setup, plan, seed, traced, run ? &*run : nullptr, curve ? &*curve : nullptr);
     if (stopped()) return false;
+    std::ranges::copy(outcome.deaths, std::back_inserter(plan.faults));
+    std::ranges::stable_sort(plan.faults, {}, &Fault::at_s);
     const SimVerdict verdict = judge_run(setup, outcome, plan);
     judged_ = {plan.faults, verdict};
     if (quiet_) return true;
     if (run) {
       summary_ = run->finish(outcome);
+      if (curve) summary_["curve"] = curve->finish(outcome);
       if (!verdict.violations.empty()) summary_["violations"] = verdict.violations;
       return true;
     }

@@ -9,6 +9,7 @@
 
 #include "node/config/config.h"
 #include "node/simulation/verdict.h"
+#include "tools/sim/conditions.h"
 #include "tools/sim/simulate.h"
 
 namespace starling::tools {
@@ -18,8 +19,8 @@ struct SeedsOptions {
   std::pair<NodeId, NodeId> nodes{1, 1};    // each seed draws its number of nodes from this range
   const FaultRecipe* recipe = nullptr;
   std::optional<std::string> faults;  // for read_faults(), instead of random ones
-  std::optional<std::string> speeds;  // how long gradients take (Speeds::kind_of)
-  std::vector<std::string> slow;      // slow nodes and links (read_slow)
+  Conditions conditions;
+  bool curve = false;  // run_seed() adds `curve` to the summary (TimedCurve)
   std::uint64_t first = 1, last = 1;
   std::optional<std::string> trace;  // file for the events of the last seed, in Chrome's format
   bool json = false, first_failure = false;  // first_failure: stop after the first violation

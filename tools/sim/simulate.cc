@@ -8,9 +8,11 @@
 
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/lockstep.h"
+#include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
+#include "node/config/in_place.h"
 #include "node/experiment/inference.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/file.h"
@@ -50,6 +52,23 @@ std::unique_ptr<Cluster> make_cluster(const Config& config, std::vector<double> 
   release_rows(config, cluster->experiment);
   cluster->parameters =
       parameters_of(*cluster, config.shared, experiment.graph, experiment.schedule);
+  return cluster;
+}
+
+std::unique_ptr<Cluster> cluster_of_programs(const Config& config) {
+  const Settings& s = config.shared;
+  const std::optional<std::string> key = s.precision != Precision::float64 ? "shared.precision"
+                                         : s.compression.on()     ? "shared.compression.codec"
+                                         : s.outer.kind != "none" ? "shared.outer.kind"
+                                         : s.mixing.robust()      ? "shared.mixing.aggregator"
+                                                                  : why_not_in_place(s);
+  if (key) throw ConfigError(shown(config, *key) + "simulated programs cannot check its results");
+  auto cluster = std::make_unique<Cluster>();
+  cluster->config = config;
+  cluster->experiment = make_experiment(config);
+  const Experiment& experiment = cluster->experiment;
+  const Mixing mixing = make_mixing(s, experiment.graph, experiment.schedule, experiment.samples);
+  require_runnable(s, mixing);
   return cluster;
 }
 

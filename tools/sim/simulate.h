@@ -40,6 +40,10 @@ struct Cluster {
 // Errors    ConfigError, GraphError, SettingsError: the same as on a node with this configuration.
 std::unique_ptr<Cluster> make_cluster(const Config& config, std::vector<double> rounding = {});
 
+// The same for programs, which have no objectives and no parameters.
+// Errors    also for settings whose results a ProbeProgram cannot check.
+std::unique_ptr<Cluster> cluster_of_programs(const Config& config);
+
 // The switch that local.switch_file requests, or null.
 std::shared_ptr<const PlannedSwitch> planned_switch(Cluster& cluster);
 

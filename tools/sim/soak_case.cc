@@ -9,6 +9,7 @@ namespace {
 
 Config config_of(const SoakCase& c, NodeId nodes) {
   ConfigSources sources;
+  if (c.programs) sources.program = "program";
   sources.set = c.problem;
   sources.set.insert(sources.set.end(), c.settings.begin(), c.settings.end());
   sources.set.push_back("shared.topology.nodes=" + std::to_string(nodes));
@@ -31,11 +32,18 @@ class CaseDraw {
     case_.preset = one_of({"cuts", "crashes", "crashes", "outages", "switches", "mixed", "mixed",
                            "lies", "swizzles", "broken", "firewalls", "distant", "growth"});
     case_.nodes = static_cast<NodeId>(3 + stream_.below(SoakData::kSites - 2));
-    draw_problem(data);
-    draw_method();
-    draw_objective();
-    draw_steps();
-    draw_mixing();
+    // A member that lies can falsify any mean, and a real program grows with its whole state.
+    case_.programs =
+        case_.seed % kSeedsPerProgram == 0 && case_.preset != "lies" && case_.preset != "growth";
+    if (case_.programs) {
+      draw_way_of_programs();
+    } else {
+      draw_problem(data);
+      draw_method();
+      draw_objective();
+      draw_steps();
+      draw_mixing();
+    }
     draw_membership();
     draw_links();
     return case_;
@@ -43,6 +51,7 @@ class CaseDraw {
 
  private:
   using Values = std::vector<std::string>;
+  static constexpr std::uint64_t kSeedsPerProgram = 4;
 
   template <class Entries>
   static Values names(const Entries& entries) {
@@ -91,13 +100,26 @@ class CaseDraw {
     case_.problem.push_back("shared.stop.steps=" + std::to_string(20 + stream_.below(60)));
   }
 
-  // These settings exclude many others, so they come first.
-  void draw_method() {
+  void draw_graph() {
     maybe(0.9, "shared.topology.kind",
           {"path", "star", "complete", "exponential", "tree", "grid", "barbell", "base_graph",
            "one_peer_exponential", "directed_exponential"});
+  }
+
+  void draw_way_of_programs() {
+    draw_graph();
+    maybe(0.5, "shared.synchrony.mode", {"pairwise", "pairwise", "pairwise", "auto", "async"});
+    maybe(0.2, "shared.synchrony.bound", {"2"});
+    maybe(0.5, "shared.mixing.steps", {"1", "1", "3"});
+    maybe(0.2, "shared.mixing.acceleration", {"relay", "none"});
+  }
+
+  // These settings exclude many others, so they come first.
+  void draw_method() {
+    draw_graph();
     if (stream_.uniform() < 0.15) draw_privacy();
-    if (maybe(0.3, "shared.synchrony.mode", {"ssp", "ssp", "ssp", "async", "async", "auto"})) {
+    if (maybe(0.3, "shared.synchrony.mode",
+              {"ssp", "ssp", "ssp", "async", "async", "auto", "pairwise"})) {
       maybe(0.2, "shared.synchrony.patience", {"1", "3"});
       maybe(0.2, "shared.synchrony.bound", {"2"});
       maybe(0.2, "shared.synchrony.correction", {"none", "secant"});
@@ -175,7 +197,8 @@ class CaseDraw {
 bool SoakCase::valid() const try {
   const NodeId fewest = preset == "growth" ? nodes - most_newcomers(nodes) : nodes;
   for (NodeId size = fewest; size <= nodes; ++size) {
-    const auto cluster = make_cluster(config_of(*this, size));
+    const Config config = config_of(*this, size);
+    const auto cluster = programs ? cluster_of_programs(config) : make_cluster(config);
     participant_options(cluster->config, cluster->experiment, 0);
   }
   return true;
@@ -200,6 +223,7 @@ std::string SoakCase::command() const {
   std::string text = "starling-sim --executor network --seeds " + std::to_string(seed) +
                      " --nodes " + std::to_string(nodes) + " --faults '" +
                      (faults.empty() ? preset : joined_faults(*this)) + "'";
+  if (programs) text += " --programs";
   for (const auto* list : {&problem, &settings})
     for (const std::string& setting : *list) {
       const bool plain = setting.find_first_of(" {") == std::string::npos;

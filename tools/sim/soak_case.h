@@ -15,6 +15,7 @@ struct SoakCase {
   std::uint64_t seed = 0;
   NodeId nodes = 0;
   std::vector<std::string> problem, settings;  // for --set; a case may fail with fewer settings
+  bool programs = false;                       // --programs
   std::string preset;
   std::vector<std::string> faults;  // beside the delays of the seed; empty: those of the preset
 

@@ -177,12 +177,15 @@ Json switches(std::span<const NodeResult> nodes) {
 //   predicted     a bound for every mix
 //   mean_square   the average over independent random rounds, which have no such bound
 //
-// Both are null if a mix does not compute a mean (push-sum, robust rules).
+// Both are null if a mix does not compute a mean (push-sum, robust rules, pairwise gossip).
 Json contraction(Cluster& cluster, std::span<const NodeResult> nodes, const Members& members) {
   const RunParameters& parameters = cluster.parameters;
   Json result{{"measured", nullptr}, {"predicted", nullptr}};
   const Json* used = mixing(nodes);
-  if (mixes_whole_vectors(cluster.config.shared) || (used && used->contains("sums"))) return result;
+  const Settings& settings = cluster.config.shared;
+  if (mixes_whole_vectors(settings) || settings.synchrony.pairwise() ||
+      (used && used->contains("sums")))
+    return result;
   if (switches(nodes).empty()) {
     if (!satisfies(nature_of(parameters), GraphNeed::doubly_stochastic)) return result;
     if (parameters.schedule && !parameters.schedule->period())

@@ -1,0 +1,212 @@
+// A built-in algorithm as a program. Its coroutine is the one that all other executors run, but
+// each of its mixes is a call of the node that mixes in place. So transfers, views, checkpoints and
+// the last mean are those of every other program. No Runner is involved, because the nodes have no
+// common step at which they could agree on anything.
+//
+// A slow node that made all its steps alone would pull the model toward its own rows. So the run
+// ends when the first node has made shared.stop.steps.
+
+#include "node/embedding/pairwise_algorithm.h"
+
+#include <csignal>
+#include <memory>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "consensus/algorithms/registry.h"
+#include "node/cli/error.h"
+#include "node/embedding/inner_program.h"
+#include "node/embedding/invariant.h"
+
+namespace starling::embedding {
+
+namespace {
+
+template <class Real>
+class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
+ public:
+  PairwiseAlgorithm(const LiveCluster& cluster, Objective* own)
+      : cluster_(cluster), options_(cluster.options), own_(own) {}
+  ~PairwiseAlgorithm() override { cluster_.driver.gradients().wait(); }
+  PairwiseAlgorithm(const PairwiseAlgorithm&) = delete;
+  PairwiseAlgorithm& operator=(const PairwiseAlgorithm&) = delete;
+
+  // Once the run has begun, the objective belongs to the thread that computes gradients.
+  Constants constants(const View&) override {
+    if (!has_begun_) constants_ = constants_of(objective());
+    return constants_;
+  }
+
+  Storage start_values() override {
+    Storage x = allocate(objective().dimension() * sizeof(Real));
+    objective().initial(reinterpret_cast<Real*>(x.bytes.data()));
+    has_begun_ = true;
+    return x;
+  }
+
+  void use(const View& view, const RunParameters& parameters) override {
+    next_parameters_ = std::make_unique<const RunParameters>(parameters);
+    const std::vector<double>& scales = parameters.objective_scale;
+    next_scale_ = scales.empty() ? 1 : scales[view.rank(options_.self)];
+  }
+
+  void advance(ProgramState& program) override {
+    program_ = &program;
+    if (gradient_ && cluster_.driver.gradients().poll()) end_gradient();
+    if (const std::optional<Answer> answer = program.slot.take_answer()) take(*answer);
+    while (context_ && !finishes_) {
+      if (auto& ready = context_->ready(); !ready.empty()) {
+        const auto next = ready.front();
+        ready.pop_front();
+        next.resume();
+        coroutine_.rethrow();
+      } else if (context_->parked()) {
+        between_steps();
+      } else {
+        return;
+      }
+    }
+  }
+
+  void conclude(ParticipantResult& result) override {
+    cluster_.driver.gradients().wait();
+    const Settings& settings = options_.settings;
+    result.gradient_use = use_;
+    result.mixing.step_size = context_ ? context_->start_step_size() : 0;
+    if (!settings.privacy.on()) return;
+    // An earlier process of this node may have worked in all steps. See Participant::run().
+    const auto per_step = static_cast<std::uint64_t>(settings.algorithm.local_steps);
+    result.epsilon = privacy_epsilon(settings.privacy, settings.algorithm.batch, options_.samples,
+                                     first_step_ * per_step + use_.computed);
+  }
+
+ private:
+  static constexpr ValueType kType =
+      sizeof(Real) == sizeof(float) ? ValueType::float32 : ValueType::float64;
+
+  static std::span<std::byte> bytes_of(Vector<Real>& v) {
+    return std::as_writable_bytes(std::span(v.data(), static_cast<std::size_t>(v.size())));
+  }
+  Objective& objective() const { return own_ ? *own_ : options_.own_rows->objective(); }
+
+  void submit(Collective::Kind kind, Vector<Real>& values) {
+    program_->slot.submit({{kind, 0, 0, context_->dimension(), kType}, bytes_of(values)});
+  }
+
+  void take(const Answer& answer) {
+    require(answer.refusal.empty(), "all nodes of an algorithm make the same calls");
+    if (!context_) return begin(answer.values.bytes);
+    if (finishes_) {
+      program_->says_goodbye = true;
+      return;
+    }
+    MixOperation<Real>& mix = *std::exchange(mix_, nullptr);
+    mix.result.swap(mix.y[1]);
+    copy_bytes(answer.values.bytes, bytes_of(mix.result));
+    context_->finish(mix);
+    context_->release(mix);
+    context_->recorder().clear();  // these mixes are not the same on all nodes
+  }
+
+  void begin(std::span<const std::byte> x) {
+    parameters_ = std::move(next_parameters_);
+    scale_ = next_scale_;
+    const std::uint64_t dimension = x.size() / sizeof(Real);
+    context_.emplace(*parameters_, dimension, dimension, cluster_.pool,
+                     static_cast<Executor<Real>&>(*this));
+    copy_bytes(x, bytes_of(context_->state("x")));
+    context_->set_rank(options_.self);
+    context_->begin_at(first_step_ = program_->model->mixes());
+    coroutine_ = find_algorithm(options_.settings.algorithm.kind)->make(*context_);
+    context_->ready().push_back(coroutine_.handle());
+  }
+
+  void between_steps() {
+    if (next_parameters_) {
+      context_->adopt(*next_parameters_);
+      parameters_ = std::move(next_parameters_);
+      scale_ = next_scale_;
+    }
+    const std::uint64_t step = context_->step();
+    Vector<Real>& x = context_->state("x");
+    finishes_ = step >= options_.settings.stop.steps || program_->others_finish;
+    if (finishes_) return submit(Collective::Kind::finish, x);
+    if (options_.kill_at == step) std::raise(SIGKILL);
+    if (const bool apart = options_.isolation.covers(step); std::exchange(apart_, apart) != apart) {
+      const auto lock = cluster_.driver.lock();
+      cluster_.network.block_peers(apart ? options_.isolation.nodes : std::set<NodeId>{});
+    }
+    if (options_.on_step_start)
+      options_.on_step_start({step, bytes_of(x), context_->gossip_steps()});
+    context_->unpark(true);
+  }
+
+  // --- Executor
+
+  void start_mix(MixOperation<Real>& operation) override {
+    require(!mix_, "an algorithm for pairwise gossip makes one mix at a time");
+    mix_ = &operation;
+  }
+
+  void filled(MixOperation<Real>& operation, std::size_t) override {
+    if (find_not_finite(kType, bytes_of(operation.y[0])))
+      throw RunError("diverged: a value is no longer finite; is the step size too large?");
+    submit(Collective::Kind::mix, operation.y[0]);
+  }
+
+  void start_gradient(GradientOperation<Real>& operation) override {
+    require(!gradient_, "an algorithm for pairwise gossip awaits each gradient");
+    gradient_ = &operation;
+    began_ = cluster_.driver.now();
+    const auto job = [&operation, &function = objective(), scale = scale_] {
+      try {
+        program::evaluate(function, scale, operation);
+      } catch (...) {
+        operation.error = std::current_exception();
+      }
+    };
+    if (cluster_.driver.gradients().start(job, last_gradient_)) end_gradient();
+  }
+
+  void end_gradient() {
+    ++use_.computed;
+    use_.use(0);
+    use_.seconds = use_.computing_seconds +=
+        std::chrono::duration<double>(cluster_.driver.now() - began_).count();
+    context_->finish(*std::exchange(gradient_, nullptr));
+  }
+
+  bool objective_takes_steps() const override { return objective().has_local_steps(); }
+  starling_data data() const override { return objective().data(); }
+
+  const LiveCluster& cluster_;
+  const ParticipantOptions& options_;
+  Objective* const own_;
+  Constants constants_;
+  ProgramState* program_ = nullptr;
+  // A step keeps its parameters, so those of a new view wait for the next one.
+  std::unique_ptr<const RunParameters> parameters_, next_parameters_;
+  double scale_ = 1, next_scale_ = 1;  // Mixing::objective_scale
+  std::optional<Context<Real>> context_;
+  Program coroutine_;
+  MixOperation<Real>* mix_ = nullptr;
+  GradientOperation<Real>* gradient_ = nullptr;
+  GradientExecutor::Duration last_gradient_{0};
+  Instant began_{0};
+  GradientUse use_;
+  std::uint64_t first_step_ = 0;
+  bool has_begun_ = false, finishes_ = false, apart_ = false;
+};
+
+}  // namespace
+
+ParticipantResult run_pairwise_algorithm(const LiveCluster& cluster, const Config& config,
+                                         Objective* own) {
+  const auto run = [&](auto&& algorithm) { return run_inner_program(cluster, config, algorithm); };
+  return config.shared.precision == Precision::float32
+             ? run(PairwiseAlgorithm<float>(cluster, own))
+             : run(PairwiseAlgorithm<double>(cluster, own));
+}
+
+}  // namespace starling::embedding

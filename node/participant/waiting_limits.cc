@@ -1,0 +1,58 @@
+#include "node/participant/waiting_limits.h"
+
+#include <algorithm>
+#include <csignal>
+#include <string>
+#include <utility>
+
+#include "node/cli/error.h"
+
+namespace starling::participant {
+
+namespace {
+
+// How long a node that was asked to end waits for a neighbor, and one that must end at once.
+constexpr Instant kLastWait = std::chrono::seconds(10), kLastMoment = std::chrono::seconds(1);
+constexpr Instant kPollForDone = std::chrono::milliseconds(50);
+
+}  // namespace
+
+void NeighborWatch::wait_for(const Link* missing, Instant now) {
+  const auto peer = missing ? std::optional(missing->peer()) : std::nullopt;
+  if (std::exchange(peer_, peer) != peer) since_ = now;
+}
+
+double NeighborWatch::seconds(Instant now) const {
+  return peer_ ? std::chrono::duration<double>(now - since_).count() : 0;
+}
+
+void NeighborWatch::require_progress(Instant now) {
+  if (options_.signal() == 0) return;
+  if (!signaled_at_) signaled_at_ = now;
+  if (peer_ && now - std::max({*signaled_at_, since_, network_.moved_at()}) > kLastWait)
+    throw LostError("stopped by a signal while waiting for node " + std::to_string(*peer_));
+}
+
+void NeighborWatch::expel_if_stalled(Instant now) const {
+  if (!peer_ || options_.stall_limit_s == 0) return;
+  const auto [data_at, waits] = network_.last_data_of(*peer_);
+  const std::chrono::duration<double> waited = now - std::max(since_, data_at);
+  if (waited.count() > (waits ? 2 : 1) * options_.stall_limit_s)
+    network_.expel(*peer_, "it has sent only heartbeats for local.stall_limit");
+}
+
+void send_done_and_wait(Network& network, Transport& transport, const ParticipantOptions& options,
+                        const DoneBody& done, bool abandon, const std::function<bool()>& is_hurried,
+                        const std::function<void()>& meanwhile) {
+  network.finish(done, abandon);
+  for (Instant since = transport.now(); !network.finished(); meanwhile()) {
+    const Instant now = transport.now();
+    if (!is_hurried()) since = now;
+    if (options.signal() == SIGKILL ? now - since > kLastMoment
+                                    : now - std::max(since, network.moved_at()) > kLastWait)
+      return;
+    network.poll(kPollForDone);
+  }
+}
+
+}  // namespace starling::participant

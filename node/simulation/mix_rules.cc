@@ -1,0 +1,77 @@
+// The rule for nodes that mix in place: programs, and algorithms on pairwise gossip.
+
+#include <algorithm>
+#include <cmath>
+#include <cstring>
+#include <map>
+
+#include "node/config/configured_graph.h"
+#include "node/config/in_place.h"
+#include "node/simulation/verdict.h"
+
+namespace starling::simulation {
+namespace {
+
+// A death takes the shares that had reached the victim, which are at most half of any change.
+constexpr double kLeastShareAfterLosses = 0.5, kRounding = 1e-9;
+
+void report(SimVerdict& verdict, const SimEnding& end, const std::string& what) {
+  verdict.violations.push_back("mixes: node " + std::to_string(end.node) + ": " + what);
+}
+
+void judge_equal_bits(const SimOutcome& outcome, SimVerdict& verdict) {
+  std::map<std::pair<std::uint64_t, std::uint64_t>, std::uint64_t> hashes;  // by view and step
+  for (const SimEnding& end : outcome.nodes)
+    for (const auto& [view, step, hash] : end.probe.results)
+      if (end.start == 0 && hashes.try_emplace({view, step}, hash).first->second != hash)
+        return report(verdict, end, "its mean of step " + std::to_string(step) + " differs");
+}
+
+// finished: a node with the last mean.
+void judge_counts(const SimOutcome& outcome, const SimEnding& finished, SimVerdict& verdict) {
+  std::vector<const SimView*> views;
+  for (const auto* endings : {&outcome.earlier, &outcome.nodes})
+    for (const SimEnding& end : *endings)
+      for (const SimView& view : end.views) views.push_back(&view);
+  const bool may_lose = !outcome.earlier.empty() || std::ranges::any_of(views, [&](auto* view) {
+    return view->id != views[0]->id || view->members.size() < outcome.nodes.size();
+  });
+  for (const SimEnding& end : outcome.nodes) {
+    const auto has_node = [&](const SimView* view) {
+      return std::ranges::binary_search(view->members, end.node);
+    };
+    if (end.start > 0 || !std::ranges::all_of(views, has_node)) continue;
+    double mean = 0;
+    const std::size_t at = end.node * ProbeProgram::kBlock + ProbeProgram::kCountAt;
+    std::memcpy(&mean, finished.model.data() + at * sizeof mean, sizeof mean);
+    const double arrived = mean * static_cast<double>(outcome.nodes.size());
+    const auto made = static_cast<double>(end.probe.changes);
+    if (may_lose ? arrived < kLeastShareAfterLosses * made : std::abs(arrived - made) > kRounding)
+      report(verdict, end,
+             "of its " + std::to_string(end.probe.changes) + " changes, the last mean has " +
+                 std::to_string(arrived));
+  }
+}
+
+}  // namespace
+
+void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict) {
+  for (const auto* endings : {&outcome.earlier, &outcome.nodes})
+    for (const SimEnding& end : *endings)
+      if (!end.probe.wrong.empty()) report(verdict, end, end.probe.wrong);
+  std::map<std::uint64_t, const SimEnding*> finished;  // by last view
+  for (const SimEnding& end : outcome.nodes) {
+    if (!end.result.has_last_mean || end.result.status != RunStatus::stopped) continue;
+    ++verdict.compared;
+    if (finished.try_emplace(end.views.back().id, &end).first->second->model != end.model)
+      report(verdict, end, "it has ended with another model than the other members");
+  }
+  if (config.shared.objective.kind != "program") return;
+  const Settings& settings = config.shared;
+  if (!names_gossip(settings) && config.values.at("shared.synchrony.mode").text == "bsp" &&
+      !configured_topology(settings.topology).schedule)
+    judge_equal_bits(outcome, verdict);
+  for (const auto& [view, end] : finished) judge_counts(outcome, *end, verdict);
+}
+
+}  // namespace starling::simulation

@@ -1,0 +1,90 @@
+#include "node/simulation/probe_program.h"
+
+#include <xxhash.h>
+
+#include <cmath>
+
+namespace starling::simulation {
+
+namespace {
+
+constexpr std::uint64_t kMixes = 40, kMixesPerMean = 7;
+constexpr std::size_t kFirstMultiple = 2;
+constexpr double kTolerance = 1e-9;
+
+bool is_near(double value, double expected) {
+  return std::abs(value - expected) <= kTolerance * (1 + std::abs(expected));
+}
+
+}  // namespace
+
+Storage ProbeProgram::start_values() {
+  x_.assign(kBlock * cluster_.options.settings.topology.nodes, 0);
+  for (std::size_t b = 0; b < x_.size() / kBlock; ++b) x_[b * kBlock] = static_cast<double>(b + 1);
+  return copy_of(std::as_bytes(std::span(x_)));
+}
+
+void ProbeProgram::advance(ProgramState& program) {
+  GradientExecutor& worker = cluster_.driver.gradients();
+  GradientExecutor::Duration unused{0};
+  if (const auto answer = program.slot.take_answer()) {
+    take(*answer, program);
+    if (!works_ || !worker.start([] {}, unused)) return;
+  } else if (!works_ || !worker.poll()) {
+    return;
+  }
+  works_ = false;
+  ++record_.changes;
+  x_[cluster_.options.self * kBlock + kCountAt] += 1;
+  const double more = draw_.uniform();
+  for (std::size_t at = 0; at < x_.size(); ++at)
+    if (const std::size_t b = at / kBlock, k = at % kBlock; k >= kFirstMultiple)
+      x_[at] += static_cast<double>(b + k) * more;
+  ask(Kind::mix, x_, program);
+}
+
+void ProbeProgram::take(const Answer& answer, ProgramState& program) {
+  const std::uint64_t step = program.model->mixes();
+  std::vector<double>& values = asked_ == Kind::mean ? metric_ : x_;
+  if (answer.refusal.empty())
+    copy_bytes(answer.values.bytes, std::as_writable_bytes(std::span(values)));
+  else if (record_.wrong.empty())
+    record_.wrong = "a call was refused: " + answer.refusal;
+  check(step);
+  if (asked_ == Kind::mix)
+    record_.results.push_back({view_, step, XXH3_64bits(x_.data(), x_.size() * sizeof x_[0])});
+  if (asked_ == Kind::finish) {
+    program.says_goodbye = true;
+  } else if (asked_ == Kind::mix && step % kMixesPerMean == 0) {
+    const double value = draw_.uniform();
+    ask(Kind::mean, metric_ = {value, 1 - value}, program);
+  } else if (step >= kMixes) {
+    ask(Kind::finish, x_, program);
+  } else {
+    works_ = true;
+  }
+}
+
+void ProbeProgram::check(std::uint64_t step) {
+  const auto expect = [&](bool holds, const std::string& what) {
+    if (!holds && record_.wrong.empty())
+      record_.wrong = what + " is wrong after " + std::to_string(step) + " mixes";
+  };
+  if (asked_ == Kind::mean) return expect(is_near(metric_[0] + metric_[1], 1), "a mean");
+  for (std::size_t b = 0; b < x_.size() / kBlock; ++b) {
+    const double* const block = &x_[b * kBlock];
+    const double u = block[kFirstMultiple] / static_cast<double>(b + kFirstMultiple);
+    bool holds = is_near(block[0], static_cast<double>(b + 1));
+    for (std::size_t k = kFirstMultiple; k < kBlock; ++k)
+      holds &= is_near(block[k], static_cast<double>(b + k) * u);
+    expect(holds, "block " + std::to_string(b));
+  }
+}
+
+void ProbeProgram::ask(Kind kind, std::vector<double>& values, ProgramState& program) {
+  asked_ = kind;
+  program.slot.submit(
+      {{kind, 0, 0, values.size(), ValueType::float64}, std::as_bytes(std::span(values))});
+}
+
+}  // namespace starling::simulation

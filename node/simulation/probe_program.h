@@ -1,0 +1,58 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "node/embedding/inner_program.h"
+
+namespace starling::simulation {
+
+// What a simulated program has seen, for the rule `mixes`.
+struct ProbeRecord {
+  struct Result {
+    std::uint64_t view = 0, step = 0, hash = 0;
+  };
+  std::vector<Result> results;  // of its mixes
+  std::uint64_t changes = 0;    // that it has made
+  std::string wrong;            // the first result that no correct mix can have; empty: none
+};
+
+// A simulated program whose vector shows what the mixes have done to it. It has a block for each
+// node b, which no chunk divides:
+//
+//   b + 1          never changes, so it stays if the weights of a mix add up to 1
+//   count_b        program b adds 1 before each mix; the last mean shows how many have arrived
+//   (b + k) u      six times; every program adds random numbers to u
+//
+// The multiples of u hold only if one linear mix has reached all values of the right block.
+//
+// Requires  float64; no codec, outer optimizer or robust rule.
+class ProbeProgram final : public InnerProgram {
+ public:
+  static constexpr std::size_t kBlock = 8, kCountAt = 1;
+
+  ProbeProgram(const LiveCluster& cluster, RandomStream draw, ProbeRecord& record)
+      : cluster_(cluster), draw_(draw), record_(record) {}
+
+  Storage start_values() override;
+  void use(const View& view, const RunParameters&) override { view_ = view.id; }
+  void advance(ProgramState& program) override;
+  void conclude(ParticipantResult&) override {}
+
+ private:
+  using Kind = Collective::Kind;
+  void take(const Answer& answer, ProgramState& program);
+  void check(std::uint64_t step);
+  void ask(Kind kind, std::vector<double>& values, ProgramState& program);
+
+  const LiveCluster& cluster_;
+  RandomStream draw_;
+  ProbeRecord& record_;
+  std::vector<double> x_, metric_;
+  Kind asked_ = Kind::sync;  // sync: for the start value
+  std::uint64_t view_ = 0;
+  bool works_ = false;
+};
+
+}  // namespace starling::simulation

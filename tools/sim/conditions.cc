@@ -1,0 +1,64 @@
+#include "tools/sim/conditions.h"
+
+#include "node/cli/error.h"
+#include "topology/gossip_time.h"
+
+namespace starling::tools {
+
+namespace {
+
+constexpr double kGradient_s = 0.01;  // by default: ten times the delay of a link
+// Beyond these, nodes would not even find each other within their limits of time.
+constexpr double kMostLatency_s = 2, kMostGradient_s = 3600, kLeastBandwidth = 1e3;
+constexpr double kMostDeaths_per_s = 100;
+
+}  // namespace
+
+std::vector<CliOption> Conditions::options() {
+  return {
+      {"compute-time", "T", "network: of a gradient, as 100ms"},
+      {"speeds", "KIND", "network: how that time varies: " + std::string(Speeds::kKinds)},
+      {"slow", "NODE:FACTOR", "network: its gradients take FACTOR times as long; links: I-J:FACTOR",
+       true},
+      {"latency", "T", "network: of every link, one way, as 25ms"},
+      {"bandwidth", "B", "network: of every link and direction, as 100Mbit"},
+      {"deaths", "RATE", "network: deaths per second; each node returns a second later"},
+  };
+}
+
+Conditions Conditions::read(const Arguments& arguments) {
+  const auto quantity = [&](const std::string& name, auto parse, double least, double most,
+                            const char* allowed) -> std::optional<double> {
+    const auto text = arguments.value(name);
+    if (!text) return std::nullopt;
+    const std::optional<double> value = parse(*text);
+    if (!value || *value < least || *value > most)
+      throw ConfigError("--" + name + " = \"" + printable(*text) + "\": allowed is " + allowed);
+    return value;
+  };
+  return {
+      arguments.value("speeds"),
+      arguments.values("slow"),
+      quantity("compute-time", parse_seconds, 0, kMostGradient_s, "a time up to 3600s, as 20ms"),
+      quantity("latency", parse_seconds, 0, kMostLatency_s, "a time up to 2s, as 25ms"),
+      quantity("bandwidth", parse_bytes_per_second, kLeastBandwidth, 1e15,
+               "a rate from 8kbit, as 100Mbit or 125MB"),
+      arguments.real("deaths", 0, kMostDeaths_per_s)};
+}
+
+bool Conditions::any() const {
+  return speeds || !slow.empty() || gradient_s || latency_s || bandwidth || deaths_per_s;
+}
+
+void Conditions::apply_to(FaultPlan& plan) const {
+  if (!any()) return;
+  plan.speeds.gradient_s = gradient_s.value_or(kGradient_s);
+  plan.speeds.kind = Speeds::kind_of(speeds.value_or("constant"));
+  plan.link.delay_s = latency_s.value_or(plan.link.delay_s);
+  plan.link.bandwidth = bandwidth.value_or(plan.link.bandwidth);
+  plan.deaths_per_s = deaths_per_s.value_or(0);
+  for (const std::string& one : slow)
+    read_slow(one, static_cast<NodeId>(plan.start_s.size()), plan.speeds, plan.link);
+}
+
+}  // namespace starling::tools
