@@ -54,6 +54,20 @@ class Compare(unittest.TestCase):
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
         return json.loads(done.stdout)
 
+    def test_three_ways_in_virtual_time(self):
+        """A step takes the work, and two hops, one hop or none. Only pairwise skips a slow node."""
+        options = ("--ways", "exact,step,pairwise", "--graphs", "complete", "--set",
+                   "stop.steps=100", "--compute-time", "100ms", "--latency", "25ms")
+        for more, steps_s in (((), (0.15, 0.125, 0.1)), (("--slow", "2:5"), (0.55, 0.5, 0.1))):
+            for run, step_s in zip(self.results(*options, *more), steps_s, strict=True):
+                self.assertEqual((run["status"], run["step"]), ("all steps done", 100))
+                self.assertAlmostEqual(run["seconds"] / (100 * step_s), 1, delta=0.1, msg=run)
+        with open(self.out / "compare.csv", encoding="utf-8") as file:
+            times = [float(row["seconds"]) for row in csv.DictReader(file) if row["way"] == "step"]
+        self.assertEqual((times[0], times), (0, sorted(set(times))))
+        self.assertIn("virtual time", (self.out / "compare.svg").read_text("utf-8"))
+        self.assertIn("none of exact", self.compare("--ways", "fast", code=2).stderr)
+
     def test_every_combination_has_the_results_of_its_own_run(self):
         found = self.results("--algorithms", "extra,mudag", "--graphs", "ring,torus",
                              "--sweep", "objective.kappa=10,100")

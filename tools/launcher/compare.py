@@ -27,6 +27,14 @@ EXACT_MEAN = (  # one gossip step, also if the nodes have different numbers of r
     "shared.topology.kind=complete", "shared.topology.weights=fdla",
     "shared.mixing.acceleration=none", "shared.mixing.steps=1",
 )
+WAYS = {  # of --ways. No way has a target, because pairwise gossip cannot test one.
+    way: ("shared.algorithm.kind=dgd_atc", "shared.stop.gradient_norm=0",
+          "shared.stop.relative_error=0", f"shared.synchrony.mode={mode}",
+          f"shared.mixing.acceleration={acceleration}", f"shared.mixing.steps={steps}")
+    for way, mode, acceleration, steps in (("exact", "bsp", "relay", "auto"),
+                                           ("step", "bsp", "none", "1"),
+                                           ("pairwise", "pairwise", "none", "1"))
+}
 UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "Mbit": 1e6 / 8, "Gbit": 1e9 / 8, "MB": 1e6, "GB": 1e9}
 
 
@@ -34,6 +42,12 @@ def _words(text: str) -> list[str]:
     if not all(words := text.split(",")):
         raise argparse.ArgumentTypeError(f"'{text}' is not a list such as a,b,c")
     return words
+
+
+def _ways(text: str) -> list[str]:
+    if unknown := [way for way in _words(text) if way not in WAYS]:
+        raise argparse.ArgumentTypeError(f"'{unknown[0]}' is none of {', '.join(WAYS)}")
+    return _words(text)
 
 
 def _seeds(text: str) -> range:
@@ -77,6 +91,8 @@ def parse(argv: list[str]) -> argparse.Namespace:
     add("config", metavar="FILE", type=pathlib.Path, help="the experiment (docs/configuration.md)")
     add("--algorithms", metavar="A,B", type=_words, default=[], help="kinds of shared.algorithm")
     add("--graphs", metavar="A,B", type=_words, default=[], help="kinds of shared.topology")
+    add("--ways", metavar="A,B", type=_ways, default=[],
+        help=f"dgd_atc in virtual time, with these ways to mix: {', '.join(WAYS)}")
     add("--sweep", metavar="KEY=A,B", type=_sweep, action="append", default=[],
         help="values of another key; may be repeated")
     add("--seeds", metavar="A..B", type=_seeds, default=None, help="values of shared.seed")
@@ -84,13 +100,17 @@ def parse(argv: list[str]) -> argparse.Namespace:
         help="override a key in all runs")
     add("--out", metavar="DIR", type=pathlib.Path,
         help="folder for compare.csv, .html and .svg (default: runs/compare-<config>-<time>)")
-    add("--over", choices=comparison.AXES, default="step", help="the x axis that shows first")
+    add("--over", choices=comparison.AXES, help="the x axis that shows first")
     add("--compute-time", metavar="T", type=_quantity("us", "ms", "s"), default="1ms",
-        help="of a gradient, for predicted seconds (1ms)")
+        help="of a gradient, for the time axis (1ms)")
     add("--latency", metavar="T", type=_quantity("us", "ms", "s"), default="100us",
         help="of a gossip step (100us)")
     add("--bandwidth", metavar="B", type=_quantity("Mbit", "Gbit", "MB", "GB"), default="1Gbit",
         help="of a node, per second (1Gbit)")
+    add("--speeds", metavar="KIND", help="in virtual time: how the time of a gradient varies")
+    add("--slow", metavar="NODE:FACTOR", action="append", default=[],
+        help="in virtual time: a slow node, or a slow link as I-J:FACTOR; may be repeated")
+    add("--deaths", metavar="RATE", help="in virtual time: deaths per second")
     add("--jobs", metavar="N", type=int, default=len(os.sched_getaffinity(0)),
         help="runs at the same time (default: one per core)")
     add("--json", action="store_true", help="print the results as JSON")
@@ -99,6 +119,8 @@ def parse(argv: list[str]) -> argparse.Namespace:
     given = parser.parse_args(argv)
     if given.jobs < 1:
         raise UsageError(f"--jobs {given.jobs}: allowed are whole numbers from 1")
+    if given.ways and given.algorithms:
+        raise UsageError("--ways runs dgd_atc; remove --algorithms, or use --sweep")
     if given.out is None:
         stamp = time.strftime("%Y%m%d-%H%M%S")
         given.out = pathlib.Path(f"runs/compare-{given.config.stem}-{stamp}")
@@ -142,6 +164,7 @@ def _options(given: argparse.Namespace) -> dict[str, list[Choice]]:
     """What varies: the name of each column, and its values."""
     options = {
         "algorithm": [_choice("shared.algorithm.kind", text) for text in given.algorithms],
+        "way": [Choice(way, WAYS[way]) for way in given.ways],
         "graph": [_choice("shared.topology.kind", text) for text in given.graphs],
     }
     for key, values in given.sweep:
@@ -157,6 +180,18 @@ class Job:
     collective: str | None
     seed: int
     command: list
+
+
+def _network_options(given: argparse.Namespace, variants: list[Variant]) -> list[str]:
+    """For runs in virtual time. Nothing: lockstep can make all runs."""
+    troubles = [word for name, value in (("--speeds", given.speeds), ("--deaths", given.deaths),
+                                         *(("--slow", slow) for slow in given.slow))
+                if value is not None for word in (name, value)]
+    modes = {variant.config["shared"]["synchrony"]["mode"] for variant in variants}
+    if not (troubles or given.ways or "pairwise" in modes):
+        return []
+    return ["--executor", "network", "--compute-time", f"{given.compute_time!r}s",
+            "--latency", f"{given.latency!r}s", "--bandwidth", repr(given.bandwidth), *troubles]
 
 
 def plan(given: argparse.Namespace) -> tuple[list[Variant], list[Job]]:
@@ -178,6 +213,11 @@ def plan(given: argparse.Namespace) -> tuple[list[Variant], list[Job]]:
         for seed in given.seeds or [config["shared"]["seed"]]:
             run = [*command, "--seed", seed, "--json", "--curve"]
             jobs.append(Job(variants[-1], collective, seed, run))
+    if network := _network_options(given, variants):
+        for job in jobs:
+            if job.collective:
+                raise UsageError(f"{job.collective} has no virtual time; use --ways exact")
+            job.command += [*network, "--seeds", job.seed]
     return variants, jobs
 
 
@@ -185,6 +225,9 @@ def _finished(job: Job, output: str, errors: str, speeds: Speeds) -> Run:
     if not output:
         return Run(job.seed, "refused", last_line(errors).removeprefix("starling-sim: "))
     summary = json.loads(output)
+    if "violations" in summary or len(summary["curve"]) == 1:
+        return Run(job.seed, "refused", last_line(errors).removeprefix("starling-sim: ")
+                   or summary.get("reason", "no node has made a step"))
     mean = cost(COLLECTIVES[job.collective], summary["nodes"]) if job.collective else None
     return comparison.read_run(job.seed, summary, speeds, mean)
 
@@ -240,12 +283,13 @@ def report(given: argparse.Namespace, found: Comparison, argv: list[str]) -> Non
     """Writes the files and prints the results."""
     drawn = found.draw()
     words = argv[2:] if argv[0] == "--bin" else argv  # `starling` adds this option
-    page = found.as_page(given.config.stem, f"{NAME} {shlex.join(words)}", drawn, given.over)
+    over = found.axis(given.over)
+    page = found.as_page(given.config.stem, f"{NAME} {shlex.join(words)}", drawn, over)
     given.out.mkdir(parents=True, exist_ok=True)
     found.write_csv(given.out / "compare.csv")
     (given.out / "compare.html").write_text(page, encoding="utf-8")
     first = next(iter(drawn.values()))
-    (given.out / "compare.svg").write_text(first[given.over], encoding="utf-8")
+    (given.out / "compare.svg").write_text(first[over], encoding="utf-8")
     print(found.as_json() if given.json else found.as_text())
     print(f"page: {given.out / 'compare.html'}", file=sys.stderr)
 
@@ -254,6 +298,10 @@ def compare(argv: list[str]) -> int:
     given = parse(argv)
     speeds = Speeds(given.compute_time, given.latency, given.bandwidth)
     variants, jobs = plan(given)
+    is_virtual = "--executor" in jobs[0].command
+    if is_virtual and given.over not in (None, *comparison.VIRTUAL_AXES):
+        raise UsageError(f"--over {given.over}: in virtual time, allowed are "
+                         f"{', '.join(comparison.VIRTUAL_AXES)}")
     code = 0
     try:
         simulate(jobs, given.jobs, speeds)
@@ -266,7 +314,7 @@ def compare(argv: list[str]) -> int:
         complain(NAME, f"stopped after {len(runs)} of {len(jobs)} runs")
     if not any(run.points for _, run in runs):
         return code or 2
-    report(given, Comparison(variants, speeds), argv)
+    report(given, Comparison(variants, speeds, is_virtual), argv)
     return code
 
 

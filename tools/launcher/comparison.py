@@ -24,6 +24,10 @@ COSTS = {  # key of a point -> head of its column
     "step": "steps", "gossip_steps": "gossip steps", "messages": "messages", "bytes": "bytes",
     "gradients": "gradients", "seconds": "predicted",
 }
+# A run on the simulated network measures its time, and counts neither messages nor gradients.
+VIRTUAL_AXES = {"seconds": ("virtual time", "virtual time", charts.in_seconds),
+                "step": AXES["step"], "bytes": AXES["bytes"]}
+VIRTUAL_COSTS = {"step": "steps", "bytes": "bytes", "seconds": "virtual time"}
 FIGURES = {
     "gap": "Gap to the optimum, f(mean) − f*",
     "objective": "Objective f(mean)",
@@ -101,7 +105,8 @@ def read_run(seed: int, summary: dict, speeds: Speeds, collective: Cost | None) 
             point["messages"] = round(point["messages"] * collective.messages / (n * (n - 1)))
             point["bytes"] = round(point["bytes"] * collective.sent / (n * (n - 1)))
             point["busiest_bytes"] *= collective.busiest / (n - 1)
-        point["seconds"] = speeds.seconds(point)
+        if "seconds" not in point:
+            point["seconds"] = speeds.seconds(point)
     first, last = points[0]["objective"], points[-1]["objective"]
     diverged = last is None or (first is not None and last > first)
     return Run(seed, "failed" if diverged else summary["status"], "", points, optimum)
@@ -180,19 +185,24 @@ def _amount(key: str, value: float | None) -> str:
 class Comparison:
     """All runs of a command. Numbers in tables are medians over the seeds."""
 
-    def __init__(self, variants: list[Variant], speeds: Speeds):
-        self._variants, self._speeds = variants, speeds
+    def __init__(self, variants: list[Variant], speeds: Speeds, is_virtual: bool = False):
+        self._variants, self._speeds, self._is_virtual = variants, speeds, is_virtual
+        self._axes, self._costs = (VIRTUAL_AXES, VIRTUAL_COSTS) if is_virtual else (AXES, COSTS)
         self._runs = [(variant, run) for variant in variants for run in variant.runs]
         self._reached = {"gap": "f − f*"} if _add_gaps(variants) else {"objective": "objective"}
         if any("accuracy" in point for _, run in self._runs for point in run.points):
             self._reached = {"accuracy": "accuracy", **self._reached}
 
+    def axis(self, wanted: str | None) -> str:
+        """The x axis that shows first."""
+        return wanted or next(iter(self._axes))
+
     def _table(self) -> list[list[str]]:
         names = list(self._variants[0].names)
-        lines = [[*names, "status", *COSTS.values(), *self._reached.values()]]
+        lines = [[*names, "status", *self._costs.values(), *self._reached.values()]]
         for variant in self._variants:
             lines.append([*variant.names.values(), variant.status(),
-                          *(_amount(key, variant.median(key)) for key in COSTS),
+                          *(_amount(key, variant.median(key)) for key in self._costs),
                           *(number(variant.median(key)) for key in self._reached)])
         return lines
 
@@ -222,7 +232,7 @@ class Comparison:
 
     def write_csv(self, path: pathlib.Path) -> None:
         """One line for each point of each run."""
-        keys = [*COSTS, "objective", "gap", "accuracy"]
+        keys = [*self._costs, "objective", "gap", "accuracy"]
         with open(path, "w", encoding="utf-8", newline="") as file:
             writer = csv.writer(file)
             writer.writerow([*self._variants[0].names, "seed", "status", *keys])
@@ -234,7 +244,7 @@ class Comparison:
         """Figure -> x axis -> SVG."""
         styles, drawn = _styles(self._variants), {}
         for key in self._reached:
-            for over, (_, name, text) in AXES.items():
+            for over, (_, name, text) in self._axes.items():
                 series = [
                     charts.spread(label(one), [_curve(run, over, key) for run in one.runs], **style)
                     for one, style in zip(self._variants, styles, strict=True)
@@ -248,15 +258,18 @@ class Comparison:
         """drawn: what draw() returns; over: the x axis that shows first."""
         speeds, seeds = self._speeds, len({run.seed for _, run in self._runs})
         note = f"Lines are medians of {seeds} seeds, bands span all of them. " if seeds > 1 else ""
+        time, hop, senders = (("virtual", "a message", "links") if self._is_virtual
+                              else ("predicted", "a gossip step", "nodes"))
         note += (
-            f"The predicted time assumes {charts.in_seconds(speeds.compute_s)} for a gradient, "
-            f"{charts.in_seconds(speeds.latency_s)} for a gossip step, and nodes that send "
+            f"The {time} time assumes {charts.in_seconds(speeds.compute_s)} for a gradient, "
+            f"{charts.in_seconds(speeds.latency_s)} for {hop}, and {senders} that send "
             f"{charts.in_bytes(speeds.bandwidth)} per second."
         )
         head, *lines = self._table()
+        axes = {key: name for key, (name, *_) in self._axes.items()}
         return charts.page(title, "\n".join([
-            charts.charts_over({key: name for key, (name, *_) in AXES.items()}, drawn, over),
-            charts.table(head, lines, len(COSTS) + len(self._reached)),
+            charts.charts_over(axes, drawn, over),
+            charts.table(head, lines, len(self._costs) + len(self._reached)),
             f"<p>{note}</p>",
             charts.code("Command", command),
         ]))
@@ -264,7 +277,7 @@ class Comparison:
 
 def label(variant: Variant) -> str:
     """'extra, ring, step_size=0.1'."""
-    plain = ("run", "algorithm", "graph")
+    plain = ("run", "algorithm", "way", "graph")
     return ", ".join(
         name if key in plain else f"{key}={name}" for key, name in variant.names.items()
     )

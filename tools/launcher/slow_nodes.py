@@ -53,7 +53,8 @@ def advice(summary: dict, config: dict) -> str | None:
     node, times, lost = found
     if lost < max(1, 0.2 * (summary.get("wall_seconds") or 0)):
         return None
+    way = '"pairwise"' if summary.get("algorithm") == "dgd_atc" else '"auto"'
     return (
         f"node {node} took {number(times)} times as long for its gradients as half of the nodes, so"
-        f' the run lost {number(lost)} s; set shared.synchrony.mode = "auto" to wait less'
+        f' the run lost {number(lost)} s; set shared.synchrony.mode = {way} to wait less'
     )
