@@ -62,7 +62,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
   auto lock = driver_.lock();
   options_.on_waiting();
   waits_since_ = incomplete_at_ = transport_.now();
-  starts_late_ = false;
+  starts_late_ = told_of_late_view_ = false;
   reported_missing_.clear();
   has_model_ = local.has_model;
   step_ = local.step;
@@ -105,6 +105,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     }
     const auto records = records_of(view);
     if (records.empty() && local.has_model) expel_undecided(view);
+    if (records.empty()) tell_of_late_view(lock, settings, view, mixing);
     if (records.empty() || !may_start(view, records)) continue;
     return start(settings, view, records, std::move(mixing));
   }
@@ -300,6 +301,23 @@ std::vector<Prepared> Membership::records_of(const View& view) const {
     records.push_back(*state_.prepared(i));
   }
   return records;
+}
+
+// A dead member sends no record, and counts as dead only after the grace. So no view begins while
+// deaths follow each other that closely.
+void Membership::tell_of_late_view(std::unique_lock<std::mutex>& lock, const Settings& settings,
+                                   View view, const Mixing& mixing) {
+  if (!options_.on_late_view || !fetched_at_ || lacks_nodes(view) ||
+      transport_.now() - *fetched_at_ < std::chrono::duration<double>(options_.grace_s / 2) ||
+      std::exchange(told_of_late_view_, true))
+    return;
+  std::vector<NodeRecord> known;
+  for (const NodeId i : view.members)
+    if (const auto& prepared = state_.prepared(i); prepared && prepared->view != 0)
+      known.push_back(prepared->record);
+  if (options_.own_rows) options_.own_rows->begin();
+  view.id = 0;
+  options_.on_late_view(lock, view, execution::agree(settings, mixing, known));
 }
 
 Membership::Start Membership::start(const Settings& settings, const View& view,

@@ -72,6 +72,9 @@ struct ParticipantOptions {
   // Again and again, with this lock; may throw. enough: the present nodes could start a view.
   std::function<void(std::unique_lock<std::mutex>&, bool enough)> while_waiting = [](auto&, bool) {
   };
+  // Called with this lock, once per agree(), if a node that has joined waits long for the records
+  // of others. The view has the id 0, and the parameters follow from older records.
+  std::function<void(std::unique_lock<std::mutex>&, const View&, RunParameters)> on_late_view;
   // What a guest receives instead of x; nothing: ask again later. Null: x.
   std::function<std::optional<std::vector<std::byte>>()> model_for_guests;
   // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
@@ -225,6 +228,8 @@ class Membership {
                const LocalState& local, const View& view, Mixing& mixing);
   bool agrees(NodeId member, const View& view) const;
   std::vector<Prepared> records_of(const View& view) const;
+  void tell_of_late_view(std::unique_lock<std::mutex>& lock, const Settings& settings, View view,
+                         const Mixing& mixing);
   Start start(const Settings& settings, const View& view, const std::vector<Prepared>& records,
               Mixing mixing);
   void choose_checkpoint(Start& start, const View& view,
@@ -299,7 +304,7 @@ class Membership {
   bool has_model_ = false;
   bool members_leave_ = false;
   bool stops_ = false, leaves_ = false;
-  bool gave_up_restarts_ = false;
+  bool gave_up_restarts_ = false, told_of_late_view_ = false;
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
   Instant waits_since_{0}, repaired_at_{0};
   Instant incomplete_at_{0};  // when a node was last missing, before the first view

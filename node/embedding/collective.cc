@@ -12,7 +12,7 @@ LabelWords encode_label(const Label& label) {
     return static_cast<std::uint64_t>(value) << 8 * byte;
   };
   return {at(what.kind, 0) | at(what.type, 1) | at(label.role, 2) | at(label.wanted, 3),
-          at(what.channel, 0) | at(label.collectives, 4),
+          at(what.channel, 0) | at(label.count, 4),
           what.begin,
           what.count,
           std::bit_cast<std::uint64_t>(label.weight),

@@ -67,10 +67,13 @@ struct Label {
 
   Collective collective;
   Role role = Role::notice;
-  bool wanted = false;  // up: a node of this subtree keeps the result
+  // up: a node of this subtree keeps the result. request: its sender has no model, and wants a copy.
+  bool wanted = false;
   double weight = 0;    // behind the values; 0: the frame has none
   SwitchVotes votes = {};
-  std::uint32_t collectives = 0;  // gossip in step: that the sender has completed in this view
+  // Gossip in step: the collectives that the sender has completed in this view. A request: the
+  // counter of the edge that the sender relies on.
+  std::uint32_t count = 0;
   Laggards laggards = {};         // as far as the sender knows
 };
 

@@ -50,25 +50,45 @@ Storage PairGossip::chunk_of(const Storage& y, const Collective& part, std::uint
 
 void PairGossip::use(const View& view, const RunParameters& parameters) {
   choice_.use(view, parameters);
-  for (std::size_t j = 0; j < peers_.size(); ++j) {
-    watch_link(j);
-    peers_[j].counter.reset();
-  }
+  has_majority_ = true;
+  open_links();
   const Graph& graph = parameters.matrix.graph;
-  for (Link* link : network_.links()) {
-    const NodeId peer = link->peer();
-    if (!view.holds(peer) || !graph.adjacent(view.rank(options_.self), view.rank(peer))) continue;
-    const std::size_t j = outbox_.open(*link);
-    peers_.resize(outbox_.neighbors());
-    peers_[j].counter =
-        state_.last_known({std::min(options_.self, peer), std::max(options_.self, peer)}).counter;
+  for (std::size_t j = 0; j < peers_.size(); ++j) {
+    const NodeId peer = outbox_.link(j).peer();
+    const bool is_neighbor =
+        view.holds(peer) && graph.adjacent(view.rank(options_.self), view.rank(peer));
+    peers_[j].counter = is_neighbor ? std::optional(edge_to(j).counter) : std::nullopt;
   }
 }
 
+// Also those of nodes outside the view, which may return before the next one.
+void PairGossip::open_links() {
+  generation_ = state_.generation();
+  for (std::size_t j = 0; j < peers_.size(); ++j) watch_link(j);
+  for (Link* link : network_.links()) outbox_.open(*link);
+  peers_.resize(outbox_.neighbors());
+}
+
+const EdgeState& PairGossip::edge_to(std::size_t j) const {
+  return state_.edge(state_.edge_index(options_.self, outbox_.link(j).peer()));
+}
+
 bool PairGossip::is_member(std::size_t j) const {
-  const auto [u, v] = std::minmax({options_.self, outbox_.link(j).peer()});
-  const EdgeState& edge = state_.edge(state_.edge_index(u, v));
-  return edge.up() && peers_[j].counter == edge.counter;
+  return edge_to(j).up() && peers_[j].counter == edge_to(j).counter;
+}
+
+// Without any other member, this node may have been frozen, and have an old model itself.
+void PairGossip::welcome(std::size_t j, std::uint32_t counter) {
+  if (!has_majority_ || is_member(j) || counter != edge_to(j).counter) return;
+  for (std::size_t other = 0; other < peers_.size(); ++other)
+    if (other != j && is_member(other)) peers_[j].counter = counter;
+}
+
+void PairGossip::copy_model(const Storage& y) {
+  std::ranges::fill(y.bytes, std::byte{0});  // so that the copy is not even rounded
+  copies_ = true;
+  latest_part_ = {Collective::Kind::mix, 0, 0, y.bytes.size() / size_of(options_.type),
+                  options_.type};
 }
 
 void PairGossip::watch_link(std::size_t j) {
@@ -84,6 +104,7 @@ void PairGossip::watch_link(std::size_t j) {
 // --- frames that arrive
 
 void PairGossip::advance(const Storage& y, Instant now) {
+  if (generation_ != state_.generation()) open_links();
   for (std::size_t j = 0; j < peers_.size(); ++j) watch_link(j);
   outbox_.trim();
   for (std::size_t j = 0; j < peers_.size(); ++j) {
@@ -144,8 +165,9 @@ void PairGossip::serve(const Arrival& request, const Storage& y) {
   Peer& peer = peers_[j];
   if (request.chunk == 0) {
     peer.service.reset();
+    welcome(j, request.label.count);
     const bool crosses = peer.request && overlap(peer.request->part, part) && options_.self < from;
-    if (crosses || !is_member(j) || is_busy(part.count * size_of(options_.type)))
+    if (crosses || copies_ || !is_member(j) || is_busy(part.count * size_of(options_.type)))
       return decline(j, part);
     peer.service = {part};
   }
@@ -155,16 +177,16 @@ void PairGossip::serve(const Arrival& request, const Storage& y) {
   if (find_not_finite(options_.type, request.values.bytes))
     throw BadFrame(from, "it sends values that are not finite");
 
-  const double weight = weight_.value_or(request.label.weight == 1 ? 1 : 0);
-  weight_ = weight;
-  const double both = weight + request.label.weight;
+  const bool gives_copy = request.label.wanted;
+  if (!gives_copy) weight_ = weight_.value_or(request.label.weight == 1 ? 1 : 0);
+  const double weight = gives_copy ? 1 : *weight_, theirs = gives_copy ? 0 : request.label.weight;
+  const double both = weight + theirs;
   const auto share_of = [both](double one) { return both > 0 ? one / both : 0.5; };
   const std::span<std::byte> own = chunk_of(y, part, request.chunk).bytes;
   const std::size_t count = own.size() / size_of(options_.type);
   const Storage d = framing_.scratch(own.size());
   half_difference(options_.type, request.values.bytes.data(), own.data(), count, d.bytes.data());
-  add_scaled(options_.type, own.data(), 2 * share_of(request.label.weight), d.bytes.data(), count,
-             own.data());
+  add_scaled(options_.type, own.data(), 2 * share_of(theirs), d.bytes.data(), count, own.data());
   outbox_.send({&j, 1}, {part, Role::reply, false, 2 * share_of(weight)}, request.chunk, d);
   if (++peer.service->served < chunks_of(part).count()) return;
   peer.service.reset();
@@ -204,6 +226,7 @@ void PairGossip::take_answer(const Arrival& answer, const Storage& y, Instant no
   for (Peer& any : peers_) any.tried = false;
   ++counts_.completed;
   mixes_without_transfer_ = 0;
+  if (copies_) forget_requests();
 }
 
 // --- requests of this node
@@ -221,7 +244,7 @@ void PairGossip::count_mix(const Collective& part, std::uint64_t mixes) {
 }
 
 bool PairGossip::holds_program() const {
-  return mixes_without_transfer_ > options_.bound &&
+  return (copies_ || mixes_without_transfer_ > options_.bound) &&
          std::ranges::any_of(peers_, [](const Peer& peer) { return peer.counter.has_value(); });
 }
 
@@ -276,8 +299,10 @@ void PairGossip::send_chunks(std::size_t j, const Storage& y) {
   const std::uint32_t ahead = peer.declined ? 1 : outbox_.link(j).window();
   const std::uint32_t end = std::min(request.answered + ahead, chunks_of(request.part).count());
   for (; request.sent < end; ++request.sent)
-    outbox_.send({&j, 1}, {request.part, Role::request, false, weight_.value_or(1)}, request.sent,
-                 framing_.copy(chunk_of(y, request.part, request.sent).bytes));
+    outbox_.send(
+        {&j, 1},
+        {request.part, Role::request, copies_, weight_.value_or(1), {}, peer.counter.value_or(0)},
+        request.sent, framing_.copy(chunk_of(y, request.part, request.sent).bytes));
 }
 
 bool PairGossip::settle() {
@@ -290,6 +315,11 @@ bool PairGossip::settle() {
 }
 
 void PairGossip::forget_requests() {
+  if (std::exchange(copies_, false)) {
+    wanted_.clear();
+    latest_part_.reset();
+    for (Peer& peer : peers_) peer.request.reset();
+  }
   for (Peer& peer : peers_) counts_.lost += std::exchange(peer.request, std::nullopt) ? 1 : 0;
 }
 

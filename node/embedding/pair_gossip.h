@@ -29,6 +29,11 @@ namespace starling::embedding {
 // If two nodes served each other at once, they would swap their models. So the lower id declines a
 // request that crosses its own, and no node asks a neighbor that it serves.
 //
+// While nodes die one after the other, no view may begin for long. A process that returns then
+// copies the model of a neighbor by a transfer that moves only its own end, and takes part at once.
+// A request names the counter of its edge. So a server can tell such a process from one that was
+// cut off, whose requests are from before the edge went down.
+//
 // Threads   with the lock of the NetworkDriver, also the constructor and the destructor.
 // Source    [BoydEtAl2006], [LianEtAl2018]; tests/model/pairs.pml has these rules.
 class PairGossip {
@@ -45,6 +50,11 @@ class PairGossip {
   // Transfers use the edges of this view, each until it goes down. A node behind such an edge may
   // have an outdated model, which the next view replaces.
   void use(const View& view, const RunParameters& parameters);
+  // The next transfer copies all of y from a neighbor. Until then, this node declines requests.
+  void copy_model(const Storage& y);
+  bool copies_model() const { return copies_; }
+  // Too few nodes are left, so this model may get old. No new process may rely on it before use().
+  void lose_majority() { has_majority_ = false; }
   // The program names its weight only with its first mix. Until then, this node guesses: 1 if its
   // first request has the weight 1, else 0. Returns the factor on the change of y so far that keeps
   // the weighted mean.
@@ -61,7 +71,7 @@ class PairGossip {
   bool holds_program() const;
   // Begins no further transfer. Returns whether no reply is due from a member.
   bool settle();
-  // y has been replaced, so the replies that are still due must not change it.
+  // y gets replaced, so the replies that are still due must not change it. This also ends a copy.
   void forget_requests();
 
   TransferCounts counts() const;
@@ -87,7 +97,10 @@ class PairGossip {
 
   Chunks chunks_of(const Collective& part) const;
   Storage chunk_of(const Storage& y, const Collective& part, std::uint32_t chunk) const;
+  const EdgeState& edge_to(std::size_t j) const;
   bool is_member(std::size_t j) const;
+  void open_links();
+  void welcome(std::size_t j, std::uint32_t counter);
   bool is_busy(std::size_t bytes) const;
   void watch_link(std::size_t j);
   void read_link(std::size_t j, const Storage& y, Instant now);
@@ -107,6 +120,8 @@ class PairGossip {
   std::vector<Peer> peers_;        // by their number in the outbox
   std::deque<Collective> wanted_;  // parts that have been mixed since their last request
   std::optional<Collective> latest_part_;
+  bool copies_ = false, has_majority_ = true;
+  std::uint64_t generation_ = 0;  // of the state at the last open_links()
   std::uint64_t mixes_ = 0, mixes_without_transfer_ = 0;
   std::optional<double> weight_;
   std::optional<Instant> usual_time_;  // of a transfer

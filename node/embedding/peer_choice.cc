@@ -17,7 +17,9 @@ std::size_t PeerChoice::draw(std::span<const NodeId> candidates, std::uint64_t m
   double sum = 0;
   for (const NodeId candidate : candidates) {
     const auto found = std::ranges::find(row.sources, view_.rank(candidate));
-    if (found != row.sources.end())
+    if (!view_.holds(candidate))
+      sum += 1 / static_cast<double>(row.sources.size() + 1);
+    else if (found != row.sources.end())
       sum += std::max(row.weights[static_cast<std::size_t>(found - row.sources.begin())], 0.0);
     sums.push_back(sum);
   }

@@ -19,7 +19,8 @@ class PeerChoice {
 
   void use(const View& view, const Mixing& mixing);
   // An index into `candidates`. If W gives none of them a weight, all are equally likely.
-  // Requires  at least one candidate; all are members of the view.
+  // A candidate that has returned since the view began counts like an average neighbor.
+  // Requires  at least one candidate.
   std::size_t draw(std::span<const NodeId> candidates, std::uint64_t mix);
 
  private:

@@ -41,6 +41,19 @@ void ProgramContext::leave_if_asked() const {
   if (signal == SIGKILL) throw LostError("this node has ended at once");
 }
 
+void ProgramContext::announce_view(Lock& lock, const View& view, const RunParameters& parameters) {
+  const SharedModel& model = *program.model;
+  membership.set_step(model.mixes());
+  result.views.push_back({view.members, model.mixes()});
+  lock.unlock();
+  cluster.options.on_view_start({view, parameters, model.mixes(), model.values(), settings});
+  lock = cluster.driver.lock();
+}
+
+void ProgramContext::open_program() {
+  if (!std::exchange(program.opened, true)) program.slot.answer({program.model->whole_model(), {}});
+}
+
 void ProgramContext::take_request(Lock& lock) {
   const auto request = program.slot.take_request();
   if (!request) return;

@@ -38,6 +38,8 @@ struct ProgramContext {
   // Errors    Departure, or LostError if the node must end at once and the others need it.
   void leave_if_asked() const;
 
+  void announce_view(Lock& lock, const View& view, const RunParameters& parameters);
+  void open_program();  // gives it its first model, unless it has one
   void take_request(Lock& lock);
   Laggards own_laggards() const;  // the work of this program, and the slowest link of this node
   // This node has made a mix: counts it, answers the program, and writes a checkpoint if it is due.

@@ -51,6 +51,9 @@ class ProgramRun {
   RunParameters next_view();
   Membership::Start agree();
   void start_inner_program();
+  void take_start();
+  void begin_early(const View& view, RunParameters parameters);
+  void continue_early(ProgramContext::Lock& lock);
   void resume(const Membership::Start& start);
   void save(const std::string& failure = {});
   void announce_departure();
@@ -62,6 +65,8 @@ class ProgramRun {
   Membership membership_;
   ProgramContext context_;
   LocalState local_;
+  bool has_start_ = false;
+  std::optional<std::pair<View, RunParameters>> early_;  // while a copy of the model is on its way
 };
 
 ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
@@ -81,8 +86,14 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
   };
   options_.while_waiting = [this](ProgramContext::Lock& lock, bool enough) {
     if (program_.opened) context_.leave_if_asked();
+    if (context_.pairs && !enough) context_.pairs->lose_majority();
+    if (early_) continue_early(lock);
     context_.serve_beside_views(lock, enough);
   };
+  if (program.model->is_pairwise())
+    options_.on_late_view = [this](ProgramContext::Lock&, const View& view, RunParameters known) {
+      if (!program_.opened) begin_early(view, std::move(known));
+    };
   if (const Settings& settings = options_.settings; program.model->is_pairwise())
     context_.pairs.emplace(PairGossip::Options{options_.self, program.model->type(), settings.seed,
                                                settings.synchrony.bound},
@@ -109,7 +120,12 @@ Membership::Start ProgramRun::agree() {
   const auto constants = [inner = program_.inner](const View& view) {
     return inner ? inner->constants(view) : Constants{};
   };
-  return membership_.agree(context_.settings, constants, local_);
+  Membership::Start start = membership_.agree(context_.settings, constants, local_);
+  if (std::exchange(early_, std::nullopt)) {
+    const auto lock = cluster_.driver.lock();
+    context_.pairs->forget_requests();
+  }
+  return start;
 }
 
 // The objective of a node with rows of its own exists only when the members have agreed.
@@ -122,6 +138,35 @@ void ProgramRun::start_inner_program() {
                              continues ? std::optional(grown->step) : std::nullopt);
 }
 
+void ProgramRun::take_start() {
+  if (std::exchange(has_start_, true)) return;
+  if (program_.inner) start_inner_program();
+  if (local_.model.empty()) return;
+  program_.joined_state = unsealed(local_.model);
+  program_.model->lose_model();
+}
+
+// Pairwise gossip needs no view, so a process that joins does not wait for a late one.
+void ProgramRun::begin_early(const View& view, RunParameters parameters) {
+  take_start();
+  program_.model->lose_model();
+  context_.pairs->use(view, parameters);
+  context_.pairs->copy_model(program_.model->pairwise_model());
+  early_.emplace(view, std::move(parameters));
+}
+
+void ProgramRun::continue_early(ProgramContext::Lock& lock) {
+  context_.pairs->advance(program_.model->pairwise_model(), cluster_.transport.now());
+  if (context_.pairs->copies_model()) return;
+  const auto [view, parameters] = *std::exchange(early_, std::nullopt);
+  program_.model->gain_model(local_.step);
+  if (options_.checkpoints) options_.checkpoints->forget_after(local_.step);
+  if (program_.inner) program_.inner->use(view, parameters);
+  context_.announce_view(lock, view, parameters);
+  context_.open_program();
+  options_.log("mixing already, while the members still agree on a view");
+}
+
 void ProgramRun::resume(const Membership::Start& start) {
   if (start.checkpoint) {
     restore(*program_.model, options_.checkpoints->read(*start.checkpoint));
@@ -131,7 +176,7 @@ void ProgramRun::resume(const Membership::Start& start) {
   options_.checkpoints->forget_after(start.step);
 }
 
-RunParameters ProgramRun::join() try {
+RunParameters ProgramRun::join() {
   {
     const auto lock = cluster_.driver.lock();
     context_.started_at = context_.last_mix_at = cluster_.transport.now();
@@ -144,19 +189,13 @@ RunParameters ProgramRun::join() try {
   }
   if (options_.checkpoints && !options_.grown) local_.snapshots = options_.checkpoints->held();
   Membership::Start start = agree();
-  if (program_.inner) start_inner_program();
-  if (options_.checkpoints) resume(start);
-  if (!local_.model.empty()) {
-    program_.joined_state = unsealed(local_.model);
-    program_.model->lose_model();
-  }
+  take_start();
+  if (options_.checkpoints && !program_.opened) resume(start);
   options_.log(
       "running with " + std::to_string(membership_.view().size()) + " of " +
       std::to_string(options_.settings.topology.nodes) + " nodes, " +
       (program_.inner ? "algorithm " + start.parameters.algorithm.kind : "mixing in place"));
   return std::move(start.parameters);
-} catch (const NeighborDone& neighbor) {
-  throw LostError(ended_before_joining(neighbor));
 }
 
 RunParameters ProgramRun::next_view() {
@@ -171,9 +210,8 @@ RunParameters ProgramRun::next_view() {
 }
 
 ParticipantResult ProgramRun::run() {
-  RunParameters parameters = join();
   try {
-    for (;; parameters = next_view()) {
+    for (RunParameters parameters = join();; parameters = next_view()) {
       ProgramView view(context_, std::move(parameters));
       if (!view.run()) continue;
       send_done(RunStatus::stopped, false);

@@ -117,14 +117,9 @@ void ProgramView::begin(Lock& lock) {
   // A process that joins learns only now that the run gossips.
   if (model_.keeps_gossip() || (model_.in_step() && route_->lends_output)) use_graph();
   use_gossip();
-  context_.membership.set_step(model_.mixes());
-  context_.result.views.push_back({view.members, model_.mixes()});
-  lock.unlock();
-  cluster_.options.on_view_start(
-      {view, *parameters_, model_.mixes(), model_.values(), context_.settings});
-  lock = cluster_.driver.lock();
+  context_.announce_view(lock, view, *parameters_);
   context_.answer(lock);
-  if (!std::exchange(program.opened, true)) program.slot.answer({model_.whole_model(), {}});
+  context_.open_program();
 }
 
 // Makes one collective. Returns whether the run continues.

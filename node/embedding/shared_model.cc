@@ -301,6 +301,13 @@ void SharedModel::resume(std::uint64_t mixes, bool keeps_gossip) {
   (coder_ ? history_.spoiled : history_.keeps_gossip) = keeps_gossip ? 1 : 0;
 }
 
+// The next view finds that this node was absent, and replaces its model.
+void SharedModel::gain_model(std::uint64_t mixes) {
+  history_ = {};
+  history_.has_model = 1;
+  history_.mixes = mixes;
+}
+
 History SharedModel::history() const {
   History now = history_;
   now.holds_mean = last_mean_.owner ? 1 : 0;

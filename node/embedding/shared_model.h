@@ -88,6 +88,7 @@ class SharedModel {
   void resume(std::uint64_t mixes, bool keeps_gossip);
   void confirm_view() { history_.confirmed = history_.begun; }
   History history() const;
+  void gain_model(std::uint64_t mixes);          // by PairGossip::copy_model()
   void lose_model() { history_.has_model = 0; }  // this process has joined a run
   // Makes the model the weighted mean of all start values.
   Transfer start_transfer(double weight);

@@ -51,7 +51,7 @@ std::optional<Collective> StepGossip::begun_elsewhere(std::uint64_t mixes,
                                                       std::uint32_t collectives) {
   std::optional<Collective> earliest;
   for (std::size_t j = 0; j < outbox_.neighbors(); ++j)
-    if (const auto label = next_label(j, mixes); label && label->collectives <= collectives)
+    if (const auto label = next_label(j, mixes); label && label->count <= collectives)
       earliest = std::min(label->collective, earliest.value_or(label->collective));
   return earliest;
 }
@@ -84,7 +84,7 @@ void StepGossip::begin(const Collective& mix, Transfer transfer, std::uint32_t c
   std::erase_if(only_sources, [this](std::size_t j) { return !silent_.insert(j).second; });
   laggards_ = laggards_.faded();
   laggards_.merge(own);
-  Label label{.collective = mix, .collectives = collectives, .laggards = laggards_};
+  Label label{.collective = mix, .count = collectives, .laggards = laggards_};
   outbox_.send(std::vector(only_sources.begin(), only_sources.end()), label, 0);
   label.role = Label::Role::gossip;
   open_ = mix;

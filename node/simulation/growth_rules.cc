@@ -40,7 +40,7 @@ class GrowthJudge {
       for (const SimEnding* after : larger_) {
         const bool continues = before->growth && after->node == before->node &&
                                after->start == before->start + 1 && !after->views.empty();
-        if (continues && after->views[0].model != before->model)
+        if (continues && !before->model.empty() && after->views[0].model != before->model)
           report(*after, "did not keep its model");
         if (continues &&
             after->views[0].step + after->configured < (own_steps ? slowest : before->growth->step))

@@ -32,7 +32,8 @@ void judge_counts(const SimOutcome& outcome, const SimEnding& finished, SimVerdi
   std::vector<const SimView*> views;
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings)
-      for (const SimView& view : end.views) views.push_back(&view);
+      for (const SimView& view : end.views)
+        if (view.id != 0) views.push_back(&view);
   const bool may_lose = !outcome.earlier.empty() || std::ranges::any_of(views, [&](auto* view) {
     return view->id != views[0]->id || view->members.size() < outcome.nodes.size();
   });

@@ -162,8 +162,8 @@ double SimNode::seconds_since_start() const {
 }
 
 void SimNode::begins(const ViewStart& view) {
-  in_view_ = true;
-  frame_counter_.begins(options_.self, view.view.id);
+  in_view_ = view.view.id != 0;
+  if (in_view_) frame_counter_.begins(options_.self, view.view.id);
   ending_.views.push_back({view.view.id,
                            view.view.members,
                            view.view.paces,

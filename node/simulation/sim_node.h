@@ -81,7 +81,7 @@ class VirtualGradients final : public GradientExecutor {
 
 // A view at the moment in which a node began it.
 struct SimView {
-  std::uint64_t id = 0;
+  std::uint64_t id = 0;  // 0: the node has begun without an agreed view
   std::vector<NodeId> members;
   std::vector<std::uint64_t> paces;  // View
   std::uint64_t step = 0;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "node/cluster/link.h"
 #include "node/cluster/messages.h"
 
 namespace starling::simulation {
@@ -56,6 +57,11 @@ std::optional<FrameHeader> header_of(std::span<const std::byte> head) {
   return frame.header;
 }
 
+// The stream of pairwise transfers outlives views.
+std::pair<std::uint64_t, std::uint32_t> stream_of(const FrameHeader& header) {
+  return {header.stream == Link::kPairs ? 0 : header.view, header.stream};
+}
+
 }  // namespace
 
 FrameCounter::Counts& FrameCounter::Counts::operator+=(const Counts& other) {
@@ -73,7 +79,7 @@ void FrameCounter::sent(NodeId from, NodeId to, std::span<const std::byte> head)
   if (header->type == FrameType::PART) ++counts_.parts;
   if (header->type != FrameType::DATA) return;
   ++counts_.data;
-  Stream& stream = streams_[from][to][{header->view, header->stream}];
+  Stream& stream = streams_[from][to][stream_of(*header)];
   if (header->position < stream.sent) ++counts_.resent;
   if (header->position >= stream.consumed + window_) ++counts_.over_credit;
   stream.sent = std::max(stream.sent, header->position + 1);
@@ -96,7 +102,7 @@ void FrameCounter::arrived(NodeId from, NodeId to, std::span<const std::byte> he
     ++(h.view == running_[from] ? counts_.early : counts_.late);
   if (h.type != FrameType::DATA && h.type != FrameType::BEAT && h.type != FrameType::DONE) return;
   auto& back = streams_[to][from];
-  const auto found = back.find({h.view, h.stream});
+  const auto found = back.find(stream_of(h));
   if (found != back.end()) found->second.consumed = std::max(found->second.consumed, h.consumed);
   // Streams that the receiver has finished are not sent again.
   back.erase(back.lower_bound({h.view, 0}), back.lower_bound({h.view, h.finished_streams}));

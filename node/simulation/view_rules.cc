@@ -230,6 +230,7 @@ void judge_views(const SimOutcome& outcome, const Settings& settings, const SimR
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
       for (const SimView& view : end.views) {
+        if (view.id == 0) continue;
         BegunByMembers& begun = views[view.id];
         if (!begun.first) {
           begun.first = &view;

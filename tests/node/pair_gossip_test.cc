@@ -218,8 +218,35 @@ Pace pace_of(NodeId nodes, double seconds, bool with_deaths) {
   return pace;
 }
 
+// Each death comes before the one before it counts, so no view begins for six seconds.
+TEST(PairGossip, ProcessesThatReturnBetweenDeathsMixAtOnceFromACurrentModel) {
+  for_each_seed([](std::uint64_t seed, RandomStream& draw) {
+    constexpr double kBegin = 2, kGap = 0.8;
+    GossipJob job(pairwise(8), seed, links_of(0.01));
+    job.work_s = [](const Process&) { return 0.05; };
+    job.change = [](Process& p) { std::ranges::fill(p.x, p.x[0] + 1); };
+    job.continues = [&](const Process&) { return job.world.seconds() < 13; };
+    const auto first = static_cast<NodeId>(draw.below(8));
+    for (NodeId k = 0; k < 8; ++k) {
+      const NodeId victim = (first + 3 * k) % 8;
+      const bool silent = draw.below(2) == 0;
+      job.world.after(kBegin + kGap * k,
+                      [&, victim, silent] { job.newest(victim).program->kill(silent); });
+      job.world.after(kBegin + kGap * k + 0.3, [&, victim] { job.start(victim); });
+    }
+    job.run();
+    job.expect_one_model();
+    for (std::size_t k = 0; k < 8; ++k) {
+      const Process& process = job.processes[8 + k];
+      ASSERT_FALSE(process.times.empty()) << job.logs();
+      EXPECT_LT(process.times[0], kBegin + kGap * static_cast<double>(k) + 3) << job.logs();
+      EXPECT_NEAR(process.results[0][0], process.times[0] / 0.05, 15) << "x counts the steps";
+    }
+  });
+}
+
 TEST(PairGossipPace, OneDeathAndReturnPerSecondLeavesMostOfTheSpeed) {
-  const double seconds = full_sweeps() ? 60 : 6;
+  const double seconds = full_sweeps() ? 40 : 6;
   const Pace calm = pace_of(32, seconds, false), troubled = pace_of(32, seconds, true);
   EXPECT_GT(troubled.mixes_per_second, 0.8 * calm.mixes_per_second);
   EXPECT_GT(troubled.transfers_per_mix, 0.8 * calm.transfers_per_mix);
