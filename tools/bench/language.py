@@ -35,12 +35,17 @@ class Way(NamedTuple):
     kills: int = 0
 
 
+PAIRWISE = '"set": {"shared.synchrony.mode": "pairwise", "shared.topology.kind": "exponential"}'
 WAYS = {
     "ddp": Way("DDP over Gloo", "ddp"),
     "slow": Way("slow_links=True", "starling", '{"slow_links": true}'),
     "kills": Way("slow_links=True, 20 kills", "starling", '{"slow_links": true}', 20),
     "alone": Way("never mixing", "alone"),
+    "pairwise": Way("pairwise", "starling", f"{{{PAIRWISE}}}"),
+    "overlap-4": Way("exact mean, every=4, overlap", "starling", '{"every": 4, "overlap": true}'),
+    "pairwise-4": Way("pairwise, every=4", "starling", f'{{"every": 4, {PAIRWISE}}}'),
 }
+DEFAULT_WAYS = ["ddp", "slow", "kills", "alone"]
 
 
 def train(way: Way, seed: int, given: argparse.Namespace) -> Result:
@@ -107,8 +112,8 @@ def run(words: list[str]) -> int:
     add = parser.add_argument
     add("--text", metavar="FILE", required=True, type=pathlib.Path, help="a long text")
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
-    add("--ways", metavar="WAY", nargs="*", choices=WAYS, default=list(WAYS),
-        help=f"the rows (default: {' '.join(WAYS)})")
+    add("--ways", metavar="WAY", nargs="*", choices=WAYS, default=DEFAULT_WAYS,
+        help=f"the rows, of {' '.join(WAYS)} (default: {' '.join(DEFAULT_WAYS)})")
     add("--attach", metavar="JSON", action="append", default=[],
         help="a further row with these keywords of attach(), such as '{\"every\": 50}'")
     add("--seeds", metavar="S", type=int, nargs="+", default=[1, 2, 3], help="default: 1 2 3")

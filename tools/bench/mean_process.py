@@ -2,7 +2,6 @@
 
 import argparse
 import json
-import math
 import os
 import pathlib
 import statistics
@@ -71,8 +70,14 @@ def over_starling(given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
                          out=f"{given.folder}/run-{x.size}", set=settings)
 
     def end() -> Any:
+        sent = node.stats()["bytes_sent"]
+        if given.side == "pairwise":  # timing decides each result, but not the mean of all
+            node.finish(x)
+            x.fill(given.id)
+            node.mix(x)
+            node.finish(x)
         node.close()
-        return node.stats()["bytes_sent"]
+        return sent
 
     return lambda: node.mix(x), lambda: node.mean(0), end
 
@@ -90,11 +95,12 @@ def measure(given: argparse.Namespace, values: int) -> dict[str, float]:
         mean()
         times.append(time.perf_counter() - began)
     tolerance = 0.05 * given.nodes if given.side in ("bfloat16", "chebyshev") else 1e-6
-    if given.side in ("one-peer", "pairwise"):  # one exchange gives no mean; the tests check them
-        tolerance = math.inf
-    if max(abs(value - (given.nodes - 1) / 2) for value in (x.min(), x.max())) > tolerance:
+    sent, expected = end(), (given.nodes - 1) / 2
+    if given.side == "one-peer":
+        rounds = given.nodes.bit_length() - 1
+        expected = (given.id + (given.id ^ 1 << (len(times) - 1) % rounds)) / 2
+    if max(abs(value - expected) for value in (x.min(), x.max())) > tolerance:
         sys.exit(f"the mean over {given.side} is wrong: from {x.min()} to {x.max()}")
-    sent = end()
     return {"seconds": statistics.median(times[1:]),
             "memory": (resident("VmHWM") - before) / x.nbytes,
             "sent": (sent or 0) / len(times) / x.nbytes}
