@@ -122,6 +122,9 @@ std::optional<std::string> conflicting_settings(const Settings& settings, GraphN
   }
   std::string text;
   for (const Demand& demand : demands) text += (text.empty() ? "" : " and ") + demand.setting;
+  if (settings.synchrony.pairwise() && demands.size() == 1)
+    return text + " with shared.synchrony.mode = \"pairwise\": it runs only \"dgd_atc\", which " +
+           "does not support this setting; change one of them";
   return text + ": no algorithm for " + in_quotes(settings.objective.kind) + " supports " +
          (demands.size() > 1 ? "these settings together; change one of them"
                              : "this setting; change it");

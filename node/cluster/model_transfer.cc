@@ -3,15 +3,18 @@
 namespace starling::cluster {
 
 namespace {
-constexpr Instant kCopyLifetime = std::chrono::seconds(10);  // one copy serves several guests
+constexpr Instant kGuestIsGone = std::chrono::seconds(10);
 constexpr Instant kUnusedCopy = std::chrono::minutes(2);     // no guest is that slow
 constexpr Instant kRequestAgain = std::chrono::seconds(2);
 constexpr std::uint64_t kMaxModelBytes = std::uint64_t{1} << 40;
 }  // namespace
 
 void ModelDonor::add_request(const NetworkUpdate::Ask& request, Instant now) {
-  if (model_.empty() || (request.offset == 0 && now - used_at_ > kCopyLifetime)) needs_copy_ = true;
-  used_at_ = now;  // a new copy would make a slow guest begin again
+  if (now - used_at_ > kGuestIsGone) unfinished_.clear();
+  // A new copy would make a slow guest begin again, so the others share its copy.
+  if (model_.empty() || (request.offset == 0 && unfinished_.empty())) needs_copy_ = true;
+  if (request.offset == 0) unfinished_.insert(request.from);
+  used_at_ = now;
   requests_.push_back(request);
 }
 
@@ -34,6 +37,7 @@ void ModelDonor::send_parts(Network& network) {
       const auto rest = std::span<const std::byte>(model_).subspan(*offset);
       network.send_part(request.from, {step_, *offset, model_.size(),
                                        rest.first(std::min(network.part_bytes(), rest.size()))});
+      if (rest.size() <= network.part_bytes()) unfinished_.erase(request.from);
     }
   requests_.clear();
 }

@@ -19,6 +19,7 @@ class ModelDonor {
 
  private:
   std::vector<NetworkUpdate::Ask> requests_;
+  std::set<NodeId> unfinished_;  // guests to which the last part has not been sent
   std::vector<std::byte> model_;
   std::uint64_t step_ = 0;
   Instant used_at_{0};

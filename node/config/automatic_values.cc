@@ -103,18 +103,24 @@ void check_pairwise(const Config& config) {
   if (!is_program && !config.sources.program.empty())
     throw ConfigError(shown(config, "shared.synchrony.mode") +
                       "cannot find the minimum of a function; use \"async\"");
+  const auto refuse = [&](const std::string& key, const std::string& why) {
+    throw ConfigError(shown(config, key) +
+                      "does not work with shared.synchrony.mode = \"pairwise\"" + why);
+  };
+  const std::string one_transfer = ": a mix is one transfer with one neighbor; use ";
+  const std::string own_models = ": it needs one model on all nodes; use ";
   const std::string way = s.mixing.acceleration;
-  const std::optional<std::string> key = s.compression.on()       ? "shared.compression.codec"
-                                         : s.outer.kind != "none" ? "shared.outer.kind"
-                                         : s.mixing.steps > 1     ? "shared.mixing.steps"
-                                         : way != "auto" && way != "none"
-                                             ? "shared.mixing.acceleration"
-                                         : is_program ? why_not_in_place(s)
-                                                      : obstacle_for_algorithm(config);
-  if (key)
-    throw ConfigError(
-        shown(config, *key) +
-        "does not work with shared.synchrony.mode = \"pairwise\"; change one of them");
+  if (s.compression.on()) refuse("shared.compression.codec", own_models + "\"none\"");
+  if (s.outer.kind != "none") refuse("shared.outer.kind", own_models + "\"none\"");
+  if (s.mixing.steps > 1) refuse("shared.mixing.steps", one_transfer + "1");
+  if (way != "auto" && way != "none")
+    refuse("shared.mixing.acceleration", one_transfer + "\"auto\"");
+  if (s.membership.resume == "exact")
+    refuse("shared.membership.resume", ": the nodes have no common step; use \"warm\"");
+  if (const auto key = is_program ? why_not_in_place(s) : obstacle_for_algorithm(config))
+    refuse(*key, *key == "shared.topology.kind" || *key == "shared.topology.file"
+                     ? ": a transfer goes both ways; use an undirected graph"
+                     : ", which runs only plain steps of dgd_atc; remove one of them");
 }
 
 // A node that mixes in place has no late gradients. It reads the mode from config.values, and

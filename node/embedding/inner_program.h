@@ -17,6 +17,8 @@ class InnerProgram {
   // Called once, when the first view has been agreed. All nodes return the same values.
   virtual Storage start_values() = 0;
   virtual void use(const View&, const RunParameters&) {}  // of each view and each switch
+  // Whether it calls `finish` as soon as ProgramState::must_finish is set.
+  virtual bool ends_with_mean() const { return false; }
   // Takes the answer of the node and the result of its work, and continues as far as it can.
   virtual void advance(ProgramState& program) = 0;
   // Waits for its work, and adds its figures. The run ends or has failed.

@@ -4,7 +4,7 @@
 // common step at which they could agree on anything.
 //
 // A slow node that made all its steps alone would pull the model toward its own rows. So the run
-// ends when the first node has made shared.stop.steps.
+// ends when the first node has made shared.stop.steps, is out of time, or is asked to stop.
 
 #include "node/embedding/pairwise_algorithm.h"
 
@@ -50,6 +50,8 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     const std::vector<double>& scales = parameters.objective_scale;
     next_scale_ = scales.empty() ? 1 : scales[view.rank(options_.self)];
   }
+
+  bool ends_with_mean() const override { return true; }
 
   void advance(ProgramState& program) override {
     program_ = &program;
@@ -130,7 +132,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     }
     const std::uint64_t step = context_->step();
     Vector<Real>& x = context_->state("x");
-    finishes_ = step >= options_.settings.stop.steps || program_->others_finish;
+    finishes_ = step >= options_.settings.stop.steps || program_->must_finish;
     if (finishes_) return submit(Collective::Kind::finish, x);
     if (options_.kill_at == step) std::raise(SIGKILL);
     if (const bool apart = options_.isolation.covers(step); std::exchange(apart_, apart) != apart) {

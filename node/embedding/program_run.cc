@@ -86,6 +86,7 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
   };
   options_.while_waiting = [this](ProgramContext::Lock& lock, bool enough) {
     if (program_.opened) context_.leave_if_asked();
+    if (program_.opened) local_.step = program_.model->mixes();  // pairwise gossip goes on
     if (context_.pairs && !enough) context_.pairs->lose_majority();
     if (early_) continue_early(lock);
     context_.serve_beside_views(lock, enough);
@@ -171,7 +172,8 @@ void ProgramRun::resume(const Membership::Start& start) {
   if (start.checkpoint) {
     restore(*program_.model, options_.checkpoints->read(*start.checkpoint));
     options_.log("resuming at step " + std::to_string(start.step) +
-                 (start.exact ? ", exactly" : ", with the latest checkpoint of any node"));
+                 (start.exact && !context_.pairs ? ", exactly"
+                                                 : ", with the latest checkpoint of any node"));
   }
   options_.checkpoints->forget_after(start.step);
 }

@@ -16,6 +16,8 @@ void ProgramState::prepare(const Config& config, NodeId node, ValueType type, St
                      mode == "async" ? std::numeric_limits<std::uint64_t>::max() : synchrony.bound);
   in_lockstep = !patience && !names_pairwise(config);
   if (config.shared.mixing.robust()) rule.emplace(config.shared.mixing);
+  if (config.shared.compression.on() || config.shared.outer.kind != "none")
+    advice.rule_out_pairwise();
   model.emplace(config, node, type, std::move(start), patience.has_value());
 }
 

@@ -31,7 +31,7 @@ struct ProgramState {
   std::optional<RobustRule> rule;        // nothing: W mixes
   WaitAdvice advice;
   InnerProgram* inner = nullptr;         // null: the program has a thread of its own
-  bool others_finish = false;            // in pairwise gossip, a member waits for the last mean
+  bool must_finish = false;  // in pairwise gossip: the run ends, and the last mean is due
   std::optional<double> start_weight;    // as in synchronize()
   bool gives_state = false;              // the program has something for processes that join
   // What a neighbor has given to this process. The program reads it after the first answer.

@@ -23,11 +23,13 @@ Instant ProgramView::choose(Exchange& exchange, Lock& lock, Instant most) {
   if (!context_.pairs && !(steps_ && steps_->open())) context_.take_request(lock);
   context_.leave_if_asked();
   const Collective now = Collective{Collective::Kind::stop}.at(0), here = now.at(model_.step());
-  if (cluster_.options.signal() != 0) {
-    context_.membership.sign_stop();
-    note_stop(program.closed ? here : now);
-  }
-  if (stop.seconds > 0 && context_.elapsed() > stop.seconds) note_stop(now);
+  const bool is_asked = cluster_.options.signal() != 0;
+  const bool is_late = stop.seconds > 0 && context_.elapsed() > stop.seconds;
+  if (is_asked) context_.membership.sign_stop();
+  if (program.inner && program.inner->ends_with_mean())
+    program.must_finish |= is_asked || is_late;
+  else if (is_asked || is_late)
+    note_stop(program.closed && !is_late ? here : now);
   if (!context_.pairs && model_.mixes() >= stop.steps) note_stop(here);
   const Wish seen = exchange.smallest();
   note_stop(seen);
@@ -88,7 +90,7 @@ ProgramView::Wish ProgramView::wish_in_step(Wish wish, const Wish& seen) {
 ProgramView::Wish ProgramView::wish_beside_pairs(const Wish& seen) {
   using Kind = Collective::Kind;
   ProgramState& program = context_.program;
-  program.others_finish |= is_a(seen, Kind::settle);
+  program.must_finish |= is_a(seen, Kind::settle);
   // A process that joins after the last mean must not make the others wait for a second one.
   if (program.stop_at || (program.says_goodbye && model_.has_finished()))
     return Collective{Kind::stop};

@@ -187,6 +187,7 @@ void SharedModel::give_no_change(const Collective& what, Transfer& transfer) {
 Transfer SharedModel::transfer(const Collective& what, NodeId members) {
   Transfer transfer{what.type, what.count};
   writes_model_ = false;
+  next_model_ = {};
   if (what.count == 0 || (robust_ && what.kind != Kind::mean)) return {what.type};
   if (has_passed(what)) return transfer;  // its result is final, so it only passes values on
   // A program that has waited through the mixes of others has nothing new for the last mean.
@@ -206,6 +207,9 @@ Transfer SharedModel::transfer(const Collective& what, NodeId members) {
     transfer.gathers = transfer.type == ValueType::bytes;
     transfer.output = first_of(changes_, transfer.gathers ? members * bytes : bytes);
     used_changes_ = transfer.output.bytes;
+  } else if (transfer.weight == 0 && !in_step() && !pairwise_) {
+    // If those who give values die, nobody repeats this mix. So the model must stay whole.
+    transfer.output = next_model_ = allocate(what.count * size_of(type_));
   } else {
     transfer.output = part_of(model_, what);
     writes_model_ = !in_step() && !pairwise_;  // in gossip, a half mixed model is still a good one
@@ -232,7 +236,10 @@ void SharedModel::commit(const Exchange::Outcome& outcome, std::uint64_t view) {
     return;
   }
   if (what.kind != Kind::mix || !in_step()) history_.model = view + history_.collectives;
-  if (std::exchange(writes_model_, false)) history_.spoiled = 0;
+  const Storage arrived = std::exchange(next_model_, {});
+  const bool replaces = arrived.owner && outcome.weight > 0;
+  if (replaces) copy_bytes(arrived.bytes, part_of(model_, what).bytes);
+  if (std::exchange(writes_model_, false) || replaces) history_.spoiled = 0;
   if (what.kind == Kind::mix) return commit_mix(outcome, asked);
   if (asked) answer_with_model();
 }

@@ -55,11 +55,14 @@ void WaitAdvice::end_period() {
   if (std::exchange(has_advised_, true)) return;
   const auto percent = std::lround(100 * share(is_host ? for_host : period.for_links));
   const Edge link = latest_.link();
-  advice_ = "this program waits " + std::to_string(percent) + " % of its time for " + cause +
-            (is_host ? ", which needs longer for its steps"
-                     : "; the slowest, between nodes " + std::to_string(link.u) + " and " +
-                           std::to_string(link.v) + ", takes " + in_milliseconds(latest_.delay())) +
-            "; with shared.synchrony.mode = \"pairwise\", a mix waits for nobody";
+  advice_ =
+      "this program waits " + std::to_string(percent) + " % of its time for " + cause +
+      (is_host ? ", which needs longer for its steps"
+               : "; the slowest, between nodes " + std::to_string(link.u) + " and " +
+                     std::to_string(link.v) + ", takes " + in_milliseconds(latest_.delay())) +
+      (may_be_pairwise_ ? "; with shared.synchrony.mode = \"pairwise\", a mix waits for nobody"
+       : is_host        ? "; with shared.synchrony.mode = \"auto\", a mix leaves a late program out"
+                        : "; mix less often, or compute during a mix (overlap)");
 }
 
 std::optional<std::string> WaitAdvice::take() { return std::exchange(advice_, std::nullopt); }

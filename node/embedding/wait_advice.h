@@ -17,6 +17,7 @@ namespace starling::embedding {
 // One pause, such as an evaluation, proves nothing: the finding must hold in two periods in a row.
 class WaitAdvice {
  public:
+  void rule_out_pairwise() { may_be_pairwise_ = false; }  // as a codec does
   // The program asks for a mix. waited: how long its call before has blocked it; nothing: from
   // that request to its answer.
   void begin_mix(Instant now, std::optional<Instant> waited);
@@ -41,7 +42,7 @@ class WaitAdvice {
   Period period_;
   std::string cause_;  // found in the period before; empty: none
   std::optional<std::string> advice_;
-  bool has_advised_ = false;
+  bool has_advised_ = false, may_be_pairwise_ = true;
 };
 
 }  // namespace starling::embedding

@@ -188,14 +188,15 @@ class InPlace(unittest.TestCase):
     def test_checkpoints_keep_the_outer_momentum_and_the_error_of_a_codec(self):
         for keys, error in (({"shared.outer.kind": "nesterov"}, 0), (
                 {"shared.outer.kind": "adam", "shared.compression.codec": "bfloat16"}, 0),
-                ({"shared.compression.codec": "sparse"}, 0.05)):
+                ({"shared.compression.codec": "sparse"}, 0.2)):
             run = self.programs("coded_checkpoints", **keys,
                                 **{"shared.membership.checkpoint_every": 10})
             run.start().finish()
             whole, _, resumed = run.told(1)
             self.assertEqual((whole["first"], resumed["first"]), (0, 20))
             differences = [abs(a - b) for a, b in zip(whole["x"], resumed["x"])]
-            self.assertLessEqual(sum(differences) / 500, error, keys)
+            # A coarse codec leaves a part of the change in x, which a restart does not have.
+            self.assertLessEqual(sum(differences), error * sum(map(abs, whole["x"])), keys)
 
     def test_all_calls_work_with_a_robust_rule_and_none_lets_a_lie_into_a_model(self):
         run = self.programs("robust", **{"shared.mixing.aggregator": "coordinate_median",

@@ -44,6 +44,7 @@ class Pairwise(unittest.TestCase):
         summary = cluster.finish().summarize()
         self.assertEqual((summary["members"], summary["outcome"]),
                          ([0, 1, 2, 3], "stopped on request"))
+        self.assertEqual(len({tuple(model) for model in cluster.models()}), 1)
         self.assertAlmostEqual(summary["objective_worst"], self.optimum(cluster)["objective"],
                                delta=0.02)
 
@@ -57,6 +58,10 @@ class Pairwise(unittest.TestCase):
         cluster.start().finish()
         self.assertTrue(any("resuming at step" in cluster.log(i) for i in range(4)))
         self.expect_near_the_optimum(cluster)
+
+    def test_a_run_that_is_out_of_time_ends_with_one_model(self):
+        cluster = self.cluster(**{"shared.stop.seconds": 1.0, "shared.stop.steps": 10**9})
+        self.assertEqual(len({tuple(model) for model in cluster.start().finish().models()}), 1)
 
     def test_sites_with_rows_of_their_own_agree_on_the_scaling_first(self):
         folder, rows = scratch(self), (DATA / "heart_scale.libsvm").read_text().splitlines(True)
@@ -96,6 +101,8 @@ class Pairwise(unittest.TestCase):
         for options, words in ((("--executor", "lockstep"), "depends on time"),
                                (("--set", "shared.algorithm.kind=extra"), 'use "dgd_atc"'),
                                (("--set", "shared.stop.gradient_norm=1e-3"), "steps or seconds"),
+                               (("--set", "shared.membership.resume=exact"), "no common step"),
+                               (("--set", "shared.objective.l1=0.1"), '"pairwise"'),
                                (("--latency", "soon"), "as 25ms"), (("--deaths", "-1"), "deaths")):
             self.assertIn(words, simulated(cluster, *options, code=2))
 

@@ -35,7 +35,8 @@ WAYS = {  # of --ways. No way has a target, because pairwise gossip cannot test 
                                            ("step", "bsp", "none", "1"),
                                            ("pairwise", "pairwise", "none", "1"))
 }
-UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, "Mbit": 1e6 / 8, "Gbit": 1e9 / 8, "MB": 1e6, "GB": 1e9}
+RATES = {"kbit": 1e3 / 8, "Mbit": 1e6 / 8, "Gbit": 1e9 / 8, "kB": 1e3, "MB": 1e6, "GB": 1e9}
+UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, **RATES}
 
 
 def _words(text: str) -> list[str]:
@@ -105,7 +106,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
         help="of a gradient, for the time axis (1ms)")
     add("--latency", metavar="T", type=_quantity("us", "ms", "s"), default="100us",
         help="of a gossip step (100us)")
-    add("--bandwidth", metavar="B", type=_quantity("Mbit", "Gbit", "MB", "GB"), default="1Gbit",
+    add("--bandwidth", metavar="B", type=_quantity(*RATES), default="1Gbit",
         help="of a node, per second (1Gbit)")
     add("--speeds", metavar="KIND", help="in virtual time: how the time of a gradient varies")
     add("--slow", metavar="NODE:FACTOR", action="append", default=[],

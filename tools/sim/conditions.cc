@@ -9,7 +9,7 @@ namespace {
 
 constexpr double kGradient_s = 0.01;  // by default: ten times the delay of a link
 // Beyond these, nodes would not even find each other within their limits of time.
-constexpr double kMostLatency_s = 2, kMostGradient_s = 3600, kLeastBandwidth = 1e3;
+constexpr double kMostLatency_s = 1.5, kMostGradient_s = 3600, kLeastBandwidth = 1e3;
 constexpr double kMostDeaths_per_s = 100;
 
 }  // namespace
@@ -40,7 +40,7 @@ Conditions Conditions::read(const Arguments& arguments) {
       arguments.value("speeds"),
       arguments.values("slow"),
       quantity("compute-time", parse_seconds, 0, kMostGradient_s, "a time up to 3600s, as 20ms"),
-      quantity("latency", parse_seconds, 0, kMostLatency_s, "a time up to 2s, as 25ms"),
+      quantity("latency", parse_seconds, 0, kMostLatency_s, "a time up to 1.5s, as 25ms"),
       quantity("bandwidth", parse_bytes_per_second, kLeastBandwidth, 1e15,
                "a rate from 8kbit, as 100Mbit or 125MB"),
       arguments.real("deaths", 0, kMostDeaths_per_s)};

@@ -135,11 +135,12 @@ std::vector<MixingMatrix> named_graphs(std::string_view kind, const GraphParamet
   std::vector<MixingMatrix> graphs;
   for (const std::string& name : names) {
     const GraphKind* const graph = find_named(graph_kinds(), name);
-    GraphParameters share = shares.of(graph);
     if (graph != nullptr) {
+      GraphParameters share = shares.of(graph);
       share.seed += graphs.size();
       graphs.push_back(make_mixing_matrix(rule, graph->make(share)));
     } else if (given.read_file && name.find_first_of("./") != std::string::npos) {
+      shares.of(nullptr);  // refuses a parameter that no graph reads
       graphs.push_back(graph_of_file(name, given, rule));
     } else {
       throw GraphError("kind " + std::string(kind) + ": graphs: '" + name + "'" +
