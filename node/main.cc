@@ -14,6 +14,7 @@
 #include "node/embedding/pairwise_algorithm.h"
 #include "node/experiment/objective_library.h"
 #include "node/participant/connectivity_check.h"
+#include "node/participant/console.h"
 #include "node/participant/live_node.h"
 #include "node/status/web_page.h"
 #include "node/transport/zmq_transport.h"
@@ -133,7 +134,10 @@ int body(const Arguments& arguments) {
   options.signal = [caught = catch_signals()] { return static_cast<int>(*caught); };
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);  // a file at its size limit is a write error
-  return run_live_node(config, options).exit_code;
+  std::signal(SIGTTOU, SIG_IGN);  // a terminal could stop a node in the background that prints
+  const int code = run_live_node(config, options).exit_code;
+  flush_console();
+  return code;
 }
 
 }  // namespace

@@ -49,7 +49,7 @@ const std::string& MaskKeys::secret_with(NodeId partner, const std::string& key)
   common = {key, {}};
   if (!is_curve_key(key)) return common.secret;
   try {
-    for (const std::byte byte : shared_random(secret_key_, key, 0, 32))
+    for (const std::byte byte : shared_random(secret_key_, key, "masks of sums", 32))
       common.secret += static_cast<char>(byte);
   } catch (const std::runtime_error&) {  // a point of low order, whose secret everybody knows
     common.secret.clear();

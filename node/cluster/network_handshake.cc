@@ -55,7 +55,7 @@ std::map<std::string, std::string> hashes_of(std::map<std::string, std::string> 
 }
 
 std::uint64_t new_nonce(const std::string& instance, std::uint64_t number) {
-  return XXH3_64bits_withSeed(instance.data(), instance.size(), number);
+  return secure_word(instance + " " + std::to_string(number));
 }
 
 }  // namespace

@@ -1,5 +1,6 @@
 #include "node/config/site_lines.h"
 
+#include <algorithm>
 #include <set>
 
 #include "node/config/options.h"
@@ -14,12 +15,16 @@ namespace {
 constexpr std::string_view kSiteMark = "starling-site-1";
 
 // Editors and mail programs add these.
-std::string with_plain_blanks(std::string text) {
-  for (const std::string_view blank : {"\xEF\xBB\xBF", "\xC2\xA0", "\t"})
-    for (std::size_t at = 0; (at = text.find(blank, at)) != std::string::npos;)
-      text.replace(at, blank.size(), " ");
-  for (std::size_t at = 0; at < text.size(); ++at)
-    if (text[at] == '\r') text[at] = text[at + 1] == '\n' ? ' ' : '\n';
+std::string with_plain_blanks(std::string_view rest) {
+  constexpr std::string_view kBlanks[] = {"\xEF\xBB\xBF", "\xC2\xA0", "\t"};
+  std::string text;
+  while (!rest.empty()) {
+    const auto* const blank =
+        std::ranges::find_if(kBlanks, [&](std::string_view one) { return rest.starts_with(one); });
+    const bool is_blank = blank != std::end(kBlanks);
+    text += is_blank || rest.starts_with("\r\n") ? ' ' : rest[0] == '\r' ? '\n' : rest[0];
+    rest.remove_prefix(is_blank ? blank->size() : 1);
+  }
   return text;
 }
 

@@ -138,7 +138,7 @@ class SharedModel {
   Storage last_mean_, next_mean_;
   double latest_weight_ = 1;  // of the program; it also counts in the mixes that it misses
   History history_;
-  Storage next_model_;  // the result of a mix to which this node gives nothing
+  Storage next_model_;         // the result of a mix to which this node gives nothing
   bool writes_model_ = false;  // the latest transfer
   std::optional<Pending> pending_;
   std::optional<Answer> answer_;

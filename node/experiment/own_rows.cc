@@ -80,9 +80,9 @@ ColumnSums negative(const ColumnSums& sums) {
 
 // Adds random numbers that node `other` subtracts. So the total of all nodes does not change.
 void mask(std::vector<ColumnSums>& sums, const KeyPair& own, const std::string& other_key,
-          bool subtract, std::uint64_t round) {
+          bool subtract, const std::string& profiles) {
   std::array<std::uint64_t, kWords> words{};
-  const auto bytes = shared_random(own.secret_key, other_key, round, sums.size() * sizeof words);
+  const auto bytes = shared_random(own.secret_key, other_key, profiles, sums.size() * sizeof words);
   for (std::size_t j = 0; j < sums.size(); ++j) {
     std::memcpy(words.data(), bytes.data() + j * sizeof words, sizeof words);
     const ColumnSums random = sums_of_words(words);
@@ -252,9 +252,9 @@ bool OwnRows::agree(std::span<const NodeId> members, std::vector<Statement>& all
   for (const Statement& statement : all) each.push_back(statement.profile);
   const data::Profile schema =
       merge_profiles(members, each, raw_.form, table_options(config_.shared.objective));
-  if (const std::uint64_t round = hash_of(profiles); round != round_) {
+  if (const std::uint64_t round = secure_word(profiles); round != round_) {
     round_ = round;
-    add_sums(members, all, schema);
+    add_sums(members, all, schema, profiles);
     const auto rank = static_cast<std::size_t>(std::ranges::find(members, self_) - members.begin());
     all[rank] = parse(statement_, self_);
     if (warn_) std::ranges::for_each(coding_notes(members, each, rank), warn_);
@@ -272,7 +272,7 @@ bool OwnRows::agree(std::span<const NodeId> members, std::vector<Statement>& all
 
 // The second part of the statement: the sums over the rows of this node, behind masks.
 void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statement> all,
-                       const data::Profile& schema) {
+                       const data::Profile& schema, const std::string& profiles) {
   std::vector<ColumnSums> sums;
   if (needs_statistics(config_.shared.objective)) {
     Dataset rows = raw_;
@@ -288,7 +288,7 @@ void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statemen
       throw ConfigError("the address book has another public_key for node " +
                         std::to_string(members[rank]) + " than the one it uses");
     try {
-      mask(sums, keys_->own, key, self_ > members[rank], round_);
+      mask(sums, keys_->own, key, self_ > members[rank], profiles);
     } catch (const std::runtime_error&) {  // no key, or one that would give a known mask
       round_ = 0;
       throw UnreadableStatement{members[rank]};

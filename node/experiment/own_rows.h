@@ -69,7 +69,7 @@ class OwnRows {
                       bool joins) const;
   bool agree(std::span<const NodeId> members, std::vector<Statement>& all);
   void add_sums(std::span<const NodeId> members, std::span<const Statement> all,
-                const data::Profile& schema);
+                const data::Profile& schema, const std::string& profiles);
   bool adopt(const std::string& agreement);
 
   const Config& config_;

@@ -1,16 +1,33 @@
 #include "node/participant/node_log.h"
 
+#include <spdlog/sinks/base_sink.h>
 #include <spdlog/sinks/rotating_file_sink.h>
-#include <spdlog/sinks/stdout_sinks.h>
+
+#include <mutex>
+
+#include "node/participant/console.h"
 
 namespace starling::participant {
+
+namespace {
+
+class ConsoleSink final : public spdlog::sinks::base_sink<std::mutex> {
+  void sink_it_(const spdlog::details::log_msg& message) override {
+    spdlog::memory_buf_t line;
+    formatter_->format(message, line);
+    print_message(Stream::error, {line.data(), line.size()});
+  }
+  void flush_() override {}
+};
+
+}  // namespace
 
 std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t id,
                                          bool on_terminal, bool owns_stderr) {
   // A full log, or that of an earlier start, becomes log.1.txt.
   auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(folder.file("log.txt"),
                                                                         4 << 20, 1, true);
-  auto to_stderr = std::make_shared<spdlog::sinks::stderr_sink_mt>();
+  auto to_stderr = std::make_shared<ConsoleSink>();
   to_stderr->set_level(!owns_stderr  ? spdlog::level::off
                        : on_terminal ? spdlog::level::info
                                      : spdlog::level::warn);

@@ -10,6 +10,8 @@
 #include <nlohmann/json.hpp>
 #include <vector>
 
+#include "node/participant/console.h"
+
 namespace starling::participant {
 
 namespace {
@@ -119,16 +121,14 @@ void NodeReport::print_line(const ParticipantReport& report) {
   winsize size{};
   const bool known = ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 1;
   line.resize(std::min<std::size_t>(line.size(), known ? size.ws_col - 1u : 79u));
-  std::fputs(("\r" + line + "\033[K").c_str(), stderr);
-  std::fflush(stderr);
+  print_progress(Stream::error, "\r" + line + "\033[K");
 }
 
 void NodeReport::print_json(const ParticipantReport& report) {
   Json line = progress_json(self_, report);
   line["waiting_for"] = report.waiting_for ? Json(*report.waiting_for) : Json(nullptr);
   line["waiting_s"] = report.waiting_s;
-  std::fputs((line.dump() + "\n").c_str(), stdout);
-  std::fflush(stdout);
+  print_progress(Stream::out, line.dump() + "\n");
 }
 
 Json summary_json(NodeId self, const Settings& settings, const ParticipantResult& result,

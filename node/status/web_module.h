@@ -7,8 +7,8 @@
 
 namespace starling::status {
 
-// The interface of libstarling_web.so. The HTTP library needs OpenSSL and Brotli, so a node loads
-// it only with local.web. A change of these types needs a new name of the entry.
+// The interface of libstarling_web.so. A node loads it only with local.web.
+// A change of these types needs a new name of the entry.
 inline constexpr const char* kWebLibrary = "libstarling_web.so";
 inline constexpr const char* kWebEntry = "starling_web_serve_1";
 
@@ -16,7 +16,7 @@ struct WebSite {
   std::string host;  // a numeric address
   int port = 0;      // 0: any free one
   std::string token;
-  std::function<std::string()> status, metrics;  // called on the threads of the server
+  std::function<std::string()> status, metrics;  // called on the thread of the server
 };
 
 // Serves a site until it is destroyed.

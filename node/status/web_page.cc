@@ -21,12 +21,11 @@ std::string read_token(const std::string& file) {
   const std::string key = "local.web_token_file";
   std::string token = read_text_file(file, key, 1024);
   token.erase(token.find_last_not_of(" \t\r\n") + 1);
-  // The server decodes a % in a header.
-  const auto plain = [](char c) { return c > ' ' && c <= '~' && c != '%'; };
+  const auto plain = [](char c) { return c > ' ' && c <= '~'; };
   if (token.size() < kMinTokenLength || !std::all_of(token.begin(), token.end(), plain))
     throw ConfigError(key + " = " + toml_quoted(printable(file)) +
                       ": expected one word of at least " + std::to_string(kMinTokenLength) +
-                      " ASCII characters, without %");
+                      " ASCII characters");
   return token;
 }
 

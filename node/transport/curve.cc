@@ -43,6 +43,11 @@ std::string_view view_of(std::span<const std::uint8_t> bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
+void hash_into(std::span<std::uint8_t> hash, std::string_view text) {
+  crypto_generichash(hash.data(), hash.size(), reinterpret_cast<const std::uint8_t*>(text.data()),
+                     text.size(), nullptr, 0);
+}
+
 std::string z85_of(std::span<const std::uint8_t> bytes) {
   std::string text(bytes.size() * 5 / 4 + 1, '\0');
   zmq_z85_encode(text.data(), bytes.data(), bytes.size());
@@ -94,16 +99,24 @@ void secret_random(std::span<std::byte> bytes) {
 }
 
 std::vector<std::byte> shared_random(const std::string& secret_key, const std::string& public_key,
-                                     std::uint64_t nonce, std::size_t size) {
+                                     std::string_view purpose, std::size_t size) {
   std::array<std::uint8_t, crypto_box_SECRETKEYBYTES> own{}, other{}, key{};
   std::array<std::uint8_t, crypto_stream_NONCEBYTES> number{};
   std::vector<std::byte> bytes(size);
-  for (std::size_t k = 0; k < 8; ++k) number[k] = static_cast<std::uint8_t>(nonce >> (8 * k));
+  hash_into(number, purpose);
   if (!decode_z85(secret_key, own) || !decode_z85(public_key, other) ||
       crypto_box_beforenm(key.data(), other.data(), own.data()) != 0)
     throw std::runtime_error("unusable key");
   crypto_stream(reinterpret_cast<std::uint8_t*>(bytes.data()), size, number.data(), key.data());
   return bytes;
+}
+
+std::uint64_t secure_word(std::string_view text) {
+  Number hash{};
+  hash_into(hash, text);
+  std::uint64_t word = 0;
+  for (std::size_t k = 0; k < sizeof word; ++k) word |= std::uint64_t{hash[k]} << (8 * k);
+  return word;
 }
 
 // The signature is a point R and a number s with s B = R + h A, where A = a B is the public key and

@@ -28,11 +28,14 @@ KeyPair make_key_pair();
 std::string public_key_of(const std::string& secret_key);
 
 // Random bytes that only the owners of the two key pairs can compute, the same at both ends.
-// nonce     Equal numbers give equal bytes, so use each number once.
+// purpose   Equal texts give equal bytes, so use each text once. Its hash is the nonce.
 // Errors    std::runtime_error if a text is no usable key.
-// Source    crypto_box_beforenm and crypto_stream of libsodium.
+// Source    crypto_box_beforenm, BLAKE2b and crypto_stream of libsodium.
 std::vector<std::byte> shared_random(const std::string& secret_key, const std::string& public_key,
-                                     std::uint64_t nonce, std::size_t size);
+                                     std::string_view purpose, std::size_t size);
+
+// The first bytes of the BLAKE2b hash of a text.
+std::uint64_t secure_word(std::string_view text);
 
 // Fills the bytes with random ones that nobody can predict.
 // Source    ChaCha20 of libsodium, with a new key from the system for each call.

@@ -8,9 +8,10 @@ constexpr const char* kPageHtml = R"page(@html@)page";
 constexpr const char* kPageStyle = R"page(@css@)page";
 constexpr const char* kPageScript = R"page(@js@)page";
 ]])
-add_library(starling_web MODULE server.cc)
+add_library(starling_web MODULE answers.cc server.cc)
+target_compile_options(starling_web PRIVATE $<$<CONFIG:Release>:-Os>)
 target_include_directories(starling_web PRIVATE ${CMAKE_CURRENT_BINARY_DIR})
-target_link_libraries(starling_web PRIVATE starling::flags starling::httplib PkgConfig::sodium
+target_link_libraries(starling_web PRIVATE starling::flags starling::beast PkgConfig::sodium
   Threads::Threads)
 set_target_properties(starling_web PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib
   INSTALL_RPATH "$ORIGIN/starling")

@@ -1,137 +1,178 @@
-// The read-only HTTP server behind local.web.
-#include <httplib.h>
-#include <sodium.h>
+// The HTTP server behind local.web. Anybody who reaches the port may send anything, and the server
+// lives in the process of a node. So one thread serves all connections, each for one request, and
+// their number, their size and their time are limited. No body is read, and no signal is touched.
+#include <utility>  // Boost 1.74 forgets it
 
-#include <cerrno>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <boost/beast/core/flat_buffer.hpp>
+#include <boost/beast/http.hpp>
+
+#include <fcntl.h>
+
 #include <chrono>
-#include <future>
+#include <list>
 #include <memory>
-#include <mutex>
 #include <thread>
 
 #include "node/status/web_module.h"
-#include "page_files.h"
+#include "node/web/answers.h"
 
 namespace starling::web {
 namespace {
 
-bool equal_secrets(const std::string& a, const std::string& b) {
-  return a.size() == b.size() && sodium_memcmp(a.data(), b.data(), a.size()) == 0;
-}
+namespace asio = boost::asio;
+namespace http = boost::beast::http;
+using Tcp = asio::ip::tcp;
+using Failure = boost::system::error_code;
 
-// A foreign web site can point its own name at 127.0.0.1. The browser then sends that name.
-bool names_loopback(const std::string& header) {
-  const std::string host = header.substr(0, header.find(':'));
-  return header.starts_with("[::1]") || host == "localhost" ||
-         (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string::npos);
-}
+constexpr std::uint32_t kMostHeaderBytes = 16 << 10;  // a browser adds all cookies of localhost
+constexpr std::size_t kMostConnections = 32;          // then the oldest one is closed
+constexpr std::chrono::seconds kRequestLimit{3}, kAnswerLimit{10};
+constexpr std::chrono::milliseconds kAfterFailedAccept{100};
+// To close a socket with unread bytes would reset the connection, and with it the answer.
+constexpr std::size_t kMostDiscardedBytes = 256 << 10, kDiscardedAtOnce = 4096;
 
-class HttpSite {
+class Connection : public std::enable_shared_from_this<Connection> {
  public:
-  explicit HttpSite(WebSite site) : site_(std::move(site)) {
-    http_.new_task_queue = [] { return new httplib::ThreadPool(4); };
-    http_.set_keep_alive_max_count(1).set_keep_alive_timeout(1);
-    http_.set_read_timeout(2).set_write_timeout(2);
-    // By default, two nodes could listen on one port and answer in turns.
-    http_.set_socket_options([](socket_t socket) {
-      const int yes = 1;
-      ::setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes);
-    });
-    http_.set_default_headers({{"Content-Security-Policy", "default-src 'self'; img-src data:"},
-                               {"X-Content-Type-Options", "nosniff"},
-                               {"Cache-Control", "no-store"}});
-    // Before the routing, so that the server never reads the body of a request.
-    http_.set_pre_routing_handler([this](const auto& request, auto& response) {
-      respond(request, response);
-      return httplib::Server::HandlerResponse::Handled;
-    });
+  Connection(Tcp::socket socket, const WebSite& site)
+      : socket_(std::move(socket)), timer_(socket_.get_executor()), site_(site) {
+    parser_.header_limit(kMostHeaderBytes);
   }
 
-  httplib::Server& http() { return http_; }
-  // Returns the port, or -1.
-  int bind() {
-    if (site_.port == 0) return http_.bind_to_any_port(site_.host);
-    return http_.bind_to_port(site_.host, site_.port) ? site_.port : -1;
+  void read() {
+    close_after(kRequestLimit);
+    http::async_read_header(socket_, buffer_, parser_,
+                            [self = shared_from_this()](const Failure& failure, std::size_t) {
+                              if (!self->socket_.is_open() || failure == http::error::end_of_stream)
+                                return self->close();
+                              self->write(self->answer(failure));
+                            });
   }
-  // Afterwards no request calls into the node.
+
   void close() {
-    http_.stop();
-    const std::lock_guard lock(mutex_);
-    closed_ = true;
+    Failure ignored;
+    socket_.close(ignored);
+    timer_.cancel();
   }
 
  private:
-  bool has_token(const httplib::Request& request) const {
-    const std::string given = request.get_header_value("Authorization");
-    const auto basic = httplib::make_basic_authentication_header("starling", site_.token);
-    return equal_secrets(given, "Bearer " + site_.token) || equal_secrets(given, basic.second);
+  void close_after(std::chrono::seconds limit) {
+    timer_.expires_after(limit);
+    timer_.async_wait([self = shared_from_this()](const Failure& canceled) {
+      if (!canceled) self->close();
+    });
   }
 
-  void respond(const httplib::Request& request, httplib::Response& response) {
-    const auto send = [&](int code, const std::string& text, const char* type = "text/plain") {
-      response.status = code;
-      response.set_content(text, std::string(type) + "; charset=utf-8");
-    };
-    if (site_.token.empty() && !names_loopback(request.get_header_value("Host")))
-      return send(403, "Open this page as localhost, or set local.web_token_file.\n");
-    if (!site_.token.empty() && !has_token(request)) {
-      response.set_header("WWW-Authenticate", "Basic realm=\"starling\"");
-      return send(401, "Log in as starling, with the token as the password.\n");
-    }
-    if (request.method != "GET" && request.method != "HEAD") {
-      response.set_header("Allow", "GET, HEAD");
-      return send(405, "This page is read-only.\n");
-    }
-    if (request.path == "/") return send(200, kPageHtml, "text/html");
-    if (request.path == "/page.css") return send(200, kPageStyle, "text/css");
-    if (request.path == "/page.js") return send(200, kPageScript, "text/javascript");
-    const std::lock_guard lock(mutex_);
-    if (closed_) return send(503, "The node has ended.\n");
-    if (request.path == "/status.json") return send(200, site_.status(), "application/json");
-    if (request.path == "/metrics") return send(200, site_.metrics(), "text/plain; version=0.0.4");
-    send(404, "This node serves /, /status.json and /metrics.\n");
+  Answer answer(const Failure& failure) const try {
+    if (failure == http::error::header_limit || failure == http::error::buffer_overflow)
+      return {431, "This request is too long.\n"};
+    if (failure == http::error::body_limit) return {413, "This page takes no body.\n"};
+    if (failure) return {400, "This is no HTTP request.\n"};
+    const auto& request = parser_.get();
+    return answer_to({std::string(request.method_string()), std::string(request.target()),
+                      std::string(request[http::field::host]),
+                      std::string(request[http::field::authorization])},
+                     site_);
+  } catch (const std::exception& error) {
+    return {500, std::string(error.what()) + "\n"};
   }
 
-  WebSite site_;
-  httplib::Server http_;
-  std::mutex mutex_;
-  bool closed_ = false;
+  void write(Answer answer) {
+    response_.result(answer.code);
+    response_.keep_alive(false);
+    for (const auto& [name, value] : headers_of(answer)) response_.set(name, value);
+    response_.content_length(answer.text.size());
+    if (parser_.get().method() != http::verb::head) response_.body() = std::move(answer.text);
+    close_after(kAnswerLimit);
+    http::async_write(socket_, response_,
+                      [self = shared_from_this()](Failure failure, std::size_t) {
+                        if (!failure) self->socket_.shutdown(Tcp::socket::shutdown_send, failure);
+                        if (failure) return self->close();
+                        self->response_ = {};
+                        self->close_after(kRequestLimit);
+                        self->discard(kMostDiscardedBytes);
+                      });
+  }
+
+  void discard(std::size_t most) {
+    buffer_.clear();
+    socket_.async_read_some(
+        buffer_.prepare(kDiscardedAtOnce),
+        [self = shared_from_this(), most](const Failure& failure, std::size_t bytes) {
+          failure || bytes >= most ? self->close() : self->discard(most - bytes);
+        });
+  }
+
+  Tcp::socket socket_;
+  asio::steady_timer timer_;
+  const WebSite& site_;
+  boost::beast::flat_buffer buffer_{kMostHeaderBytes};
+  http::request_parser<http::empty_body> parser_;
+  http::response<http::string_body> response_;
 };
 
-class ServerThread final : public WebServer {
+// A program that starts another one must not pass the port on.
+void close_on_exec(int descriptor) { ::fcntl(descriptor, F_SETFD, FD_CLOEXEC); }
+
+class Server final : public WebServer {
  public:
-  ServerThread(const std::shared_ptr<HttpSite>& site, int port) : site_(site), port_(port) {
-    std::packaged_task<void()> listen([site] { site->http().listen_after_bind(); });
-    end_ = listen.get_future();
-    thread_ = std::thread(std::move(listen));
-    // stop() has no effect before the server runs.
-    while (!site->http().is_running() && !ends_within(std::chrono::milliseconds(1))) continue;
+  // Errors    boost::system::system_error
+  explicit Server(WebSite site)
+      : site_(std::move(site)),
+        acceptor_(context_,
+                  {asio::ip::make_address(site_.host), static_cast<std::uint16_t>(site_.port)}),
+        port_(acceptor_.local_endpoint().port()) {
+    close_on_exec(acceptor_.native_handle());
+    accept();
+    thread_ = std::thread([this] { context_.run(); });
   }
-  // A client that never finishes its request must not keep the node from ending.
-  ~ServerThread() override {
-    site_->close();
-    ends_within(std::chrono::seconds(3)) ? thread_.join() : thread_.detach();
+  ~Server() override {
+    context_.stop();
+    thread_.join();
   }
+  Server(const Server&) = delete;
+  Server& operator=(const Server&) = delete;
+
   int port() const override { return port_; }
 
  private:
-  bool ends_within(std::chrono::milliseconds time) const {
-    return end_.wait_for(time) == std::future_status::ready;
+  void accept() {
+    acceptor_.async_accept([this](const Failure& failure, Tcp::socket socket) {
+      if (failure) {  // for example, the process has too many files open
+        pause_.expires_after(kAfterFailedAccept);
+        return pause_.async_wait([this](const Failure&) { accept(); });
+      }
+      close_on_exec(socket.native_handle());
+      std::erase_if(connections_, [](const auto& connection) { return connection.expired(); });
+      if (connections_.size() == kMostConnections) {
+        connections_.front().lock()->close();
+        connections_.pop_front();
+      }
+      const auto connection = std::make_shared<Connection>(std::move(socket), site_);
+      connections_.push_back(connection);
+      connection->read();
+      accept();
+    });
   }
 
-  std::shared_ptr<HttpSite> site_;
-  int port_;
-  std::future<void> end_;
+  const WebSite site_;
+  asio::io_context context_{1};
+  Tcp::acceptor acceptor_;
+  asio::steady_timer pause_{context_};
+  const int port_;
+  std::list<std::weak_ptr<Connection>> connections_;  // the oldest first
   std::thread thread_;
 };
 
 }  // namespace
 
 extern "C" [[gnu::visibility("default")]] WebServer* starling_web_serve_1(const WebSite& site,
-                                                                          int& error) {
-  const auto served = std::make_shared<HttpSite>(site);
-  if (const int port = served->bind(); port >= 0) return new ServerThread(served, port);
-  error = errno;
+                                                                          int& error) try {
+  return new Server(site);
+} catch (const boost::system::system_error& failure) {
+  error = failure.code().value();
   return nullptr;
 }
 

@@ -66,7 +66,7 @@ void run_keys(Bytes input) {
   const std::string text(text_of(input));
   if (!signer_of("unsigned", text).empty()) std::abort();
   try {
-    shared_random(own_keys().secret_key, text, 1, 8);
+    shared_random(own_keys().secret_key, text, "a test", 8);
   } catch (const std::runtime_error&) {
     return;
   }

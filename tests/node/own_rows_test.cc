@@ -192,7 +192,7 @@ TEST(OwnRows, RefuseAStatementWithAnUnusableKeyOrADeepValue) {
     statements[1].replace(statements[1].find(three.keys[1]->own.public_key) - 1, 42, value);
     const std::vector<NodeId> members{0, 1};
     EXPECT_THROW(host.update(members, statements, ""), UnreadableStatement);
-    EXPECT_THROW(shared_random(pair.secret_key, value.substr(1, value.size() - 2), 1, 8),
+    EXPECT_THROW(shared_random(pair.secret_key, value.substr(1, value.size() - 2), "a test", 8),
                  std::runtime_error);
   }
 }

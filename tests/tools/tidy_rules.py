@@ -20,7 +20,7 @@ MAY_INCLUDE = {
     r"<Random123/": r"topology/|tests/topology/",
     r"<zlib": r"node/|tests/node/",
     r"<csv\.h": r"node/data/",
-    r"<httplib": r"node/web/",
+    r"<boost/(asio|beast)": r"node/web/",
     r"<boost/program_options": r"node/|tools/|cuda/roofline|tests/",
     r"<boost/math": r"tools/model/",
     r"<cuda|<cublas": r"cuda/|tests/cuda/stand_in/",
