@@ -8,13 +8,16 @@
 
 #include <pthread.h>
 #include "node/cli/cli.h"
+#include "node/config/address_book.h"
 #include "node/config/identity.h"
+#include "node/config/site_lines.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/embedding/pairwise_algorithm.h"
 #include "node/experiment/objective_library.h"
 #include "node/participant/connectivity_check.h"
 #include "node/participant/console.h"
+#include "node/participant/hub_host.h"
 #include "node/participant/live_node.h"
 #include "node/status/web_page.h"
 #include "node/transport/zmq_transport.h"
@@ -44,6 +47,8 @@ CliProgram describe() {
            {"id", "I", "the id of this node (default: from srun, mpirun, ...)"},
            {"meet", "DIR", "shared folder in which the nodes find each other"},
            {"sites", "FILE", "the lines that `starling keygen --id` printed at all sites"},
+           {"hub", "", "be no node, but connect the sites that name this host as their hub"},
+           {"listen", "HOST:PORT", "where the hub listens (default: the port that the sites name)"},
            {"out", "DIR", "run folder (default: runs/<name>)"},
            {"progress", "FORMAT", "json: print status lines, about 5 per second"},
            {"kill-at", "STEP", "raise SIGKILL at the start of this step", false, true},
@@ -90,7 +95,21 @@ ParticipantOptions::Isolation parse_apart(std::string_view text, std::uint32_t n
                     std::to_string(nodes) + " and steps A < B");
 }
 
+int serve_as_hub(const Arguments& arguments) {
+  const auto sites = arguments.value("sites");
+  if (!sites && !arguments.has("config")) throw ConfigError("--sites FILE is missing");
+  const auto read_book = [&] {
+    return sites ? read_address_book(read_site_lines(*sites)) : load_config(arguments).nodes;
+  };
+  for (const int ignored : {SIGHUP, SIGPIPE, SIGTTOU}) std::signal(ignored, SIG_IGN);
+  run_hub(read_book, arguments.value("listen").value_or(""),
+          [caught = catch_signals()] { return static_cast<int>(*caught); });
+  return 0;
+}
+
 int body(const Arguments& arguments) {
+  if (arguments.has("hub")) return serve_as_hub(arguments);
+  if (arguments.has("listen")) throw ConfigError("--listen is for a hub; a node has local.bind");
   const Identity identity =
       arguments.has("id") || arguments.has("sites") ? Identity{} : find_identity();
   const auto load = [&] { return load_config(arguments, identity); };

@@ -53,6 +53,11 @@ struct Greeting {
   std::string knows{};          // the instance of the receiver in the last session; empty: none
 };
 
+// A greeting is the first message that needs packets of full size.
+inline constexpr std::string_view kNoAnswerToGreeting =
+    "the connection opens, but a longer message gets no answer; if the path drops large packets, "
+    "lower the MTU of this host or its tunnel";
+
 struct Refusal {
   int code = 2;  // the exit code of the refused node
   std::string reason;

@@ -155,6 +155,7 @@ void Network::dial_edges() {
       continue;
     }
     if (edge->dialer.awaits_answer(last_poll_)) continue;
+    if (edge->dialer.is_open() && !state_of(*edge).up()) edge->last_error = kNoAnswerToGreeting;
     stop_dialing(*edge);
     dial(*edge);
   }

@@ -6,6 +6,7 @@
 #include "node/config/options.h"
 #include "node/files/file.h"
 #include "node/transport/curve.h"
+#include "node/transport/zmq_transport.h"
 #include "topology/text.h"
 
 namespace starling::config {
@@ -69,7 +70,10 @@ void check_keys(const std::vector<NodeAddress>& nodes, std::string_view security
 void add_address(NodeAddress& node, const std::string& address, const std::string& place) {
   if (!parse_endpoint(address))
     throw ConfigError(place + ": node.listen = \"" + printable(address) +
-                      "\": expected tcp://HOST:PORT with a port from 1 to 65535, or ipc://PATH");
+                      "\": expected tcp://HOST:PORT with a port from 1 to 65535, or ipc://PATH" +
+                      (is_hub_address(address) ? ", or hub://HOST:PORT/ID" : ""));
+  if (!node.listen.empty() && (is_hub_address(address) || is_hub_address(node.listen)))
+    throw ConfigError(place + ": node.listen: a node with a hub has no other address");
   node.listen += (node.listen.empty() ? "" : " ") + address;
 }
 
@@ -118,8 +122,14 @@ std::optional<Endpoint> parse_endpoint(std::string_view text) {
     const bool valid = !endpoint.host.empty() && endpoint.host != "*";
     return valid && endpoint.host.size() <= kMaxIpcPath ? std::optional(endpoint) : std::nullopt;
   }
-  if (!text.starts_with("tcp://")) return {};
+  endpoint.hub = is_hub_address(text);
+  if (!text.starts_with("tcp://") && !endpoint.hub) return {};
   text.remove_prefix(6);
+  if (endpoint.hub) {
+    const auto slash = text.find('/');
+    if (slash == text.npos || text.find_first_not_of("0123456789", slash + 1) != text.npos) return {};
+    text = text.substr(0, slash);
+  }
   const auto colon = text.rfind(':');
   if (colon == std::string_view::npos) return {};
   const auto port = parse_port(text.substr(colon + 1));
@@ -162,6 +172,7 @@ std::vector<NodeAddress> read_address_book(const std::vector<RawNode>& raw_nodes
 
 std::string listen_address(const Config& config, std::uint32_t id) {
   const std::string& listen = node_address(config, id).listen;
+  if (is_hub_address(listen)) return listen;
   const std::string& bind = config.local.bind;
   const auto endpoint = parse_endpoint(bind);
   if (!bind.empty() && !encrypted(config) && config.shared.security != "none" &&
@@ -182,11 +193,14 @@ void check_address_book(const std::vector<NodeAddress>& nodes, std::uint32_t cou
       std::ranges::all_of(nodes, &std::string::empty, &NodeAddress::listen))
     throw ConfigError(
         nodes[0].origin + ": node " + std::to_string(nodes[0].id) +
-        " has no listen address, and no other node has one; at least one host must be reachable");
+        " has no listen address, and no other node has one; at least one host must be reachable, or the sites need a hub (`starling keygen --hub`)");
   for (const NodeAddress& node : nodes) {
     if (node.id >= count)
       throw ConfigError("node.id = " + std::to_string(node.id) + ": the graph has nodes 0 to " +
                         std::to_string(count - 1));
+    if (is_hub_address(node.listen) && node.public_key.empty())
+      throw ConfigError("node " + std::to_string(node.id) +
+                        ": a hub knows the nodes by their keys; add a public_key to every node");
     if (security == "none" || !node.public_key.empty()) continue;
     for (const std::string_view address : split_words(node.listen))
       if (!on_this_host(*parse_endpoint(address)))

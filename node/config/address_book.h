@@ -9,10 +9,10 @@
 
 namespace starling::config {
 
-// An address in [[node]] listen: tcp://HOST:PORT or ipc://PATH. HOST is a name, an IPv4 address, or
-// an IPv6 address in brackets.
+// An address in [[node]] listen: tcp://HOST:PORT, ipc://PATH or hub://HOST:PORT/ID. HOST is a name,
+// an IPv4 address, or an IPv6 address in brackets.
 struct Endpoint {
-  bool ipc = false;
+  bool ipc = false, hub = false;
   std::string_view host;  // without brackets; the path of ipc
   std::uint32_t port = 0;
 };

@@ -11,6 +11,7 @@
 #include "node/config/address_book.h"
 #include "node/config/old_names.h"
 #include "node/config/options.h"
+#include "node/config/proxy.h"
 #include "node/config/site_lines.h"
 #include "node/files/file.h"
 #include "topology/text.h"
@@ -192,6 +193,7 @@ Config load_config(const ConfigSources& sources) {
     throw ConfigError(size->source + " = " + std::to_string(size->number) +
                       ": shared.topology.nodes is " + std::to_string(nodes) +
                       "; start as many nodes, or change the key");
+  proxy_of(config.local);
   check_address_book(config.nodes, nodes, config.shared.security);
   if (encrypted(config) && config.values.at("shared.checksum").text == "auto")
     config.shared.checksum = "header";

@@ -27,7 +27,7 @@ struct LocalSettings {
   std::string data, labels, site;
   std::uint64_t min_rows = 0, min_level_rows = 0;  // 0: not given
   std::string data_store, test_data, test_labels, switch_file, secret_key_file, bind;
-  std::string web, web_token_file;
+  std::string proxy, proxy_password_file, web, web_token_file;
 
   template <class Keys>
   void list_keys(Keys& key) {
@@ -80,6 +80,9 @@ struct LocalSettings {
     key("secret_key_file", secret_key_file, "secret key of this node; required with public keys")
         .file();
     key("bind", bind, "where this node listens, if neighbors use another address (NAT)").optional();
+    key("proxy", proxy, "HTTP proxy through which this node dials: http://[USER@]HOST:PORT")
+        .optional();
+    key("proxy_password_file", proxy_password_file, "password of that user").file();
     key("web", web, "where the live page and /metrics are served, as 127.0.0.1:8080").optional();
     key("web_token_file", web_token_file, "password of the live page; required beyond loopback")
         .file();
@@ -89,8 +92,8 @@ struct LocalSettings {
 // [[node]]: one entry of the address book.
 struct NodeAddress {
   std::uint32_t id = 0;
-  // tcp://host:port or ipc://path. Of several, separated by spaces, neighbors use the first that
-  // answers. Empty: the node only dials.
+  // tcp://host:port, ipc://path or hub://host:port/id. Of several, separated by spaces, neighbors
+  // use the first that answers. Empty: the node only dials.
   std::string listen;
   std::vector<std::string> public_key;  // none, one, or two while a key is replaced
   std::string origin = {};              // "FILE:12"

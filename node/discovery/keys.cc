@@ -27,7 +27,8 @@ void check_mode(const std::string& path, const std::string& key) {
   struct stat status {};
   if (::stat(path.c_str(), &status) != 0) return;  // reading the file reports the error
   // Root may give a key to the group of a service, as Kubernetes does.
-  const mode_t allowed = status.st_uid == 0 ? S_IRGRP : 0;
+  const bool is_given = ::geteuid() != 0 || (status.st_mode & S_IWUSR) == 0;
+  const mode_t allowed = status.st_uid == 0 && is_given ? S_IRGRP : 0;
   if (S_ISREG(status.st_mode) && (status.st_mode & (S_IRWXG | S_IRWXO) & ~allowed) != 0)
     refuse(path, key, "other users can access this secret key; run chmod 600 on it");
 }

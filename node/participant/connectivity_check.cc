@@ -109,6 +109,7 @@ void ConnectivityCheck::dial() {
 void ConnectivityCheck::opened(ConnectionId connection) {
   if (Probe* probe = probe_of(connection)) {
     probe->requests = probe->answers;
+    if (!probe->result.reached) probe->result.error = kNoAnswerToGreeting;
     send_request(*probe);
   }
 }
@@ -220,6 +221,9 @@ std::string describe(const ProbeResult& result) {
                                        : "; the run reaches it through other nodes");
     if (result.endpoint.empty())
       return text + ", and has not called; start node " + id + ", in a run or with --check";
+    if (result.error.starts_with("proxy ") || result.error.starts_with("hub ") ||
+        result.error == kNoAnswerToGreeting)
+      return text;  // it names the remedy
     if (result.error.starts_with("handshake failed"))
       text += "; compare public_key of " + entry + " with the key file of node " + id;
     else

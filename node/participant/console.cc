@@ -31,7 +31,8 @@ class StreamWriter {
     if (!std::exchange(has_thread_, true)) std::thread([this] { write_queue(); }).detach();
     queue_.push_back(text);
     changed_.notify_all();
-    if (!is_progress && !is_behind) changed_.wait_for(lock, kMoment, [&] { return queue_.empty(); });
+    if (!is_progress && !is_behind)
+      changed_.wait_for(lock, kMoment, [&] { return queue_.empty(); });
   }
 
   void flush() {
@@ -84,7 +85,8 @@ class StreamWriter {
 
 // Never destroyed, because their threads may still be blocked when the process ends.
 StreamWriter& writer_of(Stream stream) {
-  static const std::array kWriters{new StreamWriter(STDOUT_FILENO), new StreamWriter(STDERR_FILENO)};
+  static const std::array kWriters{new StreamWriter(STDOUT_FILENO),
+                                   new StreamWriter(STDERR_FILENO)};
   return *kWriters[static_cast<std::size_t>(stream)];
 }
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "node/cluster/switching.h"
+#include "node/config/proxy.h"
 
 namespace starling::participant {
 
@@ -62,6 +63,7 @@ ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys) {
     options.io_threads = static_cast<int>(
         std::clamp(config.shared.topology.nodes - 1, 1u, std::min(usable_cpus(), kMostIoThreads)));
   options.keys = std::move(keys);
+  options.proxy = proxy_of(config.local);
   options.max_message_bytes =
       kHeaderBytes + std::max<std::size_t>(2 * config.shared.chunk, kMaxControlBytes) + (64 << 10);
   // Far more than the credit allows, so a full queue is an error. A chunk has up to two parts.

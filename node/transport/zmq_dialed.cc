@@ -39,7 +39,14 @@ DialedConnection::DialedConnection(ConnectionId id, zmq::context_t& context,
     ending_ = target.error;
     return;
   }
-  const std::string& endpoint = target.endpoint;
+  try {
+    if (Tunnel::is_needed(target.endpoint, options))
+      tunnel_.emplace(target.endpoint, target.server_key, options);
+  } catch (const std::runtime_error& error) {
+    ending_ = std::string("cannot dial: ") + error.what();
+    return;
+  }
+  const std::string& endpoint = tunnel_ ? tunnel_->entrance() : target.endpoint;
   try {
     socket_ = make_dealer(context, options, is_ipv6(endpoint), target.server_key);
     monitor_.emplace(context, socket_, kDialedEvents);
@@ -85,6 +92,7 @@ void DialedConnection::on_event(const MonitorEvent& event, TransportEvents& even
     default:
       ending_ = describe_handshake_failure(event, !server_key().empty());
   }
+  if (auto failure = tunnel_ ? tunnel_->failure() : std::nullopt) ending_ = std::move(failure);
   connection_fd_ = -1;
   pending_ = true;
 }
@@ -141,6 +149,7 @@ void DialedConnection::close() {
   closed_ = true;
   monitor_.reset();
   socket_.close();
+  tunnel_.reset();
 }
 
 }  // namespace starling::transport

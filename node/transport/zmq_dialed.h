@@ -10,6 +10,7 @@
 
 #include "node/transport/name_cache.h"
 #include "node/transport/transport.h"
+#include "node/transport/tunnel.h"
 #include "node/transport/zmq_socket.h"
 #include "node/transport/zmq_transport.h"
 
@@ -82,6 +83,7 @@ class DialedConnection {
   Instant deadline_;
   DialTarget target_;
   std::size_t slack_;
+  std::optional<Tunnel> tunnel_;
   zmq::socket_t socket_;
   std::optional<Monitor> monitor_;
   std::optional<std::string> ending_;

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <list>
 #include <map>
 #include <memory>
 #include <optional>
@@ -14,9 +15,11 @@
 #include <utility>
 #include <vector>
 
+#include "node/transport/tunnel.h"
 #include "node/transport/zmq_accepted.h"
 #include "node/transport/zmq_dialed.h"
 #include "node/transport/zmq_socket.h"
+#include "topology/text.h"
 
 namespace starling::transport {
 namespace {
@@ -45,7 +48,7 @@ class ZmqTransport::Impl {
     if (wake_fd_ < 0) throw TransportError("cannot create an eventfd: too many open files");
     try {
       if (options_.keys) authenticator_.emplace(context_, *options_.keys);
-      if (!listen.empty()) listener_.emplace(context_, options_, listen);
+      if (!listen.empty()) listen_also(listen);
     } catch (...) {
       ::close(wake_fd_);
       throw;
@@ -75,10 +78,12 @@ class ZmqTransport::Impl {
   }
 
   void listen_also(const std::string& endpoint) {
-    if (listener_)
-      listen_on(listener_->socket, endpoint);
-    else
-      listener_.emplace(context_, options_, endpoint);
+    const bool at_hub = is_hub_address(endpoint), is_first = !listener_;
+    const std::string here = at_hub ? "tcp://127.0.0.1:*" : endpoint;
+    const Bound local = is_first ? listener_.emplace(context_, options_, here).bound
+                                 : listen_on(listener_->socket, here);
+    if (at_hub) hubs_.emplace_back(endpoint, local.endpoint, options_);
+    if (at_hub && is_first) listener_->bound.endpoint = endpoint;
     listener_->pending = items_stale_ = true;
   }
   const Bound& bound() const {
@@ -126,6 +131,7 @@ class ZmqTransport::Impl {
   int wake_fd_ = -1;
   std::optional<Authenticator> authenticator_;  // must exist before the listener
   std::optional<Listener> listener_;
+  std::list<HubWaiting> hubs_;
   std::map<std::string, DialHistory> history_;  // by the argument of dial()
   NameCache names_;
   ConnectionId next_id_ = 1;
@@ -153,11 +159,14 @@ ConnectionId ZmqTransport::Impl::dial(const std::string& endpoint) {
 
 DialTarget ZmqTransport::Impl::next_target(const std::string& endpoints) {
   const std::vector<std::string> no_key{""};
-  if (!options_.keys) return history_[endpoints].next(endpoints, names_.expand(endpoints), no_key);
+  const auto words = split_words(endpoints);
+  const Addresses addresses =
+      options_.proxy ? Addresses{{words.begin(), words.end()}, {}} : names_.expand(endpoints);
+  if (!options_.keys) return history_[endpoints].next(endpoints, addresses, no_key);
   const KeyBook::Entry* const entry = options_.keys->at(endpoints);
   if (!entry || entry->public_keys.empty())
     throw TransportError("cannot dial \"" + endpoints + "\": the address book has no key for it");
-  return history_[endpoints].next(endpoints, names_.expand(endpoints), entry->public_keys);
+  return history_[endpoints].next(endpoints, addresses, entry->public_keys);
 }
 
 void ZmqTransport::Impl::close(ConnectionId connection) {

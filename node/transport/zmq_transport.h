@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "node/transport/curve.h"
+#include "node/transport/tcp_stream.h"
 #include "node/transport/transport.h"
 
 namespace starling::transport {
@@ -33,6 +34,15 @@ inline constexpr std::string_view kUnknownKey =
 // Errors    false: the C library refused a setting. The program works without it.
 bool tune_malloc();
 
+// hub://HOST:PORT/ID: the node waits for its calls at this hub (hub.h).
+inline bool is_hub_address(std::string_view endpoint) { return endpoint.starts_with("hub://"); }
+
+// An HTTP proxy with the method CONNECT.
+struct Proxy {
+  HostPort address;
+  std::string login;  // USER:PASSWORD; empty: none
+};
+
 struct ZmqOptions {
   // A longer message part closes its connection. The default is header + chunk + 64 KiB.
   std::size_t max_message_bytes = 64 + (256 << 10) + (64 << 10);
@@ -49,6 +59,8 @@ struct ZmqOptions {
   std::chrono::milliseconds heartbeat{30000};
   // With keys, CURVE encrypts every connection.
   std::optional<KeyBook> keys;
+  // For every TCP connection that this node dials. It also resolves the names.
+  std::optional<Proxy> proxy;
 };
 
 struct ZmqCounters {
@@ -81,8 +93,8 @@ struct ZmqCounters {
 // Errors    TransportError from the constructor, listen_also() and dial().
 class ZmqTransport final : public Transport {
  public:
-  // listen: "tcp://HOST:PORT", "ipc://PATH", or empty to dial only. HOST is an address, a name or
-  // "*"; PORT is a number or "*" for any free port. See listen_on() for names.
+  // listen: "tcp://HOST:PORT", "ipc://PATH", the address of a hub, or empty to dial only. HOST is
+  // an address, a name or "*"; PORT is a number or "*" for any free port. See listen_on() for names.
   explicit ZmqTransport(const std::string& listen, const ZmqOptions& options = {});
   ~ZmqTransport() override;
 

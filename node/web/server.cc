@@ -71,10 +71,10 @@ class Connection : public std::enable_shared_from_this<Connection> {
     if (failure == http::error::body_limit) return {413, "This page takes no body.\n"};
     if (failure) return {400, "This is no HTTP request.\n"};
     const auto& request = parser_.get();
-    return answer_to({std::string(request.method_string()), std::string(request.target()),
-                      std::string(request[http::field::host]),
-                      std::string(request[http::field::authorization])},
-                     site_);
+    return answer_to(
+        {std::string(request.method_string()), std::string(request.target()),
+         std::string(request[http::field::host]), std::string(request[http::field::authorization])},
+        site_);
   } catch (const std::exception& error) {
     return {500, std::string(error.what()) + "\n"};
   }

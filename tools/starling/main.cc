@@ -29,6 +29,7 @@ constexpr Subcommand kSubcommands[] = {
     {"compare", STARLING_SCRIPTS "compare", "", "draw the curves of several algorithms and graphs"},
     {"collect", STARLING_SCRIPTS "collect", "", "merge the run folders of several hosts"},
     {"node", "starling-node", "", "run one node; start one on each host"},
+    {"hub", "starling-node", "--hub", "connect sites that can only dial out"},
     {"status", "starling-control", "status", "show what the nodes of a run are doing"},
     {"stop", "starling-control", "stop", "stop a run, or let one node leave it"},
     {"check", "starling-node", "--check", "check a configuration and the connections to neighbors"},

@@ -283,7 +283,8 @@ const std::vector<Command>& commands() {
        {{"nodes", "N", "number of nodes"},
         {"output", "DIR", "folder for the key files"},
         {"id", "I", "the number of this site; prints its public line"},
-        {"listen", "HOST:PORT", "where others reach it (default: it only dials)"}},
+        {"listen", "HOST:PORT", "where others reach it (default: it only dials)"},
+        {"hub", "HOST:PORT", "others reach it through this host, which runs `starling hub`"}},
        make_keys,
        false},
   };

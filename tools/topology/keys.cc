@@ -16,13 +16,17 @@ namespace {
 // A second call keeps the key, so a site can print its line again, also with another address.
 int make_site_key(const Arguments& arguments, std::uint32_t id) {
   if (arguments.has("nodes")) throw ConfigError("--id makes the key of one site; remove --nodes");
-  const std::string given = arguments.value("listen").value_or("");
-  const std::string listen =
-      given.empty() || given.find("://") != given.npos ? given : "tcp://" + given;
+  const bool at_hub = arguments.has("hub");
+  if (at_hub && arguments.has("listen")) throw ConfigError("--hub replaces --listen; remove either");
+  const std::string option = at_hub ? "hub" : "listen", given = arguments.value(option).value_or("");
+  const std::string listen = at_hub ? "hub://" + given + "/" + std::to_string(id)
+                             : given.empty() || given.find("://") != given.npos ? given
+                                                                                : "tcp://" + given;
   const auto endpoint = parse_endpoint(listen);
   if (!listen.empty() && (!endpoint || endpoint->host == "0.0.0.0" || endpoint->host == "::"))
-    throw ConfigError("--listen = \"" + printable(given) +
-                      "\": expected HOST:PORT, at which the other sites reach this one");
+    throw ConfigError("--" + option + " = \"" + printable(given) +
+                      "\": expected HOST:PORT, at which the other sites reach " +
+                      (at_hub ? "the hub" : "this one"));
   const std::filesystem::path folder = arguments.value("output").value_or("");
   std::error_code error;
   if (!folder.empty()) std::filesystem::create_directories(folder, error);
@@ -38,7 +42,7 @@ int make_site_key(const Arguments& arguments, std::uint32_t id) {
 int make_keys(const Arguments& arguments) {
   if (const auto id = arguments.integer("id", 0, 9'999))
     return make_site_key(arguments, static_cast<std::uint32_t>(*id));
-  if (arguments.has("listen"))
+  if (arguments.has("listen") || arguments.has("hub"))
     throw ConfigError("--id is missing: the number of this site, from 0");
   const auto nodes = arguments.integer("nodes", 1, 10'000);
   if (!nodes) throw ConfigError("--nodes is missing: the number of key pairs");

@@ -1,0 +1,19 @@
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "node/config/config.h"
+
+namespace starling::participant {
+
+// `starling hub`: serves the sites of an address book until signal() is not 0. It reads the book
+// every second, so a new or removed site needs no restart.
+//
+// listen    HOST:PORT; empty: the port that the book names, on all addresses
+// Errors    ConfigError if the book names no hub, or several; TransportError.
+void run_hub(const std::function<std::vector<NodeAddress>()>& read_book, const std::string& listen,
+             const std::function<int()>& signal);
+
+}  // namespace starling::participant

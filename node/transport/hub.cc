@@ -1,0 +1,184 @@
+#include "node/transport/hub.h"
+
+#include <condition_variable>
+#include <deque>
+#include <list>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+#include "node/transport/curve.h"
+#include "node/transport/hub_protocol.h"
+#include "node/transport/zmq_transport.h"
+
+namespace starling::transport {
+
+class Hub::Switchboard {
+ public:
+  explicit Switchboard(std::function<void(const std::string&)> log) : log_(std::move(log)) {}
+
+  void admit(const std::map<std::string, std::uint32_t>& sites) {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(sites_, [&](const auto& entry) {
+      if (sites.contains(entry.first)) return false;
+      for (const SharedInterrupt& connection : entry.second.joined) connection->raise();
+      return true;
+    });
+    for (const auto& [key, id] : sites) sites_[key].id = id;
+  }
+
+  // A stranger has not proven a key yet. The oldest one makes room, so that sites still get in.
+  void add_stranger(const SharedInterrupt& interrupt) {
+    const std::lock_guard lock(mutex_);
+    strangers_.push_back(interrupt);
+    if (strangers_.size() <= kMostStrangers) return;
+    strangers_.front()->raise();
+    strangers_.pop_front();
+  }
+
+  void answer(TcpStream stream, const SharedInterrupt& interrupt) {
+    const Deadline deadline = deadline_in(kTimeToProve);
+    std::string key, request;
+    try {
+      const std::string greeting = std::string(hub_protocol::kGreeting) + challenge();
+      say(stream, greeting);
+      const std::string line = stream.read_line(deadline);
+      const std::size_t blank = std::min(line.find(' '), line.size());
+      request = line.substr(std::min(blank + 1, line.size()));
+      key = signer_of(hub_protocol::signed_text(greeting, request), line.substr(0, blank));
+    } catch (const TransportError&) {
+      key.clear();
+    }
+    std::unique_lock lock(mutex_);
+    strangers_.remove(interrupt);
+    if (!sites_.contains(key))
+      say(stream, hub_protocol::kUnknown);
+    else if (request == hub_protocol::kWait)
+      add_waiting(sites_.at(key), {std::move(stream), interrupt});
+    else if (request.starts_with(hub_protocol::kCall))
+      call(lock, key, request.substr(hub_protocol::kCall.size()), {std::move(stream), interrupt});
+  }
+
+  // Proxies close a silent connection, and a site notices only by silence that this host is gone.
+  void check_waiting() {
+    const std::lock_guard lock(mutex_);
+    const bool greets = deadline_in({}) >= next_greeting_;
+    if (greets) next_greeting_ = deadline_in(hub_protocol::kAliveEvery);
+    for (auto& [key, site] : sites_) {
+      std::erase_if(site.waiting, [&](Line& line) {
+        return line.stream.is_readable() || (greets && !say(line.stream, hub_protocol::kAlive));
+      });
+      if (!site.waiting.empty()) site.expected_until = deadline_in(kTimeToWaitAgain);
+      if (deadline_in({}) > site.expected_until && std::exchange(site.is_present, false))
+        log_("site " + std::to_string(site.id) + " is gone");
+    }
+  }
+
+ private:
+  static constexpr std::size_t kMostStrangers = 128, kSpareConnections = 16;
+  static constexpr std::chrono::seconds kTimeToProve{10}, kTimeToWaitAgain{3};
+
+  struct Line {
+    TcpStream stream;
+    SharedInterrupt interrupt;
+  };
+  struct Site {
+    std::uint32_t id = 0;
+    std::deque<Line> waiting;           // the newest last
+    std::list<SharedInterrupt> joined;  // its calls, and those for it
+    Deadline expected_until{};          // a call waits so long for its next connection
+    bool is_present = false;
+  };
+
+  static std::string challenge() {
+    std::string random(32, '\0');
+    secret_random(std::as_writable_bytes(std::span(random)));
+    return proof_of(random, "challenge");
+  }
+
+  // Never waits: a short line fits into the buffer of any connection that is still read.
+  static bool say(TcpStream& stream, std::string_view line) try {
+    stream.write(std::string(line) + "\n", deadline_in({}));
+    return true;
+  } catch (const TransportError&) {
+    return false;
+  }
+
+  // The connections of a host that has lost its power look alive, so new ones replace them.
+  void add_waiting(Site& site, Line line) {
+    say(line.stream, hub_protocol::kAlive);
+    site.waiting.push_back(std::move(line));
+    if (site.waiting.size() > hub_protocol::kWaitingPerSite) site.waiting.pop_front();
+    site.expected_until = deadline_in(kTimeToWaitAgain);
+    if (!std::exchange(site.is_present, true))
+      log_("site " + std::to_string(site.id) + " is connected");
+    has_news_.notify_all();
+  }
+
+  // The lock is open during the wait, so a site may be removed meanwhile.
+  std::optional<Line> take_waiting(std::unique_lock<std::mutex>& lock, const std::string& key) {
+    for (const Deadline latest = deadline_in(kTimeToWaitAgain); sites_.contains(key);) {
+      Site& site = sites_.at(key);
+      std::erase_if(site.waiting, [](const Line& line) { return line.stream.is_readable(); });
+      if (!site.waiting.empty()) {
+        Line line = std::move(site.waiting.back());
+        site.waiting.pop_back();
+        return line;
+      }
+      const Deadline until = std::min(latest, site.expected_until);
+      if (has_news_.wait_until(lock, until) == std::cv_status::timeout) break;
+    }
+    return std::nullopt;
+  }
+
+  void call(std::unique_lock<std::mutex>& lock, const std::string& from, const std::string& to,
+            Line caller) {
+    if (sites_.at(from).joined.size() > 2 * sites_.size() + kSpareConnections) {
+      say(caller.stream, hub_protocol::kBusy);
+      return;
+    }
+    std::optional<Line> called = take_waiting(lock, to);
+    if (!called || !sites_.contains(from) || !say(called->stream, hub_protocol::kGo)) {
+      say(caller.stream, hub_protocol::kAbsent);
+      return;
+    }
+    say(caller.stream, hub_protocol::kGo);
+    for (const std::string& key : {from, to}) sites_.at(key).joined.push_back(caller.interrupt);
+    lock.unlock();
+    caller.stream.join_with(called->stream);
+    lock.lock();
+    for (const std::string& key : {from, to})
+      if (sites_.contains(key)) sites_.at(key).joined.remove(caller.interrupt);
+  }
+
+  const std::function<void(const std::string&)> log_;
+  std::mutex mutex_;
+  std::condition_variable has_news_;
+  std::map<std::string, Site> sites_;     // by public key
+  std::list<SharedInterrupt> strangers_;  // the oldest first
+  Deadline next_greeting_{};
+};
+
+Hub::Hub(const HostPort& listen, std::function<void(const std::string&)> log)
+    : listener_(listen), board_(std::make_shared<Switchboard>(std::move(log))) {}
+
+Hub::~Hub() { board_->admit({}); }
+
+void Hub::admit(const std::map<std::string, std::uint32_t>& sites) { board_->admit(sites); }
+
+void Hub::serve(Deadline deadline) {
+  while (auto socket = listener_.accept(deadline, never_)) {
+    try {
+      const SharedInterrupt interrupt = std::make_shared<Interrupt>();
+      board_->add_stranger(interrupt);
+      std::thread(&Switchboard::answer, board_, TcpStream(std::move(*socket), interrupt), interrupt)
+          .detach();
+    } catch (const std::runtime_error&) {  // no file or thread is left, so the caller tries again
+      break;
+    }
+    if (deadline_in({}) >= deadline) break;
+  }
+  board_->check_waiting();
+}
+
+}  // namespace starling::transport
