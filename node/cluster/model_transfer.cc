@@ -4,7 +4,7 @@ namespace starling::cluster {
 
 namespace {
 constexpr Instant kGuestIsGone = std::chrono::seconds(10);
-constexpr Instant kUnusedCopy = std::chrono::minutes(2);     // no guest is that slow
+constexpr Instant kUnusedCopy = std::chrono::minutes(2);  // no guest is that slow
 constexpr Instant kRequestAgain = std::chrono::seconds(2);
 constexpr std::uint64_t kMaxModelBytes = std::uint64_t{1} << 40;
 }  // namespace

@@ -127,7 +127,8 @@ std::optional<Endpoint> parse_endpoint(std::string_view text) {
   text.remove_prefix(6);
   if (endpoint.hub) {
     const auto slash = text.find('/');
-    if (slash == text.npos || text.find_first_not_of("0123456789", slash + 1) != text.npos) return {};
+    if (slash == text.npos || text.find_first_not_of("0123456789", slash + 1) != text.npos)
+      return {};
     text = text.substr(0, slash);
   }
   const auto colon = text.rfind(':');
@@ -191,9 +192,9 @@ void check_address_book(const std::vector<NodeAddress>& nodes, std::uint32_t cou
   check_keys(nodes, security);
   if (count > 1 && !nodes.empty() &&
       std::ranges::all_of(nodes, &std::string::empty, &NodeAddress::listen))
-    throw ConfigError(
-        nodes[0].origin + ": node " + std::to_string(nodes[0].id) +
-        " has no listen address, and no other node has one; at least one host must be reachable, or the sites need a hub (`starling keygen --hub`)");
+    throw ConfigError(nodes[0].origin + ": node " + std::to_string(nodes[0].id) +
+                      " has no listen address, and no other node has one; at least one host must "
+                      "be reachable, or the sites need a hub (`starling keygen --hub`)");
   for (const NodeAddress& node : nodes) {
     if (node.id >= count)
       throw ConfigError("node.id = " + std::to_string(node.id) + ": the graph has nodes 0 to " +

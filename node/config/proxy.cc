@@ -20,8 +20,10 @@ std::optional<Proxy> proxy_of(const LocalSettings& local) {
     place.erase(0, at + 1);
   }
   if (!has_other_scheme && proxy.login.find(':') != proxy.login.npos)
-    throw ConfigError("local.proxy has a password, which the run folder would store; write "
-                      "http://USER@HOST:PORT, and put the password into " + file_key);
+    throw ConfigError(
+        "local.proxy has a password, which the run folder would store; write "
+        "http://USER@HOST:PORT, and put the password into " +
+        file_key);
   const auto address = host_port_in(std::string(kScheme) + place);
   if (!address || has_other_scheme)
     throw ConfigError("local.proxy: expected http://HOST:PORT or http://USER@HOST:PORT");

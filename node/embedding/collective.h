@@ -67,14 +67,14 @@ struct Label {
 
   Collective collective;
   Role role = Role::notice;
-  // up: a node of this subtree keeps the result. request: its sender has no model, and wants a copy.
+  // up: a node of this subtree keeps the result. request: its sender wants a copy of the model.
   bool wanted = false;
-  double weight = 0;    // behind the values; 0: the frame has none
+  double weight = 0;  // behind the values; 0: the frame has none
   SwitchVotes votes = {};
   // Gossip in step: the collectives that the sender has completed in this view. A request: the
   // counter of the edge that the sender relies on.
   std::uint32_t count = 0;
-  Laggards laggards = {};         // as far as the sender knows
+  Laggards laggards = {};  // as far as the sender knows
 };
 
 // Ten little-endian words. decode_label() returns nothing for invalid ones.

@@ -5,7 +5,7 @@
 
 namespace starling::embedding {
 
-// The checkpoint of a program that mixes in place (docs/failures.md). Its first scalar is a version.
+// The checkpoint of a program that mixes in place. Its first scalar is a version.
 //
 //   1  state "model"   the model after a mix; values of 16 bits as float32
 //      second scalar   History::keeps_gossip

@@ -231,8 +231,13 @@ ParticipantResult ProgramRun::run() {
     send_done(RunStatus::left, true);
     throw;
   } catch (const LostError& error) {
-    if (options_.signal() != SIGKILL) save(error.what());
-    throw;
+    if (options_.signal() == SIGKILL) throw;
+    // After the last mean, a program that closes has missed only the goodbye of the others.
+    if (!program_.closed || !program_.model->has_finished()) {
+      save(error.what());
+      throw;
+    }
+    send_done(RunStatus::stopped, true);
   }
   save();
   return std::move(context_.result);

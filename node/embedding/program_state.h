@@ -30,10 +30,10 @@ struct ProgramState {
   std::optional<PatientMixes> patience;  // nothing: no mix takes place without the program
   std::optional<RobustRule> rule;        // nothing: W mixes
   WaitAdvice advice;
-  InnerProgram* inner = nullptr;         // null: the program has a thread of its own
-  bool must_finish = false;  // in pairwise gossip: the run ends, and the last mean is due
-  std::optional<double> start_weight;    // as in synchronize()
-  bool gives_state = false;              // the program has something for processes that join
+  InnerProgram* inner = nullptr;       // null: the program has a thread of its own
+  bool must_finish = false;            // in pairwise gossip: the run ends, and the last mean is due
+  std::optional<double> start_weight;  // as in synchronize()
+  bool gives_state = false;            // the program has something for processes that join
   // What a neighbor has given to this process. The program reads it after the first answer.
   std::optional<std::vector<std::byte>> joined_state;
   bool opened = false;  // the program has its first model

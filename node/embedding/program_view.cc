@@ -159,11 +159,13 @@ Exchange& ProgramView::open(Exchange::Rules rules) {
 }
 
 Exchange::Outcome ProgramView::complete(Exchange& exchange, Lock& lock) try {
-  // With a robust rule, gossip may be open beside a collective. A mean or the end of the mixes must
-  // follow it, and any other collective replaces it.
+  // Gossip may be open beside a collective. It goes on beside that of an earlier mix. With a robust
+  // rule, a mean or the end of the mixes must follow it. Any other collective replaces it.
   const auto is_complete = [&] {
     if (!exchange.finished() || !steps_ || !steps_->open()) return exchange.finished();
-    if (exchange.outcome().collective.kind <= Collective::Kind::mix) steps_->cancel();
+    const Collective& made = exchange.outcome().collective;
+    if (made.kind == Collective::Kind::mix && made.step < steps_->open()->step) return true;
+    if (made.kind <= Collective::Kind::mix) steps_->cancel();
     return !steps_->open();
   };
   for (;;) {

@@ -29,8 +29,9 @@ HostPort place_of_hub(const std::vector<NodeAddress>& book, const std::string& l
       is_local &= endpoint->host == "127.0.0.1" || endpoint->host == "localhost";
     }
   if (ports.empty())
-    throw ConfigError("no site names a hub; each makes its line with `starling keygen --id I --hub "
-                      "HOST:PORT`");
+    throw ConfigError(
+        "no site names a hub; each makes its line with `starling keygen --id I --hub "
+        "HOST:PORT`");
   if (ports.size() > 1) throw ConfigError("--listen is missing: the sites name several ports");
   return {is_local ? "127.0.0.1" : "", *ports.begin()};
 }

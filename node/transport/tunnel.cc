@@ -45,12 +45,11 @@ TcpStream through_proxy(const Proxy& proxy, const HostPort& target, Deadline dea
     throw TransportError(quoted_answer(status) + ", which is no HTTP");
   const std::string code = status.substr(sizeof "HTTP/1.1", 3);
   if (code[0] != '2')
-    throw TransportError(
-        quoted_answer(status) + " for " + target.text() +
-        (code == "407" || code == "401"
-             ? "; check the user in local.proxy, and local.proxy_password_file"
-         : code == "403" ? "; it may allow only port 443, or only some hosts"
-                         : "; does a node or a hub listen there?"));
+    throw TransportError(quoted_answer(status) + " for " + target.text() +
+                         (code == "407" || code == "401"
+                              ? "; check the user in local.proxy, and local.proxy_password_file"
+                          : code == "403" ? "; it may allow only port 443, or only some hosts"
+                                          : "; does a node or a hub listen there?"));
   for (int headers = 0; !stream.read_line(deadline).empty(); ++headers)
     if (headers == kMostProxyHeaders) throw TransportError("its answer does not end");
   return stream;

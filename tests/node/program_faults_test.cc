@@ -92,8 +92,7 @@ class Job {
       if ((process->returned || process->frozen || cut_off) && process->last.empty() &&
           end != "running")
         continue;
-      // One that freezes after the last mean has its model, and misses only the end.
-      ASSERT_TRUE(end == "stopped" || (process->frozen && end.starts_with("stopped by"))) << end;
+      ASSERT_EQ(end, "stopped");
       ASSERT_FALSE(process->last.empty());
       if (!first) first = process.get();
       EXPECT_EQ(process->last, first->last) << "one model at the end";

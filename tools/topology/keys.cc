@@ -17,8 +17,10 @@ namespace {
 int make_site_key(const Arguments& arguments, std::uint32_t id) {
   if (arguments.has("nodes")) throw ConfigError("--id makes the key of one site; remove --nodes");
   const bool at_hub = arguments.has("hub");
-  if (at_hub && arguments.has("listen")) throw ConfigError("--hub replaces --listen; remove either");
-  const std::string option = at_hub ? "hub" : "listen", given = arguments.value(option).value_or("");
+  if (at_hub && arguments.has("listen"))
+    throw ConfigError("--hub replaces --listen; remove either");
+  const std::string option = at_hub ? "hub" : "listen",
+                    given = arguments.value(option).value_or("");
   const std::string listen = at_hub ? "hub://" + given + "/" + std::to_string(id)
                              : given.empty() || given.find("://") != given.npos ? given
                                                                                 : "tcp://" + given;
