@@ -103,8 +103,7 @@ WayEntry parcels_way() {
                  {{Feature::weight_rules},
                   "each node divides its values equally among its neighbors"},
                  {{Feature::several_steps}, "a mix is one exchange of parcels"},
-                 {{Feature::regular_checks}, "the nodes pause only once near the target"},
-                 {{Feature::checkpoints}, "a checkpoint needs a common step"}},
+                 {{Feature::regular_checks}, "the nodes pause only once near the target"}},
       .accepts = [](const Settings&,
                     const AlgorithmEntry& a) { return a.needs == GraphNeed::column_stochastic; },
       .why_not_accepted =

@@ -2,7 +2,8 @@
 # registry that your cluster can read, here and below. Then:
 #   podman push starling registry.example/starling:0.2.0
 #   starling keygen --nodes 4 --output keys
-#   kubectl create secret generic starling --from-file=run.toml --from-file=keys
+#   kubectl create configmap starling --from-file=run.toml --from-file=keys/public_keys.toml
+#   kubectl create secret generic starling --from-file=keys
 #   kubectl apply -f kubernetes.yaml
 #   kubectl cp starling-0:/run/starling results    # after the run
 apiVersion: v1
@@ -30,6 +31,8 @@ spec:
     metadata:
       labels: {app: starling}
     spec:
+      automountServiceAccountToken: false  # so no pod can ask for the other keys
+      securityContext: {runAsNonRoot: true, runAsUser: 7000, runAsGroup: 7000, fsGroup: 7000}
       # The node is an init container: Kubernetes starts it again until it exits with 0.
       initContainers:
         - name: node
@@ -40,7 +43,7 @@ spec:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']  # Kubernetes 1.28
             - name: STARLING_LOCAL_SECRET_KEY_FILE
-              value: /etc/starling/node-$(STARLING_ID).secret
+              value: /etc/starling-key/node.secret
           command:
             - sh
             - -c
@@ -56,16 +59,27 @@ spec:
           args: [--config, /etc/starling/run.toml, --out, /run/starling]
           ports:
             - containerPort: 7000
-          volumeMounts: &mounts
+          securityContext: &restricted
+            allowPrivilegeEscalation: false
+            capabilities: {drop: [ALL]}
+            seccompProfile: {type: RuntimeDefault}
+          volumeMounts:
             - {name: config, mountPath: /etc/starling}
+            - name: keys  # only the key of this pod
+              mountPath: /etc/starling-key/node.secret
+              subPathExpr: node-$(STARLING_ID).secret
             - {name: results, mountPath: /run/starling}
       containers:
         - name: results
           image: registry.example/starling:0.2.0
           command: [sleep, infinity]
-          volumeMounts: *mounts
+          securityContext: *restricted
+          volumeMounts:
+            - {name: results, mountPath: /run/starling}
       volumes:
         - name: config
-          secret: {secretName: starling, defaultMode: 0400}
+          configMap: {name: starling}
+        - name: keys
+          secret: {secretName: starling, defaultMode: 0440}
         - name: results
           emptyDir: {}

@@ -8,6 +8,8 @@
 #include <utility>
 
 #include "node/cli/error.h"
+#include "node/config/book.h"
+#include "node/config/configured_graph.h"
 
 namespace starling::cluster {
 
@@ -54,8 +56,9 @@ std::string_view describe(Cause cause) {
   return "no reason given";
 }
 
-ClusterState::ClusterState(const Graph& configured)
-    : graph_(configured),
+ClusterState::ClusterState(const Graph& configured, const std::vector<NodeId>& removed)
+    : listed_(Book{configured.nodes(), removed}.listed()),
+      graph_(configured),
       required_(configured),
       current_(configured),
       edges_(configured.edge_list()),
@@ -68,6 +71,14 @@ ClusterState::ClusterState(const Graph& configured)
       statements_(configured.nodes() + 1u),
       edge_version_(edges_.size(), 1),
       node_version_(configured.nodes(), 1) {}
+
+NodeId ClusterState::listed_rank(NodeId i) const {
+  return static_cast<NodeId>(std::ranges::lower_bound(listed_, i) - listed_.begin());
+}
+
+Graph ClusterState::by_id(const Graph& by_listed_rank) const {
+  return graph_by_id(by_listed_rank, listed_, static_cast<NodeId>(samples_.size()));
+}
 
 void ClusterState::add_edges(const Graph& more) {
   std::vector<Edge> all = edges_;

@@ -64,18 +64,22 @@ struct EdgeState {
 
 inline constexpr std::size_t kMaxSnapshots = 64;
 
-// What one node contributes to a view. It sends this record once and never changes it.
+// What one node contributes to a view. Once the view can begin, it never changes this record.
 struct Prepared {
   std::uint64_t view = 0;
   std::uint64_t age = 0;   // ClusterState::age(); the later one of two records has the larger age
   std::uint64_t step = 0;  // of its x
   bool has_model = false;  // whether it has an x of this run
   NodeRecord record;
-  std::vector<HeldSnapshot> snapshots{};  // ascending; only if it has no x yet
+  std::vector<HeldSnapshot> snapshots{};  // ascending; only before its first view
   // With rows of its own (own_rows.h): identifies the scaling, which must be equal on all members.
-  // A node replaces its record if the scaling changes within a view, and counts these changes.
+  // A node replaces its record if the scaling changes within a view, or if it has received a model
+  // there (start_rule.h). It counts these changes.
   std::uint64_t scaling = 0, revision = 0;
-  std::string mask_key{};  // public (mask_keys.h); empty: the run masks no sums
+  std::string mask_key{};    // public (mask_keys.h); empty: the run masks no sums
+  bool has_run = has_model;  // false: it has its x only from a neighbor
+  // Its snapshots belong to an earlier address book, whose majority is not in this view.
+  bool awaits_founders = false;
 };
 
 // A text of one node that every node receives: what it says about its data (own_rows.h). It travels
@@ -102,8 +106,9 @@ struct Pace {
 struct Wishes {
   std::uint64_t revision = 0;  // 0: nothing
   bool stop = false;
-  std::uint64_t admits = 0;  // digest of a larger cluster; 0: none
+  std::uint64_t admits = 0;  // digest of a later address book; 0: none
   bool left = false;         // its program has ended, so no majority counts this node
+  std::string name{};        // local.site
   auto operator<=>(const Wishes&) const = default;
 };
 
@@ -122,7 +127,13 @@ struct Proposal {
 // Source    State-based CRDT [ShapiroEtAl2011]; docs/protocol.md.
 class ClusterState {
  public:
-  explicit ClusterState(const Graph& configured);
+  // removed: ascending; these nodes have no edge.
+  explicit ClusterState(const Graph& configured, const std::vector<NodeId>& removed = {});
+
+  // The nodes that belong to the cluster, ascending. These three need no lock.
+  const std::vector<NodeId>& listed() const { return listed_; }
+  NodeId listed_rank(NodeId i) const;
+  Graph by_id(const Graph& by_listed_rank) const;
 
   // --- edges
   // All known edges: of the configured graph, of future graphs, and repair edges.
@@ -211,6 +222,7 @@ class ClusterState {
     return true;
   }
 
+  std::vector<NodeId> listed_;
   Graph graph_, required_, current_;
   std::vector<Edge> edges_;
   std::vector<EdgeState> edge_states_;

@@ -1,6 +1,10 @@
 #include "node/cluster/membership.h"
 
+#include <algorithm>
 #include <cmath>
+#include <iterator>
+#include <tuple>
+
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
@@ -8,21 +12,6 @@
 #include "node/config/configured_graph.h"
 
 namespace starling::cluster {
-
-namespace {
-
-// The highest step of any member. The steps of nodes that ran together differ by less than their
-// number, so a single node cannot claim a much higher one.
-std::uint64_t start_step(const std::vector<Prepared>& records) {
-  std::uint64_t highest = 0, second = 0;
-  for (const Prepared& record : records) {
-    second = std::max(second, std::min(highest, record.step));
-    highest = std::max(highest, record.step);
-  }
-  return records.size() > 2 ? std::min(highest, second + records.size()) : highest;
-}
-
-}  // namespace
 
 Membership::Membership(const ParticipantOptions& options, ClusterState& state, Network& network,
                        NetworkDriver& driver, Transport& transport)
@@ -32,7 +21,8 @@ Membership::Membership(const ParticipantOptions& options, ClusterState& state, N
       network_(network),
       driver_(driver),
       transport_(transport),
-      schedule_(options.schedule) {
+      schedule_(options.schedule),
+      created_at_(transport.now()) {
   if (!options.mask_secret.empty() && uses_sums(options.settings))
     mask_keys_.emplace(options.mask_secret);
 }
@@ -42,7 +32,7 @@ void Membership::process_update() {
   const Instant now = transport_.now();
   for (const std::string& text : update.notes) options_.log(text);
   for (const std::string& text : update.audit) options_.audit(text);
-  grow_if_admitted(update.others_have_grown);
+  follow_book(update.has_met_later_book);
   if (update.refusal && !(options_.grown && started_id_ == 0))
     throw ConfigError(update.refusal->reason);
   if (update.gave_up && start_needs_all()) {
@@ -62,16 +52,19 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
   auto lock = driver_.lock();
   options_.on_waiting();
   waits_since_ = incomplete_at_ = transport_.now();
-  starts_late_ = told_of_late_view_ = false;
+  starts_late_ = told_of_late_view_ = reported_long_wait_ = false;
+  reported_mismatches_.clear();
   reported_missing_.clear();
   has_model_ = local.has_model;
   step_ = local.step;
   state_.merge_samples(options_.self, options_.samples);
   // A record of no view: new nodes, too, must know that this one has taken part in the run.
   if (options_.grown) state_.merge_prepared(options_.self, {0, 0, local.step, true, {}});
+  if (!local.has_model) publish_stored_agreement();
   network_.broadcast_state();
   Mixing mixing;
-  std::optional<std::pair<std::uint64_t, std::uint64_t>> prepared;  // view and scaling
+  // View, scaling, and the number of received models.
+  std::optional<std::tuple<std::uint64_t, std::uint64_t, std::uint64_t>> prepared;
   View view = state_.view(options_.self);
   std::uint64_t generation = state_.generation();
   for (bool first = true;; first = false) {
@@ -80,8 +73,8 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     options_.while_waiting(lock, !lacks_nodes(view));
     adopt_switch(settings);
     publish_statement();
-    const bool fetching = !local.has_model && fetch_model(local);
-    if (local.has_model && !awaits_founders()) offer_model(local.model, local.step);
+    const bool fetching = !local.has_model && fetch_as_guest(local);
+    offer_best_model(local);
     donor_.send_parts(network_);
     (local.has_model && !awaits_founders()) || starts_late_ ? repair(view) : find_paths(view);
     if (std::exchange(generation, state_.generation()) != generation)
@@ -90,13 +83,15 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     judge_endings(local);
     report_waiting(local, view);
     check_deadlines(local, view);
+    // A transfer renews the limits of time, but must not take back what they have allowed.
+    const bool is_allowed = transfers_in_ == view.id;
     if (fetching || members_leave_ || !all_in_session(view) || samples_of(view).empty() ||
-        !may_prepare(view) || !agree_on_data(lock, view))
+        !(is_allowed || may_prepare(view)) || !agree_on_data(lock, view))
       continue;
-    if (const std::pair next{view.id, scaling()}; prepared != next) {
+    if (const std::tuple next{view.id, scaling(), num_received_}; prepared != next) {
       // Others may still run a view whose streams this node has dropped.
       const bool left =
-          !prepared_ids_.insert(view.id).second && (!prepared || prepared->first != view.id);
+          !prepared_ids_.insert(view.id).second && (!prepared || std::get<0>(*prepared) != view.id);
       if (left && network_.renew_view()) continue;
       prepare(lock, settings, own, local, view, mixing);
       prepared = next;
@@ -106,7 +101,11 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     const auto records = records_of(view);
     if (records.empty() && local.has_model) expel_undecided(view);
     if (records.empty()) tell_of_late_view(lock, settings, view, mixing);
-    if (records.empty() || !may_start(view, records)) continue;
+    if (records.empty() ||
+        (!is_allowed &&
+         (!may_start(view, records) || awaits_model(view, records) || protects_lost_rows(view))))
+      continue;
+    if (!all_have_models(lock, view, records, local) || generation != state_.generation()) continue;
     return start(settings, view, records, std::move(mixing));
   }
 }
@@ -122,18 +121,10 @@ void Membership::offer_model(std::span<const std::byte> model, std::uint64_t ste
   }
 }
 
-// Returns whether the fetch is still in progress.
-bool Membership::fetch_model(LocalState& local) {
-  fetch_.poll(network_, transport_.now());
-  if (!fetch_.complete()) return network_.find_donor().has_value();
-  local = {true, fetch_.step(), fetch_.take_model(), {}, {}};
-  has_model_ = true;
-  step_ = local.step;
-  options_.on_transfer(local.model, true);
-  fetched_at_ = transport_.now();
-  options_.log("joining with a neighbor's model of step " + std::to_string(local.step));
-  network_.set_has_model();
-  return false;
+std::vector<NodeId> Membership::missing_in(const View& view) const {
+  std::vector<NodeId> missing;
+  std::ranges::set_difference(state_.listed(), view.members, std::back_inserter(missing));
+  return missing;
 }
 
 // Other nodes may have made a switch while this node was away or between two views. Then this node
@@ -144,9 +135,10 @@ void Membership::adopt_switch(Settings& settings) {
   ConfiguredTopology topology;
   try {
     Settings switched = switched_settings(settings, made.text);
-    topology = configured_topology(switched.topology);
+    topology = configured_topology(switched.topology, state_.listed());
     const Mixing mixing = make_mixing(switched, topology.graph, topology.schedule, {});
-    const NodeRecord record = propose(switched, mixing, {1, 1, 1, 1}, options_.self);
+    const NodeRecord record =
+        propose(switched, mixing, {1, 1, 1, 1}, state_.listed_rank(options_.self));
     execution::agree(switched, mixing, {&record, 1});
     settings = std::move(switched);
   } catch (const std::runtime_error& error) {
@@ -155,9 +147,10 @@ void Membership::adopt_switch(Settings& settings) {
                         " announced a switch that is impossible: " + error.what());
   }
   schedule_ = std::move(topology.schedule);
-  state_.add_edges(topology.graph);
-  network_.prepare(topology.graph);
-  state_.require(topology.graph);
+  const Graph graph = state_.by_id(topology.graph);
+  state_.add_edges(graph);
+  network_.prepare(graph);
+  state_.require(graph);
   state_.apply(made.sequence);
 }
 
@@ -166,10 +159,10 @@ void Membership::adopt_switch(Settings& settings) {
 // ready. Some members may have left the old view because of such a change. They learn about the
 // switch and prepare the view that exists now; changed() notices that.
 void Membership::on_switched(const Proposal& made, const RunParameters& parameters) {
-  const Graph& graph = parameters.matrix.graph;
+  const Graph graph = state_.by_id(parameters.matrix.graph);
   for (const Edge& edge : graph.edge_list()) {
     const EdgeState& state = state_.edge(state_.edge_index(edge.u, edge.v));
-    switched_to_dead_edge_ |= !state.up() && state.cause != Cause::left;
+    has_lost_edge_ |= !state.up() && state.cause != Cause::left;
   }
   schedule_ = parameters.schedule;
   state_.require(graph);
@@ -224,6 +217,7 @@ bool Membership::agree_on_data(std::unique_lock<std::mutex>& lock, const View& v
   const std::string agreement = text_of(num_nodes_);
   std::vector<std::string> statements;
   for (const NodeId i : view.members) statements.push_back(text_of(i));
+  network_.set_busy(true);
   lock.unlock();  // sums over many rows take a while
   std::optional<NodeId> unreadable;
   try {
@@ -233,6 +227,7 @@ bool Membership::agree_on_data(std::unique_lock<std::mutex>& lock, const View& v
     unreadable = statement.node;
   }
   lock = driver_.lock();
+  network_.set_busy(false);
   if (unreadable) network_.expel(*unreadable, "the description of its data is unreadable");
   publish_statement();
   return data_agreed_;
@@ -244,6 +239,7 @@ void Membership::prepare(std::unique_lock<std::mutex>& lock, const Settings& set
   const std::uint64_t age = state_.age();
   const std::vector<double> samples = samples_of(view);
   const bool whole = is_whole(view), computable = whole || !needs_whole_graph();
+  network_.set_busy(true);
   lock.unlock();  // a large spectrum takes a while; the background thread sends heartbeats
   NodeRecord record;
   if (computable) {
@@ -258,13 +254,14 @@ void Membership::prepare(std::unique_lock<std::mutex>& lock, const Settings& set
     }
   }
   lock = driver_.lock();
+  network_.set_busy(false);
   own_record_ = record;
   estimates_spectrum_ = settings.topology.spectrum == "gossip";
-  state_.merge_prepared(
-      options_.self,
-      {view.id, age, local.step, local.has_model, record,
-       local.has_model ? std::vector<HeldSnapshot>{} : local.snapshots, scaling(),
-       options_.own_rows ? ++num_prepared_ : 0, mask_keys_ ? mask_keys_->public_key() : ""});
+  Prepared prepared{.view = view.id, .age = age, .record = record, .scaling = scaling()};
+  if (options_.own_rows || num_received_ > 0) prepared.revision = ++num_prepared_;
+  if (mask_keys_) prepared.mask_key = mask_keys_->public_key();
+  describe_models(prepared, local, view);
+  state_.merge_prepared(options_.self, prepared);
   network_.expect_view(view.id);
   network_.broadcast_state();
   network_.flush();
@@ -320,69 +317,12 @@ void Membership::tell_of_late_view(std::unique_lock<std::mutex>& lock, const Set
   options_.on_late_view(lock, view, execution::agree(settings, mixing, known));
 }
 
-Membership::Start Membership::start(const Settings& settings, const View& view,
-                                    const std::vector<Prepared>& records, Mixing mixing) {
-  Start start;
-  std::vector<NodeRecord> numbers;
-  start.step = start_step(records);
-  for (const Prepared& record : records) numbers.push_back(record.record);
-  choose_checkpoint(start, view, records);
-  start.parameters = execution::agree(settings, std::move(mixing), numbers);
-  if (mask_keys_) {
-    std::vector<std::string> keys;
-    for (const Prepared& record : records) keys.push_back(record.mask_key);
-    masks_ = mask_keys_->begin_view(view.id, view.rank(options_.self), view.members, keys);
-  }
-  report_detours(view, started_id_ == 0 && !has_model_);
-  network_.begin_view(view.id);
-  view_ = view;
-  started_id_ = view.id;
-  is_only_listener_ = view.size() > 2 && others_only_dial(view);
-  started_counters_ = state_.counters();
-  generation_ = state_.generation();
-  switched_to_dead_edge_ = false;
-  converged_at_.reset();
-  if (options_.own_rows) {  // nodes that join later use the same scaling
-    options_.own_rows->begin();
-    if (state_.merge_statement(num_nodes_, options_.own_rows->agreement_id(),
-                               options_.own_rows->agreement()))
-      network_.broadcast_state();
-  }
-  return start;
-}
-
-// If no node has a model, the run is new, or all nodes were stopped and it continues from disk.
-void Membership::choose_checkpoint(Start& start, const View& view,
-                                   const std::vector<Prepared>& records) const {
-  std::vector<HeldSnapshot> common = records[0].snapshots;
-  std::uint64_t newest = 0;
-  for (const Prepared& record : records) {
-    if (record.has_model) return;
-    std::erase_if(common, [&](const HeldSnapshot& snapshot) {
-      return !std::binary_search(record.snapshots.begin(), record.snapshots.end(), snapshot);
-    });
-    if (!record.snapshots.empty()) newest = std::max(newest, record.snapshots.back().step);
-  }
-  if (newest == 0) return;
-  if (is_whole(view) && !common.empty()) {
-    start.checkpoint = common.back();
-    start.exact = true;
-    start.step = common.back().step;
-    return;
-  }
-  if (options_.settings.membership.resume == "exact")
-    throw LostError("shared.membership.resume = \"exact\": " + describe_checkpoints(view, records));
-  const auto& own = records[view.rank(options_.self)].snapshots;
-  if (!own.empty()) start.checkpoint = own.back();
-  start.step = newest;
-}
-
 bool Membership::changed(const MayHaveEnded& may_have_ended) {
   process_update();
   donor_.send_parts(network_);
-  if (view_.size() < num_nodes_) repair(view_);
+  if (!has_all_nodes()) repair(view_);
   if (edges_due_at_ && transport_.now() > *edges_due_at_) report_detours(view_, true);
-  bool changed = switched_to_dead_edge_;
+  bool changed = has_lost_edge_;
   if (std::exchange(generation_, state_.generation()) != state_.generation())
     changed |= state_.view_with_leavers(options_.self, started_counters_).id != view_.id;
   // After a switch, a member that has seen another change prepares the view that runs here.

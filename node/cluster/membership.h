@@ -10,6 +10,7 @@
 #include "node/cluster/mask_keys.h"
 #include "node/cluster/model_transfer.h"
 #include "node/cluster/network_driver.h"
+#include "node/cluster/start_rule.h"
 #include "node/experiment/adoption.h"
 #include "node/experiment/own_rows.h"
 #include "node/files/checkpoints.h"
@@ -34,9 +35,12 @@ struct StepStart {
   CostShares gossip_steps;           // in this view
 };
 
-// Thrown when all nodes have admitted the same larger cluster. This is what a node takes there.
+// Thrown when this node follows a later address book (membership_growth.cc). This is what it takes
+// to the new cluster.
 struct Growth {
-  NodeId founders = 0;  // the nodes of the smaller cluster
+  // Of the earlier cluster, ascending: all nodes; its last view; those that are about to follow.
+  std::vector<NodeId> founders, members, followers;
+  bool has_model = false;  // false: the node begins there like a new process
   std::uint64_t step = 0;
   std::vector<std::byte> model;
   Statement agreement;  // on the data (own_rows.h)
@@ -57,7 +61,11 @@ struct ParticipantOptions {
   std::shared_ptr<const Schedule> schedule;  // of a changing graph; null: the graph is static
   std::uint64_t samples = 1;                 // of this node
   double start_limit_s = 60, hold_limit_s = 60, grace_s = 1;
-  double stall_limit_s = 0;  // 0: none
+  double stall_limit_s = 0;            // 0: none
+  std::optional<double> rows_limit_s;  // for the private rows of a lost node; nothing: hold_limit_s
+  bool others_wait = false;  // for this node after SIGTERM, even if they cannot go on without it
+  bool mixes_in_place = false;
+  std::string name;  // Wishes::name
   // The current request for another graph or other weights (switching.h); empty: none.
   // Errors    RunError or ConfigError if it is unreadable.
   std::function<std::string()> switch_request;
@@ -91,9 +99,11 @@ struct ParticipantOptions {
   // The last signal, or 0. SIGTERM makes this node leave, and SIGKILL ends it without a word to the
   // others. Any other signal stops the whole run.
   std::function<int()> signal = [] { return 0; };
-  // The digest of the larger cluster that the address book of this node admits; 0: none.
+  // The digest of the later address book that this node has read, 0: none; and whom that removes.
   std::function<std::uint64_t()> admits = [] { return 0; };
-  std::shared_ptr<const Growth> grown;  // null: this process has been in no smaller cluster
+  std::function<std::vector<NodeId>()> removes = [] { return std::vector<NodeId>(); };
+  bool reads_book = true;               // false: newcomers announce themselves in a meeting folder
+  std::shared_ptr<const Growth> grown;  // null: this process brings no model of an earlier cluster
 
   // --- for simulations and tests
   std::function<void(const StepStart&)> on_step_start;  // null: nobody watches
@@ -133,6 +143,7 @@ struct LocalState {
   std::vector<std::byte> model;  // x; empty: zero
   std::vector<HeldSnapshot> snapshots;
   MayHaveEnded may_have_ended{};  // null before the first view
+  bool is_guest = false;          // it has the model from a neighbor, and has not run with it
 };
 
 // Agrees with the other nodes on a view, without a coordinator. Every node checks its own edges and
@@ -140,7 +151,8 @@ struct LocalState {
 // view.
 //
 //   JOINING    dial; fetch a model if a neighbor has one
-//   PREPARING  compute graph, weights and spectrum of the own view V; send PREPARED(V)
+//   PREPARING  compute graph, weights and spectrum of the own view V; send PREPARED(V); do so
+//              again after taking a neighbor's model, if the own one is too old for V
 //   HOLDING    all members have prepared V, but V is too small or waits for a node
 //   RUNNING    until the own view changes
 //
@@ -157,10 +169,11 @@ class Membership {
   struct Start {
     RunParameters parameters;
     std::uint64_t step = 0;
-    // Only if no node has a model yet: the checkpoint to load. With `exact`, all nodes have this
-    // one, and the run continues exactly. Otherwise only x is valid.
+    // The checkpoint to load. With `exact`, all nodes have this one, and the run continues exactly.
+    // Otherwise only x is valid.
     std::optional<HeldSnapshot> checkpoint;
     bool exact = false;
+    bool is_outdated = false;  // of a program: the checkpoint of another member is much newer
   };
   // The constants of this node's objective in a view.
   using ConstantsIn = std::function<Constants(const View&)>;
@@ -172,12 +185,15 @@ class Membership {
 
   const View& view() const { return view_; }
   NodeId rank() const { return view_.rank(options_.self); }
-  bool has_all_nodes() const { return view_.size() == num_nodes_; }
+  bool has_all_nodes() const { return has_all(view_); }
   bool has_schedule() const { return schedule_ != nullptr; }  // also if this view cannot use it
   const SumMasks* masks() const { return masks_.get(); }      // of this view; null: none
 
   // --- while the view runs
-  void set_step(std::uint64_t step) { step_ = step; }
+  void set_step(std::uint64_t step) {
+    step_ = step;
+    has_run_ = true;
+  }
   // Whether the view has changed. Nodes that leave do not count before the end of the agreement
   // round, because they finish it.
   //
@@ -215,7 +231,7 @@ class Membership {
   void process_update();
   void judge_endings(const LocalState& local);
   void expel_undecided(const View& view);
-  bool fetch_model(LocalState& local);
+  bool has_waited_for_answers() const;
   void adopt_switch(Settings& settings);
   bool all_in_session(const View& view) const;
   std::vector<double> samples_of(const View& view) const;
@@ -230,26 +246,56 @@ class Membership {
   std::vector<Prepared> records_of(const View& view) const;
   void tell_of_late_view(std::unique_lock<std::mutex>& lock, const Settings& settings, View view,
                          const Mixing& mixing);
+  bool has_all(const View& view) const { return view.size() == state_.listed().size(); }
+  std::vector<NodeId> missing_in(const View& view) const;
+
+  // membership_start.cc
+  bool has_own_steps() const {
+    return options_.settings.synchrony.parcels() || options_.settings.synchrony.pairwise();
+  }
+  bool majority_runs(const std::vector<Prepared>& records) const;
+  StartRule rule_for(const std::vector<Prepared>& records) const;
+  void publish_stored_agreement();
+  bool checkpoints_fit_the_data() const;
+  void describe_models(Prepared& record, const LocalState& local, const View& view) const;
+  bool awaits_model(const View& view, const std::vector<Prepared>& records);
+  std::optional<HeldSnapshot> exact_checkpoint(const View& view,
+                                               const std::vector<Prepared>& records,
+                                               const StartRule& rule) const;
+  bool all_have_models(std::unique_lock<std::mutex>& lock, const View& view,
+                       const std::vector<Prepared>& records, LocalState& local);
+  void offer_best_model(const LocalState& local);
+  void receive_model(const std::vector<NodeId>& donors, const StartRule& rule, LocalState& local);
+  void take_fetched_model(LocalState& local);
+  bool fetch_as_guest(LocalState& local);
+  void choose_checkpoint(Start& start, const View& view, const std::vector<Prepared>& records);
   Start start(const Settings& settings, const View& view, const std::vector<Prepared>& records,
               Mixing mixing);
-  void choose_checkpoint(Start& start, const View& view,
-                         const std::vector<Prepared>& records) const;
+
+  // membership_rows.cc
+  double rows_limit_s(const View& view) const;
+  std::span<const NodeId> members_of_sums() const;
+  bool protects_lost_rows(const View& view);
+  void warn_of_revealed_rows(const View& view, std::uint64_t step);
 
   // membership_mixing.cc
   Mixing mixing_in(Settings settings, const View& view, bool whole, MixingNeed need,
                    std::span<const double> samples);
 
   // membership_growth.cc
-  std::uint64_t admission(std::uint64_t published) const;
   void publish_wishes(bool stop = false);
-  void grow_if_admitted(bool others_have_grown);
+  std::vector<NodeId> staying_members() const;
+  bool may_follow_book(bool others_have_it) const;
+  void follow_book(bool others_have_it);
   std::string obstacle_to_growth() const;
   void explain_late_growth();
+  bool lacks_founder(std::span<const NodeId> present) const;
   bool awaits_founders() const;
 
   // membership_departure.cc
   bool has_left(NodeId node) const { return state_.wishes(node).left; }
-  bool has_majority(const View& view) const;
+  std::vector<NodeId> voters() const;
+  bool has_majority(std::span<const NodeId> members) const;
   bool awaits_nodes_behind_leavers(const View& view) const;
 
   // membership_paths.cc
@@ -262,14 +308,14 @@ class Membership {
 
   // membership_waiting.cc
   static std::string list(const std::vector<NodeId>& nodes);
+  static std::string in_words(double seconds);
   bool is_whole(const View& view) const;
   bool needs_whole_graph() const;
   bool needs_all_nodes() const;
   bool lacks_needed_node(const View& view) const;
   bool lacks_nodes(const View& view) const;
-  bool large_enough(std::size_t members, bool holds_lowest) const;
   bool large_enough(const View& view) const {
-    return has_majority(view) &&
+    return has_majority(view.members) &&
            (!options_.class_presence() || options_.class_presence()->enough(view.members));
   }
   bool has_begun(const View& view) const;
@@ -280,7 +326,7 @@ class Membership {
   [[noreturn]] void give_up_start(const View& view, bool large_enough) const;
   double idle_seconds(Instant since) const;
   void report_waiting(const LocalState& local, const View& view);
-  void warn_before_start(const View& view);
+  void warn_of_long_wait(const View& view, double limit_s);
   void check_deadlines(const LocalState& local, const View& view);
   std::string describe_missing(const View& view) const;
   std::string describe_undecided(const View& view) const;
@@ -289,7 +335,7 @@ class Membership {
 
   const ParticipantOptions& options_;
   ClusterState& state_;
-  const NodeId num_nodes_;  // configured; readable without the lock
+  const NodeId num_nodes_;  // all ids, also of removed nodes; readable without the lock
   Network& network_;
   NetworkDriver& driver_;
   Transport& transport_;
@@ -299,13 +345,15 @@ class Membership {
   std::map<Edge, std::uint32_t> started_counters_;
   std::set<std::uint64_t> prepared_ids_;
   std::uint64_t generation_ = 0;  // of the state at the last changed()
-  bool switched_to_dead_edge_ = false;
+  bool has_lost_edge_ = false;    // although the id of the view does not show it
   std::uint64_t step_ = 0;
   bool has_model_ = false;
+  bool has_run_ = false;  // with this model; a guest has not
   bool members_leave_ = false;
   bool stops_ = false, leaves_ = false;
   bool gave_up_restarts_ = false, told_of_late_view_ = false;
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
+  const Instant created_at_;
   Instant waits_since_{0}, repaired_at_{0};
   Instant incomplete_at_{0};  // when a node was last missing, before the first view
   std::optional<Instant> fetched_at_, converged_at_;
@@ -314,7 +362,8 @@ class Membership {
   std::set<NodeId> reported_mismatches_;
   std::set<Edge> reported_edges_;
   std::optional<Instant> edges_due_at_;  // when to report those that the view still lacks
-  bool reported_long_wait_ = false;
+  bool reported_long_wait_ = false, reported_founders_ = false;
+  std::vector<NodeId> reported_lost_rows_;
   std::optional<Instant> explains_growth_at_;
   std::string reported_obstacle_;
   bool is_only_listener_ = false;
@@ -322,6 +371,11 @@ class Membership {
   std::unique_ptr<const SumMasks> masks_;
   ModelDonor donor_;
   ModelFetch fetch_;
+  // While members wait for the model of the run: their view, and whose model it is.
+  std::uint64_t transfers_in_ = 0, num_received_ = 0;
+  std::optional<NodeId> leader_;
+  std::optional<HeldSnapshot> own_checkpoint_;  // this node gives its x, which follows
+  std::vector<std::byte> checkpoint_model_;
   Proposal refused_switch_;  // it claims to be in force, but nobody can make it
   Instant prepared_at_{0};
   std::optional<std::pair<std::string, Mixing>>

@@ -16,16 +16,16 @@ void Membership::announce_departure() {
   publish_wishes();
 }
 
-bool Membership::has_majority(const View& view) const {
-  std::vector<NodeId> staying;
-  for (NodeId i = 0; i < num_nodes_; ++i)
-    if (!has_left(i)) staying.push_back(i);
-  if (staying.size() == num_nodes_ || options_.settings.membership.min_nodes > 0)
-    return large_enough(view.size(), view.holds(0));
-  const auto present = static_cast<std::size_t>(
-      std::ranges::count_if(staying, [&](NodeId i) { return view.holds(i); }));
-  return 2 * present > staying.size() ||
-         (present > 0 && 2 * present == staying.size() && view.holds(staying[0]));
+std::vector<NodeId> Membership::voters() const {
+  std::vector<NodeId> staying = state_.listed();
+  std::erase_if(staying, [this](NodeId i) { return has_left(i); });
+  return staying;
+}
+
+bool Membership::has_majority(std::span<const NodeId> members) const {
+  const std::size_t least = options_.settings.membership.min_nodes;
+  return least > 0 ? members.size() >= std::min(least, state_.listed().size())
+                   : is_majority(members, voters());
 }
 
 // Nodes that leave may have been the only path to others, which repair calls are about to reach.

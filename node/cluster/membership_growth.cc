@@ -1,6 +1,11 @@
-// A cluster grows as a whole: its nodes leave it, and meet again with the larger address book.
-// tests/model/growth.pml checks that the two clusters never both run.
+// The address book says who belongs to the cluster. A later book has more nodes, or removes some.
+// Its nodes form a new cluster: they leave the old one, and meet again with their models.
+//
+// A process with the later book never runs in the old cluster again. So the new one may run as soon
+// as a majority of the old one has arrived, whoever dies or restarts meanwhile. Nothing else is
+// needed for safety (tests/model/growth.pml). The admissions only keep a running cluster together.
 
+#include <algorithm>
 #include <utility>
 
 #include "node/cluster/membership.h"
@@ -9,15 +14,9 @@ namespace starling::cluster {
 
 namespace {
 constexpr Instant kExplainEvery = std::chrono::seconds(10);
+// For members that follow a moment later. Without this wait, each would cause a view of its own.
+constexpr Instant kLateFounders = std::chrono::seconds(5);
 }  // namespace
-
-// The last admission ends this cluster, and the larger one needs every founder. So a node publishes
-// a new one only while all take part. That of a dead node must not count.
-std::uint64_t Membership::admission(std::uint64_t published) const {
-  const std::uint64_t wanted = started_id_ != 0 && !stops_ ? options_.admits() : 0;
-  if (wanted == 0 || wanted == published) return wanted;
-  return has_all_nodes() && state_.view(options_.self).id == view_.id ? wanted : 0;
-}
 
 // This also replaces the wishes of an earlier process of this node.
 void Membership::publish_wishes(bool stop) {
@@ -25,36 +24,56 @@ void Membership::publish_wishes(bool stop) {
   const Wishes& known = state_.wishes(options_.self);
   const bool has_run = started_id_ != 0;
   // A node that returns counts again when the others have taken it into a view.
-  const Wishes own{known.revision + 1, stops_, admission(known.admits),
-                   leaves_ || (known.left && !has_run)};
-  if (own.stop == known.stop && own.admits == known.admits && own.left == known.left) return;
+  Wishes own{known.revision, stops_, has_run && !stops_ ? options_.admits() : 0,
+             leaves_ || (known.left && !has_run), options_.name};
+  if (own == known) return;
+  ++own.revision;
   state_.merge_wishes(options_.self, own);
   network_.broadcast_state();
 }
 
-// A death may cut this node off from some admissions. A node that has grown knew all of them.
-void Membership::grow_if_admitted(bool others_have_grown) {
+// The members that this node can reach, and that the later book keeps.
+std::vector<NodeId> Membership::staying_members() const {
+  std::vector<NodeId> members = state_.view(options_.self).members;
+  for (const NodeId removed : options_.removes()) std::erase(members, removed);
+  return members;
+}
+
+bool Membership::may_follow_book(bool others_have_it) const {
+  if (started_id_ == 0) return others_have_it || (options_.reads_book && !options_.grown);
+  const std::vector<NodeId> staying = staying_members();
+  if (!has_majority(staying) && !is_majority(staying, voters())) return others_have_it;
+  const std::uint64_t admits = state_.wishes(options_.self).admits;
+  return admits != 0 &&
+         std::ranges::all_of(staying, [&](NodeId i) { return state_.wishes(i).admits == admits; });
+}
+
+void Membership::follow_book(bool others_have_it) {
   publish_wishes();
   explain_late_growth();
-  const std::uint64_t admits = state_.wishes(options_.self).admits;
-  if (admits == 0) return;
-  for (NodeId i = 0; i < num_nodes_ && !others_have_grown; ++i)
-    if (state_.wishes(i).admits != admits) return;
-  throw Growth{num_nodes_, step_, {}, state_.statement(num_nodes_)};
+  if (options_.admits() == 0 || stops_ || !may_follow_book(others_have_it)) return;
+  Growth growth = started_id_ == 0 && options_.grown ? *options_.grown : Growth{};
+  growth.founders = voters();
+  if (started_id_ == 0) throw growth;
+  growth.members = view_.members;
+  growth.followers = staying_members();
+  growth.has_model = has_run_;
+  growth.step = step_;
+  growth.agreement = state_.statement(num_nodes_);
+  throw growth;
 }
 
 std::string Membership::obstacle_to_growth() const {
-  if (started_id_ == 0)
-    return "this node has not joined the run; if the others have the new nodes, start it again";
-  const View view = state_.view(options_.self);
-  std::vector<NodeId> missing, unwilling, differing;
-  for (NodeId i = 0; i < num_nodes_; ++i) {
-    const std::uint64_t admits = state_.wishes(i).admits;
-    if (!view.holds(i)) missing.push_back(i);
-    if (admits != options_.admits()) (admits == 0 ? unwilling : differing).push_back(i);
-  }
-  if (!missing.empty()) return "it needs " + list(missing) + ", with the old address book";
-  if (!differing.empty()) return "the new nodes or their keys differ on " + list(differing);
+  if (started_id_ == 0) return "this node has not joined the run";
+  const std::vector<NodeId> staying = staying_members();
+  if (!has_majority(staying))
+    return "it needs a majority of the present address book, and has only " + list(staying) +
+           "; if the others are gone for good, start again with shared.membership.min_nodes";
+  std::vector<NodeId> unwilling, differing;
+  for (const NodeId i : staying)
+    if (const std::uint64_t admits = state_.wishes(i).admits; admits != options_.admits())
+      (admits == 0 ? unwilling : differing).push_back(i);
+  if (!differing.empty()) return "the nodes or their keys differ on " + list(differing);
   return unwilling.empty() ? "" : "no admission yet from " + list(unwilling);
 }
 
@@ -68,15 +87,30 @@ void Membership::explain_late_growth() {
   if (explains_growth_at_ && now < *explains_growth_at_) return;
   if (!std::exchange(explains_growth_at_, now + kExplainEvery)) return;
   const std::string obstacle = obstacle_to_growth();
+  const bool shrinks = options_.removes().size() > num_nodes_ - state_.listed().size();
   if (!obstacle.empty() && std::exchange(reported_obstacle_, obstacle) != obstacle)
-    options_.warn("the cluster does not grow yet: " + obstacle);
+    options_.warn(std::string("the cluster does not ") + (shrinks ? "shrink" : "grow") +
+                  " yet: " + obstacle);
 }
 
-// Nodes that have not arrived here may still be a majority of the smaller cluster.
+bool Membership::lacks_founder(std::span<const NodeId> present) const {
+  return options_.grown && std::ranges::any_of(options_.grown->founders, [&](NodeId i) {
+           return std::ranges::binary_search(state_.listed(), i) &&
+                  !std::ranges::binary_search(present, i);
+         });
+}
+
+// Founders that have not arrived here may still be a majority of the earlier cluster.
 bool Membership::awaits_founders() const {
-  for (NodeId i = 0; options_.grown && i < options_.grown->founders; ++i)
-    if (state_.samples(i) == 0) return true;
-  return false;
+  if (!options_.grown || started_id_ != 0) return false;
+  const Growth& grown = *options_.grown;
+  std::vector<NodeId> arrived = grown.founders;
+  std::erase_if(arrived, [this](NodeId i) { return state_.samples(i) == 0; });
+  if (needs_all_nodes() && lacks_founder(arrived)) return true;
+  if (!is_majority(arrived, grown.founders) && options_.settings.membership.min_nodes == 0)
+    return true;
+  return transport_.now() - created_at_ < kLateFounders &&
+         std::ranges::any_of(grown.followers, [this](NodeId i) { return state_.samples(i) == 0; });
 }
 
 }  // namespace starling::cluster

@@ -11,9 +11,11 @@ namespace starling::cluster {
 Mixing Membership::mixing_in(Settings settings, const View& view, bool whole, MixingNeed need,
                              std::span<const double> samples) {
   std::shared_ptr<const Schedule> schedule = schedule_;
-  if (schedule && !whole)
-    schedule =
-        uses_sums(settings) ? nullptr : restricted_schedule(schedule, view.members, view.graph);
+  if (schedule && !whole) {
+    std::vector<NodeId> ranks;
+    for (const NodeId i : view.members) ranks.push_back(state_.listed_rank(i));
+    schedule = uses_sums(settings) ? nullptr : restricted_schedule(schedule, ranks, view.graph);
+  }
   std::string& rule = settings.topology.weights;
   if (schedule_ && !schedule) rule = "auto";
   if (need == MixingNeed::weights && whole && !schedule) {  // every return leads back to it

@@ -14,7 +14,7 @@ constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
 // The lowest node of a component dials the missing nodes in turn. This makes a new path between
 // parts that have lost their last one.
 void Membership::repair(const View& view) {
-  if (view.size() == num_nodes_ || view.members[0] != options_.self)
+  if (has_all(view) || view.members[0] != options_.self)
     return network_.dial_for_repair(std::nullopt);
   const Instant now = transport_.now();
   if (now - repaired_at_ < std::chrono::duration<double>(options_.grace_s)) return;
@@ -41,8 +41,8 @@ bool Membership::others_only_dial(const View& view) const {
 // for other paths, and gives them up if the configured graph turns out to work.
 void Membership::find_paths(const View& view) {
   const Instant now = transport_.now();
-  if (view.size() < num_nodes_) incomplete_at_ = now;
-  if (needs_whole_graph() || network_.find_donor()) return;
+  if (!has_all(view)) incomplete_at_ = now;
+  if (needs_whole_graph() || !network_.donors().empty()) return;
   if (state_.complete() && !has_begun(view)) return network_.drop_repair_edges();
   const auto cuts_off = [&](const Edge& edge) {
     return cannot_connect(edge) && view.holds(edge.u) != view.holds(edge.v);
@@ -55,7 +55,7 @@ void Membership::find_paths(const View& view) {
 
 // Whether all nodes are present, with every configured edge that can work.
 bool Membership::has_first_graph(const View& view) const {
-  if (view.size() < num_nodes_) return false;
+  if (!has_all(view)) return false;
   if (needs_whole_graph()) return state_.complete();
   if (transport_.now() - incomplete_at_ > kEdgeOverdue) return true;
   const bool complete = state_.complete();

@@ -15,8 +15,8 @@ void append(std::string& edges, const Edge& edge) {
   edges += (edges.empty() ? "" : ", ") + std::to_string(edge.u) + "-" + std::to_string(edge.v);
 }
 
-constexpr double kAnswerLimit = 5, kGrowthLimit = 60;  // seconds
-constexpr Instant kRejoinLimit = std::chrono::seconds(10);
+constexpr double kAnswerLimit = 5, kGrowthLimit = 60, kShortWait = 60,
+                 kLeastExcuse = 600;  // seconds
 
 std::string claim(const DoneBody& done) {
   return "it says that the run has ended (" + done.status + " at step " +
@@ -31,11 +31,15 @@ std::string Membership::list(const std::vector<NodeId>& nodes) {
   return text;
 }
 
+std::string Membership::in_words(double seconds) {
+  constexpr long kDay = 86400;
+  const auto whole = static_cast<long>(seconds);
+  return whole >= 2 * kDay ? std::to_string(whole / kDay) + " days" : std::to_string(whole) + " s";
+}
+
 // --- conditions for a view
 
-bool Membership::is_whole(const View& view) const {
-  return view.size() == num_nodes_ && state_.complete();
-}
+bool Membership::is_whole(const View& view) const { return has_all(view) && state_.complete(); }
 
 // A robust rule needs the promised number of neighbors at each node.
 bool Membership::needs_whole_graph() const {
@@ -53,11 +57,9 @@ bool Membership::needs_all_nodes() const {
 // A founder counts even without a record: it may have died before it sent one.
 bool Membership::lacks_needed_node(const View& view) const {
   const bool all = needs_whole_graph() || options_.settings.stop.relative_error > 0 || !has_model_;
-  for (NodeId i = 0; i < num_nodes_; ++i)
-    if (!view.holds(i) &&
-        (all || state_.prepared(i) || (options_.grown && i < options_.grown->founders)))
-      return true;
-  return !large_enough(view);
+  for (const NodeId i : missing_in(view))
+    if (all || state_.prepared(i)) return true;
+  return lacks_founder(view.members) || !large_enough(view);
 }
 
 bool Membership::lacks_nodes(const View& view) const {
@@ -73,13 +75,6 @@ bool Membership::start_needs_all() const {
   return true;
 }
 
-// At most one part of a divided cluster is large enough.
-bool Membership::large_enough(std::size_t members, bool holds_lowest) const {
-  const std::uint32_t least = options_.settings.membership.min_nodes;
-  if (least > 0) return members >= least;
-  return 2 * members > num_nodes_ || (2 * members == num_nodes_ && holds_lowest);
-}
-
 bool Membership::has_begun(const View& view) const {
   return std::any_of(view.members.begin(), view.members.end(),
                      [&](NodeId i) { return state_.prepared(i) && state_.prepared(i)->has_model; });
@@ -89,7 +84,9 @@ bool Membership::has_begun(const View& view) const {
 // Only min_nodes, or checkpoints of an earlier start, allow a smaller view (check_deadlines). One
 // node alone cannot decide that start_limit is over: this node must have waited half as long.
 bool Membership::may_prepare(const View& view) const {
-  if (awaits_founders()) return false;
+  // New nodes do not know the founders, so they must not get a record that lets them begin.
+  if (awaits_founders() || (started_id_ == 0 && needs_all_nodes() && lacks_founder(view.members)))
+    return false;
   const auto& membership = options_.settings.membership;
   const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
   const bool smaller = (membership.min_nodes > 0 || membership.checkpoint_every > 0) &&
@@ -99,36 +96,20 @@ bool Membership::may_prepare(const View& view) const {
 
 bool Membership::may_start(const View& view, const std::vector<Prepared>& records) const {
   if (needs_whole_graph() && !is_whole(view)) return false;
-  if (view.size() == num_nodes_) return true;
+  if (has_all(view)) return true;
   if (needs_all_nodes() ? lacks_needed_node(view) : !large_enough(view)) return false;
   if (awaits_nodes_behind_leavers(view)) return false;
-  // The neighbor that has just given its model is about to connect again.
-  if (view.size() == 1 && started_id_ == 0 && fetched_at_ &&
-      transport_.now() - *fetched_at_ < kRejoinLimit)
-    return false;
   std::uint64_t step = 0;
   for (const Prepared& record : records) step = std::max(step, record.step);
   return !awaits_restart(view, step);
 }
 
 bool Membership::can_spare(NodeId member) const {
-  return !needs_all_nodes() && large_enough(view_.size() - 1u, member != 0 && view_.holds(0));
-}
-
-// A node that never came has had its start_limit.
-bool Membership::holds_result() {
-  if (!options_.own_rows || options_.signal() != 0 || !network_.endings().empty()) return false;
-  std::vector<NodeId> lost;
-  for (NodeId i = 0; i < num_nodes_; ++i)
-    if (!view_.holds(i) && (state_.prepared(i) || options_.grown)) lost.push_back(i);
-  if (lost.empty() || options_.hold_limit_s == 0) return false;
-  if (!converged_at_) {
-    converged_at_ = transport_.now();
-    options_.warn("the result lacks the rows of " + list(lost) + "; waiting for them (at most " +
-                  std::to_string(static_cast<int>(options_.hold_limit_s)) +
-                  " s, local.hold_limit)");
-  }
-  return idle_seconds(*converged_at_) < options_.hold_limit_s;
+  std::vector<NodeId> rest = view_.members;
+  if (rest.empty() || needs_all_nodes()) return false;
+  std::erase(rest, view_.holds(member) ? member : NodeId{rest[0]});
+  return options_.settings.membership.min_nodes > 0 ? has_majority(rest)
+                                                    : is_majority(rest, state_.listed());
 }
 
 bool Membership::awaits_restart(const View& view, std::uint64_t step) const {
@@ -139,11 +120,18 @@ bool Membership::awaits_restart(const View& view, std::uint64_t step) const {
 
 // --- waiting
 
-// Records wait behind the vectors of the last view, and a guest fetches x. A member may lie about
-// such vectors, so they excuse only some minutes.
+// Records wait behind the vectors of the last view, a guest fetches x, and a member finishes its
+// gradient. A member may lie about these, so they excuse no more than it could stall in a view.
 double Membership::idle_seconds(Instant since) const {
-  const Instant moved = std::clamp(network_.moved_at(), since, since + std::chrono::minutes(10));
-  return std::chrono::duration<double>(transport_.now() - moved).count();
+  using Seconds = std::chrono::duration<double>;
+  const double stall = options_.mixes_in_place ? kLeastExcuse : options_.stall_limit_s;
+  double excused = std::max(Seconds(network_.moved_at() - since).count(), 0.0);
+  if (stall > 0) excused = std::min(excused, std::max(stall, kLeastExcuse));
+  return Seconds(transport_.now() - since).count() - excused;
+}
+
+bool Membership::has_waited_for_answers() const {
+  return idle_seconds(prepared_at_) >= options_.grace_s + kAnswerLimit;
 }
 
 // Between two views: a neighbor that has ended the run takes no part in the next one. If every
@@ -167,7 +155,7 @@ void Membership::judge_endings(const LocalState& local) {
 // Everybody waits for the record of each member. A member that does not send one must not stop the
 // others.
 void Membership::expel_undecided(const View& view) {
-  if (idle_seconds(prepared_at_) < options_.grace_s + kAnswerLimit) return;
+  if (!has_waited_for_answers()) return;
   const auto prepared = [&](NodeId i) {
     return state_.prepared(i) && state_.prepared(i)->view == view.id;
   };
@@ -183,6 +171,9 @@ void Membership::expel_undecided(const View& view) {
 }
 
 void Membership::expect_frame(NodeId neighbor, const MayHaveEnded& may_have_ended) {
+  // A node that follows a later book leaves in the middle of a round.
+  has_lost_edge_ |= state_.edge(state_.edge_index(options_.self, neighbor)).cause == Cause::left &&
+                    !network_.in_session(neighbor);
   for (const auto& [node, done] : network_.endings()) {
     if (node != neighbor) continue;
     if (may_have_ended(done)) throw NeighborDone{node, done};
@@ -195,29 +186,31 @@ void Membership::report_waiting(const LocalState& local, const View& view) {
   const bool waits =
       !local.has_model || needs_all_nodes() || !large_enough(view) || awaits_founders();
   if (!waits || transport_.now() - waits_since_ < std::chrono::seconds(1)) return;
-  if (!local.has_model) warn_before_start(view);
-  std::vector<NodeId> missing;
-  for (NodeId i = 0; i < num_nodes_; ++i)
-    if (!view.holds(i)) missing.push_back(i);
-  if (missing == reported_missing_) return;
-  reported_missing_ = missing;
   const double limit = local.has_model ? options_.hold_limit_s : options_.start_limit_s;
-  options_.log(missing.empty() ? "all nodes are present"
-                               : "waiting for " + list(missing) + " (at most " +
-                                     std::to_string(static_cast<int>(limit)) + " s)");
+  warn_of_long_wait(view, limit);
+  const std::vector<NodeId> missing = missing_in(view);
+  if (std::exchange(reported_missing_, missing) == missing) return;
+  const bool is_news = local.has_model && limit > kShortWait && !missing.empty();
+  (is_news ? options_.warn : options_.log)(
+      missing.empty() ? "all nodes are present"
+                      : "waiting for " + list(missing) + " (at most " + in_words(limit) + ")");
 }
 
 // A file for stderr receives only warnings and errors. A short wait soon ends with the error, but
 // sites may wait for days.
-void Membership::warn_before_start(const View& view) {
-  if (options_.start_limit_s <= 60) return;
-  for (const NodeId j : state_.graph().neighbors(options_.self))
-    if (const std::string& error = network_.last_error(j);
-        is_mismatch({2, error}) && reported_mismatches_.insert(j).second)
-      options_.warn(error + "; waiting for a node with the same configuration");
+void Membership::warn_of_long_wait(const View& view, double limit_s) {
+  if (limit_s <= kShortWait) return;
+  for (const NodeId j : state_.graph().neighbors(options_.self)) {
+    const std::string& error = network_.last_error(j);
+    const bool differs = is_mismatch({2, error}) && !has_model_;
+    if (!view.holds(j) && (differs || is_about_book(error)) &&
+        reported_mismatches_.insert(j).second)
+      options_.warn(error + (differs ? "; waiting for a node with the same configuration" : ""));
+  }
   if (transport_.now() - waits_since_ > std::chrono::seconds(30) &&
       !std::exchange(reported_long_wait_, true))
-    options_.warn("no start yet: " + describe_missing(view));
+    options_.warn((has_model_ ? "the run stands still: " : "no start yet: ") +
+                  describe_missing(view));
 }
 
 void Membership::check_deadlines(const LocalState& local, const View& view) {
@@ -230,6 +223,10 @@ void Membership::check_deadlines(const LocalState& local, const View& view) {
   if (waited > options_.start_limit_s) gave_up_restarts_ = true;
   if (!local.has_model) {
     if (waited <= options_.start_limit_s) return;
+    // A donor answers between two steps.
+    if (!options_.mixes_in_place && !network_.donors().empty() &&
+        (options_.stall_limit_s == 0 || waited <= options_.stall_limit_s))
+      return;
     const bool large = !needs_all_nodes() && large_enough(view);
     const bool smaller = options_.settings.membership.min_nodes > 0 || !local.snapshots.empty() ||
                          state_.start_overdue();
@@ -274,9 +271,7 @@ void Membership::give_up_start(const View& view, bool large_enough) const {
 }
 
 std::string Membership::describe_missing(const View& view) const {
-  std::vector<NodeId> missing;
-  for (NodeId i = 0; i < num_nodes_; ++i)
-    if (!view.holds(i)) missing.push_back(i);
+  const std::vector<NodeId> missing = missing_in(view);
   if (missing.empty()) return "not every node has agreed on the start" + describe_undecided(view);
   std::string text = list(missing) + (missing.size() == 1 ? " is missing" : " are missing");
   for (NodeId j : state_.graph().neighbors(options_.self))
@@ -302,13 +297,15 @@ std::string Membership::describe_undecided(const View& view) const {
 
 std::string Membership::describe_checkpoints(const View& view,
                                              const std::vector<Prepared>& records) const {
-  if (view.size() < num_nodes_) return describe_missing(view);
+  if (!has_all(view)) return describe_missing(view);
   std::string text = "no checkpoint is common to all nodes:";
   for (const NodeId i : view.members) {
     const auto& snapshots = records[view.rank(i)].snapshots;
     text += (i == view.members[0] ? " node " : ", node ") + std::to_string(i);
     text += snapshots.empty() ? " has none" : " has";
-    for (const HeldSnapshot& snapshot : snapshots) text += " " + std::to_string(snapshot.step);
+    for (const HeldSnapshot& snapshot : snapshots)
+      text +=
+          " " + std::to_string(snapshot.step) + (snapshot.view == kModelOnly ? " (only x)" : "");
   }
   return text;
 }
@@ -358,7 +355,8 @@ std::string Membership::describe_change(const View& before) const {
     if (!view_.holds(i)) lost.push_back(i);
   for (const NodeId i : view_.members)
     if (!before.holds(i)) joined.push_back(i);
-  std::string text = std::to_string(view_.size()) + " of " + std::to_string(num_nodes_) + " nodes";
+  std::string text =
+      std::to_string(view_.size()) + " of " + std::to_string(state_.listed().size()) + " nodes";
   if (!lost.empty()) text += ", without " + list(lost);
   if (!joined.empty()) text += ", with " + list(joined) + " again";
   if (before.paces != view_.paces)
@@ -370,7 +368,7 @@ std::string Membership::describe_change(const View& before) const {
 
 std::string Membership::describe_members() const {
   View all;
-  for (NodeId i = 0; i < num_nodes_; ++i) all.members.push_back(i);
+  all.members = state_.listed();
   return describe_change(all);
 }
 

@@ -4,6 +4,7 @@
 #include <limits>
 #include <nlohmann/json.hpp>
 
+#include "node/config/site_lines.h"
 #include "node/transport/curve.h"
 
 namespace starling::cluster {
@@ -88,7 +89,9 @@ Json prepared_json(const Prepared& p) {
   json["record"] = record_json(p.record);
   Json& snapshots = json["held"] = Json::array();
   for (const HeldSnapshot& h : p.snapshots) snapshots.push_back({h.step, h.view});
-  if (p.scaling != 0) json["scaling"] = {p.scaling, p.revision};
+  if (p.scaling != 0 || p.revision != 0) json["scaling"] = {p.scaling, p.revision};
+  if (p.has_run != p.has_model) json["ran"] = p.has_run;
+  if (p.awaits_founders) json["early"] = true;
   if (!p.mask_key.empty()) json["mask"] = p.mask_key;
   return json;
 }
@@ -102,6 +105,10 @@ Prepared prepared_of(const Json& json) {
     throw Json::out_of_range::create(406, "too many snapshots", &snapshots);
   for (const Json& h : snapshots)
     p.snapshots.push_back({whole<std::uint64_t>(h.at(0)), whole<std::uint64_t>(h.at(1))});
+  if (!std::ranges::is_sorted(p.snapshots))
+    throw Json::out_of_range::create(406, "snapshots out of order", &snapshots);
+  if (json.contains("ran")) p.has_run = boolean(json.at("ran")) && p.has_model;
+  if (json.contains("early")) p.awaits_founders = boolean(json.at("early"));
   if (json.contains("mask")) {
     p.mask_key = text_of(json.at("mask"));
     if (!is_curve_key(p.mask_key)) throw Json::type_error::create(302, "not a key", &json);
@@ -233,6 +240,7 @@ std::string encode(const StateBody& body) {
     if (const Wishes& w = n.wishes; w != Wishes{})
       add_signatures(entry["wishes"] = {w.revision, w.stop, w.admits}, {n.wishes_signature});
     if (n.wishes.left) entry["left"] = true;
+    if (!n.wishes.name.empty()) entry["name"] = n.wishes.name;
     nodes.push_back(std::move(entry));
   }
   if (body.proposal)
@@ -281,6 +289,7 @@ std::optional<StateBody> decode_state(std::span<const std::byte> bytes) {
         entry.wishes = {whole<std::uint64_t>(w.at(0)), boolean(w.at(1)),
                         whole<std::uint64_t>(w.at(2)), n.contains("left") && boolean(n.at("left"))};
         entry.wishes_signature = signature_at(w, 3);
+        if (n.contains("name")) entry.wishes.name = site_name(text_of(n.at("name")));
       }
       body.nodes.push_back(std::move(entry));
     }

@@ -183,6 +183,8 @@ std::optional<Refusal> compare_shared(NodeId self, const std::map<std::string, s
 // Whether this refusal is about different configurations in one cluster. Before the first view,
 // such a refusal ends both nodes. A node of another cluster must not end ours.
 bool is_mismatch(const Refusal& refusal);
+// Whether one of the two nodes has a later address book. Such a refusal ends neither.
+bool is_about_book(const std::string& reason);
 // For a node that calls itself `claimed` but has proven another key.
 Refusal wrong_key(NodeId self, NodeId claimed);
 

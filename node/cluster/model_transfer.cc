@@ -1,5 +1,7 @@
 #include "node/cluster/model_transfer.h"
 
+#include <algorithm>
+
 namespace starling::cluster {
 
 namespace {
@@ -49,10 +51,9 @@ void ModelFetch::begin(NodeId donor, Network& network, Instant now) {
   network.ask(donor, 0);
 }
 
-void ModelFetch::poll(Network& network, Instant now) {
-  const auto lowest = network.find_donor();
-  if (complete_ || !lowest) return;
-  if (!donor_ || !network.is_donor(*donor_)) return begin(*lowest, network, now);
+void ModelFetch::poll(Network& network, const std::vector<NodeId>& donors, Instant now) {
+  if (complete_ || donors.empty()) return;
+  if (!donor_ || std::ranges::count(donors, *donor_) == 0) return begin(donors[0], network, now);
   if (now - requested_at_ < kRequestAgain) return;
   requested_at_ = now;
   network.ask(*donor_, model_.size());

@@ -14,6 +14,7 @@ class ModelDonor {
   bool needs_copy() const { return needs_copy_; }
   void keep(std::vector<std::byte> model, std::uint64_t step, Instant now);
   void drop_unused_copy(Instant now);
+  void outdate_before(std::uint64_t step) { needs_copy_ |= step_ < step; }
   void add_request(const NetworkUpdate::Ask& request, Instant now);
   void send_parts(Network& network);
 
@@ -29,8 +30,8 @@ class ModelDonor {
 // Fetches x part by part from one neighbor at a time.
 class ModelFetch {
  public:
-  // Requests the next part, from another neighbor if the last one is gone.
-  void poll(Network& network, Instant now);
+  // Requests the next part, from the first donor if the last one is gone.
+  void poll(Network& network, const std::vector<NodeId>& donors, Instant now);
   void receive(const NetworkUpdate::Part& part, Network& network, Instant now);
   bool complete() const { return complete_; }
   std::uint64_t step() const { return step_; }

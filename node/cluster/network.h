@@ -57,6 +57,7 @@ struct NetworkOptions {
   std::string secret;  // all nodes of the cluster know it; empty: none is necessary
   // Nothing: the cluster state is not signed.
   std::optional<KeyBook> keys;
+  bool awaits_books = false;  // also before a run, an earlier or later address book is no mistake
   bool keys_arrive_late = false;  // from a meeting folder: an entry can be faster than its key
 };
 
@@ -72,7 +73,7 @@ struct AddressUpdate {
 struct NetworkUpdate {
   std::optional<Refusal> refusal;  // this node must end: another configuration, or a duplicate id
   std::vector<std::string> notes, audit;  // for the log; for its file only
-  bool others_have_grown = false;         // a former member runs in a larger cluster
+  bool has_met_later_book = false;        // at a node of this cluster
   std::optional<Refusal> gave_up;         // before the first view: why a neighbor has ended
   // Transfers of a model (model_transfer.h).
   struct Ask {
@@ -134,6 +135,8 @@ class Network final : public TransportEvents {
   // The cluster state of this node has changed: sends the changes to all neighbors.
   void broadcast_state();
   void set_status(const BeatBody& status) { status_ = status; }
+  // This node computes something that the next view waits for. That counts as moving vectors.
+  void set_busy(bool busy) { is_busy_ = busy; }
   // When vectors last arrived at any node to which this one has a path.
   Instant moved_at() const { return moved_at_; }
   // When the last DATA frame of this neighbor arrived, and whether it says that it waits itself.
@@ -155,13 +158,15 @@ class Network final : public TransportEvents {
   void prepare(const Graph& graph);
   // Mixes use this graph from stream `first_stream` on. The edges of the old graph close as soon as
   // neither end needs them. Requires that the graph is current in the cluster state.
-  void use(const Graph& graph, std::uint32_t first_stream);
+  void use(const Graph& by_listed_rank, std::uint32_t first_stream);
 
   // --- a node without a model of the run (a guest) fetches one from a neighbor
   // This node has a model now, so its edges may go up.
   void set_has_model();
-  std::optional<NodeId> find_donor() const;  // the lowest neighbor with a model
-  bool is_donor(NodeId peer) const;
+  // Before that, for a guest: its other neighbors had no model either, and must fetch one, too.
+  void make_guests_of_members();
+  std::vector<NodeId> donors() const;  // of a guest: the neighbors with a model
+  // A member may ask, too, between its record and the start of the view.
   void ask(NodeId peer, std::uint64_t offset);
   std::size_t part_bytes() const { return options_.part_bytes; }
   // Where the next part for this guest begins. Nothing: enough parts are on their way.
@@ -224,6 +229,7 @@ class Network final : public TransportEvents {
     // Bytes of x that a guest has acknowledged in this session, and that were sent to it.
     std::optional<std::uint64_t> parts_acknowledged;
     std::uint64_t parts_end = 0;
+    bool is_asked = false;  // for its model, by this node
 
     LinkGauge gauge;
     Instant data_at{0};
@@ -290,6 +296,7 @@ class Network final : public TransportEvents {
   bool jumps(const Edge& edge, const Greeting& greeting) const;  // of the counter
   std::optional<Refusal> reason_to_refuse(const Greeting& hello, const Edge* edge,
                                           bool is_duplicate) const;
+  std::optional<Refusal> compare_books(const Greeting& hello);
   void on_refusal(Edge& edge, const Refusal& refusal);
   void on_other_version(Edge* edge, const DecodedFrame& frame);
   void begin_session(Edge& edge, ConnectionId connection, const Greeting& peer,
@@ -330,7 +337,7 @@ class Network final : public TransportEvents {
   bool abandon_ = false;
   bool refused_ = false;  // by enough neighbors to end this node
   std::uint64_t view_ = 0, expected_view_ = 0;
-  bool has_model_ = false;
+  bool has_model_ = false, is_busy_ = false;
   std::uint64_t start_version_ = 0, start_generation_ = 0;  // of the state, at the first view
   Instant news_at_{0};                                      // when the state last changed
   std::optional<NodeId> repair_to_;

@@ -76,7 +76,7 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
     case FrameType::PART: {
       const auto part = decode_part(frame.payload);
       if (!part) return end_session(from, "an unreadable PART");
-      if (has_model_ || !edge.is_guest) return count_drop("a PART that nobody has asked for");
+      if (!edge.is_asked) return count_drop("a PART that nobody has asked for");
       std::vector<std::byte> bytes(part->bytes.begin(), part->bytes.end());
       update_.parts.push_back({from, part->step, part->offset, part->total, std::move(bytes)});
       return;
@@ -87,7 +87,8 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
 }
 
 void Network::on_ask(Edge& edge, std::uint64_t offset) {
-  if (!edge.is_guest) return count_drop("an ASK of a node that has a model");
+  if (!edge.is_guest && expected_view_ == view_)
+    return count_drop("an ASK of a node that has a model");
   const NodeId from = edge.link.peer();
   std::erase_if(update_.asks, [&](const NetworkUpdate::Ask& old) { return old.from == from; });
   update_.asks.push_back({from, offset});

@@ -29,8 +29,8 @@ void Network::finish_streams(std::uint32_t finished) {
 // Whether the edge belongs to the tree of a breadth-first search. All nodes find the same one.
 bool Network::in_start_tree(NodeId peer) const {
   const Graph& graph = state_.graph();
-  std::vector<NodeId> parent(graph.nodes(), graph.nodes()), order{0};
-  parent[0] = 0;
+  std::vector<NodeId> parent(graph.nodes(), graph.nodes()), order{state_.listed()[0]};
+  parent[order[0]] = order[0];
   for (std::size_t next = 0; next < order.size(); ++next)
     for (const NodeId j : graph.neighbors(order[next]))
       if (parent[j] == graph.nodes()) {
@@ -73,7 +73,10 @@ void Network::begin_view(std::uint64_t view) {
     else
       close_edge(*edge, "not an edge any more");
   }
-  for (auto& edge : edges_) edge->initial_counter = state_of(*edge).counter;
+  for (auto& edge : edges_) {
+    edge->initial_counter = state_of(*edge).counter;
+    edge->is_asked = false;
+  }
   set_has_model();
 }
 
@@ -108,7 +111,8 @@ void Network::prepare(const Graph& graph) {
     if (!edge_to(peer)) add_edge(peer).link.deactivate();
 }
 
-void Network::use(const Graph& graph, std::uint32_t first_stream) {
+void Network::use(const Graph& by_listed_rank, std::uint32_t first_stream) {
+  const Graph graph = state_.by_id(by_listed_rank);
   for (auto& edge : edges_) {
     if (graph.adjacent(options_.self, edge->link.peer())) {
       edge->link.activate(first_stream);
@@ -164,21 +168,26 @@ void Network::set_has_model() {
     if (edge->session && edge->is_guest) drop_session(*edge, "reconnecting with a model");
 }
 
-std::optional<NodeId> Network::find_donor() const {
-  if (has_model_) return std::nullopt;
-  for (const auto& edge : edges_)
-    if (edge->session && edge->is_guest) return edge->link.peer();
-  return std::nullopt;
+void Network::make_guests_of_members() {
+  for (auto& edge : edges_) {
+    if (edge->is_guest || edge->peer_instance.empty()) continue;
+    drop_session(*edge, "reconnecting with a model");
+    mark_down(*edge, Cause::none);
+  }
 }
 
-bool Network::is_donor(NodeId peer) const {
-  const Edge* edge = edge_to(peer);
-  return edge && edge->session && edge->is_guest;
+std::vector<NodeId> Network::donors() const {
+  std::vector<NodeId> found;
+  for (const auto& edge : edges_)
+    if (!has_model_ && edge->session && edge->is_guest) found.push_back(edge->link.peer());
+  return found;
 }
 
 void Network::ask(NodeId peer, std::uint64_t offset) {
   Edge* edge = edge_to(peer);
-  if (edge && edge->session) send(*edge, FrameType::ASK, encode(AskBody{offset}));
+  if (!edge || !edge->session) return;
+  edge->is_asked = true;
+  send(*edge, FrameType::ASK, encode(AskBody{offset}));
 }
 
 // The parts in flight grow with those that have arrived, so they double in each round trip.

@@ -9,6 +9,7 @@
 #include <sstream>
 
 #include "node/cluster/network.h"
+#include "node/config/book.h"
 
 namespace starling::cluster {
 
@@ -19,16 +20,9 @@ constexpr int kMostProbes = 200;  // per second
 
 // The reason of a refusal begins with this if the configurations differ.
 constexpr std::string_view kMismatch = "configurations differ: ";
-// ... and with this if a running cluster does not have the caller in its address book.
+// ... and with these if the caller has a later address book, or an earlier one.
 constexpr std::string_view kNotAdmitted = "not admitted yet: ";
-// ... and with this if a running cluster has grown, and the caller is still in the smaller one.
-constexpr std::string_view kHasGrown = "the cluster has grown: ";
-
-bool has_more_nodes(const std::map<std::string, std::string>& ours, const Greeting& theirs) {
-  const auto own = ours.find("node.ids"), other = theirs.shared.find("node.ids");
-  return own != ours.end() && other != theirs.shared.end() &&
-         own->second.starts_with(other->second + " ");
-}
+constexpr std::string_view kHasGrown = "the cluster has changed: ";
 
 std::set<std::string> words_in(const std::string& text) {
   std::istringstream words(text);
@@ -87,6 +81,10 @@ std::optional<Refusal> compare_shared(NodeId self, const std::map<std::string, s
 }
 
 bool is_mismatch(const Refusal& refusal) { return refusal.reason.starts_with(kMismatch); }
+
+bool is_about_book(const std::string& reason) {
+  return reason.starts_with(kNotAdmitted) || reason.starts_with(kHasGrown);
+}
 
 Refusal wrong_key(NodeId self, NodeId claimed) {
   return {2, "node " + std::to_string(self) + " refuses this key: its address book has another " +
@@ -176,17 +174,11 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
   for (const auto& [key, value] : options_.shared)
     if (has_model_ && hello->has_model && is_public_key(key)) hello->shared[key] = value;
   const auto difference = compare_shared(options_.self, options_.shared, *hello);
-  if (difference && is_mismatch(*difference) && has_model_ && hello->id >= nodes)
-    return refuse({2, std::string(kNotAdmitted) + "the address book of node " +
-                          std::to_string(options_.self) + " lacks node " +
-                          std::to_string(hello->id) + "; add it there and send SIGHUP"},
-                  "a HELLO that was refused");
-  if (difference && is_mismatch(*difference) && has_model_ && hello->has_model &&
-      has_more_nodes(options_.shared, *hello))
-    return refuse(
-        {2, std::string(kHasGrown) + "the address book of node " + std::to_string(options_.self) +
-                " has " + std::to_string(nodes) + " nodes"},
-        "a HELLO that was refused");
+  if (const auto refusal =
+          difference && is_mismatch(*difference) ? compare_books(*hello) : std::nullopt) {
+    if (edge) edge->last_error = refusal->reason;
+    return refuse(*refusal, "a HELLO that was refused");
+  }
   if (!difference) {
     if (hello->is_repair && hello->id < nodes && hello->id != options_.self) {
       // Only a part that has lost us needs another edge.
@@ -242,6 +234,26 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
   send_without_session(connection, FrameType::WELCOME, encode(welcome));
   edge->gauge.begin_session(std::chrono::milliseconds(hello->set_up_ms));
   begin_session(*edge, connection, *hello, counter, is_guest);
+}
+
+// The sites change their books one after the other, and may restart at any time.
+std::optional<Refusal> Network::compare_books(const Greeting& hello) {
+  if (!has_model_ && !hello.has_model && !options_.awaits_books) return std::nullopt;
+  const Book ours = book_in(options_.shared), theirs = book_in(hello.shared);
+  const auto book_of_node = [](NodeId i) {
+    return "the address book of node " + std::to_string(i);
+  };
+  if (hello.id >= state_.graph().nodes())
+    return Refusal{2, std::string(kNotAdmitted) + book_of_node(options_.self) + " lacks node " +
+                          std::to_string(hello.id) + "; add it there and send SIGHUP"};
+  const bool is_behind = theirs.follows(ours);
+  if (!is_behind && !ours.follows(theirs)) return std::nullopt;
+  update_.has_met_later_book |= is_behind;
+  const auto [earlier, later] =
+      is_behind ? std::pair(options_.self, hello.id) : std::pair(hello.id, options_.self);
+  return Refusal{2, std::string(is_behind ? kNotAdmitted : kHasGrown) + book_of_node(earlier) +
+                        " lacks the new or removed nodes of that of node " + std::to_string(later) +
+                        "; add them there and send SIGHUP"};
 }
 
 bool Network::jumps(const Edge& edge, const Greeting& greeting) const {
@@ -319,10 +331,9 @@ void Network::on_refusal(Edge& edge, const Refusal& refusal) {
   edge.refusal = edge.last_error = refusal.reason;
   edge.dialer.redial_at(transport_.now() + kAfterRefusal);
   if (is_mismatch(refusal)) explain(edge, refusal.reason);
-  update_.others_have_grown |= refusal.reason.starts_with(kHasGrown);
+  update_.has_met_later_book |= refusal.reason.starts_with(kHasGrown);
   const auto refused = std::count_if(edges_.begin(), edges_.end(), [](const auto& other) {
-    return !other->refusal.empty() && !other->refusal.starts_with(kNotAdmitted) &&
-           !other->refusal.starts_with(kHasGrown);
+    return !other->refusal.empty() && !is_about_book(other->refusal);
   });
   if (refused < std::min<std::ptrdiff_t>(2, state_.graph().nodes() - 1)) return;
   update_.refusal = refusal;

@@ -57,7 +57,7 @@ void Network::check_silence() {
 }
 
 void Network::send_beats() {
-  if (std::exchange(moved_here_, false)) {
+  if (std::exchange(moved_here_, false) || is_busy_) {
     ++motion_;
     moved_at_ = last_poll_;
   }

@@ -46,7 +46,7 @@ Switching::Switching(Options options, const RunParameters& parameters, ClusterSt
       driver_(driver),
       last_request_(last_request),
       seen_(state.in_force()),
-      current_(parameters.matrix.graph) {}
+      current_(state.by_id(parameters.matrix.graph)) {}
 
 void Switching::poll(std::unique_lock<std::mutex>& lock, Instant now) {
   if (now - polled_at_ < kReadEvery) return;
@@ -69,7 +69,7 @@ void Switching::read_request() {
     text = options_.request();
     if (text.empty() || text == last_request_.text) return;
     last_request_ = {text, polled_at_};
-    configured_topology(switched_settings(options_.settings, text).topology);
+    configured_topology(switched_settings(options_.settings, text).topology, state_.listed());
   } catch (const std::runtime_error& error) {
     return options_.log(std::string("switch refused: ") + error.what());
   }
@@ -87,26 +87,28 @@ void Switching::prepare(std::unique_lock<std::mutex>& lock) {
   next.key = key_of(seen_);
   next.settings = switched_settings(options_.settings, seen_.text);
   std::vector<double> samples;
-  for (NodeId i = 0; i < state_.graph().nodes(); ++i)
-    samples.push_back(static_cast<double>(state_.samples(i)));
+  const std::vector<NodeId> listed = state_.listed();
+  const NodeId rank = state_.listed_rank(options_.self);
+  for (const NodeId i : listed) samples.push_back(static_cast<double>(state_.samples(i)));
 
   lock.unlock();  // weights and spectrum take a while; the background thread sends heartbeats
   std::exception_ptr error;
   NodeRecord record;
   Graph graph;
   try {
-    ConfiguredTopology topology = configured_topology(next.settings.topology);
+    ConfiguredTopology topology = configured_topology(next.settings.topology, listed);
     graph = topology.graph;
     next.mixing = make_mixing(next.settings, graph, std::move(topology.schedule), samples);
     require_same_mean(next.mixing);
-    record = rounded(propose(next.settings, next.mixing, options_.constants, options_.self),
-                     options_.rounding);
+    record =
+        rounded(propose(next.settings, next.mixing, options_.constants, rank), options_.rounding);
   } catch (...) {
     error = std::current_exception();
   }
   lock = driver_.lock();  // not lock.lock(): the background thread gives way only to the driver
   if (error) std::rethrow_exception(error);
 
+  graph = state_.by_id(graph);
   state_.add_edges(graph);
   std::vector<Edge> needed = graph.edge_list();
   for (const Edge& edge : current_.edge_list())
@@ -138,12 +140,12 @@ void Switching::require_same_mean(const Mixing& mixing) const {
 // up later would change the view.
 void Switching::complete() {
   std::vector<NodeRecord> records;
-  for (NodeId i = 0; i < state_.graph().nodes(); ++i) {
+  for (const NodeId i : state_.listed()) {
     const auto& next = state_.next(i);
     if (!next || next->view != prepared_->key) return;
     records.push_back(next->record);
   }
-  const Graph& graph = prepared_->mixing.matrix.graph;
+  const Graph graph = state_.by_id(prepared_->mixing.matrix.graph);
   for (const NodeId j : graph.neighbors(options_.self))
     if (!network_.in_session(j)) return;
   for (const Edge& edge : graph.edge_list())
@@ -160,7 +162,7 @@ std::shared_ptr<const PlannedSwitch> Switching::next(bool made) {
   if (made && planned_) {
     last_made_ = seen_;
     options_.settings = prepared_->settings;
-    current_ = planned_->parameters.matrix.graph;
+    current_ = state_.by_id(planned_->parameters.matrix.graph);
     prepared_.reset();
     ready_.reset();
   }

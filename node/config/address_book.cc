@@ -45,6 +45,7 @@ Option node_option(std::string key) {
     option.type = Option::Type::integer;
     option.most = 1e6 - 1;
   }
+  if (option.key == "node.removed") option.type = Option::Type::flag;
   return option;
 }
 
@@ -55,7 +56,8 @@ void check_keys(const std::vector<NodeAddress>& nodes, std::string_view security
     throw ConfigError(
         "shared.security = \"none\": the address book has public keys; remove the keys, or set "
         "\"auto\"");
-  const auto without = std::find_if_not(nodes.begin(), nodes.end(), has_keys);
+  const auto without = std::ranges::find_if(
+      nodes, [&](const NodeAddress& node) { return !has_keys(node) && !node.removed; });
   if (without != nodes.end())
     throw ConfigError("node " + std::to_string(without->id) +
                       ": node.public_key is missing; either all nodes have a key or none has");
@@ -90,8 +92,13 @@ NodeAddress read_node(const RawNode& raw) {
       add_address(node, value, entry.place);
     } else if (entry.key == "node.public_key") {
       node.public_key.push_back(value);
+    } else if (entry.key == "node.name") {
+      node.name = value;
+    } else if (entry.key == "node.removed") {
+      node.removed = value == "true";
     } else {
-      constexpr std::string_view kKeys[] = {"node.id", "node.listen", "node.public_key"};
+      constexpr std::string_view kKeys[] = {"node.id", "node.listen", "node.public_key",
+                                            "node.name", "node.removed"};
       throw ConfigError(entry.place + ": unknown key " + entry.key +
                         did_you_mean(entry.key, kKeys));
     }
@@ -99,6 +106,7 @@ NodeAddress read_node(const RawNode& raw) {
   for (const std::string& address : raw.addresses) add_address(node, address, raw.place);
   if (!raw.public_keys.empty()) node.public_key = raw.public_keys;
   if (!has_id) throw ConfigError(raw.place + ": this [[node]] has no id");
+  if (node.removed) return {node.id, {}, {}, node.origin, node.name, true};
   if (node.public_key.size() > kMostKeys)
     throw ConfigError(raw.place + ": node.public_key: " + std::to_string(node.public_key.size()) +
                       " keys; expected one, or [\"old\", \"new\"] while you replace a key");
@@ -190,7 +198,10 @@ std::string listen_address(const Config& config, std::uint32_t id) {
 void check_address_book(const std::vector<NodeAddress>& nodes, std::uint32_t count,
                         std::string_view security) {
   check_keys(nodes, security);
-  if (count > 1 && !nodes.empty() &&
+  const auto removed = std::ranges::count_if(nodes, &NodeAddress::removed);
+  if (removed > 0 && removed >= count)
+    throw ConfigError(nodes[0].origin + ": all nodes are removed");
+  if (count > removed + 1 && !nodes.empty() &&
       std::ranges::all_of(nodes, &std::string::empty, &NodeAddress::listen))
     throw ConfigError(nodes[0].origin + ": node " + std::to_string(nodes[0].id) +
                       " has no listen address, and no other node has one; at least one host must "

@@ -22,6 +22,7 @@ namespace starling::config {
 namespace {
 
 constexpr std::uint64_t kMaxConfigBytes = 1 << 20;
+constexpr const char* kPatienceOfSites = "2592000";  // 30 days
 constexpr const char* kObjectiveKind = "shared.objective.kind";
 
 // --set section.key=value; the last one of a key wins.
@@ -135,7 +136,9 @@ Config load_config(const ConfigSources& sources) {
     file.nodes = read_site_lines(sources.sites);
     size = Identity::Value{static_cast<std::uint32_t>(read_address_book(file.nodes).size()),
                            "sites in " + sources.sites};
-    site_defaults = {{"local.secret_key_file", kSiteSecret}, {"local.start_limit", "2592000"}};
+    site_defaults = {{"local.secret_key_file", kSiteSecret},
+                     {"local.start_limit", kPatienceOfSites},
+                     {"local.hold_limit", kPatienceOfSites}};
   }
   const auto command_line = command_line_entries(sources.set);
   const auto table =
@@ -219,13 +222,25 @@ bool needs_statistics(const ObjectiveSettings& settings) {
          !settings.weights.empty();
 }
 
+Book book_of(const Config& config) {
+  Book book{config.shared.topology.nodes, {}};
+  for (const NodeAddress& node : config.nodes)
+    if (node.removed) book.removed.push_back(node.id);
+  return book;
+}
+
 bool encrypted(const Config& config) {
-  return !config.nodes.empty() && !config.nodes.front().public_key.empty();
+  return std::ranges::any_of(config.nodes,
+                             [](const auto& node) { return !node.public_key.empty(); });
 }
 
 const NodeAddress& node_address(const Config& config, std::uint32_t id) {
   for (const NodeAddress& node : config.nodes)
-    if (node.id == id) return node;
+    if (node.id == id && node.removed)
+      throw ConfigError(node.origin + ": node " + std::to_string(id) +
+                        " is removed for good; a host that returns needs a new id");
+    else if (node.id == id)
+      return node;
   throw ConfigError("node " + std::to_string(id) + " is not in the address book, which has " +
                     std::to_string(config.nodes.size()) + " [[node]] tables");
 }
@@ -272,6 +287,8 @@ std::string print_config(const Config& config) {
   for (const NodeAddress& node : config.nodes) {
     text += "\n[[node]]\n";
     print_line(text, "id", std::to_string(node.id), node.origin);
+    if (node.removed) print_line(text, "removed", "true", node.origin);
+    if (!node.name.empty()) print_line(text, "name", toml_quoted(node.name), node.origin);
     if (!node.listen.empty()) print_line(text, "listen", toml_quoted(node.listen), node.origin);
     if (!node.public_key.empty()) print_line(text, "public_key", public_keys(node), node.origin);
   }
@@ -295,6 +312,7 @@ std::map<std::string, std::string> shared_values(const Config& config) {
   std::string ids;
   for (const NodeAddress& node : config.nodes) {
     ids += (ids.empty() ? "" : " ") + std::to_string(node.id);
+    if (node.removed) result[kRemovedSetting] += " " + std::to_string(node.id);
     for (const std::string& key : node.public_key)
       result["node." + std::to_string(node.id) + ".public_key"] += " " + key;
   }

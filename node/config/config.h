@@ -11,6 +11,7 @@
 #include "consensus/program/settings.h"
 #include "node/cli/cli.h"
 #include "node/cli/error.h"
+#include "node/config/book.h"
 #include "node/config/identity.h"
 
 namespace starling::config {
@@ -63,7 +64,8 @@ struct LocalSettings {
     key("data", data, "samples of this node only, instead of shared.objective.data; {id} is its id")
         .file();
     key("labels", labels, "labels of an IDX or NPY file in local.data").file();
-    key("site", site, "level of this node with site_effects; default: its id").literal();
+    key("site", site, "name of this node on the live page, and its level with site_effects")
+        .literal();
     key("min_rows", min_rows, "fewest rows of local.data with which this node takes part")
         .from(1)
         .optional();
@@ -97,6 +99,8 @@ struct NodeAddress {
   std::string listen;
   std::vector<std::string> public_key;  // none, one, or two while a key is replaced
   std::string origin = {};              // "FILE:12"
+  std::string name = {};                // for the live page
+  bool removed = false;                 // for good; it has no address and no key
 };
 
 // One effective value and its source.
@@ -162,6 +166,8 @@ inline std::string shown(const Config& config, const std::string& key) {
   return key + " = " + config.values.at(key).toml + ": ";
 }
 
+Book book_of(const Config& config);
+
 // Whether links are encrypted: the address book has public keys.
 bool encrypted(const Config& config);
 
@@ -172,7 +178,7 @@ const NodeAddress& node_address(const Config& config, std::uint32_t id);
 
 // What all nodes must agree on, as text by key, so that a message can name a difference. Reals have
 // 17 digits, and keys without a value are absent. A file is compared by its content,
-// "xxh3:<16 hex digits>:<bytes>", not by its path. Of [[node]], only ids and public keys count.
+// "xxh3:<16 hex digits>:<bytes>", not by its path. Of [[node]], only ids, removals and keys count.
 //
 // Errors  ConfigError when a file cannot be read.
 std::map<std::string, std::string> shared_values(const Config& config);

@@ -133,6 +133,42 @@ ConfiguredTopology configured_topology(const TopologySettings& t) {
   return topology;
 }
 
+ConfiguredTopology configured_topology(const TopologySettings& t, std::span<const NodeId> listed) {
+  if (listed.size() == t.nodes || t.nodes == 0) return configured_topology(t);
+  TopologySettings fewer = t;
+  fewer.nodes = static_cast<NodeId>(listed.size());
+  const std::string why =
+      "the address book removes nodes, and " + std::to_string(fewer.nodes) + " stay";
+  if (t.file.empty()) try {
+      return configured_topology(fewer);
+    } catch (const ConfigError& error) {
+      throw ConfigError(why + ": " + error.what());
+    }
+  const ConfiguredTopology all = configured_topology(t);
+  std::vector<Edge> edges;
+  const auto rank_of = [&](NodeId i) {
+    return static_cast<NodeId>(std::ranges::lower_bound(listed, i) - listed.begin());
+  };
+  for (const auto [u, v] : all.graph.edge_list())
+    if (std::ranges::binary_search(listed, u) && std::ranges::binary_search(listed, v))
+      edges.push_back({rank_of(u), rank_of(v)});
+  try {
+    if (all.schedule || t.weights == "file") throw GraphError("its weights need all nodes");
+    Graph graph = Graph::from_edges(fewer.nodes, std::move(edges));
+    require_connected(graph);
+    return {std::move(graph), nullptr};
+  } catch (const GraphError& error) {
+    throw ConfigError(why + ": " + kFileKey + ": " + error.what() + "; use shared.topology.kind");
+  }
+}
+
+Graph graph_by_id(const Graph& by_rank, std::span<const NodeId> listed, NodeId ids) {
+  if (listed.size() == ids) return by_rank;
+  std::vector<Edge> edges;
+  for (const auto [u, v] : by_rank.edge_list()) edges.push_back({listed[u], listed[v]});
+  return Graph::from_edges(ids, std::move(edges));
+}
+
 void read_edge_weights(TopologySettings& t) {
   if (t.weights != "file") return;
   if (t.file.empty())

@@ -18,6 +18,12 @@ struct ConfiguredTopology {
 // Errors  ConfigError with key and reason, and the line of a file: also when `settings.nodes` is
 //         not 0 and differs from the number of nodes.
 ConfiguredTopology configured_topology(const TopologySettings& settings);
+// The same for the listed nodes of a book, by their ranks. A kind of graph is built for their
+// number. The static graph of a file loses the removed nodes.
+ConfiguredTopology configured_topology(const TopologySettings& settings,
+                                       std::span<const NodeId> listed);
+// A graph of these ranks, with all ids of the book. A removed node has no edge.
+Graph graph_by_id(const Graph& by_rank, std::span<const NodeId> listed, NodeId ids);
 
 // Reads the weights of the graph file when settings.weights is "file".
 //

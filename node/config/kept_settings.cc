@@ -34,7 +34,7 @@ StoredSettings settings_to_store(const Config& config,
                                  const std::map<std::string, std::string>& values) {
   StoredSettings settings;
   for (const auto& [key, text] : values) {
-    if (may_change(key) && key != "shared.stop.steps") continue;
+    if (may_change(key) && key != "shared.stop.steps" && key != kRemovedSetting) continue;
     const auto given = config.values.find(key);
     const bool known = given != config.values.end();
     // The canonical text of a number is as exact as its 17 digits, and easier to read.

@@ -22,4 +22,8 @@ std::string site_line(std::uint32_t id, const std::string& listen, const std::st
 // Errors  ConfigError with file and line; also if an id is missing.
 std::vector<RawNode> read_site_lines(const std::string& path);
 
+// The beginning of this text, without control characters and bytes that are no UTF-8.
+inline constexpr std::size_t kMostNameBytes = 64;
+std::string site_name(std::string text);
+
 }  // namespace starling::config

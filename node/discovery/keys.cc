@@ -92,6 +92,7 @@ std::optional<KeyBook> key_book(const Config& config, std::uint32_t id) {
   if (file.empty())
     throw ConfigError(kKey + " is missing: the address book has public keys, so node " +
                       std::to_string(id) + " needs its secret key");
+  if (!book_of(config).removed.empty()) node_address(config, id);  // says that it is removed
   KeyBook book;
   book.own = read_key_file(file, kKey);
   for (const NodeAddress& node : config.nodes)
@@ -112,7 +113,11 @@ Identity::Value owner_of_secret(const Config& config) {
   const std::string own = read_key_file(file, kKey).public_key;
   for (const NodeAddress& node : config.nodes)
     if (std::ranges::count(node.public_key, own) > 0) return {node.id, file};
-  refuse(file, kKey, "no site has this key; add the line that `starling keygen --id` prints here");
+  refuse(file, kKey,
+         "no site has this key; add the line that `starling keygen --id` prints here" +
+             std::string(book_of(config).removed.empty()
+                             ? ""
+                             : ", with a new id if this site was removed"));
 }
 
 std::string describe_keys(const Config& config, std::uint32_t id) {
@@ -124,8 +129,9 @@ std::string describe_keys(const Config& config, std::uint32_t id) {
   for (const KeyBook::Entry& node : book->nodes)
     if (node.public_keys.size() > 1)
       changing += (changing.empty() ? "; two keys: node " : ", ") + std::to_string(node.node);
-  return "keys: all " + std::to_string(book->nodes.size()) + " nodes have public keys; node " +
-         std::to_string(id) + "'s secret key fits its public key" + changing;
+  return "keys: all " + std::to_string(book->nodes.size() - book_of(config).removed.size()) +
+         " nodes have public keys; node " + std::to_string(id) +
+         "'s secret key fits its public key" + changing;
 }
 
 }  // namespace starling::discovery

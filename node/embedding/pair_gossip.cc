@@ -79,7 +79,10 @@ bool PairGossip::is_member(std::size_t j) const {
 
 // Without any other member, this node may have been frozen, and have an old model itself.
 void PairGossip::welcome(std::size_t j, std::uint32_t counter) {
-  if (!has_majority_ || is_member(j) || counter != edge_to(j).counter) return;
+  // The edge of an earlier graph stays up, but closes soon.
+  if (!has_majority_ || is_member(j) || counter != edge_to(j).counter ||
+      !state_.required().adjacent(options_.self, outbox_.link(j).peer()))
+    return;
   for (std::size_t other = 0; other < peers_.size(); ++other)
     if (other != j && is_member(other)) peers_[j].counter = counter;
 }

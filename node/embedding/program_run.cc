@@ -75,6 +75,7 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
       options_(cluster.options),
       membership_(options_, cluster.state, cluster.network, cluster.driver, cluster.transport),
       context_{cluster, program, membership_, options_.settings} {
+  options_.mixes_in_place = true;
   options_.model_for_guests = [this] { return state_for_guest(); };
   // A checkpoint may turn out to be of a run that gossips.
   options_.mixing_need = [pairwise = program.model->is_pairwise()](const Settings& settings,
@@ -122,6 +123,7 @@ Membership::Start ProgramRun::agree() {
     return inner ? inner->constants(view) : Constants{};
   };
   Membership::Start start = membership_.agree(context_.settings, constants, local_);
+  program_.is_outdated = start.is_outdated;
   if (std::exchange(early_, std::nullopt)) {
     const auto lock = cluster_.driver.lock();
     context_.pairs->forget_requests();
@@ -170,6 +172,7 @@ void ProgramRun::continue_early(ProgramContext::Lock& lock) {
 
 void ProgramRun::resume(const Membership::Start& start) {
   if (start.checkpoint) {
+    program_.joined_state.reset();  // it belongs to an older model
     restore(*program_.model, options_.checkpoints->read(*start.checkpoint));
     options_.log("resuming at step " + std::to_string(start.step) +
                  (start.exact && !context_.pairs ? ", exactly"
@@ -195,7 +198,7 @@ RunParameters ProgramRun::join() {
   if (options_.checkpoints && !program_.opened) resume(start);
   options_.log(
       "running with " + std::to_string(membership_.view().size()) + " of " +
-      std::to_string(options_.settings.topology.nodes) + " nodes, " +
+      std::to_string(cluster_.state.listed().size()) + " nodes, " +
       (program_.inner ? "algorithm " + start.parameters.algorithm.kind : "mixing in place"));
   return std::move(start.parameters);
 }
@@ -204,6 +207,8 @@ RunParameters ProgramRun::next_view() {
   const View before = membership_.view();
   if (program_.opened) local_ = {true, program_.model->mixes(), {}, {}};
   local_.has_model = true;
+  local_.is_guest = program_.model->history().has_model == 0;
+  local_.snapshots.clear();
   local_.may_have_ended = [this](const DoneBody& done) { return context_.may_have_ended(done); };
   RunParameters parameters = agree().parameters;
   options_.log("from step " + std::to_string(local_.step) + ": " +

@@ -36,7 +36,8 @@ struct ProgramState {
   bool gives_state = false;            // the program has something for processes that join
   // What a neighbor has given to this process. The program reads it after the first answer.
   std::optional<std::vector<std::byte>> joined_state;
-  bool opened = false;  // the program has its first model
+  bool is_outdated = false;  // Membership::Start
+  bool opened = false;       // the program has its first model
   // Some member has asked to end the run, at this Collective::step.
   std::optional<std::uint64_t> stop_at;
 };

@@ -111,9 +111,10 @@ void ProgramView::begin(Lock& lock) {
     exchange.begin(collective);
     return complete(exchange, lock);
   };
-  first_mix_ = synchronize(model_, view, route_->self, program.start_weight, perform, [this] {
-    if (context_.pairs) context_.pairs->forget_requests();
-  });
+  first_mix_ = synchronize(model_, view, route_->self, program.start_weight, program.is_outdated,
+                           perform, [this] {
+                             if (context_.pairs) context_.pairs->forget_requests();
+                           });
   // A process that joins learns only now that the run gossips.
   if (model_.keeps_gossip() || (model_.in_step() && route_->lends_output)) use_graph();
   use_gossip();

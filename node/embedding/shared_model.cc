@@ -302,6 +302,7 @@ void SharedModel::start_with(Storage values, std::optional<std::uint64_t> mixes)
 
 // The node with the latest checkpoint leads the first view, and gives its model to those behind.
 void SharedModel::resume(std::uint64_t mixes, bool keeps_gossip) {
+  history_.has_model = 1;
   history_.mixes = mixes;
   history_.collectives = history_.model = mixes + 1;
   // Changes need equal models, which gossip has not left. So all nodes take that of the leader.

@@ -17,8 +17,10 @@ std::optional<Collective> collective_in(const LabelWords& words) {
   return label ? std::optional(label->collective) : std::nullopt;
 }
 
-std::vector<History> gather_histories(SharedModel& model, NodeId members, const Perform& perform) {
-  const History own = model.history();
+std::vector<History> gather_histories(SharedModel& model, NodeId members, bool is_outdated,
+                                      const Perform& perform) {
+  History own = model.history();
+  own.outdated = is_outdated ? 1 : 0;
   Transfer transfer{ValueType::bytes,
                     sizeof own,
                     copy_of(std::as_bytes(std::span(&own, 1))),
@@ -60,8 +62,9 @@ class Standings {
         leader_(static_cast<NodeId>(
             std::ranges::max_element(all_, {},
                                      [this](const History& h) {
-                                       return std::tuple(h.has_model, !was_absent(h), h.collectives,
-                                                         h.holds_mean, !h.spoiled, h.mixes);
+                                       return std::tuple(h.has_model, !h.outdated, !was_absent(h),
+                                                         h.collectives, h.holds_mean, !h.spoiled,
+                                                         h.mixes);
                                      }) -
             all_.begin())) {}
 
@@ -75,12 +78,12 @@ class Standings {
 
   bool lacks_model(NodeId rank) const {
     const History& member = all_[rank];
-    if (robust_) return !member.has_model;
+    if (robust_) return rank != leader_ && (!member.has_model || member.outdated);
     // The next mix overwrites a spoiled model, unless it only adds changes.
     const bool spoiled = codes_changes_ && (member.spoiled || leader().spoiled);
     const bool outdated = was_absent(member) && (pairwise_ || member.mixes < leader().mixes);
-    return rank != leader_ &&
-           (!member.has_model || member.model != leader().model || spoiled || outdated);
+    return rank != leader_ && (!member.has_model || member.outdated ||
+                               member.model != leader().model || spoiled || outdated);
   }
   bool lacks_mean(NodeId rank) const {
     return leader().holds_mean && all_[rank].collectives < leader().collectives &&
@@ -92,6 +95,7 @@ class Standings {
   }
   History history_of(NodeId rank, std::uint64_t view) const {
     History next = leader();
+    next.outdated = 0;
     next.mixes = mixes_of(rank);
     next.in_step = gossips_ && !pairwise_;
     next.keeps_gossip = std::ranges::any_of(all_, &History::keeps_gossip);
@@ -142,9 +146,10 @@ Storage share_mean(const SharedModel& model, const Standings& standings, NodeId 
 }  // namespace
 
 std::vector<std::uint64_t> synchronize(SharedModel& model, const View& view, NodeId rank,
-                                       std::optional<double> start_weight, const Perform& perform,
+                                       std::optional<double> start_weight, bool is_outdated,
+                                       const Perform& perform,
                                        const std::function<void()>& on_new_model) {
-  const Standings standings(gather_histories(model, view.size(), perform), model);
+  const Standings standings(gather_histories(model, view.size(), is_outdated, perform), model);
   if (!standings.leader().has_model)
     throw LostError("every node that had the model of the run is lost");
   if (start_weight && standings.leader().collectives == 0) {
@@ -157,7 +162,7 @@ std::vector<std::uint64_t> synchronize(SharedModel& model, const View& view, Nod
     std::vector<Storage> state = share_model(model, standings, rank, perform);
     Storage mean = share_mean(model, standings, rank, perform);
     // The histories have passed other members, too.
-    if (model.is_robust() && model.history().has_model) state.clear();
+    if (model.is_robust() && model.history().has_model && !is_outdated) state.clear();
     if (!state.empty()) on_new_model();
     model.catch_up(standings.history_of(rank, view.id), std::move(state), std::move(mean));
   }

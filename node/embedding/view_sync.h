@@ -24,10 +24,12 @@ using Perform = std::function<Exchange::Outcome(const Collective&, const Transfe
 // Returns the number of mixes with which each member begins this view, by rank.
 //
 // start_weight  of this node, if the run begins with the mean of different start values
+// is_outdated   History::outdated
 // on_new_model  called before the model of the leader replaces that of this node
 // Errors        LostError if no member has a model of the run; those of `perform`.
 std::vector<std::uint64_t> synchronize(SharedModel& model, const View& view, NodeId rank,
-                                       std::optional<double> start_weight, const Perform& perform,
+                                       std::optional<double> start_weight, bool is_outdated,
+                                       const Perform& perform,
                                        const std::function<void()>& on_new_model);
 
 }  // namespace starling::embedding

@@ -155,13 +155,6 @@ std::vector<std::uint64_t> consecutive_rows(std::uint64_t first, std::uint64_t c
   return rows;
 }
 
-std::string with_id(std::string text, std::uint32_t node) {
-  constexpr std::string_view kId = "{id}";
-  if (const auto at = text.find(kId); at != text.npos)
-    text.replace(at, kId.size(), std::to_string(node));
-  return text;
-}
-
 // owner  the node whose own rows these are; nothing: all nodes read the file
 Dataset read_rows(const Config& config, const Experiment& experiment,
                   std::optional<std::uint32_t> owner) {
@@ -276,13 +269,8 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   const Settings& settings = config.shared;
   const DataStore store(config.local.data_store);  // refuses a wrong folder, also without data
   Experiment experiment;
-  ConfiguredTopology topology = configured_topology(settings.topology);
-  experiment.graph = std::move(topology.graph);
-  experiment.schedule = std::move(topology.schedule);
-  Mixing mixing;
-  mixing.schedule = experiment.schedule;
-  mixing.matrix.graph = experiment.graph;
-  require_runnable(settings, mixing);
+  // One process for all nodes treats the removed ones like any other that is missing.
+  use_book(experiment, settings, self ? book_of(config) : Book{settings.topology.nodes, {}});
   experiment.objective = find_objective(settings.objective.kind);
   const bool in_program = program.table || settings.objective.kind == "program";
   experiment.table = in_program ? program.table : &table_of(config, *experiment.objective);
@@ -389,6 +377,21 @@ Experiment make_experiment(const Config& config, std::optional<std::uint32_t> se
   return explain_bad_alloc(config, [&] { return experiment_of(config, self, program); });
 }
 
+void use_book(Experiment& experiment, const Settings& settings, const Book& book) {
+  const std::vector<NodeId> listed = book.listed();
+  ConfiguredTopology topology = configured_topology(settings.topology, listed);
+  Mixing mixing;
+  mixing.schedule = experiment.schedule = std::move(topology.schedule);
+  mixing.matrix.graph = std::move(topology.graph);
+  require_runnable(settings, mixing);
+  experiment.graph = graph_by_id(mixing.matrix.graph, listed, book.ids);
+  experiment.removed = book.removed;
+}
+
+bool misses_data_of(const Config& config, std::uint32_t node) {
+  return config.local.data.empty() || !std::ranges::binary_search(book_of(config).removed, node);
+}
+
 void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics) {
   const ObjectiveSettings& settings = config.shared.objective;
   if (settings.kind == "logistic") {
@@ -407,6 +410,13 @@ void scale_columns(const Config& config, Experiment& experiment, const Statistic
 void require_public_classes(const Config& config, const Dataset& rows, std::uint32_t node) {
   if (table_options(config.shared.objective).classes.empty())
     refuse_identifier_as_label(rows, node);
+}
+
+std::string with_id(std::string text, std::uint32_t node) {
+  constexpr std::string_view kId = "{id}";
+  if (const auto at = text.find(kId); at != text.npos)
+    text.replace(at, kId.size(), std::to_string(node));
+  return text;
 }
 
 std::string own_data_file(const Config& config, std::uint32_t node) {

@@ -31,6 +31,8 @@ struct ProgramRequest : starling_objective_request {
 struct Experiment {
   Graph graph;                               // all links that the run uses
   std::shared_ptr<const Schedule> schedule;  // W of each round; null: a static, undirected graph
+  // Of a node's address book. They have no edge, and the schedule is that of the other nodes.
+  std::vector<NodeId> removed;
   const ObjectiveEntry* objective = nullptr;
   const starling_objective_vtable* table = nullptr;  // the functions of the objective
   void* program = nullptr;                           // of ProgramRequest
@@ -54,13 +56,21 @@ struct Experiment {
 Experiment make_experiment(const Config& config, std::optional<std::uint32_t> self = {},
                            const ProgramObjective& program = {});
 
+// Gives an experiment the graph for this book.
+// Errors  as make_experiment().
+void use_book(Experiment& experiment, const Settings& settings, const Book& book);
+
+// Whether a result without this node lacks data. The private rows of a removed node do not count.
+bool misses_data_of(const Config& config, std::uint32_t node);
+
 // Scales the columns of an experiment and adds an intercept, as the settings say.
 void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics);
 
 // Errors  ConfigError: the labels of this host look like identifiers, and must not leave it.
 void require_public_classes(const Config& config, const Dataset& rows, std::uint32_t node);
 
-// local.data of a node: "{id}" stands for its id.
+// "{id}" stands for the id of a node: in this text, and in local.data.
+std::string with_id(std::string text, std::uint32_t node);
 std::string own_data_file(const Config& config, std::uint32_t node);
 
 // Whether a later view may give a node other rows (adoption.h).

@@ -319,7 +319,7 @@ bool OwnRows::adopt(const std::string& agreement) {
   return true;
 }
 
-std::uint64_t OwnRows::agreement_id() const { return hash_of(agreement_) | 1; }
+std::uint64_t OwnRows::agreement_id() const { return hash_of(agreement_) | std::uint64_t{1} << 63; }
 
 void OwnRows::begin() {
   if (std::exchange(begun_, true)) return;

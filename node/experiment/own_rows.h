@@ -52,7 +52,7 @@ class OwnRows {
 
   // Requires  update() has returned true.
   const std::string& agreement() const { return agreement_; }
-  std::uint64_t agreement_id() const;                 // a hash, not 0
+  std::uint64_t agreement_id() const;                 // a hash, above every step
   std::uint64_t scaling() const { return scaling_; }  // a hash of everything that members share
   // f_i over the scaled rows; valid until update() changes the scaling.
   LocalObjective& local();

@@ -118,10 +118,11 @@ void write_trained_model(const std::string& path, const Config& config,
   const bool adopted = config.shared.membership.on_death == "adopt";
   model.unfinished = failure;
   for (std::uint32_t node = 0; node < experiment.nodes(); ++node)
-    if (!adopted && std::find(members.begin(), members.end(), node) == members.end())
-      model.missing_nodes.push_back(node);
-    else if (experiment.by_rows)
+    if (!adopted && std::find(members.begin(), members.end(), node) == members.end()) {
+      if (misses_data_of(config, node)) model.missing_nodes.push_back(node);
+    } else if (experiment.by_rows) {
       model.rows += static_cast<std::uint64_t>(experiment.samples[node]);
+    }
   if (linear(model.objective))
     model.fit = fit_statistics(config.shared, experiment.data, {x.begin(), x.end()}, progress,
                                model.rows, members.size());

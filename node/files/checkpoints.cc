@@ -11,6 +11,7 @@
 #include "node/cli/error.h"
 #include "node/files/old_snapshots.h"
 #include "node/files/safetensors.h"
+#include "node/files/stored_agreement.h"
 
 namespace starling::files {
 
@@ -23,7 +24,29 @@ void Checkpoints::write(const Snapshot& snapshot, std::uint64_t view, std::size_
   store(snapshot, view);
   std::erase_if(held_, [&](const HeldSnapshot& h) { return h.step == snapshot.step; });
   held_.push_back({snapshot.step, view});
-  for (; held_.size() > keep; held_.erase(held_.begin())) remove(held_.front().step);
+  std::size_t kept = 0;
+  for (std::size_t k = held_.size(); k-- > 0;) {
+    const bool same_kind = (held_[k].view == kModelOnly) == (view == kModelOnly);
+    if (same_kind ? ++kept <= keep : view == kModelOnly) continue;
+    remove(held_[k].step);
+    held_.erase(held_.begin() + static_cast<std::ptrdiff_t>(k));
+  }
+  std::ranges::sort(held_);
+  on_write(snapshot.step);
+}
+
+std::string Checkpoints::set_aside_after(std::uint64_t step) {
+  std::string newest;
+  for (const HeldSnapshot& h : held_)
+    if (h.step > step) newest = set_aside(h.step);
+  std::erase_if(held_, [&](const HeldSnapshot& h) { return h.step > step; });
+  return newest;
+}
+
+std::vector<std::byte> model_in(Snapshot snapshot) {
+  for (Snapshot::State& state : snapshot.states)
+    if (state.name == "x") return std::move(state.values);
+  throw RunError("the checkpoint of step " + std::to_string(snapshot.step) + " has no model");
 }
 
 void Checkpoints::forget_after(std::uint64_t step) {
@@ -142,6 +165,13 @@ CheckpointFolder::CheckpointFolder(std::string folder, std::vector<FoundCheckpoi
   for (const FoundCheckpoint& file : found_)
     if (file.damage.empty()) sound.push_back(file.held);
   holds(std::move(sound));
+  if (!held().empty()) set_agreement(stored_agreement_ = read_agreement(folder_));
+}
+
+std::vector<std::uint32_t> CheckpointFolder::earlier_book() const {
+  for (const FoundCheckpoint& file : found_)
+    if (!held().empty() && file.held == held().back()) return file.earlier_book;
+  return {};
 }
 
 std::optional<StoredTuning> CheckpointFolder::tuning(const HeldSnapshot& which) const {
@@ -206,6 +236,8 @@ void CheckpointFolder::store(const Snapshot& snapshot, std::uint64_t view) {
       throw RunError("cannot rename " + file.path + ": " + error.message());
     return true;
   });
+  if (stored_agreement_ != agreement()) write_agreement(folder_, agreement());
+  stored_agreement_ = agreement();
   const std::string record = record_text(record_);
   auto [metadata, tensors] =
       content_of(snapshot, view, XXH3_64bits(record.data(), record.size()), precision_);
@@ -217,6 +249,15 @@ void CheckpointFolder::store(const Snapshot& snapshot, std::uint64_t view) {
 void CheckpointFolder::remove(std::uint64_t step) {
   std::error_code ignored;  // a file that remains is overwritten or refused later
   std::filesystem::remove(path_of(step), ignored);
+}
+
+std::string CheckpointFolder::set_aside(std::uint64_t step) {
+  std::string kept = path_of(step) + ".unused";
+  while (std::filesystem::exists(kept)) kept += "+";
+  std::error_code error;
+  std::filesystem::rename(path_of(step), kept, error);
+  if (error) throw RunError("cannot rename " + path_of(step) + ": " + error.message());
+  return kept;
 }
 
 }  // namespace starling::files

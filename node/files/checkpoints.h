@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -11,6 +12,12 @@
 #include "node/files/safetensors.h"
 
 namespace starling::files {
+
+// The view of a snapshot from which no run continues exactly. Only its model counts.
+inline constexpr std::uint64_t kModelOnly = UINT64_MAX;
+
+// The state x. Errors  RunError if it has none.
+std::vector<std::byte> model_in(Snapshot snapshot);
 
 // The newest snapshots of one node, from which it continues when all nodes were stopped. Derived
 // classes decide where they are stored.
@@ -23,11 +30,21 @@ class Checkpoints {
   // In ascending order of steps.
   const std::vector<HeldSnapshot>& held() const { return held_; }
   virtual Snapshot read(const HeldSnapshot& which) const = 0;
-  // Adds a snapshot, then keeps only the newest `keep`.
+  // Adds a snapshot, then keeps only the newest `keep` of its kind. So those with kModelOnly never
+  // displace the others. The next one of the others replaces them.
   void write(const Snapshot& snapshot, std::uint64_t view, std::size_t keep);
   // Removes the snapshots of later steps: a run that continues from `step` computes others.
   void forget_after(std::uint64_t step);
   void forget_all();
+  // The same, but they stay for the user. Returns where the newest one is; empty: there was none.
+  std::string set_aside_after(std::uint64_t step);
+  std::function<void(std::uint64_t step)> on_write = [](std::uint64_t) {};
+
+  // What the hosts of these snapshots have agreed on their data (own_rows.h); empty: not known.
+  const std::string& agreement() const { return agreement_; }
+  void set_agreement(const std::string& text) { agreement_ = text; }
+  // The nodes of the address book with which the newest snapshot was written; empty: the present one.
+  virtual std::vector<std::uint32_t> earlier_book() const = 0;
 
   // The tuning of the snapshots that follow, and that of a held one. Only storage that outlives the
   // program needs it: one program always derives the same.
@@ -40,7 +57,9 @@ class Checkpoints {
  private:
   virtual void store(const Snapshot& snapshot, std::uint64_t view) = 0;
   virtual void remove(std::uint64_t step) = 0;
+  virtual std::string set_aside(std::uint64_t step) = 0;
 
+  std::string agreement_;
   std::vector<HeldSnapshot> held_;
 };
 
@@ -68,6 +87,7 @@ struct FoundCheckpoint {
   std::uint64_t digest = 0;
   std::optional<CheckpointRecord> record;  // nothing: format 1
   std::vector<std::string> states;
+  std::vector<std::uint32_t> earlier_book;  // as in Checkpoints; for the caller to set
 };
 
 // The checkpoints in a folder, newest first; none if it does not exist. Writes nothing.
@@ -77,27 +97,31 @@ std::vector<FoundCheckpoint> find_checkpoints(const std::string& folder);
 
 // Checkpoints on disk, one file step-<step>.safetensors each. The states are tensors; the metadata
 // has the format, scalars, a checksum, the record and its digest. A damaged file gets the ending
-// .damaged before another takes its place.
+// .damaged before another takes its place. The agreement may be long, so it has one file beside them.
 //
 // Errors  RunError with path and reason.
 class CheckpointFolder final : public Checkpoints {
  public:
   // Requires  `found` are the files of this folder, and the sound ones fit the settings.
+  // Errors    also ConfigError if the agreement is damaged.
   CheckpointFolder(std::string folder, std::vector<FoundCheckpoint> found, StoredSettings settings,
                    Precision precision);
 
   Snapshot read(const HeldSnapshot& which) const override;
   void set_tuning(const StoredTuning& tuning) override { record_.tuning = tuning; }
   std::optional<StoredTuning> tuning(const HeldSnapshot& which) const override;
+  std::vector<std::uint32_t> earlier_book() const override;
 
  private:
   void store(const Snapshot& snapshot, std::uint64_t view) override;
   void remove(std::uint64_t step) override;
+  std::string set_aside(std::uint64_t step) override;
   std::string path_of(std::uint64_t step) const;
 
   const std::string folder_;
   std::vector<FoundCheckpoint> found_;  // and not replaced since
   CheckpointRecord record_;
+  std::string stored_agreement_;
   const Precision precision_;
 };
 

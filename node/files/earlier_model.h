@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 
@@ -7,11 +8,16 @@
 
 namespace starling::files {
 
-// Renames model.safetensors in the folder of a node, unless it is unfinished, and returns the new
-// path. The name has the time at which the model was written, and replaces no other file.
-// tools/launcher/earlier_model.py has the same rules.
+// Makes the file `fresh` the model.safetensors in the folder of a node. The earlier one stays under
+// another name if it is finished or has more steps, and the function returns that path. The name has
+// the time at which the model was written. tools/launcher/earlier_model.py has the same rules.
 //
-// Errors  RunError with path and reason.
-std::optional<std::string> keep_finished_model(const std::string& node_folder);
+// continues  this run began where an earlier one has stopped, so its finished model replaces that one
+// Errors     RunError with path and reason.
+std::optional<std::string> replace_model(const std::string& node_folder, const std::string& fresh,
+                                         bool continues);
+
+// The steps of model.safetensors in the folder of a node, if it is unfinished.
+std::optional<std::uint64_t> unfinished_step(const std::string& node_folder);
 
 }  // namespace starling::files

@@ -12,11 +12,11 @@ namespace starling::participant {
 
 void update_addresses(Network& network, const Config& before, const Config& now, std::uint32_t id) {
   if (!std::ranges::equal(now.nodes, before.nodes, {}, &NodeAddress::id, &NodeAddress::id) ||
-      encrypted(now) != encrypted(before))
-    throw ConfigError(
-        (now.sources.sites.empty() ? now.file : now.sources.sites) +
-        ": a running cluster accepts new addresses, keys and further nodes, but no "
-        "fewer nodes, no other nodes in their place, and no start or end of encryption");
+      book_of(now) != book_of(before) || encrypted(now) != encrypted(before))
+    throw ConfigError((now.sources.sites.empty() ? now.file : now.sources.sites) +
+                      ": a running cluster accepts new addresses, keys, further nodes and nodes "
+                      "marked as removed, but no "
+                      "fewer nodes, no return of a removed id, and no start or end of encryption");
   auto keys = key_book(now, id);
   Config changed = before;
   changed.nodes = now.nodes;
@@ -25,10 +25,11 @@ void update_addresses(Network& network, const Config& before, const Config& now,
 
 void take_address_book(Network& network, const Config& before, const Config& now, std::uint32_t id,
                        LargerCluster& larger, OwnAddress& own, spdlog::logger& log) {
-  if (const std::uint32_t nodes = now.shared.topology.nodes; nodes > before.shared.topology.nodes) {
+  if (const Book book = book_of(now); book.follows(book_of(before))) {
     larger.admit(before, now, id);
-    return log.info("this node admits a cluster of {} nodes; the run grows when all members do",
-                    nodes);
+    return log.info("this node admits a cluster of {} nodes; the run {} when all members do",
+                    book.listed().size(),
+                    book.ids > before.shared.topology.nodes ? "grows" : "shrinks");
   }
   const std::string listen = listen_address(now, id);
   update_addresses(network, before, now, id);

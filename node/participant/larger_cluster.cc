@@ -12,7 +12,7 @@ void LargerCluster::admit(const Config& running, const Config& larger, std::uint
   if (larger.nodes.size() != larger.shared.topology.nodes ||
       encrypted(larger) != encrypted(running))
     throw ConfigError("a larger cluster needs an entry for each node, and the same encryption");
-  if (running.shared.objective.site_effects)
+  if (running.shared.objective.site_effects && larger.nodes.size() > running.nodes.size())
     throw ConfigError(
         "shared.objective.site_effects: a new site needs a new term, and so a new run");
   auto before = shared_values(running), all = before, after = shared_values(larger);
@@ -21,12 +21,14 @@ void LargerCluster::admit(const Config& running, const Config& larger, std::uint
   for (const auto& [key, ignored] : all) {
     const bool may_change = key.starts_with("node.") || key.starts_with("shared.topology.");
     if (!may_change && before[key] != after[key])
-      throw ConfigError(key +
-                        " has changed; a running cluster accepts only new nodes and their graph");
+      throw ConfigError(
+          key +
+          " has changed; a running cluster accepts only new or removed nodes, and their graph");
     const std::string entry = key + "=" + after[key];
     digest = XXH3_64bits_withSeed(entry.data(), entry.size(), digest);
   }
   // An error would end this node once it has left the running cluster.
+  node_address(larger, id);
   key_book(larger, id);
   make_experiment(larger, id);
   const std::lock_guard lock(mutex_);
@@ -60,6 +62,11 @@ Config sized_by_meeting(const Config& config, const std::string& meet, std::uint
                       std::to_string(*running) + " nodes and grows by one at a time; use id " +
                       std::to_string(*running));
   return with_nodes(config, std::max(*running, id + 1));
+}
+
+std::vector<NodeId> LargerCluster::removed() const {
+  const std::lock_guard lock(mutex_);
+  return book_of(config_).removed;
 }
 
 Config LargerCluster::config() const {

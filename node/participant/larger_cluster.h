@@ -7,7 +7,7 @@
 
 namespace starling::participant {
 
-// The configuration with more nodes that the operator has given to a running node.
+// The configuration with more nodes, or with removed ones, that the operator has given to a running node.
 //
 // Threads   any.
 class LargerCluster {
@@ -19,6 +19,7 @@ class LargerCluster {
   void withdraw() { digest_ = 0; }
   // Equal on nodes that admit the same cluster; 0: none.
   std::uint64_t digest() const { return digest_; }
+  std::vector<NodeId> removed() const;
   // Requires  an earlier admit().
   Config config() const;
 

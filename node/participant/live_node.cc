@@ -3,7 +3,6 @@
 #include <spdlog/spdlog.h>
 
 #include <cstdlib>
-#include <filesystem>
 #include <limits>
 #include <random>
 
@@ -62,7 +61,7 @@ struct Run {  // the parts of a running node
       const std::optional<KeyBook>& keys, const std::optional<KeyBook>& signers,
       const Lasting& lasting)
       : control(config, options.id, folder.path(), options.signal, log),
-        state(experiment.graph),
+        state(experiment.graph, experiment.removed),
         transport(options.meet.empty()        ? listen_address(config, options.id)
                   : config.local.bind.empty() ? any_address()
                                               : config.local.bind,
@@ -70,10 +69,13 @@ struct Run {  // the parts of a running node
         own_address(options.meet.empty() ? listen_address(config, options.id) : "", transport, log),
         network(completed(network_options(config, options.id, random_instance()), options, signers),
                 state, transport),
-        driver(network, transport) {
+        driver(network, transport),
+        has_resumed(resumption.resumes) {
     ParticipantOptions& p = participation = participant_options(config, experiment, options.id);
     p.grown = lasting.grown;
     p.admits = [&lasting] { return lasting.larger.digest(); };
+    p.removes = [&lasting] { return lasting.larger.removed(); };
+    p.reads_book = options.meet.empty();
     p.awaited = options.awaited;
     p.isolation = options.isolation;
     p.kill_at = options.kill_at;
@@ -96,6 +98,17 @@ struct Run {  // the parts of a running node
         ledger->begin_at(start.step);
         then(start);
       };
+    p.on_view_start = [then = p.on_view_start, &folder, &log,
+                       is_first = !p.grown](const ViewStart& start) mutable {
+      if (const auto step =
+              std::exchange(is_first, false) ? unfinished_step(folder.path()) : std::nullopt;
+          step && start.step == 0 && *step > 0)
+        log.warn(
+            "the run begins at step 0, although {} is an unfinished model of step {}; it can serve "
+            "as shared.objective.start, and shared.membership.checkpoint_every lets runs resume",
+            folder.file("model.safetensors"), *step);
+      then(start);
+    };
     if (keys) p.mask_secret = make_key_pair().secret_key;
     control.attach(p, state, network, driver, [this] { own_address.follow(); });
     p.store_events = [&folder](std::string_view events) { folder.append_events(events); };
@@ -114,6 +127,7 @@ struct Run {  // the parts of a running node
   OwnAddress own_address;
   Network network;
   NetworkDriver driver;
+  const bool has_resumed;
   std::shared_ptr<OwnRows> own_rows;  // null: all nodes read the same data
   ParticipantOptions participation;
   std::optional<Participant> participant;
@@ -134,12 +148,18 @@ void close_ledger(PrivacyLedger& ledger, ParticipantResult& result, const NodeFo
 template <class Real>
 void save_model(std::span<const Real> x, const Config& config, const Experiment& experiment,
                 const LocalObjective& local, const ParticipantResult& result,
-                const std::optional<std::string>& failure, const NodeFolder& folder,
-                spdlog::logger& log) {
-  if (const auto kept = failure ? keep_finished_model(folder.path()) : std::nullopt)
-    log.warn("the model of an earlier run is now {}", *kept);
-  write_trained_model<Real>(folder.file("model.safetensors"), config, experiment, local, x,
-                            result.progress, result.views.back().members, failure.value_or(""));
+                const std::optional<std::string>& failure, bool has_resumed,
+                const NodeFolder& folder, spdlog::logger& log) {
+  const std::string fresh = folder.file("next-model.safetensors");
+  write_trained_model<Real>(fresh, config, experiment, local, x, result.progress,
+                            result.views.back().members, failure.value_or(""));
+  // A run that converges leaves no checkpoint, and a program saves its model at every departure.
+  const bool continues =
+      result.views.front().step > 0 && (has_resumed || config.shared.objective.kind == "program");
+  if (const auto kept = replace_model(folder.path(), fresh, continues))
+    log.log(failure || result.status != RunStatus::converged ? spdlog::level::warn
+                                                             : spdlog::level::info,
+            "the model of an earlier run is now {}", *kept);
 }
 
 template <class Real>
@@ -150,7 +170,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
   const Settings& settings = config.shared;
   const std::string& why = parameters.algorithm.reason;
   log.info("running with {} of {} nodes, algorithm {}{}", parameters.matrix.graph.nodes(),
-           settings.topology.nodes, parameters.algorithm.kind,
+           run.state.listed().size(), parameters.algorithm.kind,
            why.empty() ? "" : " (auto: " + why + ")");
   if (const auto& route = parameters.mix.sum)
     log.info("exact sums: route {}, gossip steps {}", route->name(), route->steps);
@@ -193,7 +213,8 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         const bool unfinished = now.lost || now.status == RunStatus::failed;
         save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
                          local ? *local : run.own_rows->local(), now,
-                         unfinished ? std::optional(now.reason) : std::nullopt, folder, log);
+                         unfinished ? std::optional(now.reason) : std::nullopt, run.has_resumed,
+                         folder, log);
         if (now.lost)
           return log.info("the last model, of step {}, is in {}", now.steps,
                           folder.file("model.safetensors"));
@@ -223,7 +244,8 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
     const LocalObjective& rows = program ? none : local ? *local : run.own_rows->local();
     const auto write = [&]<class Real>(const Real* values) {
       save_model<Real>({values, x.size() / sizeof(Real)}, config, experiment, rows, result,
-                       failure.empty() ? std::nullopt : std::optional(failure), folder, log);
+                       failure.empty() ? std::nullopt : std::optional(failure), run.has_resumed,
+                       folder, log);
     };
     if (config.shared.precision == Precision::float32)
       write(reinterpret_cast<const float*>(x.data()));
@@ -327,7 +349,9 @@ NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& 
       log->log(options.progress_lines ? spdlog::level::info : spdlog::level::warn, "warning: {}",
                result.warning);
     if (lasting.larger.digest() != 0)
-      log->warn("the run has ended before the cluster grew, so the new nodes had no part in it");
+      log->warn(
+          "the run has ended before the cluster grew or shrank, so the later address book had no "
+          "part in it");
     const SampleCount samples = count_samples(config, experiment, run.state, result);
     report.finish(result, run.drops(), code, result.reason, samples);
     log->debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);
@@ -355,17 +379,13 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
     try {
       return run_in_cluster(config, options, lasting);
     } catch (Growth& growth) {
-      config = lasting.larger.config();
+      const Book before = book_of(std::exchange(config, lasting.larger.config())),
+                 now = book_of(config);
       lasting.larger.withdraw();
-      lasting.log->info("at step {}, the cluster grows to {} nodes", growth.step,
-                        config.shared.topology.nodes);
-      if (const std::string old = lasting.folder->file("checkpoints");
-          std::filesystem::exists(old)) {
-        std::string kept = old + "-of-" + std::to_string(growth.founders) + "-nodes";
-        while (std::filesystem::exists(kept)) kept += "+";
-        std::filesystem::rename(old, kept);
-      }
-      lasting.grown = std::make_shared<const Growth>(std::move(growth));
+      lasting.log->info("at step {}, the cluster {} to {} nodes", growth.step,
+                        now.ids > before.ids ? "grows" : "shrinks", now.listed().size());
+      lasting.grown =
+          growth.has_model ? std::make_shared<const Growth>(std::move(growth)) : nullptr;
     }
   }
 }

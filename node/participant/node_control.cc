@@ -11,10 +11,7 @@ namespace starling::participant {
 
 NodeControl::NodeControl(const Config& config, NodeId id, const std::string& node_folder,
                          std::function<int()> signal, spdlog::logger& log)
-    : signal_(std::move(signal)),
-      log_(log),
-      files_(node_folder),
-      board_(config.shared.name, id, config.shared.topology.nodes) {
+    : signal_(std::move(signal)), log_(log), files_(node_folder), board_(config, id) {
   if (!config.local.web.empty()) {
     page_.emplace(config.local.web, config.local.web_token_file);
     const std::string url = page_->serve([this] { return snapshot(); });
@@ -47,6 +44,10 @@ void NodeControl::attach(ParticipantOptions& options, const ClusterState& state,
     observe();
     board_.begin_view(start);
   };
+  if (Checkpoints* const disk = options.checkpoints.get()) {
+    if (!disk->held().empty()) board_.set_checkpoint(disk->held().back().step, false);
+    disk->on_write = [this](std::uint64_t step) { board_.set_checkpoint(step, true); };
+  }
   for (auto* const write : {&options.log, &options.warn})
     *write = [this, then = *write](const std::string& text) {
       board_.add_event(text);

@@ -6,6 +6,7 @@
 
 #include "node/cluster/switching.h"
 #include "node/config/proxy.h"
+#include "node/config/site_lines.h"
 
 namespace starling::participant {
 
@@ -53,6 +54,8 @@ NetworkOptions network_options(const Config& config, std::uint32_t id, std::stri
   options.grace = duration(config.local.grace);
   options.grace_max = duration(config.local.grace_max);
   options.seed = config.shared.seed;
+  options.awaits_books =
+      !config.sources.sites.empty() || config.shared.membership.checkpoint_every > 0;
   return options;
 }
 
@@ -80,6 +83,11 @@ ParticipantOptions participant_options(const Config& config, const Experiment& e
     throw ConfigError(
         "shared.stop.relative_error with shared.synchrony.mode = \"async\": the nodes have no "
         "common step; use shared.stop.gradient_norm, steps or seconds");
+  if (config.shared.synchrony.parcels() && config.shared.membership.resume == "exact" &&
+      config.shared.membership.checkpoint_every > 0)
+    throw ConfigError(
+        "shared.membership.resume = \"exact\" with shared.synchrony.mode = \"async\": the nodes "
+        "have no common step; use \"warm\"");
   ParticipantOptions options;
   options.settings = config.shared;
   options.self = id;
@@ -87,6 +95,11 @@ ParticipantOptions participant_options(const Config& config, const Experiment& e
   options.samples = static_cast<std::uint64_t>(experiment.samples[id]);
   options.start_limit_s = config.local.start_limit;
   options.hold_limit_s = config.local.hold_limit;
+  options.others_wait = !config.sources.sites.empty();
+  // Sites wait for days if they cannot go on, but not for rows that they can do without.
+  if (config.values.at("local.hold_limit").origin == "--sites")
+    options.rows_limit_s = LocalSettings().hold_limit;
+  options.name = site_name(with_id(config.local.site, id));
   options.grace_s = config.local.grace;
   options.stall_limit_s = config.local.stall_limit;
   if (const std::string& file = config.local.switch_file; !file.empty())

@@ -64,11 +64,12 @@ SampleCount count_samples(const Config& config, const Experiment& experiment,
   std::string lost;
   bool unknown = false;
   for (NodeId i = 0; i < experiment.nodes(); ++i) {
+    const bool used = adopted || std::binary_search(members.begin(), members.end(), i);
+    if (!used && !misses_data_of(config, i)) continue;
     const auto expected =
         static_cast<std::uint64_t>(config.local.data.empty() ? experiment.samples[i] : 0);
     const auto samples = std::max(state.samples(i), expected);
     unknown |= samples == 0 && !config.local.data.empty();
-    const bool used = adopted || std::binary_search(members.begin(), members.end(), i);
     count.configured += samples;
     if (used) count.used += samples;
     if (!used) count.missing_nodes.push_back(i);

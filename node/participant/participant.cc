@@ -72,7 +72,7 @@ RunParameters Participant::join(Objective* own) {
     network_.start();
   }
   try {
-    if (options_.checkpoints) local_.snapshots = options_.checkpoints->held();
+    if (options_.checkpoints && !options_.grown) local_.snapshots = options_.checkpoints->held();
     Membership::Start start = agree();
     if (!membership_.has_all_nodes())
       options_.log("starting with " + membership_.describe_members());
@@ -105,20 +105,27 @@ void Participant::load_checkpoint(Membership::Start& start) {
         options_.log("keeping the mixing and the step size of the checkpoint");
       }
     } else {
-      options_.log("no checkpoint is common to all nodes: beginning at step " +
-                   std::to_string(start.step) + " with this node's model of step " +
-                   std::to_string(start.checkpoint->step));
-      for (auto& state : snapshot.states)
-        if (state.name == "x") local_.model = std::move(state.values);
+      options_.log("beginning at step " + std::to_string(start.step) +
+                   " with this node's model of step " + std::to_string(start.checkpoint->step));
+      local_.model = model_in(std::move(snapshot));
     }
   }
   options_.checkpoints->forget_after(start.step);
+}
+
+// The gradient reads the vectors of the last view. The others must know why the record is late.
+void Participant::finish_gradient() {
+  const auto lock = driver_.lock();
+  network_.set_busy(true);
+  while (!driver_.gradients().poll()) network_.poll(milliseconds(100));
+  network_.set_busy(false);
 }
 
 // Discards the algorithm and its mixes, keeps x, and waits for the next view.
 template <class Real>
 std::unique_ptr<Participant::ViewRun<Real>> Participant::next_view(ViewRun<Real>& last,
                                                                    RunTotals& totals) {
+  if (last.executor().computing()) finish_gradient();
   last.executor().detach();
   local_ = last.local_state();
   local_.may_have_ended = [&last](const DoneBody& done) { return last.may_have_ended(done); };
@@ -133,6 +140,7 @@ std::unique_ptr<Participant::ViewRun<Real>> Participant::next_view(ViewRun<Real>
                "; mixing_steps=" + std::to_string(start.parameters.mix.steps()) +
                " step_size=" + std::to_string(start.parameters.step_size));
   step_ = start.step;
+  if (options_.checkpoints) options_.checkpoints->forget_after(step_);
   return std::make_unique<ViewRun<Real>>(*this, std::move(start.parameters), start.step,
                                          local_.model, totals);
 }
@@ -156,12 +164,14 @@ ParticipantResult Participant::run(const RunParameters& parameters,
                           : divergence(view->executor().first_non_finite(), options_.self);
   } catch (Growth& growth) {
     view->executor().detach();
-    growth.model = view->local_state().model;
+    // Between two views, this node may have received a newer model.
+    growth.has_model = true;
+    growth.model = local_.may_have_ended ? local_.model : view->local_state().model;
     growth.elapsed = transport_.now() - started_at_;
     result.status = RunStatus::left;
     result.steps = step_;
     result.lost = true;
-    result.reason = "it was saved when the cluster grew";
+    result.reason = "it was saved when the cluster grew or shrank";
     result.progress = view->runner().progress();
     deliver(view->context(), result);
     send_done(*view, result, true);

@@ -107,6 +107,7 @@ class Participant {
   std::unique_ptr<ViewRun<Real>> next_view(ViewRun<Real>& last, RunTotals& totals);
   template <class Real>
   void send_done(ViewRun<Real>& view, ParticipantResult& result, bool abandon);
+  void finish_gradient();
   void report_stop();
   std::vector<double> samples_of_members();
   void load_checkpoint(Membership::Start& start);

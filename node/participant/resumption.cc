@@ -28,9 +28,8 @@ std::map<std::string, std::string> values_of_node(const Config& config, std::uin
 [[noreturn]] void refuse_checkpoint(const FoundCheckpoint& file, const std::string& why) {
   throw ConfigError(
       "cannot resume from " + file.path + ": " + why +
-      (why.starts_with("shared.topology.nodes")
-           ? "; restart with the nodes of the run, and add new ones with SIGHUP; if the others "
-             "have grown without this node, move only its folder checkpoints away"
+      (why.starts_with("shared.topology.nodes") || why.starts_with(kRemovedSetting)
+           ? "; an address book can only gain nodes or mark them as removed"
            : "") +
       "; to start fresh, use another --out, or remove the folder checkpoints of every node");
 }
@@ -61,6 +60,27 @@ StoredSettings settings_of_file(const FoundCheckpoint& file, const Config& confi
       file,
       "an earlier release stored only a digest of its settings, and one of these has changed: " +
           keys + "or a key that is no longer set");
+}
+
+Book book_of_checkpoint(const StoredSettings& stored) {
+  std::map<std::string, std::string> values;
+  for (const auto& [key, value] : stored) values[key] = value.text;
+  return book_in(values);
+}
+
+// A checkpoint of an earlier address book gives only its model. So only what the user has set, and
+// what gives x its meaning, must be the same.
+void move_to_book(StoredSettings& stored, const StoredSettings& now) {
+  const auto follows_book = [](const std::string& key) {
+    return key.starts_with("shared.topology.") || key == kRemovedSetting;
+  };
+  std::erase_if(stored, [&](const auto& entry) { return follows_book(entry.first); });
+  for (const auto& [key, value] : now) {
+    const auto then = stored.find(key);
+    const bool is_choice = value.automatic && then != stored.end() && then->second.automatic &&
+                           !key.starts_with("shared.objective.") && key != "shared.precision";
+    if (follows_book(key) || is_choice) stored[key] = value;
+  }
 }
 
 // One kept value may change what "auto" gives for another key, so this repeats until all agree.
@@ -95,8 +115,7 @@ void name_checkpoints_before_growth(Resumption& resumption, std::uint32_t most_n
     if (std::filesystem::exists(folder))
       return resumption.warnings.push_back(
           folder + " is not used, so a restart of all nodes begins at step 0; to resume from it, " +
-          "rename it to checkpoints on every node, and start the first " + std::to_string(nodes) +
-          " nodes with their address book of that time");
+          "rename it to checkpoints");
   }
 }
 
@@ -113,12 +132,19 @@ Resumption pin_stored_choices(Config& config, const std::string& run_folder, std
   if (resumption.found.empty() && !has_grown)
     name_checkpoints_before_growth(resumption, config.shared.topology.nodes);
   const Config given = config;
-  for (const FoundCheckpoint& file : resumption.found) {
+  for (FoundCheckpoint& file : resumption.found) {
     if (!file.damage.empty()) {
       resumption.warnings.push_back("checkpoint " + file.path + " refused: " + file.damage);
       continue;
     }
-    const StoredSettings stored = settings_of_file(file, given, resumption, id);
+    StoredSettings stored = settings_of_file(file, given, resumption, id);
+    if (const Book then = book_of_checkpoint(stored); book_of(config).follows(then)) {
+      move_to_book(stored, settings_to_store(config, resumption.values));
+      file.held.view = kModelOnly;
+      file.earlier_book = then.listed();
+    } else if (then.ids == given.shared.topology.nodes && then != book_of(config)) {
+      refuse_checkpoint(file, std::string(kRemovedSetting) + " had further nodes");
+    }
     if (const auto then = stored.find(kStartSetting);
         then != stored.end() && then->second.text != start)
       refuse_checkpoint(file, "this checkpoint belongs to a job that began with other values of x");

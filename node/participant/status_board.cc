@@ -23,10 +23,13 @@ RunFigures figures_of(const Progress& p) {
 
 }  // namespace
 
-StatusBoard::StatusBoard(const std::string& name, NodeId id, NodeId nodes) {
-  status_.name = name;
+StatusBoard::StatusBoard(const Config& config, NodeId id) {
+  status_.name = config.shared.name;
   status_.id = id;
-  status_.nodes = nodes;
+  status_.nodes = config.shared.topology.nodes;
+  status_.removed = book_of(config).removed;
+  status_.names.resize(status_.nodes);
+  for (const NodeAddress& node : config.nodes) status_.names[node.id] = node.name;
   status_.members = {id};
 }
 
@@ -75,6 +78,12 @@ void StatusBoard::append_event(const std::string& text) {
   status_.events.push_back({seconds(), text});
 }
 
+void StatusBoard::set_checkpoint(std::uint64_t step, bool is_new) {
+  const std::lock_guard lock(mutex_);
+  status_.checkpoint_step = step;
+  if (is_new) status_.checkpoint_seconds = seconds();
+}
+
 void StatusBoard::set_web(const std::string& url) {
   const std::lock_guard lock(mutex_);
   status_.web = url;
@@ -82,7 +91,16 @@ void StatusBoard::set_web(const std::string& url) {
 
 void StatusBoard::observe(const ClusterState& state, const Network& network) {
   const std::lock_guard lock(mutex_);
+  // A repair edge is only an attempt, and two nodes that only dial have no edge.
+  const auto should_exist = [&](NodeId u, NodeId v) {
+    return state.last_known({u, v}).up() ||
+           (!state.is_repair_edge(u, v) && (network.listens(u) || network.listens(v)));
+  };
   neighbors_ = network.neighbor_reports();
+  std::erase_if(neighbors_, [&](const NeighborReport& link) {
+    return !link.connected && link.received_bytes == 0 &&
+           !should_exist(std::min(status_.id, link.peer), std::max(status_.id, link.peer));
+  });
   update_links();
   const std::pair now(state.version(), state.generation());
   if (std::exchange(observed_, now) == now) return;
@@ -95,7 +113,9 @@ void StatusBoard::observe(const ClusterState& state, const Network& network) {
   status_.members = view.members;
   status_.edges.clear();
   for (const Edge& edge : state.required().edge_list())
-    status_.edges.push_back({edge, state.last_known(edge).up()});
+    if (should_exist(edge.u, edge.v)) status_.edges.push_back({edge, state.last_known(edge).up()});
+  for (NodeId i = 0; i < status_.nodes; ++i)
+    if (!state.wishes(i).name.empty()) status_.names[i] = state.wishes(i).name;
 }
 
 void StatusBoard::update_links() {

@@ -15,12 +15,13 @@ namespace starling::participant {
 // Threads   Any.
 class StatusBoard {
  public:
-  StatusBoard(const std::string& name, NodeId id, NodeId nodes);
+  StatusBoard(const Config& config, NodeId id);
 
   void begin_waiting();
   void begin_view(const ViewStart& start);
   void report(const ParticipantReport& report);
   void add_event(const std::string& text);
+  void set_checkpoint(std::uint64_t step, bool is_new);
   void set_web(const std::string& url);
   // Requires  the lock of the network driver.
   void observe(const ClusterState& state, const Network& network);

@@ -11,6 +11,8 @@ namespace {
 
 using std::chrono::milliseconds;
 
+constexpr std::size_t kModelsKept = 2;  // of the checkpoints with only x; the newest may be damaged
+
 double seconds_between(Instant begin, Instant end) {
   return std::chrono::duration<double>(end - begin).count();
 }
@@ -84,7 +86,7 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
        resumed ? &*resumed : nullptr});
 }
 
-// Only in a view of all nodes, because a run continues from a checkpoint of all nodes. The steps of
+// Only in a view of all nodes, because an exact restart needs a checkpoint of all nodes. The steps of
 // two nodes differ by at most the diameter, so this number of snapshots includes a common one.
 template <class Real>
 void Participant::ViewRun<Real>::write_checkpoints() {
@@ -92,11 +94,28 @@ void Participant::ViewRun<Real>::write_checkpoints() {
   if (!node_.options_.checkpoints || every == 0 || !node_.membership_.has_all_nodes()) return;
   const std::uint64_t distance =
       parameters_.diameter > 0 ? parameters_.diameter : node_.membership_.view().size();
-  const auto keep = std::min<std::uint64_t>(2 + (distance + every - 1) / every, kMaxSnapshots);
+  const auto keep =
+      std::min<std::uint64_t>(2 + (distance + every - 1) / every, kMaxSnapshots - kModelsKept);
   runner_.keep_snapshots(
       every, [this, keep, view = node_.membership_.view().id](const Snapshot& snapshot) {
         node_.options_.checkpoints->write(snapshot, view, keep);
       });
+}
+
+// Wherever the runner cannot write a checkpoint of its own: while nodes are missing, on another
+// graph or interval than the configured one, without common steps, and if one was due between views.
+template <class Real>
+void Participant::ViewRun<Real>::save_model_if_due(std::uint64_t step) {
+  Checkpoints* const disk = node_.options_.checkpoints.get();
+  const std::uint64_t every = settings_.membership.checkpoint_every;
+  if (!disk || every == 0) return;
+  const bool runner_writes = node_.membership_.has_all_nodes() && !runner_.switched() &&
+                             runner_.mismatches().empty() && !settings_.synchrony.parcels();
+  const std::uint64_t newest = disk->held().empty() ? 0 : disk->held().back().step;
+  if (step / every <= newest / every || (runner_writes && step != totals_.result.views.back().step))
+    return;
+  const auto x = model_bytes();
+  disk->write({step, {{"x", {x.begin(), x.end()}}}, {}}, kModelOnly, kModelsKept);
 }
 
 template <class Real>
@@ -129,6 +148,7 @@ void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
   if (options.on_step_start) options.on_step_start({step, model, context_.gossip_steps()});
   if (std::string& events = executor_.events(); options.store_events && events.size() > 4096)
     options.store_events(std::exchange(events, {}));
+  save_model_if_due(step);
   node_.membership_.offer_model(model, step);
   executor_.begin_step(runner_.piggyback());
   if (node_.membership_.awaits_restart(node_.membership_.view(), step)) throw Leave{};
@@ -205,8 +225,9 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
         report_progress(report);
       const int signal = options.signal();
       if (signal == SIGKILL) throw LostError("this node has ended at once");
-      const bool leaves = signal == SIGTERM && node_.membership_.can_spare(options.self) &&
-                          !node_.membership_.is_only_listener();
+      const bool leaves =
+          signal == SIGTERM && (options.others_wait || (node_.membership_.can_spare(options.self) &&
+                                                        !node_.membership_.is_only_listener()));
       if (signal != 0) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
       if (stop.seconds > 0 && node_.elapsed() > stop.seconds)
         runner_.request(Piggyback::kOutOfTime);

@@ -31,6 +31,7 @@ class Participant::ViewRun {
  private:
   struct Leave {};  // thrown at the start of a step, to leave the view
   void write_checkpoints();
+  void save_model_if_due(std::uint64_t step);
   void before_step(std::uint64_t step);
   void on_switched();
   void report_progress(const std::function<void(const ParticipantReport&)>& report);

@@ -25,7 +25,7 @@ bool FaultPlan::may_lose_nodes(double grace_s) const {
     if (f.kind == Kind::lie) return true;          // the others continue without it
     if (f.kind == Kind::freeze_all) return false;  // nodes subtract the time in which they slept
     if (f.kind == Kind::kill_all) return f.for_s > 0 || !f.restart_after_s;
-    if (f.kind == Kind::full_disk || f.kind == Kind::join) return true;
+    if (f.kind == Kind::full_disk || f.kind == Kind::join || f.kind == Kind::remove) return true;
     if (f.kind == Kind::close) return f.node > f.other;  // only the lower id calls again
     return f.for_s > longest;
   });
@@ -34,6 +34,11 @@ bool FaultPlan::may_lose_nodes(double grace_s) const {
 const Fault* FaultPlan::first_of(Fault::Kind kind) const {
   const auto found = std::ranges::find(faults, kind, &Fault::kind);
   return found == faults.end() ? nullptr : &*found;
+}
+
+const Fault* FaultPlan::change_of_book() const {
+  const Fault* const join = first_of(Fault::Kind::join);
+  return join ? join : first_of(Fault::Kind::remove);
 }
 
 double FaultPlan::last_s() const {
@@ -46,7 +51,7 @@ namespace {
 
 // How many of each kind, in the order of Fault::Kind:
 //   reset close block block_both partition refuse freeze freeze_all leave kill power_off
-//   flip truncate duplicate kill_all full_disk spoil change_graph lie
+//   flip truncate duplicate kill_all full_disk spoil change_graph lie join new_disk old_disk
 constexpr std::array<int, kFaultKinds> kNothing{}, kCuts{6, 1, 1, 1, 1, 1, 1, 1, 0, 0, 0, 2, 1, 2},
     kFlips{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 40, 10, 10},
     kCrashes{0, 0, 0, 0, 0, 0, 0, 0, 1, 2, 1, 0, 0, 0, 1, 1, 1},
@@ -54,6 +59,9 @@ constexpr std::array<int, kFaultKinds> kNothing{}, kCuts{6, 1, 1, 1, 1, 1, 1, 1,
     kSwitches{4, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 0, 0, 0, 3},
     kMixed{4, 1, 1, 1, 1, 1, 1, 1, 1, 2, 1, 2, 1, 2, 1, 1, 1, 2},
     kGrowth{2, 0, 1, 0, 0, 1, 1, 0, 0, 1, 1, 1},
+    kDisks{0, 0, 0, 0, 1, 0, 0, 0, 1, 3, 1, 0, 0, 0, 2, 0, 1, 1, 0, 0, 2, 2},
+    kBooks{1, 0, 0, 0, 1, 0, 0, 0, 0, 3, 1, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1, 1},
+    kDeaths{1, 0, 0, 0, 0, 0, 0, 0, 0, 2, 1},
     kLies{2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 6};
 
 constexpr FaultRecipe kRecipes[] = {
@@ -94,6 +102,12 @@ constexpr FaultRecipe kRecipes[] = {
      FaultRecipe::Also::distance},
     {"growth", "delays, short cuts, nodes that die; new nodes join the running cluster", true,
      false, 0, 0.5, 0, kGrowth, FaultRecipe::Also::growth},
+    {"disks", "nodes that die and return, also all at once; disks that are lost or set back", true,
+     true, 0, 0.9, 1, kDisks},
+    {"books", "as disks, in the moment in which nodes join or one is removed", true, true, 0, 0.9,
+     1, kBooks, FaultRecipe::Also::book},
+    {"slow", "gradients that take minutes, nodes that die and return", true, false, 0, 1, 0,
+     kDeaths, FaultRecipe::Also::long_steps},
 };
 
 constexpr bool lists_all(std::string_view names) {
@@ -205,6 +219,20 @@ void add_newcomers(FaultPlan& plan, Draw& draw, NodeId nodes, double span_s) {
   plan.faults.push_back(fault);
 }
 
+void change_book(FaultPlan& plan, Draw& draw, NodeId nodes, double span_s) {
+  if (nodes < 3) return;
+  add_newcomers(plan, draw, nodes, span_s);
+  Fault& change = plan.faults.back();
+  if (draw.with(0.5)) {
+    change.kind = Fault::Kind::remove;
+    change.node = draw.node();
+  }
+  for (Fault& fault : plan.faults) {
+    if (&fault == &change || fault.kind == Fault::Kind::kill_all || draw.with(0.4)) continue;
+    fault.at_s = change.at_s + draw.between(0, change.for_s + 0.3);
+  }
+}
+
 }  // namespace
 
 const FaultRecipe* find_fault_recipe(std::string_view name) {
@@ -228,6 +256,11 @@ FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t
   if (recipe.also == FaultRecipe::Also::firewalls) add_firewalls(plan, more, graph);
   if (recipe.also == FaultRecipe::Also::distance) add_distance(plan, more, grace_s);
   plan.expected_s = span_s *= slowdown(plan);
+  if (recipe.also == FaultRecipe::Also::long_steps) {
+    plan.speeds.gradient_s = more.magnitude(8, 100) * grace_s;
+    span_s = 4 * plan.speeds.gradient_s;
+    plan.expected_s += 100 * plan.speeds.gradient_s;
+  }
   if (draw.with(recipe.misconfigured)) plan.misconfigured = draw.node();
   double next_block = draw.between(0, span_s);
   double all_up = 0.3;  // when all nodes run again
@@ -280,6 +313,7 @@ FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t
   if (recipe.also == FaultRecipe::Also::swizzle || recipe.also == FaultRecipe::Also::minority)
     clog(plan, more, graph, recipe.also == FaultRecipe::Also::minority, span_s, grace_s);
   if (recipe.also == FaultRecipe::Also::growth) add_newcomers(plan, more, nodes, span_s);
+  if (recipe.also == FaultRecipe::Also::book) change_book(plan, more, nodes, span_s);
   std::stable_sort(plan.faults.begin(), plan.faults.end(),
                    [](const Fault& a, const Fault& b) { return a.at_s < b.at_s; });
   return plan;

@@ -36,6 +36,9 @@ constexpr FaultForm kForms[kFaultKinds] = {
     {"node I", "change-graph"},
     {"node I", "lie"},
     {"node I", "join", true},
+    {"node I", "new-disk"},
+    {"node I", "old-disk"},
+    {"node I", "remove", true},
 };
 
 }  // namespace
@@ -143,6 +146,8 @@ Fault parse_fault(const std::string& line, NodeId nodes) try {
   }
   if (fault.kind == Fault::Kind::join && fault.node == 0)
     throw ConfigError("node 0 belongs to the first cluster; choose a higher id");
+  if (fault.kind == Fault::Kind::remove && nodes < 3)
+    throw ConfigError("only a majority can remove a node, so this needs three nodes");
   if (found[8].matched) fault.for_s = seconds_from(found[8]);
   if (found[9].matched) fault.restart_after_s = seconds_from(found[9]);
   return fault;
@@ -176,8 +181,11 @@ std::vector<Fault> read_faults(const std::string& source, const Graph& graph,
       }
     }
   }
-  if (std::ranges::count(faults, Fault::Kind::join, &Fault::kind) > 1)
-    throw ConfigError(path + ": a simulated cluster grows only once; keep one \"join\"");
+  if (std::ranges::count(faults, Fault::Kind::join, &Fault::kind) +
+          std::ranges::count(faults, Fault::Kind::remove, &Fault::kind) >
+      1)
+    throw ConfigError(path +
+                      ": a simulated cluster grows only once; keep one \"join\" or \"remove\"");
   const bool switches =
       std::ranges::find(faults, Fault::Kind::change_graph, &Fault::kind) != faults.end();
   for (const Fault& f : need_edges)

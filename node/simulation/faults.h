@@ -36,6 +36,9 @@ struct Fault {
     change_graph,  // node reads a request for another graph
     lie,           // the next heartbeat of node to each neighbor becomes a forged frame
     join,          // node and all higher ids start only now; the others admit them within for_s
+    new_disk,      // node has no checkpoints at its next start
+    old_disk,      // node has at its next start the checkpoints that it has now
+    remove,        // the others remove node from their address books within for_s
   };
   Kind kind = Kind::reset;
   double at_s = 0, for_s = 0;
@@ -48,7 +51,7 @@ struct Fault {
   bool lasts_forever() const { return for_s >= kForever_s; }
   double end_s() const { return at_s + (lasts_forever() ? 0 : for_s); }
 };
-constexpr int kFaultKinds = 20;
+constexpr int kFaultKinds = 23;
 
 // The words of a fault, for example "edge I>J", "half-open", and whether a time follows them.
 struct FaultForm {
@@ -79,6 +82,7 @@ struct FaultPlan {
   bool may_lose_nodes(double grace_s) const;
   bool contains(Fault::Kind kind) const { return first_of(kind) != nullptr; }
   const Fault* first_of(Fault::Kind kind) const;  // null: none
+  const Fault* change_of_book() const;            // join or remove; null: neither
   double last_s() const;                          // the end of the last fault
 };
 
@@ -102,14 +106,25 @@ struct FaultRecipe {
   // firewalls: some nodes only dial, but never both ends of an edge.
   // distance: links down to 256 kbit/s with round trips up to 0.6 s; very long gradients.
   // growth: the last one or two nodes join a running cluster.
-  enum class Also { nothing, swizzle, minority, firewalls, distance, growth } also = Also::nothing;
+  // book: growth, or a node is removed; other faults gather around that moment.
+  // long_steps: a gradient takes up to 100 times the grace.
+  enum class Also {
+    nothing,
+    swizzle,
+    minority,
+    firewalls,
+    distance,
+    growth,
+    book,
+    long_steps
+  } also = Also::nothing;
 
   bool draws() const { return vary || most != std::array<int, kFaultKinds>{}; }
 };
 
 inline constexpr std::string_view kFaultPresets =
     "none, delays, cuts, flips, crashes, outages, switches, mixed, lies, swizzles, broken, "
-    "firewalls, distant, growth";
+    "firewalls, distant, growth, disks, books, slow";
 const FaultRecipe* find_fault_recipe(std::string_view name);
 
 // How many of these nodes may be new ones in a plan of the preset "growth".

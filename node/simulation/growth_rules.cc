@@ -1,4 +1,4 @@
-// The rule for a cluster that grows.
+// The rule for a cluster that grows or shrinks.
 
 #include <algorithm>
 #include <limits>
@@ -16,15 +16,17 @@ class GrowthJudge {
       : outcome_(outcome), join_(join), verdict_(verdict) {
     for (const auto* endings : {&outcome.earlier, &outcome.nodes})
       for (const SimEnding& end : *endings)
-        (end.configured == join.node ? smaller_ : larger_).push_back(&end);
+        (end.has_later_book ? larger_ : smaller_).push_back(&end);
   }
 
-  void judge_order() const {
+  void judge_order(bool all_are_present) const {
     double larger_began_s = std::numeric_limits<double>::infinity();
     for (const SimEnding* end : larger_)
       if (!end->views.empty()) larger_began_s = std::min(larger_began_s, end->views[0].at_s);
     for (const SimEnding* end : smaller_) {
-      if (end->growth && end->at_s < join_.end_s())
+      const NodeId editors = end->configured - (removes() && join_.node + 1 == end->configured);
+      if (all_are_present && end->growth && end->growth->has_model &&
+          end->at_s < join_.at_s + join_.for_s * editors / end->configured - kRounding_s)
         report(*end, "grew before all members admitted");
       if (!end->views.empty() && end->views.back().until_s > larger_began_s)
         report(*end, "ran in the smaller cluster after the larger one had begun");
@@ -35,12 +37,15 @@ class GrowthJudge {
   void judge_models(bool own_steps) const {
     std::uint64_t slowest = std::numeric_limits<std::uint64_t>::max();
     for (const SimEnding* before : smaller_)
-      if (before->growth) slowest = std::min(slowest, before->growth->step);
+      if (before->growth && before->growth->has_model)
+        slowest = std::min(slowest, before->growth->step);
     for (const SimEnding* before : smaller_)
       for (const SimEnding* after : larger_) {
-        const bool continues = before->growth && after->node == before->node &&
-                               after->start == before->start + 1 && !after->views.empty();
-        if (continues && !before->model.empty() && after->views[0].model != before->model)
+        const bool continues = before->growth && before->growth->has_model &&
+                               after->node == before->node && after->start == before->start + 1 &&
+                               !after->views.empty();
+        if (continues && !before->model.empty() && after->fetched.empty() &&
+            after->views[0].model != before->model)
           report(*after, "did not keep its model");
         if (continues &&
             after->views[0].step + after->configured < (own_steps ? slowest : before->growth->step))
@@ -52,17 +57,20 @@ class GrowthJudge {
   void judge_completion(double due_s) const {
     double last_step_s = 0;
     for (const SimEnding& end : outcome_.nodes) {
-      if (end.node >= join_.node) continue;
+      if (removes() ? end.node == join_.node : end.node >= join_.node) continue;
       if (end.code != exit_code(ExitCode::done) && end.code != exit_code(ExitCode::budget))
         report(end, "exited with code " + std::to_string(end.code) + ": " + end.reason);
       if (!end.views.empty()) last_step_s = std::max(last_step_s, end.views.back().until_s);
     }
     for (const SimEnding& end : outcome_.nodes)
-      if (last_step_s > due_s && (end.configured == join_.node || end.views.empty()))
+      if (last_step_s > due_s && (!end.has_later_book || end.views.empty()) &&
+          !(removes() && end.node == join_.node))
         report(end, "never ran in the larger cluster");
   }
 
  private:
+  static constexpr double kRounding_s = 1e-6;
+  bool removes() const { return join_.kind == Fault::Kind::remove; }
   void report(const SimEnding& end, const std::string& what) const {
     verdict_.violations.push_back("growth: node " + std::to_string(end.node) + " " + what);
   }
@@ -75,14 +83,18 @@ class GrowthJudge {
 
 }  // namespace
 
-SimOutcome stage_of(const SimOutcome& outcome, NodeId configured) {
+SimOutcome stage_of(const SimOutcome& outcome, const Fault& change, bool later) {
+  const bool removes = change.kind == Fault::Kind::remove;
+  const NodeId configured =
+      later || removes ? static_cast<NodeId>(outcome.nodes.size()) : change.node;
   SimOutcome stage = outcome;
+  if (later && removes) stage.removed = change.node;
   stage.earlier.clear();
   stage.nodes.assign(configured, {});
   for (NodeId i = 0; i < configured; ++i) stage.nodes[i].node = i;
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
-      if (end.configured != configured) continue;
+      if (end.configured == 0 || end.has_later_book != later) continue;
       SimEnding& last = stage.nodes[end.node];
       if (last.configured == configured) stage.earlier.push_back(last);
       last = end;
@@ -92,13 +104,16 @@ SimOutcome stage_of(const SimOutcome& outcome, NodeId configured) {
 
 void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                   SimVerdict& verdict) {
-  const GrowthJudge judge(outcome, *plan.first_of(Fault::Kind::join), verdict);
-  judge.judge_order();
+  const GrowthJudge judge(outcome, *plan.change_of_book(), verdict);
   judge.judge_models(config.shared.synchrony.parcels() || config.shared.synchrony.pairwise());
   FaultPlan others = plan;
-  std::erase_if(others.faults, [](const Fault& fault) { return fault.kind == Fault::Kind::join; });
-  if (!others.may_lose_nodes(config.local.grace))
-    judge.judge_completion(plan.last_s() + seconds_to_settle(outcome, config));
+  std::erase_if(others.faults, [](const Fault& fault) {
+    return fault.kind == Fault::Kind::join || fault.kind == Fault::Kind::remove;
+  });
+  const bool all_are_present =
+      !others.may_lose_nodes(config.local.grace) && !others.contains(Fault::Kind::kill_all);
+  if (config.shared.membership.min_nodes == 0) judge.judge_order(all_are_present);
+  if (all_are_present) judge.judge_completion(plan.last_s() + seconds_to_settle(outcome, config));
 }
 
 }  // namespace starling::simulation

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "consensus/execution/requirements.h"
 #include "node/simulation/verdict.h"
 
 namespace starling::simulation {
@@ -79,6 +80,8 @@ void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Conf
     calm_s += 20;
   for (const SimEnding* end : all_starts(outcome))
     if (end->at_s < last->at_s + 1) calm_s = std::max(calm_s, end->at_s);
+  // A view waits for the gradients in progress, and a later book for members that are about to follow.
+  calm_s += 10 * plan.speeds.gradient_s + (plan.change_of_book() ? 5 : 0);
   const double due_s = calm_s + seconds_to_settle(outcome, config);
   const SimView* settled = last;  // a view that only divides the rows anew may come at any time
   while (settled != first && settled[-1].members == settled->members &&
@@ -137,9 +140,11 @@ void judge_switches(const SimOutcome& outcome, SimVerdict& verdict) {
 }  // namespace
 
 // Nodes dial again after at most 6.25 s, a call times out after 3 s, and repair calls go to one
-// node per grace.
+// node per grace. Masked sums wait for lost rows.
 double seconds_to_settle(const SimOutcome& outcome, const Config& config) {
-  return 10 + static_cast<double>(outcome.nodes.size() + 2) * config.local.grace;
+  const bool waits_for_rows = !config.local.data.empty() && uses_sums(config.shared);
+  return (waits_for_rows ? config.local.hold_limit : 0) + 10 +
+         static_cast<double>(outcome.nodes.size() + 2) * config.local.grace;
 }
 
 void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,

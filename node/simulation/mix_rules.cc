@@ -28,15 +28,18 @@ void judge_equal_bits(const SimOutcome& outcome, SimVerdict& verdict) {
 }
 
 // finished: a node with the last mean.
-void judge_counts(const SimOutcome& outcome, const SimEnding& finished, SimVerdict& verdict) {
+void judge_counts(const SimOutcome& outcome, const SimEnding& finished, bool moves_mean,
+                  SimVerdict& verdict) {
   std::vector<const SimView*> views;
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings)
       for (const SimView& view : end.views)
         if (view.id != 0) views.push_back(&view);
-  const bool may_lose = !outcome.earlier.empty() || std::ranges::any_of(views, [&](auto* view) {
-    return view->id != views[0]->id || view->members.size() < outcome.nodes.size();
-  });
+
+  const bool may_lose =
+      !outcome.earlier.empty() || moves_mean || std::ranges::any_of(views, [&](auto* view) {
+        return view->id != views[0]->id || view->members.size() < outcome.nodes.size();
+      });
   for (const SimEnding& end : outcome.nodes) {
     const auto has_node = [&](const SimView* view) {
       return std::ranges::binary_search(view->members, end.node);
@@ -69,10 +72,14 @@ void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& ve
   }
   if (config.shared.objective.kind != "program") return;
   const Settings& settings = config.shared;
-  if (!names_gossip(settings) && config.values.at("shared.synchrony.mode").text == "bsp" &&
-      !configured_topology(settings.topology).schedule)
-    judge_equal_bits(outcome, verdict);
-  for (const auto& [view, end] : finished) judge_counts(outcome, *end, verdict);
+  const bool in_step = !names_pairwise(config) &&
+                       (names_gossip(settings) || configured_topology(settings.topology).schedule);
+  const bool waits = config.values.at("shared.synchrony.mode").text == "bsp";
+  if (!in_step && waits) judge_equal_bits(outcome, verdict);
+  // For a switch, or for a program that is already in its next call, a mix in step becomes an exact
+  // mean. Far nodes may have completed it by gossip.
+  const bool moves_mean = in_step && (!waits || !outcome.requested_s.empty());
+  for (const auto& [view, end] : finished) judge_counts(outcome, *end, moves_mean, verdict);
 }
 
 }  // namespace starling::simulation

@@ -38,7 +38,7 @@ Config with_addresses(Config config, NodeId nodes) {
 SimCluster::SimCluster(const Config& config, const Experiment& experiment,
                        std::vector<Objective*> objectives, FaultPlan plan, Options options)
     : all_{with_addresses(config, experiment.nodes()), &experiment, std::move(objectives)},
-      smaller_(std::exchange(options.smaller, std::nullopt)),
+      first_(std::exchange(options.smaller, std::nullopt)),
       plan_(std::move(plan)),
       options_(options),
       trace_(options.keep_trace),
@@ -51,8 +51,10 @@ SimCluster::SimCluster(const Config& config, const Experiment& experiment,
       death_draws_(options.seed, Purpose::simulation, 0, UINT32_MAX - 1) {
   for (NodeId i = 0; i < experiment.nodes(); ++i) disks_.push_back(std::make_shared<SimDisk>());
   for (const NodeId i : plan_.firewalled) network_.add_firewall(i);
-  if (smaller_) smaller_->config = with_addresses(smaller_->config, smaller_->experiment->nodes());
-  if (smaller_ || !options.watch_target || config.shared.stop.relative_error <= 0) return;
+  if (first_) first_->config = with_addresses(first_->config, first_->experiment->nodes());
+  if (const Fault* const removal = plan_.first_of(Fault::Kind::remove))
+    prepare_removal(removal->node);
+  if (first_ || !options.watch_target || config.shared.stop.relative_error <= 0) return;
   target_.emplace(config.shared, all_.objectives[0]->optimum());
   all_.config.shared.stop.relative_error = 0;
 }
@@ -62,24 +64,30 @@ SimCluster::~SimCluster() {
     if (node && !node->ended()) node->kill(true);
 }
 
-// The operator gives a member the old address book until the cluster has grown. Its checkpoints of
-// the smaller cluster are put aside.
-const SimCluster::Stage& SimCluster::stage_for_start(NodeId i) {
-  if (smaller_ && !has_grown_ && i < smaller_->experiment->nodes()) return *smaller_;
-  if (nodes_[i] && nodes_[i]->ending().configured < nodes_.size())
-    disks_[i] = std::make_shared<SimDisk>();
-  return all_;
+void SimCluster::prepare_removal(NodeId node) {
+  first_ = all_;
+  all_.config.nodes[node] = {.id = node, .listen = {}, .public_key = {}, .removed = true};
+  all_.experiment = &without_removed_.emplace(*all_.experiment);
+  use_book(*without_removed_, all_.config.shared, book_of(all_.config));
 }
 
-void SimCluster::admit_newcomers(const Fault& f) {
-  for (NodeId i = 0; i < f.node; ++i)
-    events_.at(events_.now() + seconds_of(f.for_s * (i + 1) / f.node),
-               [this, i] { admitting_.insert(i); });
+// A node starts with the book that its operator has left on its disk.
+const SimCluster::Stage& SimCluster::stage_for_start(NodeId i) {
+  return first_ && i < first_->experiment->nodes() && !admitting_.contains(i) ? *first_ : all_;
+}
+
+void SimCluster::edit_books(const Fault& f) {
+  const NodeId members = first_->experiment->nodes();
+  for (NodeId i = 0; i < members; ++i)
+    if (i != f.node)
+      events_.at(events_.now() + seconds_of(f.for_s * (i + 1) / members),
+                 [this, i] { admitting_.insert(i); });
 }
 
 void SimCluster::start(NodeId i) {
   const Stage& stage = stage_for_start(i);
-  const auto grown = nodes_[i] ? nodes_[i]->ending().growth : nullptr;
+  auto grown = nodes_[i] ? nodes_[i]->ending().growth : nullptr;
+  if (grown && !grown->has_model) grown.reset();
   SimNode::Options options;
   options.self = i;
   options.instance = instance_of(options_.seed, i, starts_[i]);
@@ -87,9 +95,11 @@ void SimCluster::start(NodeId i) {
   options.speeds = plan_.speeds;
   options.seed = options_.seed;
   options.start = starts_[i]++;
+  options.has_later_book = first_ && &stage == &all_;
   options.customize = [this, i, &stage, grown](NetworkOptions& network,
                                                ParticipantOptions& participant) {
-    network.dial_only = plan_.dial_only;
+    network.dial_only.insert(plan_.dial_only.begin(), plan_.dial_only.end());
+    network.awaits_books |= first_.has_value();  // as sites do
     if (plan_.beat_s) network.beat = seconds_of(*plan_.beat_s);
     if (plan_.part_bytes) network.part_bytes = *plan_.part_bytes;
     if (plan_.misconfigured == i) network.shared["shared.seed"] += "1";
@@ -100,16 +110,15 @@ void SimCluster::start(NodeId i) {
     participant.switch_request = [this, i] { return graph_requests_[i]; };
     participant.grown = grown;
     if (&stage != &all_) participant.admits = [this, i] { return admitting_.count(i); };
+    participant.removes = [this] { return all_.experiment->removed; };
     if (target_ || options_.on_step)
       participant.on_step_start = [this, i](const StepStart& start) { watch_step(i, start); };
     options_.customize(i, starts_[i] - 1, participant);
   };
   options.on_report = [this, i](const ParticipantReport& now) { options_.on_report(i, now); };
-  options.on_growth = [this, i] {
-    has_grown_ = true;
-    start_after(kReload_s, i);
-  };
-  disks_[i]->node_starts(stream_of(options_.seed, i, starts_[i]), *disks_[(i + 1) % disks_.size()]);
+  options.on_growth = [this, i] { start_after(kReload_s, i); };
+  disks_[i]->node_starts(stream_of(options_.seed, i, starts_[i]), *disks_[(i + 1) % disks_.size()],
+                         book_of(stage.config).listed());
   if (nodes_[i]) graph_requests_[i].clear();
   if (nodes_[i]) earlier_.push_back(std::move(nodes_[i]));
   nodes_[i] = std::make_unique<SimNode>(std::move(options), stage.config, *stage.experiment,
@@ -237,12 +246,22 @@ SimOutcome::Disks SimCluster::disks_now() const {
   SimOutcome::Disks found;
   const auto holds = [](const auto& disk) { return !disk->held().empty(); };
   for (const HeldSnapshot& held : disks_[0]->held())
-    if (std::all_of(disks_.begin(), disks_.end(), [&](const auto& disk) {
+    if (held.view != kModelOnly && std::all_of(disks_.begin(), disks_.end(), [&](const auto& disk) {
           return std::binary_search(disk->held().begin(), disk->held().end(), held);
         }))
       found.common = held;
   const bool diverged = after_outage_ && after_outage_->diverged;
   found.no_common = !diverged && !found.common && std::all_of(disks_.begin(), disks_.end(), holds);
+  const MembershipSettings& settings = all_.config.shared.membership;
+  for (const auto& disk : disks_) {
+    const std::vector<HeldSnapshot>& held = disk->held();
+    if (!found.common || settings.resume == "exact") break;
+    const bool is_second = held.size() > 1 && held[held.size() - 2] == found.common &&
+                           held.back().view == found.common->view;
+    if (!is_second &&
+        held.back().step > found.common->step + settings.checkpoint_every + disks_.size())
+      found.common.reset();
+  }
   found.diverged = diverged || (!found.common && std::any_of(disks_.begin(), disks_.end(), holds));
   return found;
 }
@@ -311,7 +330,12 @@ void SimCluster::apply(const Fault& f) {
     case Kind::lie:
       return network_.lie(f.node);
     case Kind::join:
-      return admit_newcomers(f);
+    case Kind::remove:
+      return edit_books(f);
+    case Kind::new_disk:
+      return disks_[f.node]->replace();
+    case Kind::old_disk:
+      return disks_[f.node]->set_back();
     case Kind::change_graph:
       return request_graph(f.node);
     case Kind::flip:

@@ -23,9 +23,10 @@ struct SimOutcome {
   std::vector<double> requested_s;  // each request for a graph; its from_step is its number, from 1
   std::string stuck;                // if some nodes never ended: what each of them was doing
   std::vector<Fault> deaths;        // that FaultPlan::deaths_per_s has caused
+  std::optional<NodeId> removed;    // by the address book of these endings (stage_of)
   // The checkpoints on all disks when the last node was started after kill_all.
   struct Disks {
-    std::optional<HeldSnapshot> common;  // the newest that all nodes have
+    std::optional<HeldSnapshot> common;  // the newest that all nodes have, unless it is old
     bool no_common = false;              // every node has some, but there is no common one
     bool diverged = false;  // this has happened in the run, so its models may differ from lockstep
   };
@@ -70,7 +71,8 @@ class SimCluster {
  private:
   void start(NodeId node);
   const Stage& stage_for_start(NodeId node);
-  void admit_newcomers(const Fault& fault);
+  void prepare_removal(NodeId node);
+  void edit_books(const Fault& fault);
   void watch_step(NodeId node, const StepStart& start);
   void draw_death();
   double seconds() const;
@@ -85,9 +87,9 @@ class SimCluster {
   std::string describe_stuck() const;
 
   Stage all_;
-  std::optional<Stage> smaller_;
-  std::set<NodeId> admitting_;  // members of the smaller cluster that have the larger address book
-  bool has_grown_ = false;      // some node has left the smaller cluster for the larger one
+  std::optional<Stage> first_;  // before the fault `join` or `remove`; all_ is the stage after it
+  std::optional<Experiment> without_removed_;
+  std::set<NodeId> admitting_;  // members of the first stage that have the later address book
   std::optional<RelativeTarget> target_;
   const FaultPlan plan_;
   const Options options_;

@@ -7,48 +7,6 @@
 
 namespace starling::simulation {
 
-namespace {
-
-std::string file_of(const Snapshot& snapshot, std::uint64_t digest) {
-  const auto [metadata, tensors] = content_of(snapshot, 0, digest, Precision::float32);
-  std::string file = safetensors_header(metadata, tensors);
-  const std::uint64_t length = file.size();
-  file.insert(0, reinterpret_cast<const char*>(&length), sizeof length);
-  for (const TensorView& tensor : tensors)
-    file.append(reinterpret_cast<const char*>(tensor.bytes.data()), tensor.bytes.size());
-  return file;
-}
-
-}  // namespace
-
-void SimDisk::node_starts(RandomStream draw, const SimDisk& other) {
-  if (!std::exchange(spoiled_, false) || kept_.empty()) return;
-  constexpr std::uint64_t kThisNode = 1, kOtherNode = 2;  // digests
-  auto& [step, newest] = *kept_.rbegin();
-  std::string file = file_of(newest, kThisNode);
-  const std::string older = file_of(kept_.begin()->second, kThisNode);
-  const std::size_t cut = draw.below(std::min(file.size(), older.size()));
-  switch (draw.below(other.kept_.empty() ? 3 : 4)) {
-    case 0:
-      file.resize(cut);
-      break;
-    case 1:
-      file.replace(cut, file.npos, older, cut);
-      break;
-    case 2:
-      file = older;
-      break;
-    default:
-      file = file_of(other.kept_.rbegin()->second, kOtherNode);
-  }
-  try {
-    std::uint64_t view = 0;
-    newest = snapshot_in(parse_safetensors(std::as_bytes(std::span(file))), step, kThisNode, view);
-  } catch (const RunError&) {
-    forget_after(step - 1);
-  }
-}
-
 SimNode::SimNode(Options options, const Config& config, const Experiment& experiment,
                  Objective* objective, EventQueue& events, SimNetwork& network,
                  FrameCounter& frame_counter)
@@ -89,6 +47,7 @@ void SimNode::live() {
     // Not secret, so that a seed repeats its frames. Masks that do not cancel fail the run.
     participant_setup.mask_secret = proof_of(options_.instance, std::to_string(options_.self));
     options_.customize(network_setup, participant_setup);
+    note_start(participant_setup);
     participant_setup.signal = [this] { return static_cast<int>(signal_); };
     participant_setup.on_view_start = [this](const ViewStart& view) { begins(view); };
     participant_setup.on_waiting = [this] { in_view_ = false; };
@@ -104,7 +63,7 @@ void SimNode::live() {
                  ? static_cast<double>(adoption->rows().size()) / experiment_.samples[options_.self]
                  : 1.0;
     };
-    ClusterState cluster_state(experiment_.graph);
+    ClusterState cluster_state(experiment_.graph, experiment_.removed);
     Network network(std::move(network_setup), cluster_state, transport_);
     NetworkDriver driver(
         network, transport_,
@@ -159,6 +118,18 @@ std::shared_ptr<OwnRows> SimNode::read_own_rows() const {
 
 double SimNode::seconds_since_start() const {
   return std::chrono::duration<double>(events_.now() - EventQueue::kStart).count();
+}
+
+void SimNode::note_start(const ParticipantOptions& setup) {
+  ending_.has_later_book = options_.has_later_book;
+  ending_.brings_model = setup.grown != nullptr;
+  ending_.started_s = seconds_since_start();
+  if (!setup.checkpoints || setup.checkpoints->held().empty()) return;
+  const std::vector<HeldSnapshot>& held = setup.checkpoints->held();
+  ending_.disk.step = held.back().step;
+  if (const HeldSnapshot& before = held[held.size() - std::min<std::size_t>(held.size(), 2)];
+      before.view == held.back().view && before.view != kModelOnly)
+    ending_.disk.interval = held.back().step - before.step;
 }
 
 void SimNode::begins(const ViewStart& view) {

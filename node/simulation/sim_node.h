@@ -11,43 +11,14 @@
 #include "node/cli/error.h"
 #include "node/cluster/network_driver.h"
 #include "node/experiment/experiment.h"
-#include "node/files/checkpoints.h"
 #include "node/participant/participant.h"
 #include "node/simulation/fiber.h"
 #include "node/simulation/probe_program.h"
+#include "node/simulation/sim_disk.h"
 #include "node/simulation/speeds.h"
 #include "topology/random.h"
 
 namespace starling::simulation {
-
-// The checkpoints of a simulated node. They survive the node.
-class SimDisk final : public Checkpoints {
- public:
-  // While the disk is full, a write ends the node with an error.
-  void set_full(bool full) { full_ = full; }
-  static bool was_full(const std::string& reason) {
-    return reason.find(kFull) != std::string::npos;
-  }
-
-  // The next start of the node finds its newest checkpoint damaged: cut off, torn (its end is that
-  // of an older one), or replaced by a write for another step or node. The node must notice that.
-  void spoil_newest() { spoiled_ = true; }
-  void node_starts(RandomStream draw, const SimDisk& other);
-
-  Snapshot read(const HeldSnapshot& which) const override { return kept_.at(which.step); }
-
- private:
-  static constexpr const char* kFull = "no space left on the simulated device";
-
-  void store(const Snapshot& snapshot, std::uint64_t) override {
-    if (full_) throw RunError("cannot write a checkpoint: " + std::string(kFull));
-    kept_[snapshot.step] = snapshot;
-  }
-  void remove(std::uint64_t step) override { kept_.erase(step); }
-
-  bool full_ = false, spoiled_ = false;
-  std::map<std::uint64_t, Snapshot> kept_;
-};
 
 // Computes a gradient at once, but reports it later in virtual time. The node mixes meanwhile, as
 // with the worker thread of a process.
@@ -99,8 +70,13 @@ struct SimView {
 // The result of one start of a node.
 struct SimEnding {
   NodeId node = 0;
-  std::uint32_t start = 0;  // 0 for the first start of this node
-  NodeId configured = 0;    // the nodes in its address book
+  std::uint32_t start = 0;                            // 0 for the first start of this node
+  NodeId configured = 0;                              // the nodes in its address book
+  bool has_later_book = false, brings_model = false;  // from the cluster of the earlier book
+  double started_s = 0;
+  struct {
+    std::uint64_t step = 0, interval = 0;  // of its newest checkpoint; since the one before
+  } disk;                                  // at the start
   static constexpr int kKilled = -1, kGrown = -2;
   int code = kKilled;                // exit code
   std::optional<double> signaled_s;  // the first SIGTERM
@@ -131,6 +107,7 @@ class SimNode {
     Speeds speeds;
     std::uint64_t seed = 1;
     std::uint32_t start = 0;  // 0 for the first start of this node
+    bool has_later_book = false;
     // Changes the options that follow from the configuration.
     std::function<void(NetworkOptions&, ParticipantOptions&)> customize = [](auto&, auto&) {};
     std::function<void(const ParticipantReport&)> on_report = [](auto&) {};
@@ -157,6 +134,7 @@ class SimNode {
 
  private:
   void live();
+  void note_start(const ParticipantOptions& setup);
   void begins(const ViewStart& view);
   std::shared_ptr<OwnRows> read_own_rows() const;
   double seconds_since_start() const;

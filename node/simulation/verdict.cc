@@ -116,6 +116,7 @@ class Judge {
         all_froze_(plan.contains(Fault::Kind::freeze_all)),
         timing_decides_(timing_decides(config.shared)),
         in_place_(mixes_in_place(config.shared)),
+        parcels_(config.shared.synchrony.parcels()),
         may_diverge_(may_diverge(config.shared)),
         enough_(can_continue(outcome, plan, reference, config.shared)) {}
 
@@ -137,7 +138,6 @@ class Judge {
       return {};
     if (!may_lose_) return violation_without_losses(end, i);
     if (reference_.allows(end.code) || end.result.status == RunStatus::left) return {};
-    if (refused_by_smaller_cluster(end)) return {};
     // The node was asked to leave while it waited for others. Before the start, all end with it.
     if (lost && node_left_ && mentions(end, "stopped by a signal")) return {};
     const bool allowed = lost && (!enough_ || no_view_began(outcome_) || missed_the_end(end) ||
@@ -165,13 +165,6 @@ class Judge {
   }
 
  private:
-  // Members that have no model yet, or that grow just now, cannot tell a new node from a wrong
-  // address book. judge_growth() demands that this does not happen without further faults.
-  bool refused_by_smaller_cluster(const SimEnding& end) const {
-    return plan_.contains(Fault::Kind::join) && end.views.empty() &&
-           end.code == exit_code(ExitCode::usage) && mentions(end, "node.ids");
-  }
-
   // Others finished the run while this node was frozen or cut off for long.
   bool missed_the_end(const SimEnding& end) const {
     for (const Fault& f : plan_.faults) {
@@ -190,7 +183,11 @@ class Judge {
   std::string violation_without_losses(const SimEnding& end, std::size_t i) const {
     if (end.start > 0 && outcome_.after_outage) {
       const SimOutcome::Disks& disks = *outcome_.after_outage;
-      if (disks.no_common && !in_place_ && !plan_.contains(Fault::Kind::spoil))
+      const bool may_differ = std::ranges::any_of(plan_.faults, [](const Fault& f) {
+        return f.kind == Fault::Kind::spoil || f.kind == Fault::Kind::old_disk ||
+               f.kind == Fault::Kind::new_disk || f.kind == Fault::Kind::change_graph;
+      });
+      if (disks.no_common && !in_place_ && !parcels_ && !may_differ)
         return "checkpoints: every node has some, but there is no common one";
       const bool finished_without_it =
           std::any_of(outcome_.nodes.begin(), outcome_.nodes.end(), [&](const SimEnding& other) {
@@ -224,18 +221,22 @@ class Judge {
   const FaultPlan& plan_;
   const SimReference& reference_;
   const double grace_s_;
-  const bool may_lose_, node_left_, all_froze_, timing_decides_, in_place_, may_diverge_, enough_;
+  const bool may_lose_, node_left_, all_froze_, timing_decides_, in_place_, parcels_, may_diverge_,
+      enough_;
 };
 
 // needed: the nodes with lower ids take part from the start.
 void judge_members(const SimOutcome& outcome, const MembershipSettings& settings,
                    std::size_t needed, SimVerdict& verdict) {
-  const std::size_t fewest = std::min<std::size_t>(settings.min_nodes, outcome.nodes.size());
+  const std::size_t fewest =
+      std::min<std::size_t>(settings.min_nodes, outcome.nodes.size() - outcome.removed.has_value());
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings)
       for (const SimView& view : end.views) {
         const auto& members = view.members;
-        const bool has_needed = members.size() >= needed && members[needed - 1] == needed - 1;
+        const auto present = std::ranges::count_if(members, [&](NodeId i) { return i < needed; });
+        const bool has_needed =
+            static_cast<std::size_t>(present) + outcome.removed.has_value() == needed;
         if (members.size() < fewest || (settings.on_death == "wait" && !has_needed))
           verdict.violations.push_back("members: node " + std::to_string(end.node) +
                                        " ran with only " + std::to_string(members.size()));
@@ -259,12 +260,14 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
   const Fault* const join = plan.first_of(Fault::Kind::join);
   const bool may_hide_start =
       mixes_in_place(config.shared) && plan.may_lose_nodes(config.local.grace);
-  if (!plan.contains(Fault::Kind::lie) && !may_hide_start &&
+  if (!plan.contains(Fault::Kind::lie) && !may_hide_start && !outcome.removed &&
       (!join || join->node == outcome.nodes.size()))
     judge_start(outcome, config.shared, verdict);
   judge_members(outcome, config.shared.membership, join ? join->node : outcome.nodes.size(),
                 verdict);
   judge_history(outcome, plan, config, verdict);
+  judge_restarts(outcome, config.shared, verdict);
+  judge_suspicions(outcome, plan, config, verdict);
   judge_views(outcome, config.shared, reference, objectives_of, verdict);
   if (mixes_in_place(config.shared)) judge_mixes(outcome, config, verdict);
   for (std::size_t i = 0; i < outcome.nodes.size(); ++i)

@@ -55,6 +55,9 @@ struct SimVerdict {
 //   deadline       nodes leave a view soon after the death of a member, and end soon after SIGTERM.
 //   progress       soon after the last fault, the last view begins, with all nodes that can join.
 //   transfer       a node joins with a model that a neighbor had.
+//   restart        a run continues at most one checkpoint interval behind the best disk of its
+//                  members. No node begins with an older model, or with none.
+//   alive          no healthy node counts as dead or is kept out, however long it computes.
 //   switches       one order of the requests explains the graphs of all nodes.
 //
 // and these rules for views:
@@ -78,24 +81,26 @@ struct SimVerdict {
 SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimReference& reference,
                  const Config& config, const ObjectivesOf& objectives_of);
 
-// The endings of a run with the fault `join` that had an address book of this many nodes. A node
-// that never had it counts as killed. Each of the two clusters must pass judge().
-SimOutcome stage_of(const SimOutcome& outcome, NodeId configured);
+// The endings of a run with the fault `join` or `remove` that had the first address book, or the
+// later one. A node that never had it counts as killed. Each of the two clusters must pass judge().
+SimOutcome stage_of(const SimOutcome& outcome, const Fault& change, bool later);
 
-// Checks the step from the smaller cluster to the larger one:
+// Checks the step from the first cluster to the later one, which never begins while the first runs:
 //
-//   growth         no member grows before all have admitted the new nodes, and the smaller cluster
-//                  never runs after the larger one has begun. Members continue from their step and
-//                  their x. Unless a node may be declared dead, all members grow and finish, and
-//                  each new node joins, if the run lasts long enough.
+//   growth         members continue from their step and their x. Unless a node may be declared dead,
+//                  none follows the book before all have it, all follow and finish, and each new
+//                  node joins, if the run lasts long enough.
 void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                   SimVerdict& verdict);
 
 // The longest time from the last fault to the last view.
 double seconds_to_settle(const SimOutcome& outcome, const Config& config);
 
-// Parts of judge(), which add to a verdict (view_rules.cc, history_rules.cc, mix_rules.cc).
+// Parts of judge(), which add to a verdict (the files *_rules.cc).
 void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
+void judge_restarts(const SimOutcome& outcome, const Settings& settings, SimVerdict& verdict);
+void judge_suspicions(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                      SimVerdict& verdict);
 void judge_start(const SimOutcome& outcome, const Settings& settings, SimVerdict& verdict);
 void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                    SimVerdict& verdict);

@@ -221,8 +221,9 @@ void judge_start(const SimOutcome& outcome, const Settings& settings, SimVerdict
 void judge_views(const SimOutcome& outcome, const Settings& settings, const SimReference& reference,
                  const ObjectivesOf& objectives_of, SimVerdict& verdict) {
   // View ids come from counters. If every node was started again, the counters may repeat.
-  const bool forgotten = std::all_of(outcome.nodes.begin(), outcome.nodes.end(),
-                                     [](const SimEnding& end) { return end.start > 0; });
+  const bool forgotten =
+      std::all_of(outcome.nodes.begin(), outcome.nodes.end(),
+                  [](const SimEnding& end) { return end.start > 0 || end.views.empty(); });
   std::map<std::uint64_t, BegunByMembers> views;
   std::map<std::uint64_t, std::vector<const SimEnding*>> last;
   const std::size_t violations = verdict.violations.size();

@@ -23,24 +23,30 @@ Json figures_json(const RunFigures& figures) {
 std::vector<NodeId> NodeStatus::missing() const {
   std::vector<NodeId> result;
   for (NodeId i = 0; i < nodes; ++i)
-    if (!std::binary_search(members.begin(), members.end(), i)) result.push_back(i);
+    if (!std::ranges::binary_search(members, i) && !std::ranges::binary_search(removed, i))
+      result.push_back(i);
   return result;
 }
 
 Json status_json(const NodeStatus& status) {
   constexpr const char* kPhases[] = {"starting", "running", "waiting"};
-  Json json{{"version", kStatusVersion},
-            {"id", status.id},
-            {"name", status.name},
-            {"phase", kPhases[static_cast<int>(status.phase)]},
-            {"stopping", status.stopping},
-            {"seconds", status.seconds},
-            {"algorithm", status.algorithm},
-            {"web", status.web},
-            {"nodes", status.nodes},
-            {"members", status.members},
-            {"missing_nodes", status.missing()},
-            {"views", status.views}};
+  Json json{
+      {"version", kStatusVersion},
+      {"id", status.id},
+      {"name", status.name},
+      {"phase", kPhases[static_cast<int>(status.phase)]},
+      {"stopping", status.stopping},
+      {"seconds", status.seconds},
+      {"algorithm", status.algorithm},
+      {"web", status.web},
+      {"nodes", status.nodes},
+      {"members", status.members},
+      {"missing_nodes", status.missing()},
+      {"removed_nodes", status.removed},
+      {"names", status.names},
+      {"checkpoint_step", status.checkpoint_step ? Json(*status.checkpoint_step) : Json()},
+      {"checkpoint_seconds", status.checkpoint_seconds ? Json(*status.checkpoint_seconds) : Json()},
+      {"views", status.views}};
   json.update(figures_json(status.figures));
   for (const char* list : {"links", "waits", "events", "edges", "history"})
     json[list] = Json::array();

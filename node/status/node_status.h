@@ -50,8 +50,12 @@ struct NodeStatus {
   Phase phase = Phase::starting;
   bool stopping = false;
   double seconds = 0;
-  std::uint64_t views = 0;      // that this node has started
-  std::vector<NodeId> members;  // ascending: the nodes that this one can reach
+  std::uint64_t views = 0;         // that this node has started
+  std::vector<NodeId> members;     // ascending: the nodes that this one can reach
+  std::vector<NodeId> removed;     // ascending
+  std::vector<std::string> names;  // of the sites, by id; empty: it has none
+  std::optional<std::uint64_t> checkpoint_step;
+  std::optional<double> checkpoint_seconds;  // nothing: an earlier process has written it
   std::vector<GraphEdge> edges;
   std::vector<LinkStatus> links;
   std::vector<NodeWait> waits;  // of this node and its neighbors

@@ -159,9 +159,9 @@ ConnectionId ZmqTransport::Impl::dial(const std::string& endpoint) {
 
 DialTarget ZmqTransport::Impl::next_target(const std::string& endpoints) {
   const std::vector<std::string> no_key{""};
-  const auto words = split_words(endpoints);
-  const Addresses addresses =
-      options_.proxy ? Addresses{{words.begin(), words.end()}, {}} : names_.expand(endpoints);
+  Addresses addresses = options_.proxy ? Addresses() : names_.expand(endpoints);
+  for (std::string_view rest = endpoints; options_.proxy && !rest.empty();)
+    addresses.found.emplace_back(next_word(rest));
   if (!options_.keys) return history_[endpoints].next(endpoints, addresses, no_key);
   const KeyBook::Entry* const entry = options_.keys->at(endpoints);
   if (!entry || entry->public_keys.empty())

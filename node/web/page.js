@@ -35,12 +35,15 @@ function arrow([x, y], [toX, toY], gap) {
   return svg("path", { class: "wait", transform, d: `M${gap} 0H${end}m-8 -5l8 5l-8 5` });
 }
 
+const nameOf = (status, i) => status.names[i] ? `node ${i} (${status.names[i]})` : `node ${i}`;
+
 function drawGraph(status) {
   const radius = Math.max(1, Math.min(14, 300 / status.nodes));
-  const places = Array.from({ length: status.nodes }, (_, i) => {
-    const angle = (2 * Math.PI * i) / status.nodes;
-    return [118 * Math.sin(angle), -118 * Math.cos(angle)];
-  });
+  const listed = [...status.members, ...status.missing_nodes].sort((a, b) => a - b);
+  const places = Object.fromEntries(listed.map((i, k) => {
+    const angle = (2 * Math.PI * k) / listed.length;
+    return [i, [108 * Math.sin(angle), -108 * Math.cos(angle)]];
+  }));
   const members = new Set(status.members);
   const edges = [true, false].map((wanted) => {
     // Nobody reports the failure of an edge between two missing nodes.
@@ -48,15 +51,22 @@ function drawGraph(status) {
     const d = chosen.map(([u, v]) => `M${places[u]}L${places[v]}`).join("");
     return svg("path", { class: wanted ? "edges" : "edges down", d, "stroke-width": radius / 10 });
   });
-  const nodes = places.map(([cx, cy], i) => {
+  const nodes = listed.map((i) => {
+    const [cx, cy] = places[i];
     const state = members.has(i) ? "present" : "missing";
-    return svg("g", { class: state }, svg("title", {}, `node ${i}: ${state}`),
+    return svg("g", { class: state }, svg("title", {}, `${nameOf(status, i)}: ${state}`),
       svg("circle", { cx, cy, r: radius }), label(cx, cy, "middle", radius >= 8 ? i : ""));
   });
-  const waits = status.waits.map((wait) => arrow(places[wait.node], places[wait.for], radius + 6));
+  const names = listed.filter((i) => status.names[i] && radius >= 8).map((i) => {
+    const [x, y] = places[i];
+    const name = status.names[i].length > 18 ? `${status.names[i].slice(0, 17)}…` : status.names[i];
+    return svg("g", { class: "name" }, label(x, y + (y > 0 ? 24 : -24), "middle", name));
+  });
+  const waits = status.waits.filter((wait) => places[wait.for])
+    .map((wait) => arrow(places[wait.node], places[wait.for], radius + 6));
   const [cx, cy] = places[status.id];
   const self = svg("circle", { class: "self", cx, cy, r: radius + 3 });
-  byId("graph").replaceChildren(...edges, ...waits, ...nodes, self);
+  byId("graph").replaceChildren(...edges, ...waits, ...nodes, ...names, self);
 }
 
 function drawCurve(status, field, prefersLog) {
@@ -65,7 +75,8 @@ function drawCurve(status, field, prefersLog) {
   byId(field).querySelector("span").textContent =
     status[field] === null ? "" : number(status[field], 7);
   const known = [...status.history, status].filter((point) => point[field] !== null);
-  if (!known.length) return picture.replaceChildren(label(180, 90, "middle", "not measured"));
+  byId(field).hidden = !known.some((point) => point[field] !== 0);
+  if (byId(field).hidden) return picture.replaceChildren();
   const log = prefersLog && known.some((point) => point[field] > 0);
   const points = log ? known.filter((point) => point[field] > 0) : known;
   const values = points.map((point) => (log ? Math.log10(point[field]) : point[field]));
@@ -91,12 +102,20 @@ function showPhase(text, kind) {
   document.querySelector("main").classList.toggle("stale", kind === "silent");
 }
 
-function linkRow(link) {
+function linkRow(status, link) {
   const down = link.last_error ? `down: ${link.last_error}` : "down";
-  const cells = [link.peer, link.connected ? "up" : down, speed(link.sent_bytes_per_s),
+  const peer = `${link.peer} ${status.names[link.peer]}`.trim();
+  const cells = [peer, link.connected ? "up" : down, speed(link.sent_bytes_per_s),
     speed(link.received_bytes_per_s)];
   return html("tr", { class: link.connected ? "" : "down" },
     ...cells.map((cell) => html("td", {}, cell)));
+}
+
+function lastCheckpoint(status) {
+  if (status.checkpoint_step === null) return "no checkpoint";
+  const isNew = status.checkpoint_seconds !== null;
+  const age = isNew ? `, ${duration(status.seconds - status.checkpoint_seconds)} ago` : "";
+  return `checkpoint of step ${status.checkpoint_step}${age}`;
 }
 
 function show(status) {
@@ -104,14 +123,15 @@ function show(status) {
   showPhase(phase, phase);
   document.title = `${status.name}: ${phase}`;
   byId("name").textContent = status.name;
-  byId("summary").textContent = [`node ${status.id}`, `step ${status.step}`, status.algorithm,
-    duration(status.seconds)].filter(Boolean).join(" · ");
-  const missing = status.missing_nodes.map((i) => `node ${i}`).join(", ");
-  byId("members").replaceChildren(`${status.members.length} of ${status.nodes} nodes`,
+  byId("summary").textContent = [nameOf(status, status.id), `step ${status.step}`, status.algorithm,
+    duration(status.seconds), lastCheckpoint(status)].filter(Boolean).join(" · ");
+  const missing = status.missing_nodes.map((i) => nameOf(status, i)).join(", ");
+  const listed = status.nodes - status.removed_nodes.length;
+  byId("members").replaceChildren(`${status.members.length} of ${listed} nodes`,
     html("strong", { class: "down" }, missing && ` (missing: ${missing})`));
-  byId("links").replaceChildren(...status.links.map(linkRow));
+  byId("links").replaceChildren(...status.links.map((link) => linkRow(status, link)));
   showList("waits", status.waits.map((wait) =>
-    `node ${wait.node} waits for node ${wait.for} (${duration(wait.seconds)})`),
+    `${nameOf(status, wait.node)} waits for ${nameOf(status, wait.for)}, ${duration(wait.seconds)}`),
   "No wait at this node or its neighbors.");
   showList("events", status.events.map((event) =>
     `${duration(status.seconds - event.seconds)} ago: ${event.text}`).reverse(), "None yet.");

@@ -72,17 +72,55 @@ TEST_F(Membership, ANewNodeWaitsUntilAllMembersHaveAdmittedIt) {
 }
 
 // Node 0 admits node 3 after 1 s, node 1 after 2 s and node 2 after 3 s.
-TEST_F(Membership, TheAdmissionOfADeadMemberDoesNotEndTheRun) {
+TEST_F(Membership, AMajorityGrowsWithoutADeadMember) {
   plan_.link.delay_s = 0.05;
   const SimOutcome outcome =
       run("at 3 node 3 join 3; at 4.2 node 0 kill", {"shared.stop.steps=600"});
-  for (const NodeId i : {1, 2}) {
+  for (const NodeId i : {1, 2, 3}) {
     const SimEnding& end = outcome.nodes[i];
     ASSERT_EQ(end.code, 0) << end.log;
-    EXPECT_EQ(end.configured, 3u);
-    EXPECT_EQ(end.result.steps, 600u);
-    expect_in(end.log, "the cluster does not grow yet: it needs node 0, with the old address book");
+    EXPECT_GT(end.views[0].at_s, 6);
+    EXPECT_EQ(end.views.back().members, (std::vector<NodeId>{1, 2, 3}));
   }
+}
+
+TEST_F(Membership, AMinorityDoesNotRemoveANodeAndSaysWhy) {
+  plan_.link.delay_s = 0.05;
+  const SimEnding end =
+      run("at 2 node 0 kill; at 2 node 1 kill; at 5 node 0 remove 0", {}).nodes[2];
+  EXPECT_FALSE(end.has_later_book);
+  expect_in(end.log, "the cluster does not shrink yet: it needs a majority");
+}
+
+TEST_F(Membership, ARunThatWaitsForADeadNodeGoesOnWhenItIsRemoved) {
+  plan_.link.delay_s = 0.05;
+  for (const char* graph : {"ring", "base_graph"}) {
+    const SimOutcome outcome =
+        run("at 2 node 1 kill; at 20 node 1 remove 1",
+            {"shared.membership.on_death=wait", "shared.algorithm.kind=gradient_tracking",
+             std::string("shared.topology.kind=") + graph});
+    for (const NodeId i : {0, 2, 3}) {
+      ASSERT_EQ(outcome.nodes[i].code, 0) << outcome.nodes[i].reason;
+      EXPECT_GT(outcome.nodes[i].views[0].at_s, 20);
+      EXPECT_GT(outcome.nodes[i].views[0].step, 0u);
+    }
+  }
+}
+
+TEST_F(Membership, ANodeThatWasCutOffForLongOnlyReceives) {
+  plan_.link.delay_s = 0.01;
+  const SimEnding end = run("at 0.5 nodes 3 partition 3", {"shared.stop.steps=1000"}).nodes[3];
+  ASSERT_EQ(end.fetched.size(), 1u) << end.log;
+  EXPECT_EQ(end.views[1].model, end.fetched[0]);
+}
+
+TEST_F(Membership, ABetterCheckpointThatComesTooLateStays) {
+  plan_.link.delay_s = 0.01;
+  const SimOutcome outcome = run(
+      "at 0.5 node 0 old-disk; at 0.5 node 1 old-disk; at 0.5 node 2 old-disk; "
+      "at 20 node 3 kill restart 12; at 20 node 0 kill-all 0 restart 1",
+      {"shared.membership.checkpoint_every=10", "local.start_limit=3", "shared.stop.steps=3000"});
+  expect_in(outcome.nodes[3].log, "and does not use the checkpoint of step");
 }
 
 TEST_F(Membership, AWarningNamesWhoHasNotAdmittedTheNewNode) {
@@ -92,11 +130,13 @@ TEST_F(Membership, AWarningNamesWhoHasNotAdmittedTheNewNode) {
   expect_not_in(outcome.nodes[1].log, "does not grow");
 }
 
-TEST_F(Membership, ANodeThatAdmitsBeforeItsFirstStartSaysWhyNothingHappens) {
+TEST_F(Membership, ANodeThatHasNotBegunFollowsTheLaterBookAtOnce) {
   plan_.link.delay_s = 0.05;
   plan_.start_s[2] = 22;
-  expect_in(run("at 1 node 3 join 24", {"shared.stop.steps=1"}).nodes[0].log,
-            "does not grow yet: this node has not joined the run");
+  for (const SimEnding& end : run("at 1 node 3 join 24", {"shared.stop.steps=1"}).nodes) {
+    ASSERT_EQ(end.code, 0) << end.reason;
+    EXPECT_EQ(end.views[0].members.size(), kNodes);
+  }
 }
 
 TEST_F(Membership, GrowthDoesNotRenewTheBudgetOfTime) {

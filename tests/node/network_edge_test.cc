@@ -101,8 +101,8 @@ TEST_F(OneEdge, OfTheGraphBecomesNoRepairEdge) {
 TEST_F(OneEdge, LeadsOnlyAGuestToADonor) {
   networks[0]->set_has_model();
   run(seconds(1));
-  EXPECT_EQ(networks[1]->find_donor(), 0u);
-  EXPECT_EQ(networks[0]->find_donor(), std::nullopt);
+  EXPECT_EQ(networks[1]->donors(), std::vector<NodeId>{0});
+  EXPECT_EQ(networks[0]->donors(), std::vector<NodeId>{});
   EXPECT_FALSE(state[0].edge(0).up());
 }
 

@@ -251,6 +251,34 @@ TEST(ProgramFaults, HalfOfThoseWhoStayContinueOnlyWithTheLowestOfThem) {
   }
 }
 
+// The three that return could be a majority, but only the fourth has a model.
+TEST(ProgramFaults, AMajorityThatReturnsAtOnceContinuesFromTheSurvivor) {
+  for (std::uint64_t seed = 1; seed <= 30; ++seed) {
+    SimProgram::World world({"shared.topology.nodes=4"}, seed, uneven_links());
+    std::deque<SimProgram> programs;
+    std::vector<double> results;
+    const auto step = [&](SimProgram& program, Values x) {
+      if (program.step == 30) {
+        results.push_back(x[0]);
+        return program.close();
+      }
+      x[0] += 1;
+      program.ask(Kind::mix, x);
+    };
+    const auto step_or_die = [&](SimProgram& program, const Values& x) {
+      if (program.step != 10 || program.id() == 3) return step(program, x);
+      world.after(0.5, [&program] { program.kill(); });
+      world.after(3, [&, id = program.id()] { programs.emplace_back(world, id, Values(3), step); });
+      if (program.id() == 1)
+        world.after(3 + 2e-3 * static_cast<double>(seed), [&] { programs[3].freeze(0.3); });
+    };
+    for (NodeId i = 0; i < 4; ++i) programs.emplace_back(world, i, Values(3), step_or_die);
+    while (results.size() < 3 && !world.events.empty() && world.seconds() < 60) world.events.step();
+    ASSERT_GE(results.size(), 3u) << seed << programs.back().end;
+    for (const double result : results) EXPECT_NEAR(result, 30, 1e-9) << seed;
+  }
+}
+
 TEST(ProgramFaults, AMemberThatSendsNanIsLeftOut) { run_seeds({.spoils = true}); }
 
 TEST(ProgramFaults, TheStateOfCodecAndOuterOptimizerStaysEqual) {

@@ -11,7 +11,8 @@ import subprocess
 import tomllib
 import unittest
 
-from harness import ROOT, heart, programs, run, scratch, skip, toml, until
+from harness import ROOT, Node, heart, programs, run, scratch, skip, toml, until
+from sites import Sites
 
 DEPLOY = ROOT / "examples/deploy"
 CONFIG = tomllib.loads((DEPLOY / "run.toml").read_text("utf-8"))
@@ -97,17 +98,54 @@ class Hosts(unittest.TestCase):
         self.assertEqual(labels, spec["selector"]["matchLabels"])
         self.assertEqual(labels, service["spec"]["selector"])
 
+        user = template["spec"]["securityContext"]
+        self.assertTrue(user["runAsNonRoot"] and user["runAsUser"] > 0)
+        self.assertIs(template["spec"]["automountServiceAccountToken"], False)
+        volume, = (volume for volume in template["spec"]["volumes"] if "secret" in volume)
+        containers = [node, *template["spec"]["containers"]]
+        mount, = (mount for container in containers for mount in container["volumeMounts"]
+                  if mount["name"] == volume["name"])
+        index, key_file = node["env"]
+        self.assertEqual(mount["mountPath"], key_file["value"])
+        # The user of the pods may not reach the build folder.
+        shutil.copy(programs() / "starling-node", self.folder)
+        (self.folder / "results").mkdir()
+        for path in (self.folder, self.etc, self.folder / "results", *self.etc.glob("*.toml")):
+            path.chmod(0o777)
+
         def command(i: int) -> str:
-            index, key_file = node["env"]
-            value = key_file["value"].replace(f"$({index['name']})", str(i))
-            variables = f"{index['name']}={i} {key_file['name']}={value}"
+            key = self.etc / mount["subPathExpr"].replace(f"$({index['name']})", str(i))
+            os.chown(key, 0, user["fsGroup"])
+            key.chmod(volume["secret"]["defaultMode"])
+            variables = f"{index['name']}={i} {key_file['name']}={key}"
+            as_user = f"setpriv --reuid {user['runAsUser']} --regid {user['fsGroup']} --clear-groups"
             words = shlex.join(node["command"] + node["args"])
-            return f"{variables} PATH={programs().absolute()}:$PATH exec {words}"
+            return f"{variables} PATH={self.folder}:$PATH exec {as_user} {words}"
 
         self.expect_a_run(command, "/run/starling")
 
 
 class Others(unittest.TestCase):
+    def test_the_units_of_sites_and_hub_run_a_study_once(self):
+        units = {name: (DEPLOY / f"starling-{name}.service").read_text("utf-8")
+                 for name in ("site", "hub")}
+
+        def words(name: str, key: str) -> list[str]:
+            line, = re.findall(f"^{key}=(.*)$", units[name], re.MULTILINE)
+            line = line.replace("/usr/bin", str(programs().absolute()))
+            return shlex.split(line.replace("/etc/starling", str(sites.folder(0))))
+
+        sites = Sites(self, 2)
+        hub = sites.free_addresses(1)[0]
+        for i in (0, 1):
+            sites.keygen(i, "--hub", hub)
+        sites.send_lines([0, 1])
+        Node(2, words("hub", "ExecStart"), sites.root / "hub", sites.processes)
+        self.assertEqual(subprocess.call(words("site", "ExecCondition"), cwd=sites.folder(0)), 0)
+        sites.finish([Node(i, ["env", "-C", sites.folder(i), *words("site", "ExecStart")],
+                           sites.folder(i) / "output", sites.processes) for i in (0, 1)])
+        self.assertEqual(subprocess.call(words("site", "ExecCondition"), cwd=sites.folder(0)), 1)
+
     def test_a_pod_pulls_the_image_that_was_pushed(self):
         text = (DEPLOY / "kubernetes.yaml").read_text("utf-8")
         pushed, = re.findall(r"podman push starling (\S+/starling:[\d.]+)\n", text)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A run that ends without a result keeps the finished models of the run before it."""
+"""A run keeps each earlier model that is finished or has more steps."""
 
 import os
 import unittest
@@ -31,31 +31,45 @@ class EarlierModels(unittest.TestCase):
         self.assertEqual(done.returncode, code, done.stderr)
         return done.stderr
 
-    def test_a_node_that_loses_its_cluster_or_fails_keeps_every_finished_model(self):
+    def test_a_node_keeps_every_finished_model_and_one_with_more_steps(self):
         cluster = self.cluster.start().finish()
         first = self.finished(0)
-        for _ in range(2):  # the second unfinished model replaces only the first one
-            self.assertEqual(cluster.start(options={1: ("--kill-at", "5")}).wait(60)[0], 4)
+        cluster.start().finish()
+        self.assertEqual((self.kept(0), self.finished(0)), ({}, first))
+        for step in (5, 50):  # the second unfinished model replaces only the first one
+            self.assertEqual(cluster.start(options={1: ("--kill-at", step)}).wait(60)[0], 4)
             self.assertIn(b'"unfinished":"lost ', cluster.model_bytes(0))
             self.assertEqual(self.kept(0), {NAME: first})
+        lost = self.finished(0)
         cluster.start(options=dict.fromkeys((0, 1), ("--set", "shared.stop.steps=7"))).finish()
-        second = self.finished(0)
+        self.assertRegex(cluster.nodes[0].errors(), r"begins at step 0, although .* of step [45]\d")
+        short = self.finished(0)
         self.assertEqual(cluster.start(options=dict.fromkeys((0, 1), DIVERGES)).wait(60)[0], 1)
         self.assertIn(b'"unfinished":"diverged', cluster.model_bytes(0))
-        self.assertEqual(self.kept(0), {NAME: first, NAME + "+": second})
-        self.assertIn(f"{NAME}+.safetensors", cluster.nodes[0].errors())
+        self.assertEqual(self.kept(0), {NAME: first, NAME + "+": lost, NAME + "++": short})
+        self.assertIn(f"{NAME}++.safetensors", cluster.nodes[0].errors())
 
-    def test_the_launcher_removes_the_earlier_models_only_for_a_result(self):
-        self.launch(0)
-        self.launch(0, "--set", "shared.stop.steps=7")
+    def test_a_run_that_resumes_replaces_the_model_that_it_continues(self):
+        every = ("--set", "shared.membership.checkpoint_every=50")
+        for steps in (200, 300):
+            words = (*every, "--set", f"shared.stop.steps={steps}")
+            self.cluster.start(options=dict.fromkeys((0, 1), words)).finish()
+        self.launch(0, *every, "--set", "shared.stop.steps=400")
+        self.assertEqual(self.kept(0), {})
+
+    def test_the_launcher_follows_the_same_rules(self):
+        for _ in range(2):
+            self.launch(0)
         self.assertEqual(self.kept(0), {})
         models = [self.finished(i) for i in (0, 1)]
         self.assertIn(NAME, self.launch(4, "--kill", "1@5"))
-        self.launch(1, *DIVERGES)
-        self.launch(0)
+        self.launch(0, "--set", "shared.stop.steps=70")
         self.assertEqual([self.kept(i) for i in (0, 1)], [{NAME: model} for model in models])
+        short = self.finished(0)
+        self.launch(0)
+        self.assertEqual(self.kept(0), {NAME: models[0], NAME + "+": short})
 
-    def test_collect_removes_the_earlier_models_only_for_a_result(self):
+    def test_collect_does_so_too(self):
         merged = self.cluster.folder / "merged"
         collect = ("tools/collect", self.cluster.out, "--out", merged, "--bin", programs())
         self.cluster.start().finish()

@@ -1,78 +1,15 @@
 """Sites that share no folder, set up as in docs/hosts.md. Network namespaces need root."""
 
-import json
 import shutil
 import signal
-import subprocess
 import unittest
 
-import oracles
-from harness import Node, as_they_end, end, patience, programs, run, scratch, skip, until
+from harness import end, run, skip, until
 from namespaces_test import Hosts
-from own_rows_test import heart, write_table
+from own_rows_test import write_table
+from sites import Sites
 
 PUBLIC = "10.213.7.1:7700"
-
-
-class Sites:
-    """Each site has a folder with its table, its key, run.toml and sites.txt."""
-
-    def __init__(self, case, count, settings=""):
-        self.case, self.root, self.lines, self.processes = case, scratch(case), {}, []
-        self.rows = [heart()[i::count] for i in range(count)]
-        self.config = f'[shared]\nname = "study"\nobjective.l2 = 0.01\n{settings}\n'
-        case.addCleanup(end, self.processes, seconds=0)
-        for i in range(count):
-            self.folder(i).mkdir()
-            write_table(self.folder(i) / "rows.csv", self.rows[i])
-            own = '[local]\ndata = "rows.csv"\ngrace = 5\n'
-            (self.folder(i) / "run.toml").write_text(self.config + own, "utf-8")
-
-    def folder(self, i):
-        return self.root / f"site-{i}"
-
-    def keygen(self, i, *words):
-        self.lines[i] = subprocess.check_output(
-            [programs() / "starling", "keygen", "--id", str(i), *words], cwd=self.folder(i),
-            text=True, stderr=subprocess.DEVNULL)
-
-    def send_lines(self, ids):
-        for i in ids:
-            (self.folder(i) / "sites.txt").write_text("".join(self.lines.values()), "utf-8")
-
-    def start(self, i, *words, before=()):
-        command = [*before, "env", "-C", self.folder(i), programs() / "starling", "node",
-                   "--config", "run.toml", "--sites", "sites.txt", *words]
-        return Node(i, command, self.folder(i) / "output", self.processes)
-
-    def finish(self, nodes, code=0):
-        for node in as_they_end(nodes, patience(60)):
-            self.case.assertEqual(node.poll(), code, node.errors() + node.stdout.read_text("utf-8"))
-
-    def result(self, i, name):
-        return self.folder(i) / f"runs/study/node-{i}" / name
-
-    def logged(self, i, text):
-        log = self.result(i, "log.txt")
-        until(lambda: log.exists() and text in log.read_text("utf-8"), 60, f"node {i}: {text}")
-
-    def summary(self, i):
-        return json.loads(self.result(i, "summary.json").read_text("utf-8"))
-
-    def expect_pooled_optimum(self):
-        write_table(self.root / "all.csv", sum(self.rows, []))
-        config = self.root / "all.toml"
-        config.write_text('[shared.objective]\ndata = "all.csv"\nl2 = 0.01\n', "utf-8")
-        done = run("starling-sim", "--config", config, "--out", self.root / "all", "--set",
-                   "shared.topology.nodes=1")
-        self.case.assertEqual(done.returncode, 0, done.stderr)
-        expected = oracles.read_safetensors(self.root / "all/node-0/model.safetensors")
-        for i in range(len(self.rows)):
-            summary = self.summary(i)
-            self.case.assertEqual((summary["samples_used"], summary["missing_nodes"]), (270, []))
-            found = oracles.read_safetensors(self.result(i, "model.safetensors"))
-            for a, b in zip(found["coefficients"][1], expected["coefficients"][1], strict=True):
-                self.case.assertAlmostEqual(a, b, delta=1e-7)
 
 
 class BehindNat(Hosts):
@@ -161,7 +98,6 @@ class BehindNat(Hosts):
         for node in nodes:
             node.signal(signal.SIGHUP)
         sites.logged(0, "running with 4 of 5")
-        self.assertTrue(list(sites.result(0, "checkpoints-of-4-nodes").iterdir()))
         self.assertIn(b"cluster grew", sites.result(0, "model.safetensors").read_bytes())
         sites.finish([sites.start(4, before=self.on(4))], 2)
         later = nodes[0].step() + 300
@@ -169,10 +105,8 @@ class BehindNat(Hosts):
         nodes[0].signal(signal.SIGINT)
         sites.finish(nodes)
         self.assertEqual(sites.summary(1)["missing_nodes"], [4])
-        self.assertNotIn("begins at step 0", nodes[0].errors())
-        again = start(0)
-        until(lambda: "checkpoints-of-4-nodes is not used, so a restart of all nodes begins at "
-              "step 0" in again.errors(), 60, "the warning")
+        self.assertGreater(max(int(file.stem[5:]) for file in
+                               sites.result(0, "checkpoints").glob("step-*")), later - 20)
 
     def test_a_run_that_ends_before_it_grows_says_so(self):
         sites = Sites(self, 5, 'algorithm.kind = "mudag"\nstop.steps = 1000000000')
@@ -183,7 +117,7 @@ class BehindNat(Hosts):
         sites.send_lines([1])
         nodes[1].signal(signal.SIGHUP)
         sites.logged(1, "admits a cluster of 5 nodes")
-        nodes[0].signal(signal.SIGTERM)  # the only site that listens
+        nodes[0].signal(signal.SIGINT)
         sites.finish(nodes)
         self.assertEqual({sites.summary(i)["status"] for i in range(4)}, {"stopped"})
         self.assertIn("the run has ended before the cluster grew", nodes[1].errors())
@@ -214,6 +148,23 @@ class Names(Hosts):
         node = sites.start(0, before=["ip", "netns", "exec", self.names[0]])
         sites.finish([node], 1)
         self.assertIn('set local.bind = "tcp://0.0.0.0:7700"', node.errors())
+
+
+class NarrowPath(Hosts):
+    def test_a_path_that_drops_large_packets_is_named(self):
+        self.within(-1, "ip", "link", "set", "to-0", "mtu", "700")
+        sites = Sites(self, 2)
+        sites.keygen(0, "--listen", PUBLIC)
+        sites.keygen(1)
+        sites.send_lines([0, 1])
+        on = [["ip", "netns", "exec", self.names[i]] for i in (0, 1)]
+        sites.start(0, before=on[0])
+        node = sites.start(1, "--set", "local.start_limit=12", before=on[1])
+        sites.finish([node], 4)
+        self.assertIn("drops large packets", node.errors())
+        check = sites.start(1, "--check", before=on[1])
+        sites.finish([check], 4)
+        self.assertIn("drops large packets", check.stdout.read_text("utf-8"))
 
 
 class Waiting(unittest.TestCase):
@@ -259,6 +210,17 @@ class Lines(unittest.TestCase):
             done = self.read(text)
             self.assertEqual(done.returncode, 2)
             self.assertIn(said, done.stderr)
+
+    def test_a_removal_replaces_a_line_or_follows_it(self):
+        removal = "starling-site-1 2 removed"
+        for more in (removal, f"starling-site-1 2 - {'1' * 64}\n{removal}"):
+            done = self.read(f"{self.A} # North \"A\"\n{self.B}\n{more}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            self.assertRegex(done.stdout, r"id = 2 .*\nremoved = true .*\n$")
+            self.assertIn('name = "North \\"A\\""', done.stdout)
+
+    def test_a_megabyte_of_odd_blanks_is_read(self):
+        self.assertEqual(self.read("\u00a0" * 500_000 + f"{self.A}\n{self.B}").returncode, 0)
 
     def test_keygen_keeps_its_key(self):
         sites = Sites(self, 1)

@@ -61,6 +61,8 @@ starling_process_test(links links_test.py)
 starling_process_test(links_minute links_test.py SLOW ARGUMENTS --minute)
 starling_process_test(namespaces namespaces_test.py)
 starling_process_test(firewalls firewalls_test.py)
+starling_process_test(restarts restarts_test.py)
+starling_process_test(hub hub_test.py PARTS slow)
 starling_process_test(encryption encryption_test.py)
 starling_process_test(flood flood_test.py)
 starling_process_test(flood_large flood_test.py SLOW ARGUMENTS --megabytes 1024)
@@ -103,4 +105,5 @@ endif()
 set_tests_properties(processes.faults processes.start processes.switching processes.flood
   processes.hostile PROPERTIES RESOURCE_LOCK deadlines COST 1000)
 # The longest tests must not begin last.
-set_tests_properties(processes.views processes.links processes.firewalls PROPERTIES COST 999)
+set_tests_properties(processes.views processes.links processes.firewalls processes.restarts
+  PROPERTIES COST 999)

@@ -14,7 +14,7 @@ import socket
 import subprocess
 import unittest
 
-from harness import CACHE, Cluster, heart, label, run, scratch, skip, until
+from harness import CACHE, Cluster, heart, label, programs, run, scratch, skip, until
 from launcher.cluster import web_options
 from status_test import NEVER_DEAD, PATIENT
 
@@ -115,6 +115,30 @@ class Server(unittest.TestCase):
             until(has_ended, 60, "the end of the node")
         self.assertEqual(cluster.nodes[0].poll(), 130)
 
+    def test_oversized_endless_and_slow_requests_end_and_cost_little(self):
+        cluster = Cluster(self, heart(3, **WEB, **PATIENT)).start([0])
+        address = ("127.0.0.1", port_of(cluster))
+        self.assertEqual(fetch(address[1], "/", Range="bytes=0-" + "0" * 8000)[0], 200)
+        self.assertEqual(fetch(address[1], "/", Cookie="a" * 20_000)[0], 431)
+        before = cluster.nodes[0].memory_peak()
+        for begin, more in ((b"GET /", b"a"), (b"GET / HTTP/1.1\r\n", b"A: b\r\n"),
+                            (b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n", b"f")):
+            with socket.create_connection(address, 100) as client, self.assertRaises(ConnectionError):
+                client.sendall(begin)
+                for _ in range(1000):
+                    client.sendall(more * 100_000)
+        with contextlib.ExitStack() as stack:
+            slow = [stack.enter_context(socket.create_connection(address, 100)) for _ in range(300)]
+            for client in slow:
+                with contextlib.suppress(ConnectionError):
+                    client.sendall(b"GET /" + b"a" * 15_000)
+            self.assertEqual(fetch(address[1], "/")[0], 200)
+            for client in slow:
+                with contextlib.suppress(ConnectionError):
+                    self.assertEqual(client.recv(1), b"")
+        if "asan" not in str(programs()):  # it keeps freed memory
+            self.assertLess(cluster.nodes[0].memory_peak() - before, 4 << 20)
+
     def test_the_nodes_of_one_machine_get_a_port_each(self):
         self.assertEqual(web_options({"local": {"web": "[::1]:8080"}}, 2),
                          ["--set", "local.web=[::1]:8082"])
@@ -151,20 +175,24 @@ class Page(unittest.TestCase):
             self.browser.save_screenshot(f"{folder}/{picture}.png")
 
     def test_the_page_shows_a_death_and_a_return(self):
-        more = {**with_token(self), **PATIENT, "shared.stop.gradient_norm": 1e-300}
+        more = {**with_token(self), **PATIENT, "shared.stop.gradient_norm": 1e-300,
+                "local.site": "<b>{id}", "shared.membership.checkpoint_every": 1000}
         cluster = Cluster(self, heart(4, **more)).start([0, 1, 2])
         self.browser.get(f"http://starling:{TOKEN}@127.0.0.1:{port_of(cluster)}/")
         self.expect("start", {"#phase": "waiting", "#members": "3 of 4 .*missing: node 3"})
         self.assertEqual((self.texts("h1"), self.texts("img")), ([NAME], []))
+        self.assertEqual(len(self.texts("section[hidden]")), 3)
         cluster.start([3])
         running = {"#phase": "running", "#graph .present text": r"^0\|1\|2\|3$",
-                   "#links td": r"^1\|up\|[1-9]", "#objective span": r"^0\.3"}
+                   "#links td": r"^1 <b>1\|up\|[1-9]", "#objective span": r"^0\.3",
+                   "#graph .name": r"^<b>0\|<b>1\|<b>2\|<b>3$", "#summary": "checkpoint of step"}
         self.expect("running", running)
         until(lambda: len(self.texts(".curve")) == 3, 60, "three curves")
         cluster.nodes[1].signal(signal.SIGKILL)
         cluster.wait(60, [cluster.nodes[1]])
         self.expect("death", {"#phase": "waiting", "#graph .missing text": "^1$",
-                              "#waits": "node 0 waits for node 1", "#links td": r"^1\|down"})
+                              "#waits": r"node 0 \(<b>0\) waits for node 1",
+                              "#links td": r"^1 <b>1\|down"})
         cluster.restart(1)
         self.expect("return", {**running, "#events": "node 1 is present.*node 1 is missing"})
         self.assertEqual(self.browser.get_log("browser"), [])

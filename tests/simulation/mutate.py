@@ -80,22 +80,22 @@ BUGS = {
         "false",
     ),
     "both_halves_run": (
-        "node/cluster/membership_waiting.cc",
-        "2 * members == num_nodes_ && holds_lowest",
-        "2 * members == num_nodes_",
+        "node/cluster/start_rule.cc",
+        "is_member(voters[0])",
+        "true",
     ),
     "a_third_is_enough": (
-        "node/cluster/membership_waiting.cc",
-        "2 * members > num_nodes_",
-        "3 * members > num_nodes_",
+        "node/cluster/start_rule.cc",
+        "2 * present > voters.size()",
+        "3 * present > voters.size()",
     ),
     "checkpoints_not_compared": (
-        "node/cluster/membership.cc",
+        "node/cluster/start_rule.cc",
         "!std::binary_search(record.snapshots.begin(), record.snapshots.end(), snapshot)",
         "false",
     ),
     "own_interval": (
-        "node/cluster/membership.cc",
+        "node/cluster/membership_start.cc",
         "execution::agree(settings, std::move(mixing), numbers)",
         "execution::agree(settings, std::move(mixing), {&numbers[view.rank(options_.self)], 1})",
     ),
@@ -135,7 +135,7 @@ BUGS = {
         "mix_piggyback(now, k); mix_piggyback(now, k);",
     ),
     "checkpoints_compared_by_step": (
-        "node/cluster/membership.cc",
+        "node/cluster/start_rule.cc",
         "std::binary_search(record.snapshots.begin(), record.snapshots.end(), snapshot)",
         "std::ranges::count(record.snapshots, snapshot.step, &HeldSnapshot::step) > 0",
     ),
@@ -168,6 +168,21 @@ BUGS = {
         "node/participant/view_run.cc",
         "write_checkpoints();",
         "write_checkpoints(); node.last_request_ = {};",
+    ),
+    "blank_model_enters": (
+        "node/cluster/start_rule.cc",
+        "return step_ == 0;",
+        "return true;",
+    ),
+    "old_common_checkpoint_wins": (
+        "node/cluster/membership_start.cc",
+        "rule.is_recent(common->step)",
+        "true",
+    ),
+    "long_gradient_not_announced": (
+        "node/participant/participant.cc",
+        "network_.set_busy(true);",
+        "",
     ),
     # The tests of tests/node/pair_gossip_test.cc must find these three.
     "reply_applied_twice": (

@@ -84,6 +84,8 @@ simulation_seeds(programs_in_step mixed 1..150 CONFIG programs
   SET --programs --set shared.topology.kind=base_graph --set shared.mixing.steps=1)
 simulation_seeds(programs_pairwise mixed 1..150 CONFIG programs
   SET --programs --set shared.synchrony.mode=pairwise)
+simulation_seeds(request_on_an_edge_of_the_earlier_graph "at 0.1 node 1 change-graph" 1..20 NODES 5..8
+  CONFIG programs SET --programs --set shared.synchrony.mode=pairwise)
 simulation_seeds(quick_restart ${simulation}/quick_restart.faults 1..40)
 simulation_seeds(old_request ${simulation}/old_request.faults 1..40 NODES 4..4)
 simulation_seeds(done_and_dead ${simulation}/done_and_dead.faults 1..40 NODES 4..7)
@@ -105,6 +107,15 @@ simulation_seeds(many_late_gradients mixed 1..10000 LABELS slow
   SET --set shared.synchrony.mode=ssp)
 
 simulation_seeds(growth growth 1..60 NODES 5..8)
+simulation_seeds(disks disks 1..150)
+simulation_seeds(books books 1..150 NODES 5..8)
+simulation_seeds(many_disks disks 1..2500 LABELS slow)
+simulation_seeds(many_books books 1..2500 NODES 5..8 LABELS slow)
+simulation_seeds(programs_disks disks 1..90 CONFIG programs SET --programs)
+set(few_steps --set shared.stop.steps=8 --set shared.stop.gradient_norm=0)
+simulation_seeds(long_gradients slow 1..30 NODES 3..5 SET ${few_steps})
+simulation_seeds(gradients_of_hours "at 9000 node 2 kill restart 5" 1..1 NODES 3..3
+  SET ${few_steps} --set shared.stop.steps=4 --set local.stall_limit=0 --compute-time 3000s --slow 1:2)
 simulation_seeds(growth_that_waits growth 1..30 NODES 5..7
   SET --set shared.membership.on_death=wait)
 # One step takes longer than the deadline for SIGTERM, and the node finishes it before it leaves.
@@ -182,6 +193,13 @@ foreach(bug parcel_taken_twice parcel_not_subtracted)
     --set shared.stop.gradient_norm=0 --set shared.stop.steps=50)
   set_property(TEST simulation.finds_${bug} PROPERTY PASS_REGULAR_EXPRESSION "sums: ")
 endforeach()
+simulation_bug(blank_model_enters disks)
+simulation_bug(old_common_checkpoint_wins disks)
+set_property(TEST simulation.finds_blank_model_enters simulation.finds_old_common_checkpoint_wins
+  PROPERTY PASS_REGULAR_EXPRESSION "restart: ")
+simulation_bug(long_gradient_not_announced slow 3..5 1..100 ${few_steps})
+set_property(TEST simulation.finds_long_gradient_not_announced
+  PROPERTY PASS_REGULAR_EXPRESSION "alive: ")
 simulation_bug(credit_too_large delays)
 simulation_bug(ids_used_as_ranks crashes)
 simulation_bug(piggyback_merged_twice mixed)

@@ -173,7 +173,7 @@ def run(given: argparse.Namespace, more_rows=lambda given, merged: []) -> int:
     if code == 2 and not running.started:
         folder.discard()
         return code
-    folder.conclude(has_result=code in (0, 3))
+    folder.conclude()
     if code not in (0, 3) and not running.started:  # nothing was computed
         return code
     folder.take_kept_values()

@@ -9,7 +9,7 @@ import re
 import shutil
 import sys
 
-from launcher import cluster, earlier_model, results, run_folder
+from launcher import cluster, results, run_folder
 from launcher.nodes import EXIT_CODES
 from launcher.project import (
     PROGRAMS, ArgumentParser, RunError, UsageError, command_name, exit_code_of, find_program
@@ -188,8 +188,7 @@ def run(given: argparse.Namespace) -> int:
     (given.out / "config.toml").write_text(f"{run_folder.HEADER}\n{text}", encoding="utf-8")
     merged = summarize(program, given.out)
     if out:
-        models = given.out.glob("node-*/model.safetensors")
-        out.conclude(has_result=any(map(earlier_model.is_finished, models)))
+        out.conclude()
     failed = failures(merged.get("nodes_detail") or [])
     for line in failed:
         print(f"{NAME}: {line}", file=sys.stderr)

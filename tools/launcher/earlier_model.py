@@ -1,21 +1,32 @@
-"""The finished model of an earlier run. node/files/earlier_model.cc has the same rules."""
+"""The model of an earlier run. node/files/earlier_model.cc has the same rules."""
 
+import filecmp
 import json
+import math
 import pathlib
 import time
 
 MOST_HEADER_BYTES = 100_000_000  # of a safetensors file
 
 
-def is_finished(model: pathlib.Path) -> bool:
-    """False if the file says that it is unfinished. A file that we cannot read may be a result."""
+def _look_at(model: pathlib.Path) -> tuple[bool, float]:
+    """Whether it is finished, and its steps. A file that we cannot read may be a result."""
     try:
         with open(model, "rb") as file:
             size = int.from_bytes(file.read(8), "little")
-            header = json.loads(file.read(min(size, MOST_HEADER_BYTES)))
-        return "unfinished" not in header["__metadata__"]
+            metadata = json.loads(file.read(min(size, MOST_HEADER_BYTES)))["__metadata__"]
+        return "unfinished" not in metadata, int(metadata["steps"])
     except (OSError, ValueError, KeyError, TypeError):
-        return model.exists()
+        return model.exists(), math.inf
+
+
+def must_stay(earlier: pathlib.Path, fresh: pathlib.Path, continues: bool) -> bool:
+    """continues: the run of `fresh` has resumed from checkpoints."""
+    (was_finished, steps_before), (has_finished, steps) = _look_at(earlier), _look_at(fresh)
+    if not fresh.exists() or steps_before > steps:
+        return True
+    return was_finished and not (continues and has_finished) and not filecmp.cmp(
+        earlier, fresh, shallow=False)
 
 
 def free_name(model: pathlib.Path) -> pathlib.Path:

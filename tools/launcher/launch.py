@@ -273,7 +273,7 @@ def run(given: argparse.Namespace) -> int:
     given.faults = None
     code = worst_code(nodes.all)
     if out:
-        out.conclude(has_result=code in (0, 3))
+        out.conclude()
     merged = cluster.report(given, config, len(hosts), fates(nodes.all), lambda *_: [],
                             collect.summarize)
     return code if code or merged else 1

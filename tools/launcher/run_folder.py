@@ -98,7 +98,7 @@ class RunFolder:
     Of an earlier run in it, we remove what a run writes: its models must not be taken for results
     of this run. Checkpoints stay if this run writes checkpoints too, because it may resume there.
     Other files always stay. If the run is refused, `discard` brings the earlier one back.
-    Finished models only get another name, until `conclude` knows that this run has a result.
+    Models only get another name, until `conclude` can compare them with those of this run.
 
     Errors  UsageError if another run is using the folder, or if it has files but is no run folder.
     """
@@ -114,6 +114,7 @@ class RunFolder:
             raise UsageError(
                 f"shared.objective.start: this run would replace '{start}'; choose another --out"
             )
+        self._resumes = resumes and any(path.glob("node-*/checkpoints/step-*.safetensors"))
         self._earlier = SetAside(path)
         self._kept_models: list[pathlib.Path] = []
         try:
@@ -131,21 +132,22 @@ class RunFolder:
             raise RunError(f"--out: {error.strerror}: '{error.filename}'") from None
 
     def _set_aside(self, file: pathlib.Path) -> None:
-        if file.name == "model.safetensors" and earlier_model.is_finished(file):
+        if file.name == "model.safetensors":
             self._kept_models.append(earlier_model.free_name(file))
             self._earlier.rename(file, self._kept_models[-1])
         else:
             self._earlier.take(file)
 
-    def conclude(self, has_result: bool) -> None:
-        """Removes the earlier models if this run replaces them, or says where they are."""
-        if has_result:
-            for model in self._kept_models:
-                model.unlink(missing_ok=True)
-                _remove(model.parent, [], pathlib.Path.unlink)
-        elif self._kept_models:
-            print(f"the models of the earlier run stay, such as {min(self._kept_models)}",
-                  file=sys.stderr)
+    def conclude(self) -> None:
+        """Removes the earlier models that this run replaces, and says where the others are."""
+        staying = []
+        for model in filter(pathlib.Path.exists, self._kept_models):
+            if earlier_model.must_stay(model, model.with_name("model.safetensors"), self._resumes):
+                staying.append(model)
+            else:
+                model.unlink()
+        if staying:
+            print(f"the models of the earlier run stay, such as {min(staying)}", file=sys.stderr)
 
     def _clear(self, keep_checkpoints: bool, remove: Remove) -> None:
         for entry in self.path.iterdir():
@@ -161,7 +163,8 @@ class RunFolder:
                 if keep_checkpoints and any(checkpoints.glob("step-*.safetensors")):
                     written.remove(entry / "config.toml")  # it explains a refused checkpoint
                 else:
-                    _remove(checkpoints, checkpoints.glob("step-*.safetensors"), remove)
+                    stored = [*checkpoints.glob("step-*.safetensors"), checkpoints / "agreement.txt"]
+                    _remove(checkpoints, stored, remove)
                 _remove(entry, written, remove)
 
     def write_config(

@@ -153,10 +153,12 @@ class Seeds {
   }
 
   SimVerdict judge_run(Setup& setup, const SimOutcome& outcome, const FaultPlan& plan) {
-    const Fault* const join = plan.first_of(Fault::Kind::join);
-    if (!join || !outcome.stuck.empty()) return judge_in(setup, outcome, plan);
-    SimVerdict verdict = judge_in(setup_of(join->node), stage_of(outcome, join->node), plan);
-    const SimVerdict larger = judge_in(setup, stage_of(outcome, setup.cluster->nodes()), plan);
+    const Fault* const change = plan.change_of_book();
+    if (!change || !outcome.stuck.empty()) return judge_in(setup, outcome, plan);
+    SimVerdict verdict =
+        judge_in(change->kind == Fault::Kind::join ? setup_of(change->node) : setup,
+                 stage_of(outcome, *change, false), plan);
+    const SimVerdict larger = judge_in(setup, stage_of(outcome, *change, true), plan);
     std::ranges::copy(larger.violations, std::back_inserter(verdict.violations));
     verdict.compared += larger.compared;
     judge_growth(outcome, plan, setup.cluster->config, verdict);

@@ -29,12 +29,13 @@ class CaseDraw {
   }
 
   SoakCase draw(const SoakData& data) {
-    case_.preset = one_of({"cuts", "crashes", "crashes", "outages", "switches", "mixed", "mixed",
-                           "lies", "swizzles", "broken", "firewalls", "distant", "growth"});
+    case_.preset =
+        one_of({"cuts", "crashes", "crashes", "outages", "switches", "mixed", "mixed", "lies",
+                "swizzles", "broken", "firewalls", "distant", "growth", "disks", "books"});
     case_.nodes = static_cast<NodeId>(3 + stream_.below(SoakData::kSites - 2));
     // A member that lies can falsify any mean, and a real program grows with its whole state.
     case_.programs =
-        case_.seed % kSeedsPerProgram == 0 && case_.preset != "lies" && case_.preset != "growth";
+        case_.seed % kSeedsPerProgram == 0 && case_.preset != "lies" && !case_.changes_book();
     if (case_.programs) {
       draw_way_of_programs();
     } else {
@@ -195,11 +196,13 @@ class CaseDraw {
 }  // namespace
 
 bool SoakCase::valid() const try {
-  const NodeId fewest = preset == "growth" ? nodes - most_newcomers(nodes) : nodes;
+  const NodeId fewest = changes_book() ? nodes - most_newcomers(nodes) : nodes;
   for (NodeId size = fewest; size <= nodes; ++size) {
     const Config config = config_of(*this, size);
     const auto cluster = programs ? cluster_of_programs(config) : make_cluster(config);
     participant_options(cluster->config, cluster->experiment, 0);
+    // The known optimum has the rows of a removed node.
+    if (preset == "books" && config.shared.stop.relative_error > 0) return false;
   }
   return true;
 } catch (const std::runtime_error&) {

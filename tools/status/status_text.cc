@@ -30,10 +30,12 @@ std::string speed_text(double bytes_per_s) {
 
 void print_progress(std::ostream& out, const Json& state) {
   out << (state.at("stopping") == true ? "stopping" : text_of(state.at("phase"))) << " at step "
-      << state.at("step") << ", " << state.at("members").size() << " of " << state.at("nodes")
-      << " nodes";
+      << state.at("step") << ", " << state.at("members").size() << " of "
+      << state.at("members").size() + state.at("missing_nodes").size() << " nodes";
   if (const Json& objective = state.at("objective"); !objective.is_null())
     out << ", objective " << objective.get<double>();
+  if (const Json step = state.value("checkpoint_step", Json()); step.is_number())
+    out << ", checkpoint " << step;
   const char* before =
       state.at("missing_nodes").size() == 1 ? "; without node " : "; without nodes ";
   for (const Json& node : state.at("missing_nodes")) out << std::exchange(before, ", ") << node;

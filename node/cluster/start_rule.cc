@@ -1,0 +1,66 @@
+#include "node/cluster/start_rule.h"
+
+#include <algorithm>
+#include <functional>
+#include <vector>
+
+#include "node/files/checkpoints.h"
+
+namespace starling::cluster {
+
+bool is_majority(std::span<const NodeId> members, std::span<const NodeId> voters) {
+  const auto is_member = [&](NodeId i) { return std::ranges::binary_search(members, i); };
+  const auto present = static_cast<std::size_t>(std::ranges::count_if(voters, is_member));
+  return 2 * present > voters.size() ||
+         (present > 0 && 2 * present == voters.size() && is_member(voters[0]));
+}
+
+StartRule::StartRule(std::span<const Prepared> records, const Options& options)
+    : records_(records), options_(options), slack_(options.checkpoint_every + options.nodes) {
+  std::vector<std::uint64_t> steps;
+  for (const Prepared& record : records) {
+    const bool disk_counts = !options.majority_runs && !record.snapshots.empty();
+    steps.push_back(std::max(record.step, disk_counts ? record.snapshots.back().step : 0));
+  }
+  leader_ = static_cast<NodeId>(std::ranges::max_element(steps) - steps.begin());
+  std::ranges::sort(steps, std::greater());
+  const std::size_t doubted = std::min<std::size_t>(
+      options.majority_runs ? (steps.size() > 2 ? 1 : 0) : options.byzantine, steps.size() - 1);
+  const std::uint64_t trusted = steps[doubted];
+  step_ = trusted == 0 && !options.majority_runs ? 0 : std::min(steps[0], trusted + steps.size());
+  oldest_ = step_ - std::min(step_, slack_);
+  // A checkpoint waits for the end of an agreement round, so an interval may be longer.
+  const std::vector<HeldSnapshot>& best = records[leader_].snapshots;
+  if (doubted == 0 && best.size() > 1 && best.back().step == step_ &&
+      best.back().view != kModelOnly && best.back().view == best[best.size() - 2].view)
+    oldest_ = std::min(oldest_, best[best.size() - 2].step);
+}
+
+bool StartRule::keeps_model(const Prepared& record) const {
+  if (!record.has_model) return step_ == 0;
+  return is_recent(record.step) || (options_.has_own_steps && options_.majority_runs);
+}
+
+std::optional<HeldSnapshot> StartRule::checkpoint_of(NodeId rank) const {
+  const Prepared& record = records_[rank];
+  std::optional<HeldSnapshot> newest;
+  for (const HeldSnapshot& held : record.snapshots)
+    if (is_recent(held.step) && held.step <= last_near_step()) newest = held;
+  return keeps_model(record) ? std::nullopt : newest;
+}
+
+bool StartRule::must_receive(NodeId rank) const {
+  return !keeps_model(records_[rank]) && !checkpoint_of(rank);
+}
+
+std::optional<HeldSnapshot> StartRule::common_checkpoint() const {
+  std::vector<HeldSnapshot> common = records_[0].snapshots;
+  for (const Prepared& record : records_)
+    std::erase_if(common, [&](const HeldSnapshot& snapshot) {
+      return record.has_model || snapshot.view == kModelOnly ||
+             !std::binary_search(record.snapshots.begin(), record.snapshots.end(), snapshot);
+    });
+  return common.empty() ? std::nullopt : std::optional(common.back());
+}
+
+}  // namespace starling::cluster

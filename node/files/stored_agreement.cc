@@ -1,0 +1,39 @@
+#include "node/files/stored_agreement.h"
+
+#include <xxhash.h>
+
+#include <filesystem>
+
+#include "node/cli/error.h"
+#include "node/files/file.h"
+
+namespace starling::files {
+
+namespace {
+
+constexpr const char* kAgreementFile = "/agreement.txt";
+constexpr std::uint64_t kMostAgreementBytes = 64 << 20;
+
+std::string agreement_heading(std::string_view text) {
+  return "starling-agreement-1 " + std::to_string(XXH3_64bits(text.data(), text.size())) + "\n";
+}
+
+}  // namespace
+
+void write_agreement(const std::string& folder, const std::string& text) {
+  write_file_atomically(folder + kAgreementFile, agreement_heading(text) + text);
+}
+
+std::string read_agreement(const std::string& folder) {
+  const std::string path = folder + kAgreementFile;
+  if (!std::filesystem::exists(path)) return {};
+  const std::string all = read_text_file(path, "checkpoints", kMostAgreementBytes);
+  std::string text = all.substr(all.find('\n') + 1);
+  if (all != agreement_heading(text) + text)
+    throw ConfigError(path +
+                      " is damaged, or a newer Starling has written it; copy this file from " +
+                      "another node, where it is the same");
+  return text;
+}
+
+}  // namespace starling::files

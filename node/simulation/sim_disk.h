@@ -1,0 +1,62 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "node/cli/error.h"
+#include "node/files/checkpoints.h"
+#include "topology/random.h"
+
+namespace starling::simulation {
+
+// The checkpoints of a simulated node. They survive the node.
+class SimDisk final : public Checkpoints {
+ public:
+  // While the disk is full, a write ends the node with an error.
+  void set_full(bool full) { full_ = full; }
+  static bool was_full(const std::string& reason) {
+    return reason.find(kFull) != std::string::npos;
+  }
+
+  // The next start of the node finds its newest checkpoint damaged: cut off, torn (its end is that
+  // of an older one), or replaced by a write for another step or node. The node must notice that.
+  void spoil_newest() { spoiled_ = true; }
+  // The next start finds no checkpoints, or those that are here now.
+  void replace() { next_.emplace(); }
+  void set_back() { next_ = content_; }
+  // book: the nodes in the address book of this start.
+  void node_starts(RandomStream draw, const SimDisk& other, std::vector<NodeId> book);
+
+  Snapshot read(const HeldSnapshot& which) const override {
+    return content_.files.at(which.step).snapshot;
+  }
+  std::vector<NodeId> earlier_book() const override;
+
+ private:
+  static constexpr const char* kFull = "no space left on the simulated device";
+
+  struct File {
+    Snapshot snapshot;
+    std::uint64_t view = 0;
+    std::vector<NodeId> book;
+  };
+  struct Content {
+    std::map<std::uint64_t, File> files;  // by step
+    std::string agreement;
+  };
+
+  void store(const Snapshot& snapshot, std::uint64_t view) override;
+  void remove(std::uint64_t step) override { content_.files.erase(step); }
+  std::string set_aside(std::uint64_t step) override;
+  void spoil(RandomStream draw, const SimDisk& other);
+
+  bool full_ = false, spoiled_ = false;
+  Content content_;
+  std::optional<Content> next_;
+  std::vector<NodeId> book_;
+};
+
+}  // namespace starling::simulation
