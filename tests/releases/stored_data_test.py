@@ -3,6 +3,7 @@
 
 import pathlib
 import shutil
+import statistics
 import subprocess
 import unittest
 
@@ -55,6 +56,28 @@ class StoredData(unittest.TestCase):
             self.assertEqual((summary["views"][0]["step"], summary["steps"]), (2, 3))
             expected = oracles.read_model(stored("format-2/fits", method, "model"))
             self.assert_close(cluster.models()[0], expected)
+
+    def test_a_checkpoint_of_the_model_alone_keeps_the_scaling_of_all_sites(self) -> None:
+        """Site 2 had died before. The ages of the others have another mean, and no step follows."""
+        fixture = HERE / "agreement-1"
+        cluster = Cluster(self, {
+            "shared.objective.kind": "least_squares", "shared.topology.nodes": 3,
+            "shared.algorithm.kind": "gradient_tracking", "shared.stop.steps": 200,
+            "shared.membership.checkpoint_every": 200, "shared.membership.min_nodes": 2,
+            "local.data": str(fixture / "site-{id}.csv"), "local.start_limit": 2, "local.grace": 5})
+        for i in (0, 1):
+            shutil.copytree(fixture / f"node-{i}", cluster.node_folder(i) / "checkpoints")
+        cluster.start([0, 1]).finish()
+        self.assertEqual(cluster.summary(0)["views"], [{"members": [0, 1], "step": 200}])
+        lines = [line for i in (0, 1) for line in (fixture / f"site-{i}.csv").read_text().split()[1:]]
+        ages, labels = zip(*(map(float, line.split(",")) for line in lines))
+        model = oracles.read_safetensors(cluster.node_folder(0) / "model.safetensors")
+        self.assert_close(model["coefficients"][1] + model["intercept"][1],
+                          list(statistics.linear_regression(ages, labels)))
+        agreement = cluster.node_folder(0) / "checkpoints/agreement.txt"
+        agreement.write_bytes(agreement.read_bytes()[:-2])
+        self.assertEqual(cluster.start([0]).wait(60), {0: 2})
+        self.assertIn("agreement.txt is damaged", cluster.nodes[0].errors())
 
     def test_a_kept_default_and_an_old_name_give_warnings(self) -> None:
         errors = complete(restored(self, "56be1a8", "robust")).nodes[0].errors()
