@@ -36,7 +36,8 @@ CliProgram describe() {
   CliProgram program;
   program.name = "starling-node";
   program.usage =
-      "starling-node --config FILE --id I [--meet DIR] [--out DIR] [--set KEY=VALUE]...";
+      "starling-node --config FILE --id I [--meet DIR] [--out DIR] [--set KEY=VALUE]...\n"
+      "       starling-node --hub --sites FILE [--listen HOST:PORT]";
   program.summary = "Runs one node of a cluster. Start one on each host, with the same file.";
   program.footer =
       "example: starling-node --config run.toml --id 0 --meet /shared/meet --out runs/mine\n"

@@ -82,7 +82,9 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     members_leave_ &= view.id == started_id_;
     judge_endings(local);
     report_waiting(local, view);
+    check_requests_to_stop(local, view);
     check_deadlines(local, view);
+    if (lacks_nodes(view)) too_few_at_ = transport_.now();
     // A transfer renews the limits of time, but must not take back what they have allowed.
     const bool is_allowed = transfers_in_ == view.id;
     if (fetching || members_leave_ || !all_in_session(view) || samples_of(view).empty() ||
@@ -102,8 +104,8 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     if (records.empty() && local.has_model) expel_undecided(view);
     if (records.empty()) tell_of_late_view(lock, settings, view, mixing);
     if (records.empty() ||
-        (!is_allowed &&
-         (!may_start(view, records) || awaits_model(view, records) || protects_lost_rows(view))))
+        (!is_allowed && (!may_start(view, records) || awaits_model(view, records) ||
+                         awaits_slower_dialers(view, records) || protects_lost_rows(view))))
       continue;
     if (!all_have_models(lock, view, records, local) || generation != state_.generation()) continue;
     return start(settings, view, records, std::move(mixing));
@@ -323,6 +325,8 @@ bool Membership::changed(const MayHaveEnded& may_have_ended) {
   if (!has_all_nodes()) repair(view_);
   if (edges_due_at_ && transport_.now() > *edges_due_at_) report_detours(view_, true);
   bool changed = has_lost_edge_;
+  if (std::exchange(version_, state_.version()) != state_.version())
+    changed = has_lost_edge_ |= has_lost_member_to_book();
   if (std::exchange(generation_, state_.generation()) != state_.generation())
     changed |= state_.view_with_leavers(options_.self, started_counters_).id != view_.id;
   // After a switch, a member that has seen another change prepares the view that runs here.

@@ -276,6 +276,7 @@ class Membership {
   double rows_limit_s(const View& view) const;
   std::span<const NodeId> members_of_sums() const;
   bool protects_lost_rows(const View& view);
+  bool awaits_slower_dialers(const View& view, const std::vector<Prepared>& records) const;
   void warn_of_revealed_rows(const View& view, std::uint64_t step);
 
   // membership_mixing.cc
@@ -285,6 +286,7 @@ class Membership {
   // membership_growth.cc
   void publish_wishes(bool stop = false);
   std::vector<NodeId> staying_members() const;
+  bool has_lost_member_to_book() const;
   bool may_follow_book(bool others_have_it) const;
   void follow_book(bool others_have_it);
   std::string obstacle_to_growth() const;
@@ -327,6 +329,7 @@ class Membership {
   double idle_seconds(Instant since) const;
   void report_waiting(const LocalState& local, const View& view);
   void warn_of_long_wait(const View& view, double limit_s);
+  void check_requests_to_stop(const LocalState& local, const View& view);
   void check_deadlines(const LocalState& local, const View& view);
   std::string describe_missing(const View& view) const;
   std::string describe_undecided(const View& view) const;
@@ -345,6 +348,7 @@ class Membership {
   std::map<Edge, std::uint32_t> started_counters_;
   std::set<std::uint64_t> prepared_ids_;
   std::uint64_t generation_ = 0;  // of the state at the last changed()
+  std::uint64_t version_ = 0;     // the same
   bool has_lost_edge_ = false;    // although the id of the view does not show it
   std::uint64_t step_ = 0;
   bool has_model_ = false;
@@ -355,7 +359,9 @@ class Membership {
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
   const Instant created_at_;
   Instant waits_since_{0}, repaired_at_{0};
-  Instant incomplete_at_{0};  // when a node was last missing, before the first view
+  Instant incomplete_at_{0};   // when a node was last missing, before the first view
+  Instant too_few_at_{0};      // when the present nodes were last too few for a view
+  std::set<NodeId> stoppers_;  // whose requests to stop this node has seen
   std::optional<Instant> fetched_at_, converged_at_;
   NodeId repair_to_ = 0;
   std::vector<NodeId> reported_missing_;  // in the log

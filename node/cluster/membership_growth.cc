@@ -6,6 +6,7 @@
 // needed for safety (tests/model/growth.pml). The admissions only keep a running cluster together.
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "node/cluster/membership.h"
@@ -39,13 +40,30 @@ std::vector<NodeId> Membership::staying_members() const {
   return members;
 }
 
+// Other nodes that leave finish their round. These do not, so nobody may wait for its end.
+bool Membership::has_lost_member_to_book() const {
+  for (NodeId rank = 0; rank < view_.size(); ++rank) {
+    const NodeId i = view_.members[rank];
+    if (state_.wishes(i).admits == 0) continue;
+    for (const NodeId neighbor : view_.graph.neighbors(rank))
+      if (!state_.edge(state_.edge_index(i, view_.members[neighbor])).up()) return true;
+  }
+  return false;
+}
+
 bool Membership::may_follow_book(bool others_have_it) const {
   if (started_id_ == 0) return others_have_it || (options_.reads_book && !options_.grown);
   const std::vector<NodeId> staying = staying_members();
-  if (!has_majority(staying) && !is_majority(staying, voters())) return others_have_it;
   const std::uint64_t admits = state_.wishes(options_.self).admits;
-  return admits != 0 &&
-         std::ranges::all_of(staying, [&](NodeId i) { return state_.wishes(i).admits == admits; });
+  const auto is_willing = [&](NodeId i) {
+    return admits != 0 && state_.wishes(i).admits == admits;
+  };
+  if (has_majority(staying) || is_majority(staying, voters()))
+    return std::ranges::all_of(staying, is_willing);
+  // The others may have followed before the last admission has arrived here.
+  std::vector<NodeId> willing;
+  std::ranges::copy_if(voters(), std::back_inserter(willing), is_willing);
+  return others_have_it || is_majority(willing, voters());
 }
 
 void Membership::follow_book(bool others_have_it) {

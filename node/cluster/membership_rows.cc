@@ -11,6 +11,10 @@
 
 namespace starling::cluster {
 
+namespace {
+constexpr Instant kLongestRedial = std::chrono::seconds(7);  // of a Dialer, with its jitter
+}  // namespace
+
 // One node alone has no pooled result, so it waits as for a majority.
 double Membership::rows_limit_s(const View& view) const {
   return view.size() == 1 ? options_.hold_limit_s
@@ -31,6 +35,19 @@ bool Membership::holds_result() {
                   in_words(limit) + ", local.hold_limit)");
   }
   return idle_seconds(*converged_at_) < limit;
+}
+
+// After an outage that has held everybody, the nodes dial again at different moments. The pause
+// between two calls is at most as long as the outage.
+bool Membership::awaits_slower_dialers(const View& view,
+                                       const std::vector<Prepared>& records) const {
+  if (!options_.own_rows || std::ranges::includes(view.members, view_.members)) return false;
+  if (std::ranges::any_of(records, [&](const Prepared& p) { return p.step > step_ + num_nodes_; }))
+    return false;  // the others have gone on
+  Instant pause = std::min(too_few_at_ - waits_since_, kLongestRedial);
+  if (const std::chrono::duration<double> stall(options_.stall_limit_s); stall.count() > 0)
+    pause = std::min(pause, std::chrono::duration_cast<Instant>(stall / 2));
+  return transport_.now() < too_few_at_ + pause;
 }
 
 // Of the latest masked sums that this process knows; empty: there are none.

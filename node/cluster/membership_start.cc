@@ -1,5 +1,5 @@
-// From the records of all members to the start of their view: who brings which model (start_rule.h),
-// and how the others get one.
+// From the records of all members to the start of their view: who brings which model
+// (start_rule.h), and how the others get one.
 
 #include <algorithm>
 #include <utility>

@@ -1,5 +1,6 @@
 // What a node waits for before a view starts, for how long, and what it reports.
 
+#include <csignal>
 #include <tuple>
 
 #include "consensus/execution/requirements.h"
@@ -213,13 +214,34 @@ void Membership::warn_of_long_wait(const View& view, double limit_s) {
                   describe_missing(view));
 }
 
+// Without a view, no vector carries a request to stop. So those who wait heed the signed one. It
+// stays in the state when its node has ended, so it counts only when it is new.
+void Membership::check_requests_to_stop(const LocalState& local, const View& view) {
+  std::optional<NodeId> asking;
+  for (const NodeId i : view_.members)
+    if (i == options_.self || !state_.wishes(i).stop)
+      stoppers_.erase(i);
+    else if (stoppers_.insert(i).second && lacks_nodes(view))
+      asking = i;
+  if (asking && options_.signal() == 0) {
+    network_.flush();
+    throw LostError("stopped by a signal or command at node " + std::to_string(*asking) +
+                    " while the run was waiting");
+  }
+  const int signal = options_.signal();
+  if (signal == 0) return;
+  if (!local.has_model) throw LostError("stopped by a signal or command before the start");
+  // A view that starts soon can still handle the signal.
+  if (transport_.now() - waits_since_ < std::chrono::duration<double>(2 * options_.grace_s)) return;
+  if (signal != SIGTERM && signal != SIGKILL) {
+    sign_stop();
+    network_.flush();
+  }
+  throw LostError("stopped by a signal or command while waiting: " + describe_missing(view));
+}
+
 void Membership::check_deadlines(const LocalState& local, const View& view) {
   const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
-  // A view that starts soon can still handle the signal.
-  const bool starts_soon = local.has_model && waited < 2 * options_.grace_s;
-  if (options_.signal() != 0 && !starts_soon)
-    throw LostError(local.has_model ? "stopped by a signal while waiting: " + describe_missing(view)
-                                    : "stopped by a signal before the start");
   if (waited > options_.start_limit_s) gave_up_restarts_ = true;
   if (!local.has_model) {
     if (waited <= options_.start_limit_s) return;

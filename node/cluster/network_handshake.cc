@@ -252,8 +252,8 @@ std::optional<Refusal> Network::compare_books(const Greeting& hello) {
   const auto [earlier, later] =
       is_behind ? std::pair(options_.self, hello.id) : std::pair(hello.id, options_.self);
   return Refusal{2, std::string(is_behind ? kNotAdmitted : kHasGrown) + book_of_node(earlier) +
-                        " lacks the new or removed nodes of that of node " + std::to_string(later) +
-                        "; add them there and send SIGHUP"};
+                        " is older than that of node " + std::to_string(later) +
+                        "; add the new or removed nodes to it, and send SIGHUP"};
 }
 
 bool Network::jumps(const Edge& edge, const Greeting& greeting) const {

@@ -22,8 +22,8 @@ bool is_majority(std::span<const NodeId> members, std::span<const NodeId> voters
 // All members apply this rule to the same records. A replaced record never lowers the step, so no
 // member replaces its record once another one could begin.
 //
-// While a majority runs, one member cannot move it far ahead, whatever it claims. The same holds for
-// as many members as a robust rule withstands.
+// While a majority runs, one member cannot move it far ahead, whatever it claims. The same holds
+// for as many members as a robust rule withstands.
 class StartRule {
  public:
   struct Options {

@@ -238,7 +238,7 @@ const NodeAddress& node_address(const Config& config, std::uint32_t id) {
   for (const NodeAddress& node : config.nodes)
     if (node.id == id && node.removed)
       throw ConfigError(node.origin + ": node " + std::to_string(id) +
-                        " is removed for good; a host that returns needs a new id");
+                        " is removed for good; stop it. To return, its host needs a new id");
     else if (node.id == id)
       return node;
   throw ConfigError("node " + std::to_string(id) + " is not in the address book, which has " +

@@ -100,6 +100,8 @@ std::vector<RawNode> read_site_lines(const std::string& path) {
                 [&](const RawNode& node) { return removals.contains(node.entries[0].value.text); });
   for (const auto& [id, place] : removals)
     add_entry(nodes.emplace_back(site_at(place, id)), "node.removed", "true");
+  if (ids.empty())
+    throw ConfigError(path + ": no site; save here the lines that `starling keygen --id` prints");
   for (std::size_t id = 0; id < std::max<std::size_t>(ids.size(), 2); ++id)
     if (!ids.contains(std::to_string(id)))
       throw ConfigError(

@@ -114,10 +114,11 @@ Identity::Value owner_of_secret(const Config& config) {
   for (const NodeAddress& node : config.nodes)
     if (std::ranges::count(node.public_key, own) > 0) return {node.id, file};
   refuse(file, kKey,
-         "no site has this key; add the line that `starling keygen --id` prints here" +
+         "no site has this key" +
              std::string(book_of(config).removed.empty()
                              ? ""
-                             : ", with a new id if this site was removed"));
+                             : ", unless it is a removed one, which needs a new id") +
+             "; add the line that `starling keygen --id` prints here");
 }
 
 std::string describe_keys(const Config& config, std::uint32_t id) {

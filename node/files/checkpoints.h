@@ -16,7 +16,8 @@ namespace starling::files {
 // The view of a snapshot from which no run continues exactly. Only its model counts.
 inline constexpr std::uint64_t kModelOnly = UINT64_MAX;
 
-// The state x. Errors  RunError if it has none.
+// The state x.
+// Errors  RunError if it has none.
 std::vector<std::byte> model_in(Snapshot snapshot);
 
 // The newest snapshots of one node, from which it continues when all nodes were stopped. Derived
@@ -43,7 +44,8 @@ class Checkpoints {
   // What the hosts of these snapshots have agreed on their data (own_rows.h); empty: not known.
   const std::string& agreement() const { return agreement_; }
   void set_agreement(const std::string& text) { agreement_ = text; }
-  // The nodes of the address book with which the newest snapshot was written; empty: the present one.
+  // The nodes of the address book with which the newest snapshot was written; empty: the present
+  // one.
   virtual std::vector<std::uint32_t> earlier_book() const = 0;
 
   // The tuning of the snapshots that follow, and that of a held one. Only storage that outlives the
@@ -97,7 +99,8 @@ std::vector<FoundCheckpoint> find_checkpoints(const std::string& folder);
 
 // Checkpoints on disk, one file step-<step>.safetensors each. The states are tensors; the metadata
 // has the format, scalars, a checksum, the record and its digest. A damaged file gets the ending
-// .damaged before another takes its place. The agreement may be long, so it has one file beside them.
+// .damaged before another takes its place. The agreement may be long, so it has one file beside
+// them.
 //
 // Errors  RunError with path and reason.
 class CheckpointFolder final : public Checkpoints {

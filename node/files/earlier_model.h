@@ -9,10 +9,11 @@
 namespace starling::files {
 
 // Makes the file `fresh` the model.safetensors in the folder of a node. The earlier one stays under
-// another name if it is finished or has more steps, and the function returns that path. The name has
-// the time at which the model was written. tools/launcher/earlier_model.py has the same rules.
+// another name if it is finished or has more steps, and the function returns that path. The name
+// has the time at which the model was written. tools/launcher/earlier_model.py has the same rules.
 //
-// continues  this run began where an earlier one has stopped, so its finished model replaces that one
+// continues  this run began where an earlier one has stopped, so its finished model replaces that
+//            one
 // Errors     RunError with path and reason.
 std::optional<std::string> replace_model(const std::string& node_folder, const std::string& fresh,
                                          bool continues);

@@ -228,7 +228,7 @@ std::string describe(const ProbeResult& result) {
       text += "; compare public_key of " + entry + " with the key file of node " + id;
     else
       text += "; start node " + id + ", in a run or with --check; if it runs, correct listen of " +
-              entry + " or open its port in the firewall";
+              entry + " (with --sites, its line) or open its port in the firewall";
   }
   return result.reached_us ? text + "; it reaches this node" : text;
 }

@@ -7,7 +7,8 @@
 
 namespace starling::participant {
 
-// The configuration with more nodes, or with removed ones, that the operator has given to a running node.
+// The configuration with more nodes, or with removed ones, that the operator has given to a running
+// node.
 //
 // Threads   any.
 class LargerCluster {

@@ -86,8 +86,8 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
        resumed ? &*resumed : nullptr});
 }
 
-// Only in a view of all nodes, because an exact restart needs a checkpoint of all nodes. The steps of
-// two nodes differ by at most the diameter, so this number of snapshots includes a common one.
+// Only in a view of all nodes, because an exact restart needs a checkpoint of all nodes. The steps
+// of two nodes differ by at most the diameter, so this number of snapshots includes a common one.
 template <class Real>
 void Participant::ViewRun<Real>::write_checkpoints() {
   const std::uint64_t every = settings_.membership.checkpoint_every;
@@ -103,7 +103,8 @@ void Participant::ViewRun<Real>::write_checkpoints() {
 }
 
 // Wherever the runner cannot write a checkpoint of its own: while nodes are missing, on another
-// graph or interval than the configured one, without common steps, and if one was due between views.
+// graph or interval than the configured one, without common steps, and if one was due between
+// views.
 template <class Real>
 void Participant::ViewRun<Real>::save_model_if_due(std::uint64_t step) {
   Checkpoints* const disk = node_.options_.checkpoints.get();

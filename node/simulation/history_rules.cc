@@ -80,7 +80,8 @@ void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Conf
     calm_s += 20;
   for (const SimEnding* end : all_starts(outcome))
     if (end->at_s < last->at_s + 1) calm_s = std::max(calm_s, end->at_s);
-  // A view waits for the gradients in progress, and a later book for members that are about to follow.
+  // A view waits for the gradients in progress, and a later book for members that are about to
+  // follow.
   calm_s += 10 * plan.speeds.gradient_s + (plan.change_of_book() ? 5 : 0);
   const double due_s = calm_s + seconds_to_settle(outcome, config);
   const SimView* settled = last;  // a view that only divides the rows anew may come at any time

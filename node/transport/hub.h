@@ -9,8 +9,8 @@
 
 namespace starling::transport {
 
-// Connects sites that can only dial out. Each site keeps a few connections waiting here, and the hub
-// joins one of them with each call for that site (hub_protocol.h).
+// Connects sites that can only dial out. Each site keeps a few connections waiting here, and the
+// hub joins one of them with each call for that site (hub_protocol.h).
 //
 // A hub is no node: it has no rows, no key and no state of the run. So it cannot count in a
 // majority, a mask or a result, and a restart of it is only a cut of all links.

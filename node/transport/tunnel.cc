@@ -94,10 +94,11 @@ struct Way {
     while (answer == kAlive && request == kWait)
       answer = stream.read_line(deadline_in(3 * kAliveEvery));
     if (answer == kGo) return;
-    throw TransportError(answer == kAbsent    ? "it works, but that site is not connected to it"
-                         : answer == kUnknown ? "its sites file lacks the line of this site"
-                         : answer == kBusy    ? "this site has too many connections there"
-                                              : quoted_answer(answer));
+    throw TransportError(answer == kAbsent ? "it works, but that site is not connected to it"
+                         : answer == kUnknown
+                             ? "its sites file lacks the line of this site, or removes it"
+                         : answer == kBusy ? "this site has too many connections there"
+                                           : quoted_answer(answer));
   }
 
   bool to_hub;

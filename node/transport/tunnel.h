@@ -2,8 +2,8 @@
 
 // Inside this module only: connections that pass an HTTP proxy, a hub, or both.
 //
-// libzmq knows neither, and cannot take over a socket that is open already. So it talks to a port on
-// loopback, and a thread passes the bytes on. They are encrypted before they get there.
+// libzmq knows neither, and cannot take over a socket that is open already. So it talks to a port
+// on loopback, and a thread passes the bytes on. They are encrypted before they get there.
 
 #include <memory>
 #include <optional>

@@ -94,7 +94,8 @@ struct ZmqCounters {
 class ZmqTransport final : public Transport {
  public:
   // listen: "tcp://HOST:PORT", "ipc://PATH", the address of a hub, or empty to dial only. HOST is
-  // an address, a name or "*"; PORT is a number or "*" for any free port. See listen_on() for names.
+  // an address, a name or "*"; PORT is a number or "*" for any free port. See listen_on() for
+  // names.
   explicit ZmqTransport(const std::string& listen, const ZmqOptions& options = {});
   ~ZmqTransport() override;
 

@@ -302,7 +302,9 @@ TEST_F(Membership, OneMemberNeverKeepsOutTheMajority) {
   options_.limit_s = 10;
   const SimOutcome outcome =
       run("at 0.1 node 3 kill restart 0.3", {"shared.topology.weights=lazy_metropolis"});
-  ASSERT_EQ(outcome.nodes[0].views.back().members.size(), kNodes) << "the others accept its record";
+  // The others accept its record, but it refuses theirs.
+  expect_not_in(outcome.nodes[0].log, "it does not agree");
+  expect_in(outcome.nodes[0].log, "it does not take the model of the run");
   ASSERT_TRUE(outcome.nodes[3].views.empty());
   expect_not_in(outcome.nodes[3].log, "is kept out");
 }

@@ -172,7 +172,7 @@ TEST(SharedModel, AProgramThatWaitsInFinishAddsItsChangeToEachNewerModel) {
   expect_to_give(13);
 
   copy_bytes(stored(20).bytes, model.transfer(mix, 2).output.bytes);
-  model.commit({mix, 6, {}}, 1);
+  model.commit({mix, 6, {}, {}}, 1);
   expect_to_give(23);
 
   History leader = model.history();

@@ -106,6 +106,22 @@ TEST_F(RealLinks, FinishALongStepAfterASignal) {
   expect_undisturbed(run(vectors(100'000, 1000), {"shared.membership.on_death=wait"}));
 }
 
+TEST_F(RealLinks, AllSitesGoOnTogetherAfterAnOutage) {
+  for (std::uint64_t seed = 1; seed <= 10; ++seed) {
+    set_link(3, 10, 0.05);
+    for (const std::string node : {"0", "1", "2"})
+      add_fault(5, "node " + node + " refuse " + std::to_string(30 + seed));
+    for (const std::string edge : {"0-1", "0-2", "1-2"}) add_fault(5.1, "edge " + edge + " reset");
+    const SimOutcome outcome =
+        run(sites(), {"shared.algorithm.kind=gradient_tracking", "shared.stop.steps=200"});
+    expect_all_finish_together(outcome);
+    for (const SimEnding& end : outcome.nodes) {
+      EXPECT_GT(end.views.size(), 1u) << end.log;
+      for (const auto& view : end.views) EXPECT_EQ(view.members.size(), 3u) << end.log;
+    }
+  }
+}
+
 TEST_F(RealLinks, NeedOnlyOneReachableHost) {
   for (const char* graph : {"ring", "star", "complete", "path"})
     for (NodeId reachable = 0; reachable < 4; ++reachable)

@@ -118,7 +118,8 @@ class Hosts(unittest.TestCase):
             os.chown(key, 0, user["fsGroup"])
             key.chmod(volume["secret"]["defaultMode"])
             variables = f"{index['name']}={i} {key_file['name']}={key}"
-            as_user = f"setpriv --reuid {user['runAsUser']} --regid {user['fsGroup']} --clear-groups"
+            ids = f"--reuid {user['runAsUser']} --regid {user['fsGroup']}"
+            as_user = f"setpriv {ids} --clear-groups"
             words = shlex.join(node["command"] + node["args"])
             return f"{variables} PATH={self.folder}:$PATH exec {as_user} {words}"
 

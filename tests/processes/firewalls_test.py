@@ -153,6 +153,7 @@ class Names(Hosts):
 class NarrowPath(Hosts):
     def test_a_path_that_drops_large_packets_is_named(self):
         self.within(-1, "ip", "link", "set", "to-0", "mtu", "700")
+        self.within(1, "ip", "link", "set", "wire", "gso_max_segs", "1")  # or the bridge joins them
         sites = Sites(self, 2)
         sites.keygen(0, "--listen", PUBLIC)
         sites.keygen(1)
@@ -198,7 +199,7 @@ class Lines(unittest.TestCase):
                      f"{a}\n{b}".replace(" ", "\u00a0")):
             done = self.read(text)
             self.assertEqual(done.returncode, 0, done.stderr)
-            self.assertRegex(done.stdout, rf'id = 1 .*\npublic_key = "{"%nSc0" * 8}"')
+            self.assertRegex(done.stdout, rf'id = 1 .*\n(name.*\n)?public_key = "{"%nSc0" * 8}"')
             self.assertRegex(done.stdout, r"\nnodes = 2 ")
 
     def test_each_mistake_is_named(self):

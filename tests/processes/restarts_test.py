@@ -110,7 +110,7 @@ class Restarts(unittest.TestCase):
                 for i in others:
                     until(lambda i=i: sites.status(i).get("phase") == "waiting", 60, "the wait")
             self.reload(others)
-            sites.logged(4, "running with 4 of 4")
+            until(lambda: sites.status(4).get("removed_nodes") == [2], 60, "the later book")
             self.assertGreaterEqual(sites.running(0, others)["step"], reached - EVERY)
             reached = sites.running(0, others, reached + 200)["step"]
             self.kill(others)
@@ -119,6 +119,20 @@ class Restarts(unittest.TestCase):
             self.assertEqual((status["missing_nodes"], status["removed_nodes"]), ([], [2]))
             self.assertGreaterEqual(self.stop(others), reached - EVERY - 5)
             sites.expect_pooled_optimum(others)
+            folders = [sites.folder(i) / "runs/study" for i in (2, *others)]
+            done = run("starling", "collect", *folders, "--out", sites.root / "merged")
+            self.assertRegex(done.stdout, r"status +stopped\n(.*\n)*nodes +4\b")
+            self.assertNotIn("node 2", done.stderr)
+
+    def test_a_stop_reaches_the_sites_of_a_run_that_waits(self):
+        sites = self.study(4, TRAINING + '\nmembership.on_death = "wait"')
+        sites.running(0, range(4), EVERY)
+        self.kill([3])
+        until(lambda: "(at most 30 days)" in self.nodes[0].errors(), 60, "the warning")
+        self.nodes[0].signal(signal.SIGINT)
+        sites.finish([self.nodes[0]], 130)
+        sites.finish([self.nodes[1], self.nodes[2]], 4)
+        self.assertIn("command at node 0 while the run was waiting", self.nodes[2].errors())
 
     def test_the_majority_follows_a_removal_and_the_graph_can_still_change(self):
         sites = self.study(5, TRAINING)
@@ -160,7 +174,7 @@ class Restarts(unittest.TestCase):
         sites.send_lines([1, 2])
         self.kill([1, 2])
         self.start([1, 2])
-        until(lambda: "lacks the new or removed nodes" in self.nodes[0].errors(), 60, "a warning")
+        until(lambda: "is older than that of node" in self.nodes[0].errors(), 60, "a warning")
         self.reload([0])
         sites.running(0, range(3))
         self.kill(range(3))

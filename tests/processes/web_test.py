@@ -123,7 +123,8 @@ class Server(unittest.TestCase):
         before = cluster.nodes[0].memory_peak()
         for begin, more in ((b"GET /", b"a"), (b"GET / HTTP/1.1\r\n", b"A: b\r\n"),
                             (b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n", b"f")):
-            with socket.create_connection(address, 100) as client, self.assertRaises(ConnectionError):
+            client = socket.create_connection(address, 100)
+            with client, self.assertRaises(ConnectionError):
                 client.sendall(begin)
                 for _ in range(1000):
                     client.sendall(more * 100_000)

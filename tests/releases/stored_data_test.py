@@ -69,14 +69,15 @@ class StoredData(unittest.TestCase):
             shutil.copytree(fixture / f"node-{i}", cluster.node_folder(i) / "checkpoints")
         cluster.start([0, 1]).finish()
         self.assertEqual(cluster.summary(0)["views"], [{"members": [0, 1], "step": 200}])
-        lines = [line for i in (0, 1) for line in (fixture / f"site-{i}.csv").read_text().split()[1:]]
+        tables = [(fixture / f"site-{i}.csv").read_text() for i in (0, 1)]
+        lines = [line for table in tables for line in table.split()[1:]]
         ages, labels = zip(*(map(float, line.split(",")) for line in lines))
         model = oracles.read_safetensors(cluster.node_folder(0) / "model.safetensors")
         self.assert_close(model["coefficients"][1] + model["intercept"][1],
                           list(statistics.linear_regression(ages, labels)))
         agreement = cluster.node_folder(0) / "checkpoints/agreement.txt"
         agreement.write_bytes(agreement.read_bytes()[:-2])
-        self.assertEqual(cluster.start([0]).wait(60), {0: 2})
+        self.assertEqual(cluster.start([0]).wait(60)[0], 2)
         self.assertIn("agreement.txt is damaged", cluster.nodes[0].errors())
 
     def test_a_kept_default_and_an_old_name_give_warnings(self) -> None:

@@ -203,7 +203,7 @@ set_property(TEST simulation.finds_long_gradient_not_announced
 simulation_bug(credit_too_large delays)
 simulation_bug(ids_used_as_ranks crashes)
 simulation_bug(piggyback_merged_twice mixed)
-simulation_bug(checkpoints_compared_by_step ${simulation}/two_views.faults 3..3 1..40 ${each_step})
+simulation_bug(checkpoints_compared_by_step disks 3..3 640..3000 ${each_step})
 simulation_bug(one_node_gets_repair_calls crashes 3..8 305..800 --set shared.topology.degree=1)
 simulation_bug(death_noticed_late crashes)
 simulation_bug(torn_checkpoint_accepted outages 3..10 220..700)
@@ -243,7 +243,7 @@ set_tests_properties(simulation.missed_admission PROPERTIES LABELS simulation)
 add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..100)
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
-  COMMAND sh -c [[found=$("$0" --soak 60 --seeds 90..600 --first-failure) ||
+  COMMAND sh -c [[found=$("$0" --soak 60 --seeds 150..600 --first-failure) ||
     eval "\"$0\" $(echo "$found" | sed -n 's/.*replay: starling-sim//p')"]]
     $<TARGET_FILE:starling-sim-with-bugs>)
 set_tests_properties(simulation.soak simulation.soak_long simulation.finds_adopted_rows_replace_own

@@ -71,6 +71,7 @@ class Subcommands(Commands):
             "completion bash": "_starling",
             "help keys": "shared.algorithm.kind",
         }
+        expected["hub --help"] = "--hub --sites FILE"  # it would run for ever
         self.assertEqual({command.split()[0] for command in expected},
                          set(self.call(starling, "complete", "").stdout.split()))
         for command, pattern in expected.items():

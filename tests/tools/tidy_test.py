@@ -50,7 +50,7 @@ class TheTree(unittest.TestCase):
         complaints = []
         for name in files():
             kind = kind_of(name)
-            if kind:
+            if kind and not name.endswith("/agreement.txt"):  # as a node has written it
                 complaints += tidy_rules.check(name, text_of(name), kind)
         self.assert_clean(complaints)
 

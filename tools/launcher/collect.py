@@ -8,6 +8,7 @@ import pathlib
 import re
 import shutil
 import sys
+from collections.abc import Collection
 
 from launcher import cluster, results, run_folder
 from launcher.nodes import EXIT_CODES
@@ -113,11 +114,13 @@ def summarize(program: pathlib.Path, out: pathlib.Path) -> dict:
     return merged
 
 
-def failures(merged: list[dict]) -> list[str]:
+def failures(merged: list[dict], removed: Collection[int] = ()) -> list[str]:
     """One line for each node that failed or left no results."""
     lines = []
     for i, node in enumerate(merged):
         code = node.get("exit_code")
+        if i in removed:
+            continue
         if node.get("status") == "missing" or code is None:
             lines.append(f"node {i}: no results")
         elif code != 0:
@@ -167,6 +170,17 @@ def node_folders(folders: list[pathlib.Path]) -> dict[int, pathlib.Path]:
     return found
 
 
+def removed_in(text: str) -> list[int]:
+    """The nodes that the address book in this configuration has removed for good."""
+    book = run_folder.parse_config(text).get("node", [])
+    return [node["id"] for node in book if node.get("removed")]
+
+
+def age_of_book(text: str) -> int:
+    """Grows with each node that joins or is removed. A dead site keeps an earlier book."""
+    return run_folder.nodes_of(run_folder.parse_config(text)) + len(removed_in(text))
+
+
 def run(given: argparse.Namespace) -> int:
     program = find_program(given.bin, "starling-sim")
     found = node_folders(given.folders)
@@ -174,9 +188,11 @@ def run(given: argparse.Namespace) -> int:
     texts = [path for path in texts if path.is_file()]
     if not texts:
         raise UsageError(f"'{given.folders[0]}' has no node-<i>/config.toml")
-    text = run_folder.without_address_book(texts[0].read_text(encoding="utf-8"))
+    latest = max((path.read_text(encoding="utf-8") for path in texts), key=age_of_book)
+    text = run_folder.without_address_book(latest)
     config = run_folder.parse_config(text)
-    nodes = run_folder.nodes_of(config)
+    nodes, removed = run_folder.nodes_of(config), removed_in(latest)
+    found = {node: folder for node, folder in found.items() if node not in removed}
     out = None
     if given.out.resolve() not in [folder.resolve() for folder in given.folders]:
         out = run_folder.RunFolder(given.out, config)
@@ -189,7 +205,11 @@ def run(given: argparse.Namespace) -> int:
     merged = summarize(program, given.out)
     if out:
         out.conclude()
-    failed = failures(merged.get("nodes_detail") or [])
+    if removed:
+        merged["removed_nodes"] = removed
+        summary = json.dumps(merged, indent=2) + "\n"
+        (given.out / "summary.json").write_text(summary, encoding="utf-8")
+    failed = failures(merged.get("nodes_detail") or [], removed)
     for line in failed:
         print(f"{NAME}: {line}", file=sys.stderr)
     done = cluster.report(given, config, nodes, failed, lambda *_: [], lambda *_: merged)

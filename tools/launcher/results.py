@@ -66,6 +66,8 @@ def _nodes(summary: dict) -> str:
     """'8', or '7 of 8, 3 views' if nodes were lost: all results are those of the members' data."""
     all_nodes, members = summary.get("nodes"), summary.get("members")
     views = len(summary.get("views") or [])
+    if all_nodes is not None:
+        all_nodes -= len(summary.get("removed_nodes") or [])
     if members is None or all_nodes is None or (len(members) == all_nodes and views < 2):
         return count(all_nodes)
     return f"{len(members)} of {all_nodes}, {views} views"

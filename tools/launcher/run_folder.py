@@ -163,8 +163,8 @@ class RunFolder:
                 if keep_checkpoints and any(checkpoints.glob("step-*.safetensors")):
                     written.remove(entry / "config.toml")  # it explains a refused checkpoint
                 else:
-                    stored = [*checkpoints.glob("step-*.safetensors"), checkpoints / "agreement.txt"]
-                    _remove(checkpoints, stored, remove)
+                    steps = checkpoints.glob("step-*.safetensors")
+                    _remove(checkpoints, [*steps, checkpoints / "agreement.txt"], remove)
                 _remove(entry, written, remove)
 
     def write_config(

@@ -278,7 +278,7 @@ const std::vector<Command>& commands() {
        "Ranks graphs, weights, mixers and algorithms by the time they would take.", plan_options(),
        plan, false},
       {"keys",
-       "keys --nodes N --output DIR | --id I [--listen HOST:PORT]",
+       "keys --nodes N --output DIR | --id I [--listen HOST:PORT | --hub HOST:PORT]",
        "Makes a key pair for each node, or for this site only.",
        {{"nodes", "N", "number of nodes"},
         {"output", "DIR", "folder for the key files"},
