@@ -48,7 +48,16 @@ Identity find_identity(const std::function<const char*(const char*)>& variable,
   };
   for (const Launcher& launcher : kLaunchers) {
     if (launcher.mark && !variable(launcher.mark)) continue;
-    if (const auto id = read(launcher.id)) return {id, read(launcher.size)};
+    const auto id = read(launcher.id);
+    if (!id) continue;
+    const auto size = read(launcher.size);
+    // A task may start workers of PyTorch by itself, and they inherit its variables.
+    if (&launcher != kLaunchers && variable("MASTER_ADDR") && variable("LOCAL_RANK") &&
+        variable("RANK"))
+      if (const auto workers = read("WORLD_SIZE");
+          workers && workers->number > (size ? size->number : 1))
+        return {read("RANK"), workers};
+    return {id, size};
   }
   host_name = host_name.substr(0, host_name.find('.'));
   const auto dash = host_name.rfind('-');

@@ -41,6 +41,7 @@ MixingNode::Status MixingNode::wait(void* x, std::chrono::milliseconds limit) {
   const bool answered = program_.slot.wait(limit);
   waited_ += std::chrono::steady_clock::now() - began;
   if (!answered) return Status::busy;
+  if (!x) return Status::ok;
   pending_ = false;
   const std::optional<Answer> answer = program_.slot.take_answer();
   if (!answer) return end_status();

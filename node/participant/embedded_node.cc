@@ -99,6 +99,7 @@ EmbeddedNode::Status EmbeddedNode::wait(void* x, milliseconds limit) {
   if (closing_) return end_status();
   if (!pending_ && !slot_.ended()) return refuse("there is no mix in flight: start one first");
   if (!slot_.wait(limit)) return Status::busy;
+  if (!x) return Status::ok;
   const bool ended = slot_.ended(), had_result = !std::exchange(pending_, false);
   if (had_result || !slot_.shown()) return end_status();
   std::memcpy(x, slot_.shown(), bytes());

@@ -64,6 +64,12 @@ class Mixing:
         """Writes the mean of the submitted values to x. Errors: Ended, Lost; x is unchanged."""
         self._node._wait(_vector(x, self._kind))
 
+    def _await_end(self) -> None:
+        """Afterwards wait() returns or raises at once."""
+        self._node._check(_library.OK)
+        while library.starling_wait(self._node._node, None, _PAUSE) == _library.BUSY:
+            self._node.offer_state()
+
 
 class Node:
     """One node of a mesh, as a part of this program.

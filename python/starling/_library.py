@@ -13,6 +13,8 @@ _TYPES = {4: "float32", 8: "float64", HALF: "float16", BFLOAT16: "bfloat16"}
 # By the code and the bits of DLPack.
 _DLPACK_TYPES = {(2, 32): 4, (2, 64): 8, (2, 16): HALF, (4, 16): BFLOAT16}
 _EXPECTED = "expected float32, float64, float16 or bfloat16"
+# Values mix by their place in memory, and another node may have the usual order.
+_OTHER_ORDER = "x is in Fortran order; pass x.T on every node, or use a copy in C order"
 
 
 class Options(ctypes.Structure):
@@ -132,6 +134,8 @@ class Vector:
     def _from_buffer(self, array, view, writable):
         if view.format not in ("f", "d", "e", "<f", "<d", "<e", "=f", "=d", "=e"):
             raise ValueError(f"x has values of type '{view.format}'; {_EXPECTED}")
+        if view.f_contiguous and not view.c_contiguous:
+            raise ValueError(_OTHER_ORDER)
         if not view.c_contiguous:
             raise ValueError("x has gaps between its values; use a contiguous copy")
         if view.readonly and writable:
@@ -159,7 +163,7 @@ class Vector:
             list(zip(shape, tensor.strides[: tensor.ndim] if tensor.strides else shape))
         ):
             if tensor.strides and length > 1 and stride != self.size:
-                raise ValueError("x has gaps between its values; use a contiguous copy")
+                raise ValueError("x is transposed, or has gaps; use a contiguous copy")
             self.size *= length
         self.value_bytes = tensor.bits // 8
         self.address = tensor.data + tensor.byte_offset

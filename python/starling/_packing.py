@@ -53,7 +53,7 @@ def pack(state: Any) -> bytes:
     return b"".join([len(text).to_bytes(8, "little"), text, *blocks])
 
 
-def unpack(data: bytes) -> Any:
+def unpack(data: bytes | bytearray) -> Any:
     """Errors: Refused if pack() has not written these bytes."""
     import numpy
 

@@ -7,8 +7,10 @@ from typing import Any
 import torch
 
 from . import Refused
-from ._tensors import HALF, Role, Slot, vector_type
+from ._tensors import HALF, Role, Slot, bytes_of, local, reshard, vector_type
 from ._training import Training
+
+_SAMPLED_TENSORS, _SAMPLED_VALUES = 8, 1024
 
 
 def as_list(value: Any) -> list[Any]:
@@ -97,6 +99,22 @@ class Replica:
         self.models, self.training, self.rhythm, self.weight = models, training, rhythm, weight
         self.missed = False
         self.closed = False
+        self._first_sample: list[bytes] = []
+
+    def _sample(self) -> list[bytes]:
+        """A few trained values; enough to notice a training."""
+        trained = [p for model in self.models for p in model.parameters() if p.requires_grad]
+        return [bytes(bytes_of(local(p).flatten()[:_SAMPLED_VALUES]).numpy())
+                for p in trained[:: 1 + len(trained) // _SAMPLED_TENSORS]]
+
+    def note_model(self) -> None:
+        self._first_sample = self._sample()
+
+    def has_changed_without_steps(self) -> bool:
+        if self.training.has_stepped:
+            return False
+        reshard(self.models)
+        return self._sample() != self._first_sample
 
     @property
     def weight(self) -> float:

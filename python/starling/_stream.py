@@ -1,11 +1,43 @@
 """The vector of a model in host memory, and the mix of a fragment beside the computation."""
 
+import contextlib
+import signal
+import threading
+from collections.abc import Iterator
 from typing import Any
 
 import torch
 
 from . import Refused
 from ._tensors import Flat
+
+# With these, programs are asked to save their model.
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2,
+            signal.SIGALRM)
+
+
+@contextlib.contextmanager
+def _later_signals() -> Iterator[None]:
+    """Python runs their handlers after this block. Blocking them in one thread would not do."""
+    is_main = threading.current_thread() is threading.main_thread()
+    handlers: dict[int, Any] = {number: handler for number in _SIGNALS
+                                if is_main and callable(handler := signal.getsignal(number))}
+    caught: list[tuple[int, Any]] = []
+    for number in handlers:
+        signal.signal(number, lambda *arguments: caught.append(arguments))
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+        for number, frame in caught:
+            handlers[number](number, frame)
+
+
+def _keep_valid(variances: list[tuple[torch.Tensor, torch.Tensor]]) -> None:
+    """A change that arrives late may exceed a variance that has shrunk since."""
+    for now, before in variances:
+        now.copy_(torch.where(now < 0, before, now))
 
 
 class Stream:
@@ -31,7 +63,10 @@ class Stream:
 
     def write(self) -> None:
         """Copies the vector that read() has returned back to the model."""
-        self._flat.write(self._memory[:-1])
+        with _later_signals():
+            variances = self._flat.variances()
+            self._flat.write(self._memory[:-1])
+            _keep_valid(variances)
 
     def send(self, node: Any, fragment: int, weight: float) -> None:
         """Starts the mix of a fragment. Requires: apply() has ended the one before."""
@@ -53,16 +88,23 @@ class Stream:
         """Adds what the last mix has changed. Meanwhile the model has moved on."""
         if self._mixing is not None and self._fragments == 1:
             # The model holds its own change for a moment, so the result needs no further memory.
-            mixing, self._mixing = self._mixing, None
-            self._flat.write(self._part, add=-1)
-            try:
-                mixing.wait(self._part)
-            finally:
-                self._flat.write(self._part, add=1)
+            self._mixing._await_end()
+            with _later_signals():
+                mixing, self._mixing = self._mixing, None
+                variances = self._flat.variances()
+                self._flat.write(self._part, add=-1)
+                try:
+                    mixing.wait(self._part)
+                finally:
+                    self._flat.write(self._part, add=1)
+                    _keep_valid(variances)
         self.receive()
         if self._change is not None:
             change, self._change = self._change, None
-            self._flat.write(change, self._begin, add=1)
+            with _later_signals():
+                variances = self._flat.variances()
+                self._flat.write(change, self._begin, add=1)
+                _keep_valid(variances)
 
     def free(self) -> None:
         self._memory = self._part = self._memory.new_empty(0)

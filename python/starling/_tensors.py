@@ -130,6 +130,8 @@ class Flat:
         self._slots = slots
         self._sizes = [slot.reals().numel() for slot in slots]
         self.size = sum(self._sizes)
+        self._variances = [slot for slot in slots
+                           if slot.role is Role.STATISTIC and slot.name.endswith("running_var")]
 
     def _pieces(self, part: torch.Tensor, begin: int) -> Iterator[tuple[Any, slice, Any]]:
         """Each tensor that the part touches, the range in it, and the piece of the part."""
@@ -143,6 +145,10 @@ class Flat:
                                   "attach(); close the node and attach again")
                 yield tensor, slice(first - offset, last - offset), part[first:last]
             offset += size
+
+    def variances(self) -> list[tuple[torch.Tensor, torch.Tensor]]:
+        """Those of the normalization layers, each with a copy."""
+        return [(slot.values(), slot.values().clone()) for slot in self._variances]
 
     def read(self, part: torch.Tensor, begin: int = 0) -> torch.Tensor:
         """Fills the part with the values from `begin` on, and returns it."""

@@ -1,8 +1,6 @@
 """Optimizers and schedulers: how their steps are noticed, and how a joining process gets them."""
 
-import functools
 import gc
-import types
 import warnings
 from collections.abc import Callable, Sequence
 from typing import Any
@@ -11,6 +9,7 @@ import torch
 from torch.optim import lr_scheduler
 
 from . import Refused
+from ._hooks import hook, parameters_of, watch_others
 from ._packing import Shard, completed, pack
 
 _SCHEDULERS = (
@@ -24,40 +23,6 @@ def _inner(optimizer: Any) -> Any:
     while "param_groups" not in vars(optimizer) and hasattr(optimizer, "optimizer"):
         optimizer = optimizer.optimizer
     return optimizer
-
-
-def _hook(optimizer: Any, before: Callable[[], None],
-          after: Callable[[], None]) -> Callable[[], None]:
-    """Calls the functions around each step. Returns a function that ends this."""
-    if hasattr(optimizer, "_optimizer_step_post_hooks"):  # torch >= 2
-        handles = (optimizer.register_step_pre_hook(lambda *_: before()),
-                   optimizer.register_step_post_hook(lambda *_: after()))
-
-        def remove_handles() -> None:
-            for handle in handles:
-                handle.remove()
-
-        return remove_handles
-
-    step, active = optimizer.step, True
-
-    @functools.wraps(step)  # a scheduler looks for attributes of the method
-    def hooked(_: Any, *arguments: Any, **keywords: Any) -> Any:
-        if active:
-            before()
-        result = step(*arguments, **keywords)
-        if active:
-            after()
-        return result
-
-    def restore() -> None:
-        nonlocal active
-        active = False  # a scheduler may have wrapped the method since
-        if optimizer.step is method:
-            optimizer.step = step
-
-    optimizer.step = method = types.MethodType(hooked, optimizer)
-    return restore
 
 
 def _position(scheduler: Any) -> int:
@@ -146,6 +111,7 @@ class Training:
                 raise Refused(f"stateful has a {type(item).__name__}; "
                               "expected objects with state_dict() and load_state_dict()")
         self.steps = 0
+        self.has_stepped = False  # in this process
         self._optimizers = [_inner(optimizer) for optimizer in optimizers]
         self._stateful = list(stateful)
         self._paces: list[_Pace] | None = None
@@ -158,13 +124,15 @@ class Training:
         """Whether some optimizer has a parameter of these models."""
         own = {id(parameter) for model in models for parameter in model.parameters()}
         return any(id(parameter) in own for optimizer in self._optimizers
-                   for group in optimizer.param_groups for parameter in group["params"])
+                   for parameter in parameters_of(optimizer))
 
     def hook(self, after_step: Callable[[], None]) -> None:
         """Calls the function after each step of the last optimizer."""
         for optimizer in self._optimizers:
             after = after_step if optimizer is self._optimizers[-1] else lambda: None
-            self._unhooks.append(_hook(optimizer, self._before_step, after))
+            self._unhooks.append(hook(optimizer, self._before_step, after))
+        if self._optimizers:
+            self._unhooks.append(watch_others(self._optimizers, lambda: self.steps))
 
     def unhook(self) -> None:
         while self._unhooks:
@@ -172,6 +140,7 @@ class Training:
 
     def note_step(self) -> None:
         self.steps += 1
+        self.has_stepped = True
         if self._paces is None:
             self._paces = [_Pace(scheduler, self._missed.get(id(scheduler), 0),
                                  self._ends.get(id(scheduler), [0] if self.steps == 1 else []))
@@ -272,7 +241,7 @@ def _load_optimizer(optimizer: Any, received: dict[str, Any]) -> None:
                       f"{sizes[1]} in the other processes, so it starts without their state; "
                       "add all groups before attach()", stacklevel=2)
         return
-    parameters = [parameter for group in optimizer.param_groups for parameter in group["params"]]
+    parameters = parameters_of(optimizer)
     for index, entries in received["state"].items():
         for key, value in entries.items() if isinstance(entries, dict) else ():
             if isinstance(value, Shard):

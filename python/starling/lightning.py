@@ -19,7 +19,8 @@ else:
 class StarlingCallback(Callback):
     """Calls attach() with these arguments when the training begins, and close() when it ends.
 
-    `start` is 0 by default: all processes begin with the model of node 0, as with DDP.
+    `start` is 0 by default: all processes begin with the model of node 0, as with DDP, unless another
+    one has a later checkpoint.
 
     node  the result of attach(), from the beginning of the training on
     """
@@ -34,12 +35,12 @@ class StarlingCallback(Callback):
         if trainer.world_size > 1 and self._options.get("id") is None:
             raise Refused(f"Lightning already averages each gradient over {trainer.world_size} "
                           "processes; call starling.torch.hide_launcher() and pass devices=1")
-        self.node = attach(module, trainer.optimizers, self._config, **self._options)
-        # Lightning counts the steps of all optimizers.
-        count = len(trainer.optimizers)
+        count = len(trainer.optimizers)  # Lightning counts the steps of all of them
+        own = trainer.global_step // count  # of a checkpoint
+        self.node = attach(module, trainer.optimizers, self._config, **self._options, steps=own)
         self._last_step = float("inf")
-        if self.node.joined_state is None:
-            self.node.optimizer_steps = trainer.global_step // count  # of a checkpoint
+        if self.node.joined_state is None and self.node.optimizer_steps <= own:
+            self.node.optimizer_steps = own
         elif trainer.max_steps > 0:
             self._last_step = trainer.max_steps // count
         elif trainer.estimated_stepping_batches > 0:

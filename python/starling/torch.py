@@ -7,6 +7,7 @@
 import array
 import contextlib
 import functools
+import logging
 import math
 import numbers
 import warnings
@@ -16,7 +17,7 @@ from typing import Any
 
 import torch
 
-from . import Ended, Lost, Node, Refused, _slow_links, settings
+from . import Ended, Lost, Node, Refused, _newest, _slow_links, settings
 from ._packing import pack, unpack
 from ._place import Place
 from ._replica import Abilities, Replica, Rhythm, as_list, require_count
@@ -70,7 +71,8 @@ class ModelNode(_Attached, Node):
 
     def __init__(self, model: Any, config: Any, every: int, overlap: bool, *, optimizer: Any = (),
                  fragments: int = 1, slow_links: bool = False, weight: float = 1.0,
-                 start: str | int = "equal", stateful: Sequence[Any] = (), **node: Any) -> None:
+                 start: str | int = "equal", stateful: Sequence[Any] = (),
+                 steps: int | None = None, **node: Any) -> None:
         require_count("every", every)
         require_count("fragments", fragments, every)
         models = as_list(model)
@@ -109,17 +111,44 @@ class ModelNode(_Attached, Node):
         with self._meeting or contextlib.nullcontext():
             super().__init__(config, self._stream.read(), **options)
         try:
-            self._stream.write()
             self._received = unpack(self.joined_state) if self.joined_state else []
             self._replica.rhythm.restart(self.step)
             self._replica.training.steps = self._replica.rhythm.steps_before(self.step)
+            if steps is not None and not self._received and self.step == 0:
+                start = self._resume(steps, start)
+            self._stream.write()
             if self._can.means:
                 self._begin(0, start)
         except BaseException:
             super().close(leave=True)
             raise
+        self._replica.note_model()
         self._replica.training.hook(self.after_step)
         _open_nodes[self._place.address] = self
+
+    def _resume(self, steps: int, start: str | int) -> str | int:
+        """Lets the process with the most steps give its state. Returns the start that this means."""
+        training = self._replica.training
+        training.steps = steps
+        if not self._can.means or isinstance(start, str):
+            return start
+        mean = functools.partial(self._relaying_mean, channel=_ARRIVAL)
+        counts = _newest.steps_of_all(steps, self.id, self.size, mean)
+        most = max(counts)
+        leader = start if counts[start] == most else counts.index(most)
+        if leader != start:
+            if not self._can.plain:  # the node refers each change to the model of `start`
+                raise Refused(f"node {leader} has made {most} steps, and node {start} fewer; pass "
+                              f"start={leader} in all processes, so that this work is not lost")
+            mean(self._stream.read(), float(self.id == leader))
+        if any(0 <= count < most for count in counts):
+            state = _newest.broadcast(pack(training.state()) if self.id == leader else None, mean)
+            if steps < most:
+                training.load(unpack(state), 0)
+                logging.getLogger("starling").warning(
+                    "starling: this process has made %d steps, and continues from step %d of node "
+                    "%d", steps, most, leader)
+        return leader
 
     def _require_in_place(self, name: str) -> None:
         if not self._can.in_place:
@@ -266,6 +295,10 @@ class ModelNode(_Attached, Node):
         if leave and end:
             raise Refused("close(leave=True, end=True): choose one of them")
         replica.training.unhook()
+        if not replica.closed and replica.has_changed_without_steps():
+            warnings.warn("starling: the model has changed, but the attached optimizer has made no "
+                          "step, so it has never mixed; attach the optimizer that trains it",
+                          stacklevel=3)
         was_closed, replica.closed = replica.closed, True
         if self._free.alive:
             last = all(other.closed for other, _ in self._replicas)
@@ -344,6 +377,7 @@ class FurtherModel(_Attached):
     def __init__(self, node: ModelNode, replica: Replica, start: str | int) -> None:
         self._host, self._replica = node, replica
         self._side = node._add(replica, start)
+        replica.note_model()
         replica.training.hook(self.after_step)
 
     def __getattr__(self, name: str) -> Any:
@@ -376,7 +410,7 @@ class FurtherModel(_Attached):
 def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None = None,
            overlap: bool = False, fragments: int | None = None, slow_links: bool = False,
            weight: float = 1.0, start: str | int = "equal", stateful: Sequence[Any] = (),
-           **node: Any) -> ModelNode | FurtherModel:
+           steps: int | None = None, **node: Any) -> ModelNode | FurtherModel:
     """Mixes the model with those of the other nodes after every `every` steps of the optimizer.
 
     The optimizer, its schedulers and GradScaler work as before. The model keeps its tensors.
@@ -392,6 +426,8 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     start       "equal": all processes have built the same model, or Refused; "mean": they begin
                 with the mean of their models; an id: they begin with the model of this node
     stateful    further objects with a state_dict() that a joining process receives
+    steps       those that this process has made before, by its own checkpoint; if `start` is an
+                id, the process with the most steps takes the place of that node
     node        id, meet, out and set, as for starling.Node; torchrun needs none of them
     Errors      Refused, Lost; optimizer.step() raises Ended when another node has ended the run
     """
@@ -400,6 +436,8 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     require_count("every", every)
     if fragments is None:
         fragments = min(_slow_links.FRAGMENTS, every) if slow_links else 1
+    if steps is not None and not (isinstance(steps, numbers.Integral) and steps >= 0):
+        raise Refused(f"steps = {steps!r}: expected a whole number from 0 on")
     if not as_list(optimizer):
         raise Refused("the list of optimizers is empty")
     if not (training := Training(as_list(optimizer), as_list(stateful))).trains(as_list(model)):
@@ -409,13 +447,14 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     if host is None:
         return ModelNode(model, config, every, overlap or slow_links, optimizer=optimizer,
                          fragments=fragments, slow_links=slow_links, weight=weight, start=start,
-                         stateful=stateful, **node)
+                         stateful=stateful, steps=steps, **node)
     can = host._can
     simple = can.means and can.plain and can.waits and place.shared == host._place.shared
     if not simple or overlap or fragments != 1:
         raise Refused("a second attach() at the place of an open node needs the same settings, "
                       "without overlap, fragments, codec or outer optimizer; attach both at once: "
                       "attach([first, second], [first_optimizer, second_optimizer], ...)")
+    training.steps = steps or 0
     if start not in ("equal", "mean", *range(host.size)):
         raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')
     return FurtherModel(host, Replica(as_list(model), training, Rhythm(int(every), 1), weight),

@@ -31,6 +31,7 @@ class ModelNode(_Attached, Node):
     def __init__(self, model: _Models, config: _Path | None, every: int, overlap: bool, *,
                  optimizer: _Optimizers = ..., fragments: int = 1, slow_links: bool = False,
                  weight: float = 1.0, start: _Start = "equal", stateful: Sequence[_Stateful] = ...,
+                 steps: int | None = None,
                  id: int | None = ..., meet: _Path | None = ..., out: _Path | None = ...,
                  set: Mapping[str, object] = ...) -> None: ...
     def after_step(self, *_: object) -> None: ...
@@ -62,6 +63,6 @@ class FurtherModel(_Attached):
 def attach(model: _Models, optimizer: _Optimizers, config: _Path | None = None, *,
            every: int | None = None, overlap: bool = False, fragments: int | None = None,
            slow_links: bool = False, weight: float = 1.0, start: _Start = "equal",
-           stateful: Sequence[_Stateful] = ..., id: int | None = ..., meet: _Path | None = ...,
-           out: _Path | None = ...,
+           stateful: Sequence[_Stateful] = ..., steps: int | None = None, id: int | None = ...,
+           meet: _Path | None = ..., out: _Path | None = ...,
            set: Mapping[str, object] = ...) -> ModelNode | FurtherModel: ...

@@ -47,6 +47,15 @@ TEST(Identity, MpirunInsideAJobOfSlurmCounts) {
   EXPECT_EQ(found.id->number, 5u);
 }
 
+TEST(Identity, WorkersThatATaskHasStartedCount) {
+  Variables variables{{"SLURM_PROCID", "0"}, {"SLURM_NTASKS", "1"}, {"RANK", "1"},
+                      {"LOCAL_RANK", "1"},   {"WORLD_SIZE", "2"},   {"MASTER_ADDR", "localhost"}};
+  EXPECT_EQ(identity(variables).id->number, 1u);
+  EXPECT_EQ(identity(variables).size->number, 2u);
+  variables["SLURM_NTASKS"] = "2";
+  EXPECT_EQ(identity(variables).id->source, "SLURM_PROCID") << "each task is one worker";
+}
+
 TEST(Identity, TorchrunInsideAnotherLauncherCounts) {
   for (const char* outer : {"SLURM_PROCID", "JOB_COMPLETION_INDEX", "OMPI_COMM_WORLD_RANK"}) {
     Variables variables{{outer, "0"}, {"SLURM_NTASKS", "1"}, {"RANK", "1"}, {"WORLD_SIZE", "2"}};

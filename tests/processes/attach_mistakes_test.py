@@ -1,0 +1,171 @@
+#!/usr/bin/env python3
+"""Ordinary PyTorch jobs that must not go wrong in silence."""
+
+import contextlib
+import os
+import signal
+import threading
+import unittest
+import warnings
+
+import torch_environment
+
+torch_environment.enter()
+
+import numpy  # noqa: E402 (in the Python that has torch)
+import starling  # noqa: E402
+import torch  # noqa: E402
+from harness import skip, until  # noqa: E402
+from torch_jobs import (Job, Replicas, attach, loss_of, network, place, refusal, sgd,  # noqa: E402
+                        train, values)
+
+WAYS = ({}, {"shared.mixing.steps": 1}, {"shared.synchrony.mode": "pairwise"})
+
+
+def require_torch_2():
+    if not hasattr(torch, "compile"):
+        skip(f"PyTorch {torch.__version__} has neither compile nor hooks")
+
+
+class Steps(Job):
+    def test_a_compiled_step_mixes(self):
+        require_torch_2()
+
+        def work(me):
+            model = network()
+            optimizer = sgd(model)
+            step = torch.compile(lambda: optimizer.step(), backend="eager")
+            with attach(me, 2, model, optimizer, every=2) as node:
+                for k in range(6):
+                    optimizer.zero_grad()
+                    loss_of(model, me, k).backward()
+                    step()
+                return node.step, values(model)
+
+        for mixes, state in self.run_all(2, work):
+            self.assertEqual(mixes, 3)
+            self.assert_close(state, Replicas(network(), 2).run(6, 2), 1e-6)
+
+    def test_the_step_of_a_subclass_counts_once_also_after_an_exception(self):
+        class Checked(torch.optim.SGD):
+            def step(self, fails=False):
+                if fails:
+                    raise ArithmeticError
+                return super().step()
+
+        def work(me):
+            model = network()
+            optimizer = Checked(model.parameters(), lr=0.1)
+            with attach(me, 2, model, optimizer, every=3) as node:
+                with contextlib.suppress(ArithmeticError):
+                    optimizer.step(fails=True)
+                train(model, optimizer, me, range(6))
+                return node.optimizer_steps, values(model)
+
+        for steps, state in self.run_all(2, work):
+            self.assertEqual(steps, 6)
+            self.assert_close(state, Replicas(network(), 2).run(6, 3), 1e-6)
+
+    def warnings_of(self, attached_steps, other_steps):
+        def work(me):
+            model = network()
+            optimizer = sgd(model)
+            with warnings.catch_warnings(record=True) as said:
+                warnings.simplefilter("always")
+                with attach(me, 1, model, optimizer, {"shared.topology.kind": "path"}):
+                    train(model, optimizer, me, range(attached_steps))
+                    train(model, sgd(model), me, range(other_steps))
+            return [str(warning.message) for warning in said]
+
+        return self.run_all(1, work)[0]
+
+    def test_an_optimizer_that_never_steps_is_named_if_the_model_has_changed(self):
+        self.assertEqual(self.warnings_of(0, 0), [])
+        said, = self.warnings_of(0, 3)
+        self.assertIn("the attached optimizer has made no step", said)
+
+    def test_a_replaced_optimizer_is_named_once(self):
+        require_torch_2()
+        self.assertEqual(self.warnings_of(2, 5), [])
+        said, = self.warnings_of(2, 50)
+        self.assertIn("another SGD than the attached optimizer", said)
+
+
+class WholeModel(Job):
+    def test_a_signal_handler_sees_the_model_while_an_overlapped_mix_waits(self):
+        def work(me):
+            model, seen = network(), []
+            optimizer = sgd(model, 0)
+
+            def save(*_):
+                seen.append(values(model))
+                (self.folder / "saved").touch()
+
+            signal.signal(signal.SIGTERM, save)
+            with attach(me, 2, model, optimizer, overlap=True):
+                if me == 1:
+                    until((self.folder / "saved").exists, 60, "the handler")
+                train(model, optimizer, me, [0])
+                if me == 0:
+                    threading.Timer(0.5, os.kill, (os.getpid(), signal.SIGTERM)).start()
+                train(model, optimizer, me, [1])
+            return seen, signal.getsignal(signal.SIGTERM) is save
+
+        seen, has_its_handler = self.run_all(2, work)[0]
+        self.assert_close(seen, [values(network())], 0)
+        self.assertTrue(has_its_handler)
+
+    def test_a_late_change_leaves_no_negative_variance(self):
+        def work(me, options):
+            model = torch.nn.BatchNorm1d(2)
+            optimizer, least = sgd(model), []
+            with attach(me, 2, model, optimizer, every=2, **options):
+                for step in range(6):
+                    model.running_var.fill_(100 if me == 0 and step < 2 else 1)
+                    optimizer.step()
+                    least.append(float(model.running_var.min()))
+            return min(least)
+
+        for options in ({"overlap": True}, {"fragments": 2}):
+            self.assertEqual(self.run_all(2, work, options), [1, 1])
+
+    def test_an_array_in_fortran_order_gets_the_true_reason(self):
+        x = numpy.zeros((3, 4), order="F")
+        self.assertIn("Fortran order", refusal(starling.Node, None, x, **place(0, 1)))
+
+
+class Restart(Job):
+    @staticmethod
+    def trained(steps):
+        model = network()
+        optimizer = torch.optim.Adam(model.parameters(), lr=0.01)
+        train(model, optimizer, 1, range(steps))
+        return model, optimizer
+
+    def test_the_process_with_the_most_steps_gives_model_and_optimizer(self):
+        def work(me, keys):
+            steps = (0, 7, 3)[me]
+            model, optimizer = self.trained(steps)
+            with attach(me, 3, model, optimizer, keys, start=0, steps=steps) as node:
+                began = node.optimizer_steps
+                train(model, optimizer, 1, [7])
+            return began, values(model)
+
+        for keys in WAYS:
+            for began, state in self.run_all(3, work, keys):
+                self.assertEqual(began, 7)
+                self.assert_close(state, values(self.trained(8)[0]), 1e-6)
+
+    def test_with_a_codec_all_learn_the_right_start_and_keep_their_models(self):
+        def work(me):
+            model, optimizer = self.trained(5 * me)
+            return refusal(attach, me, 2, model, optimizer, slow_links=True, start=0,
+                           steps=5 * me), values(model)
+
+        for me, (said, state) in enumerate(self.run_all(2, work)):
+            self.assertIn("pass start=1", said)
+            self.assert_close(state, values(self.trained(5 * me)[0]), 0)
+
+
+if __name__ == "__main__":
+    unittest.main()
