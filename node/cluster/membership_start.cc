@@ -209,11 +209,13 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
                                     const std::vector<Prepared>& records, Mixing mixing) {
   Start start;
   std::vector<NodeRecord> numbers;
+  numbers.reserve(records.size());
   for (const Prepared& record : records) numbers.push_back(record.record);
   choose_checkpoint(start, view, records);
   start.parameters = execution::agree(settings, std::move(mixing), numbers);
   if (mask_keys_) {
     std::vector<std::string> keys;
+    keys.reserve(records.size());
     for (const Prepared& record : records) keys.push_back(record.mask_key);
     masks_ = mask_keys_->begin_view(view.id, view.rank(options_.self), view.members, keys);
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "node/embedding/inner_program.h"
 #include "node/embedding/program_view.h"
 
 namespace starling::embedding {

@@ -22,7 +22,7 @@ def _later_signals() -> Iterator[None]:
     is_main = threading.current_thread() is threading.main_thread()
     handlers: dict[int, Any] = {number: handler for number in _SIGNALS
                                 if is_main and callable(handler := signal.getsignal(number))}
-    caught: list[tuple[int, Any]] = []
+    caught: list[tuple[Any, ...]] = []
     for number in handlers:
         signal.signal(number, lambda *arguments: caught.append(arguments))
     try:

@@ -19,8 +19,8 @@ else:
 class StarlingCallback(Callback):
     """Calls attach() with these arguments when the training begins, and close() when it ends.
 
-    `start` is 0 by default: all processes begin with the model of node 0, as with DDP, unless another
-    one has a later checkpoint.
+    `start` is 0 by default: all processes begin with the model of node 0, as with DDP, unless
+    another one has a later checkpoint.
 
     node  the result of attach(), from the beginning of the training on
     """
