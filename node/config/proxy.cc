@@ -32,7 +32,9 @@ std::optional<Proxy> proxy_of(const LocalSettings& local) {
     throw ConfigError(has_password ? file_key + " needs a user: local.proxy = http://USER@HOST:PORT"
                                    : file_key + " is missing: local.proxy names a user");
   if (!has_password) return proxy;
-  const std::string text = read_text_file(local.proxy_password_file, file_key, kMaxPasswordBytes);
+  std::string text = read_text_file(local.proxy_password_file, file_key, kMaxPasswordBytes);
+  if (constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF"; text.starts_with(kByteOrderMark))
+    text.erase(0, kByteOrderMark.size());
   const std::string password = text.substr(0, text.find_first_of("\r\n"));
   if (password.empty()) throw ConfigError(file_key + ": its first line must be the password");
   proxy.login += ":" + password;

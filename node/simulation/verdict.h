@@ -88,9 +88,8 @@ SimOutcome stage_of(const SimOutcome& outcome, const Fault& change, bool later);
 // Checks the step from the first cluster to the later one, which never begins while the first runs:
 //
 //   growth         members continue from their step and their x. Unless a node may be declared
-//   dead,
-//                  none follows the book before all have it, all follow and finish, and each new
-//                  node joins, if the run lasts long enough.
+//                  dead, none follows the book before all have it, all follow and finish, and each
+//                  new node joins, if the run lasts long enough.
 void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                   SimVerdict& verdict);
 

@@ -122,7 +122,7 @@ class BehindAProxy(Hosts):
         Node(-1, [*self.on(-1), "tinyproxy", "-d", "-c", sites.root / "proxy.conf"],
              sites.root / "proxy", sites.processes)
         for i in range(3):
-            (sites.folder(i) / "password").write_text("s3cret\n", "utf-8")
+            (sites.folder(i) / "password").write_text("s3cret\r\n", "utf-8-sig")  # as Notepad does
         return sites
 
     def start(self, sites, i, *words):
