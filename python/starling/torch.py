@@ -127,7 +127,7 @@ class ModelNode(_Attached, Node):
         _open_nodes[self._place.address] = self
 
     def _resume(self, steps: int, start: str | int) -> str | int:
-        """Lets the process with the most steps give its state. Returns the start that this means."""
+        """The process with the most steps gives its state. Returns the start that this means."""
         training = self._replica.training
         training.steps = steps
         if not self._can.means or isinstance(start, str):
