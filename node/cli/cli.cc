@@ -201,7 +201,8 @@ volatile std::sig_atomic_t caught_signal = 0;
 std::atomic<int> ending_on_signal = 0;
 
 void on_signal(int signal) {
-  if (caught_signal || ending_on_signal > 0) _exit(signal_exit_code(signal));
+  static std::atomic_flag has_caught;  // two threads may each get a signal at once
+  if (has_caught.test_and_set() || ending_on_signal > 0) _exit(signal_exit_code(signal));
   caught_signal = signal;
 }
 

@@ -239,7 +239,8 @@ void Network::on_done(Edge& edge, const DoneBody& body, const FrameHeader& heade
                                 options_.grace);  // it still answers for a moment
   // If the sender lost the cluster because of this edge, its reason says nothing new.
   const bool because_of_us = has_model_ && state_of(edge).counter != edge.initial_counter;
-  if (has_model_ && body.code == 4)
+  // The sender may have seen the first view end, which this node has not begun yet.
+  if (body.code == 4 && (has_model_ || body.reason.starts_with("lost node ")))
     return because_of_us ? mark_down(edge, Cause::silent)
                          : mark_down(edge, Cause::lost, body.reason);
   mark_down(edge, Cause::failed, body.reason);

@@ -67,7 +67,8 @@ class Faults(unittest.TestCase):
             summary = cluster.summary(node.id)
             self.assertEqual((summary["status"], summary["exit_code"]), ("failed", 4))
             self.assertIn(f"lost node {lost}", summary["reason"])
-            self.assertIn(b'"unfinished":"lost ', cluster.model_bytes(node.id))
+            if step > 0 or "running with" in cluster.log(node.id):  # else it has no model yet
+                self.assertIn(b'"unfinished":"lost ', cluster.model_bytes(node.id))
 
     def test_all_nodes_name_a_node_that_was_killed_on_a_ring(self):
         self.killed("ring", 8, 5, 120)
