@@ -150,10 +150,15 @@ int starling_start_part(starling_node* node, const void* part, uint64_t begin, u
 
 int starling_start_mean(starling_node* node, const void* values, starling_type type, uint64_t count,
                         double weight, uint32_t channel) {
+  return starling_start_marked_mean(node, values, type, count, weight, channel, 0);
+}
+
+int starling_start_marked_mean(starling_node* node, const void* values, starling_type type,
+                               uint64_t count, double weight, uint32_t channel, uint64_t mark) {
   return call_in_place(node, "the mean of other values", [=](MixingNode& n) {
     if (type_of(type) == ValueType::float64 && type != STARLING_DOUBLE)
       return n.refuse("type = " + std::to_string(type) + ": expected a starling_type");
-    return n.start_mean(values, type_of(type), count, weight, channel);
+    return n.start_mean(values, type_of(type), count, weight, channel, mark);
   });
 }
 
@@ -162,15 +167,40 @@ int starling_start_finish(starling_node* node, const void* x, double weight) {
                        [=](MixingNode& n) { return n.start_finish(x, weight); });
 }
 
+uint32_t starling_kept_vectors(const starling_node* node) {
+  return node->in_place ? node->in_place->kept_vectors() : 0;
+}
+
+int starling_start_export(starling_node* node, starling_kept* kept) {
+  return call_in_place(node, "a saved state", [=](MixingNode& n) {
+    return n.start_export(static_cast<std::byte*>(kept->vectors), [kept](const auto& counts) {
+      *kept = {kept->vectors, counts.rounds, counts.updated, counts.has_error};
+    });
+  });
+}
+
+int starling_start_import(starling_node* node, const starling_kept* kept) {
+  return call_in_place(node, "a saved state", [=](MixingNode& n) {
+    return n.start_import(static_cast<const std::byte*>(kept->vectors),
+                          {kept->rounds, kept->updated});
+  });
+}
+
 int starling_state_wanted(const starling_node* node) {
   return node->in_place && node->in_place->state_wanted();
 }
 
 int starling_offer_state(starling_node* node, const void* state, size_t bytes) {
-  return call_in_place(node, "a state for other processes", [=](MixingNode& n) {
-    n.offer_state({static_cast<const std::byte*>(state), bytes});
-    return Status::ok;
-  });
+  if (!node->in_place || getpid() != node->process)
+    return call_in_place(node, "a state for other processes",
+                         [](MixingNode&) { return Status::ok; });
+  try {  // another thread may be in a call, so success must not touch the text of the error
+    node->in_place->offer_state({static_cast<const std::byte*>(state), bytes});
+    return STARLING_OK;
+  } catch (const std::exception& error) {
+    node->error = error.what();
+    return STARLING_FAILED;
+  }
 }
 
 const void* starling_joined_state(const starling_node* node, size_t* bytes) {
@@ -178,6 +208,10 @@ const void* starling_joined_state(const starling_node* node, size_t* bytes) {
   *bytes = state ? state->size() : 0;
   if (!state) return nullptr;
   return state->empty() ? static_cast<const void*>("") : state->data();
+}
+
+void starling_forget_joined_state(starling_node* node) {
+  if (node->in_place) node->in_place->forget_joined_state();
 }
 
 int starling_answer(starling_node* node, double value, const void* gradient) {

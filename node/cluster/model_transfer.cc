@@ -9,6 +9,7 @@ constexpr Instant kGuestIsGone = std::chrono::seconds(10);
 constexpr Instant kUnusedCopy = std::chrono::minutes(2);  // no guest is that slow
 constexpr Instant kRequestAgain = std::chrono::seconds(2);
 constexpr std::uint64_t kMaxModelBytes = std::uint64_t{1} << 40;
+constexpr std::uint64_t kMostReserved = 1 << 28;  // on the word of a donor alone
 }  // namespace
 
 void ModelDonor::add_request(const NetworkUpdate::Ask& request, Instant now) {
@@ -63,6 +64,7 @@ void ModelFetch::receive(const NetworkUpdate::Part& part, Network& network, Inst
   if (complete_ || donor_ != part.from || part.total > kMaxModelBytes) return;
   if (part.offset == 0) {
     model_.clear();
+    model_.reserve(std::min(part.total, kMostReserved));
     step_ = part.step;
   }
   if (part.offset != model_.size()) return;

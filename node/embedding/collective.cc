@@ -11,7 +11,8 @@ LabelWords encode_label(const Label& label) {
   const auto at = [](auto value, int byte) {
     return static_cast<std::uint64_t>(value) << 8 * byte;
   };
-  return {at(what.kind, 0) | at(what.type, 1) | at(label.role, 2) | at(label.wanted, 3),
+  return {at(what.kind, 0) | at(what.type, 1) | at(label.role, 2) | at(label.wanted, 3) |
+              at(label.laggards.other_call, 4),
           at(what.channel, 0) | at(label.count, 4),
           what.begin,
           what.count,
@@ -35,7 +36,7 @@ std::optional<Label> decode_label(std::span<const std::byte> bytes) {
                     std::bit_cast<double>(words[4]),
                     {words[5], words[6]},
                     static_cast<std::uint32_t>(words[1] >> 32),
-                    {words[8], words[9]}};
+                    {words[8], words[9], static_cast<std::uint32_t>(words[0] >> 32)}};
   const Collective& what = label.collective;
   if (what.kind > Collective::Kind::goodbye || what.type > ValueType::float64 ||
       label.role > Label::Role::decline || !std::isfinite(label.weight) || label.weight < 0 ||

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <compare>
 #include <cstdint>
@@ -54,6 +55,11 @@ struct Collective {
   Collective refusal() const { return Collective{kind, channel}.at(step); }
   bool is_strict() const { return kind == Kind::mean || (kind == Kind::mix && channel != kLate); }
   bool is_refusal() const { return is_strict() && *this == refusal(); }
+  // As Laggards::other_call.
+  std::uint32_t other_call() const {
+    if (kind == Kind::mean) return std::min(channel, Laggards::kInFinish - 2) + 1;
+    return kind == Kind::settle || kind == Kind::finish ? Laggards::kInFinish : 0;
+  }
 };
 
 // The digests of the switches that the members are ready for (PlannedSwitch); 0: none.

@@ -17,6 +17,7 @@ struct History {
   std::uint64_t spoiled = 0;     // 1: an interrupted collective has changed a part of the model
   std::uint64_t holds_mean = 0;  // 1: the latest collective was a mean, and its result is here
   std::uint64_t outdated = 0;    // 1: another member begins this view with a much newer checkpoint
+  std::uint64_t mark = 0;        // the highest Request::mark of a mean that has been made
   double last_weight = 0;
   LabelWords last{}, waiting{};  // the latest collective, and what the program waits for
 

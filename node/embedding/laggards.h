@@ -13,7 +13,10 @@ namespace starling::embedding {
 // one word with the time in its high bits, so the larger word names the slower one. They serve only
 // for advice (wait_advice.h).
 struct Laggards {
+  static constexpr std::uint32_t kInFinish = UINT32_MAX;
+
   std::uint64_t host_word = 0, link_word = 0;
+  std::uint32_t other_call = 0;  // some program waits in a mean (its channel + 1), or kInFinish
 
   static Laggards of(NodeId host, Instant work, Edge link, Instant delay) {
     return {word_of(work, 0, host), word_of(delay, link.u, link.v)};
@@ -21,6 +24,7 @@ struct Laggards {
   void merge(const Laggards& other) {
     host_word = std::max(host_word, other.host_word);
     link_word = std::max(link_word, other.link_word);
+    other_call = std::max(other_call, other.other_call);
   }
   // In gossip, the words travel on from mix to mix. So they must fade, or a pause would stay.
   Laggards faded() const {

@@ -46,15 +46,28 @@ MixingNode::Status MixingNode::wait(void* x, std::chrono::milliseconds limit) {
   const std::optional<Answer> answer = program_.slot.take_answer();
   if (!answer) return end_status();
   if (!answer->refusal.empty()) return refuse(answer->refusal);
-  std::memmove(x, answer->values.bytes.data(), answer->values.bytes.size());
+  if (const auto bytes = answer->values.bytes; !bytes.empty())
+    std::memmove(x, bytes.data(), bytes.size());
   opened_ = true;
   return Status::ok;
 }
 
-MixingNode::Status MixingNode::submit(const Collective& collective, const void* values,
-                                      double weight) {
+std::optional<MixingNode::Status> MixingNode::why_not_now() {
   if (pending_ && !closing_) return refuse("a mix is in flight: wait for its result first");
   if (closing_ || program_.slot.ended()) return end_status();
+  return std::nullopt;
+}
+
+MixingNode::Status MixingNode::submit(std::function<void(SharedModel&)> access) {
+  if (const auto status = why_not_now()) return *status;
+  program_.slot.submit({.access = std::move(access)});
+  pending_ = true;
+  return Status::ok;
+}
+
+MixingNode::Status MixingNode::submit(const Collective& collective, const void* values,
+                                      double weight, std::uint64_t mark) {
+  if (const auto status = why_not_now()) return *status;
   if (!(weight >= 0 && weight <= 1e100)) {
     std::string text = "weight = ";
     append_shortest(text, weight);
@@ -67,7 +80,7 @@ MixingNode::Status MixingNode::submit(const Collective& collective, const void* 
   if (const auto at = find_not_finite(collective.type, bytes))
     return refuse("x[" + std::to_string(collective.begin + *at) +
                   "] is not finite; a mix would spread it to all nodes");
-  program_.slot.submit({collective, bytes, weight, waited_});
+  program_.slot.submit({collective, bytes, weight, waited_, mark});
   if (collective.kind == Collective::Kind::mix) waited_ = Instant(0);
   pending_ = true;
   return Status::ok;
@@ -86,15 +99,32 @@ MixingNode::Status MixingNode::start_part(const void* x, std::uint64_t begin, st
 }
 
 MixingNode::Status MixingNode::start_mean(const void* values, ValueType type, std::uint64_t count,
-                                          double weight, std::uint32_t channel) {
+                                          double weight, std::uint32_t channel,
+                                          std::uint64_t mark) {
   if (const std::uint64_t most = most_mean_values(options_.dimension); count == 0 || count > most)
     return refuse("a mean of " + std::to_string(count) + " values: expected from 1 to " +
                   std::to_string(most));
-  return submit({Collective::Kind::mean, channel, 0, count, type}, values, weight);
+  return submit({Collective::Kind::mean, channel, 0, count, type}, values, weight, mark);
 }
 
 MixingNode::Status MixingNode::start_finish(const void* x, double weight) {
   return submit({Collective::Kind::finish, 0, 0, options_.dimension, extras_.type}, x, weight);
+}
+
+std::uint32_t MixingNode::kept_vectors() const { return opened_ ? kept_vectors_ : 0; }
+
+MixingNode::Status MixingNode::start_export(std::byte* vectors,
+                                            std::function<void(const KeptCounts&)> on_done) {
+  return submit([vectors, on_done = std::move(on_done)](SharedModel& model) {
+    on_done(export_kept(model, vectors));
+  });
+}
+
+MixingNode::Status MixingNode::start_import(const std::byte* vectors, const KeptCounts& counts) {
+  const std::size_t bytes = kept_vectors() * options_.dimension * size_of(extras_.type);
+  if (find_not_finite(extras_.type, {vectors, bytes}))
+    return refuse("the saved state has a value that is not finite");
+  return submit([=](SharedModel& model) { import_kept(model, vectors, counts); });
 }
 
 // If mixes do not wait for slow programs, these still have steps to make when a fast one closes.
@@ -119,6 +149,10 @@ void MixingNode::offer_state(std::span<const std::byte> state) {
 
 const std::vector<std::byte>* MixingNode::joined_state() const {
   return opened_ && program_.joined_state ? &*program_.joined_state : nullptr;
+}
+
+void MixingNode::forget_joined_state() {
+  if (joined_state()) program_.joined_state = std::vector<std::byte>();
 }
 
 // --- on the thread of the node
@@ -153,6 +187,7 @@ HostProgram MixingNode::host(const Config& config, std::uint32_t id) {
   }
   program_.gives_state = extras_.gives_state;
   program_.prepare(config, id, extras_.type, std::exchange(start_, {}));
+  kept_vectors_ = static_cast<std::uint32_t>(vectors_of(*program_.model).size());
   host.run = [this](const LiveCluster& cluster) {
     ParticipantResult result = run_program(cluster, program_);
     record_end(result);

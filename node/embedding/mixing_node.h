@@ -1,10 +1,12 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
 
+#include "node/embedding/program_checkpoints.h"
 #include "node/embedding/program_state.h"
 #include "node/participant/program_node.h"
 
@@ -13,7 +15,7 @@ namespace starling::embedding {
 // A node inside a program that makes its own steps, and needs only means. It borrows the vector of
 // the program for each call, and runs no algorithm (config/in_place.h).
 //
-// Threads   one thread of the program at a time
+// Threads   one thread of the program at a time; any for state_wanted() and offer_state()
 class MixingNode final : public ProgramNode {
  public:
   // What only this kind of node offers.
@@ -38,15 +40,23 @@ class MixingNode final : public ProgramNode {
   // starling_start_part(), ...
   Status start_part(const void* x, std::uint64_t begin, std::uint64_t count, double weight);
   Status start_mean(const void* values, ValueType type, std::uint64_t count, double weight,
-                    std::uint32_t channel);
+                    std::uint32_t channel, std::uint64_t mark = 0);
   Status start_finish(const void* x, double weight);
+  std::uint32_t kept_vectors() const;
+  // on_done runs on the thread of the node, before wait() returns.
+  Status start_export(std::byte* vectors, std::function<void(const KeptCounts&)> on_done);
+  Status start_import(const std::byte* vectors, const KeptCounts& counts);
   bool state_wanted() const { return program_.slot.state_wanted(); }
   void offer_state(std::span<const std::byte> state);
   // Null unless this process has joined a run.
   const std::vector<std::byte>* joined_state() const;
+  void forget_joined_state();
 
  private:
-  Status submit(const Collective& collective, const void* values, double weight);
+  Status submit(const Collective& collective, const void* values, double weight,
+                std::uint64_t mark = 0);
+  Status submit(std::function<void(SharedModel&)> access);
+  std::optional<Status> why_not_now();
 
   // On the thread of the node.
   HostProgram host(const Config& config, std::uint32_t id) override;
@@ -55,9 +65,10 @@ class MixingNode final : public ProgramNode {
   const Extras extras_;
   Storage start_;
   ProgramState program_;
-  bool pending_ = true;  // a request is submitted, and its answer not fetched yet
-  bool opened_ = false;  // the first answer is fetched
-  Instant waited_{0};    // in wait(), since the latest mix has begun
+  std::uint32_t kept_vectors_ = 0;  // the program reads it after the first answer
+  bool pending_ = true;             // a request is submitted, and its answer not fetched yet
+  bool opened_ = false;             // the first answer is fetched
+  Instant waited_{0};               // in wait(), since the latest mix has begun
 };
 
 }  // namespace starling::embedding

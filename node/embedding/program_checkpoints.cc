@@ -91,4 +91,27 @@ void restore(SharedModel& model, const Snapshot& snapshot) {
   coder->outer().set_updated(of_algorithm ? snapshot.step * model.dimension() : scalars[2]);
 }
 
+std::vector<Storage> vectors_of(SharedModel& model) {
+  std::vector<Storage> vectors{model.model_state()[0]};
+  if (ChangeCoder* const coder = model.coder())
+    for (const auto& state : states_of(*coder)) vectors.push_back(state.second);
+  return vectors;
+}
+
+KeptCounts export_kept(SharedModel& model, std::byte* vectors) {
+  for (const Storage& vector : vectors_of(model))
+    vectors = std::ranges::copy(vector.bytes, vectors).out;
+  ChangeCoder* const coder = model.coder();
+  return {model.rounds(), coder ? coder->outer().updated() : 0, coder && coder->error().owner};
+}
+
+void import_kept(SharedModel& model, const std::byte* vectors, const KeptCounts& counts) {
+  for (const Storage& vector : vectors_of(model)) {
+    copy_bytes({vectors, vector.bytes.size()}, vector.bytes);
+    vectors += vector.bytes.size();
+  }
+  if (model.coder()) model.coder()->outer().set_updated(counts.updated);
+  model.continue_run(counts.rounds);
+}
+
 }  // namespace starling::embedding

@@ -1,5 +1,9 @@
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
 #include "consensus/program/snapshot.h"
 #include "node/embedding/shared_model.h"
 
@@ -19,5 +23,14 @@ Snapshot snapshot_of(const SharedModel& model);
 
 // Errors    ConfigError if the snapshot is of another program or version.
 void restore(SharedModel& model, const Snapshot& snapshot);
+
+// For the checkpoints that a program writes itself, as starling_kept describes them.
+struct KeptCounts {
+  std::uint64_t rounds = 0, updated = 0;
+  bool has_error = false;
+};
+std::vector<Storage> vectors_of(SharedModel& model);
+KeptCounts export_kept(SharedModel& model, std::byte* vectors);
+void import_kept(SharedModel& model, const std::byte* vectors, const KeptCounts& counts);
 
 }  // namespace starling::embedding

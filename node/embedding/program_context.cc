@@ -1,6 +1,7 @@
 #include "node/embedding/program_context.h"
 
 #include <algorithm>
+#include <cmath>
 #include <csignal>
 #include <utility>
 
@@ -57,6 +58,13 @@ void ProgramContext::open_program() {
 void ProgramContext::take_request(Lock& lock) {
   const auto request = program.slot.take_request();
   if (!request) return;
+  if (request->access) {
+    lock.unlock();
+    request->access(*program.model);
+    program.slot.answer({});
+    lock = cluster.driver.lock();
+    return;
+  }
   const bool is_first_weight =
       pairs && !program.model->knows_weight() && request->collective.kind != Collective::Kind::mean;
   const double correction = is_first_weight ? pairs->correction_for(request->weight) : 1;
@@ -64,6 +72,7 @@ void ProgramContext::take_request(Lock& lock) {
   if (correction != 1) program.model->scale_received(correction);
   program.model->accept(*request);
   lock = cluster.driver.lock();
+  if (request->mark > 0 && program.model->has_answer()) return answer(lock);
   if (program.patience) program.patience->program_has_asked();
   if (request->collective.kind != Collective::Kind::mix) return;
   if (pairs)
@@ -76,8 +85,10 @@ void ProgramContext::take_request(Lock& lock) {
 Laggards ProgramContext::own_laggards() const {
   const NodeId self = cluster.options.self;
   const auto [peer, delay] = cluster.network.slowest_link();
-  return Laggards::of(self, program.advice.work(), {std::min(self, peer), std::max(self, peer)},
-                      delay);
+  Laggards own = Laggards::of(self, program.advice.work(),
+                              {std::min(self, peer), std::max(self, peer)}, delay);
+  own.other_call = program.model->wish().value_or(Collective{}).other_call();
+  return own;
 }
 
 void ProgramContext::end_mix(Lock& lock, const Laggards& of_all) {
@@ -86,6 +97,7 @@ void ProgramContext::end_mix(Lock& lock, const Laggards& of_all) {
   result.step_times.add(seconds_in(now - std::exchange(last_mix_at, now)));
   membership.set_step(model.mixes());
   program.advice.end_mix(now, of_all);
+  if (!pairs) other_call = of_all.other_call;
   if (program.patience) program.patience->begin_waiting(now);
   answer(lock);
   const auto& checkpoints = cluster.options.checkpoints;
@@ -133,6 +145,20 @@ void ProgramContext::serve_beside_views(Lock& lock, bool may_mix) {
   advance_inner(lock);
 }
 
+// A neighbor may only pass the wait on. Then its heartbeats name the next node of the chain.
+void ProgramContext::name_long_wait(Instant now) {
+  const double seconds = watch.seconds(now);
+  if (seconds < seconds_in(program.notable_wait) || !program.model->wish()) return;
+  program.notable_wait *= 2;
+  std::string text = "this program has waited " + std::to_string(std::lround(seconds)) +
+                     " s for node " + std::to_string(*watch.peer());
+  for (const NeighborReport& neighbor : cluster.network.neighbor_reports())
+    if (const auto next = neighbor.beat.waiting_for;
+        neighbor.peer == watch.peer() && next && next != cluster.options.self)
+      text += ", which waits for node " + std::to_string(*next);
+  cluster.options.warn(program.long_wait = text);
+}
+
 void ProgramContext::report() {
   reported_at = cluster.transport.now();
   result.progress.step = program.model->mixes();
@@ -145,6 +171,10 @@ void ProgramContext::report() {
                         watch.peer(),
                         watch.seconds(reported_at)};
   now.advice = result.advice;
+  now.long_wait = program.long_wait;
+  if (other_call > 0)
+    now.others_wait_in =
+        other_call == Laggards::kInFinish ? "finish" : "mean " + std::to_string(other_call - 1);
   if (pairs) {
     now.transfers = pairs->counts();
     now.gossip_steps.algorithm = result.gossip_steps.algorithm = now.transfers->completed;

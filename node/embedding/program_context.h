@@ -31,6 +31,7 @@ struct ProgramContext {
   NeighborWatch watch{cluster.options, cluster.network};
   std::optional<PairGossip> pairs = {};  // it also works between views
   bool pairs_rest = false;               // during the last mean
+  std::uint32_t other_call = 0;          // as in Laggards, during the latest mix
 
   Framing framing() const;
   double elapsed() const;
@@ -48,6 +49,7 @@ struct ProgramContext {
   // What goes on in and between views: an inner program, and pairwise transfers. With `may_mix`,
   // it answers pairwise mixes.
   void serve_beside_views(Lock& lock, bool may_mix);
+  void name_long_wait(Instant now);
   void report();
 
   void advance_inner(Lock& lock);

@@ -113,6 +113,7 @@ ProgramRun::~ProgramRun() {
 // A program that has not begun passes on what it has received itself.
 std::optional<std::vector<std::byte>> ProgramRun::state_for_guest() {
   if (!program_.opened && !local_.model.empty()) return local_.model;
+  if (!program_.opened && program_.joined_state) return sealed(*program_.joined_state);
   if (!program_.opened || !program_.gives_state) return sealed({});
   auto state = program_.slot.take_state();
   return state ? std::optional(sealed(std::move(*state))) : std::nullopt;
@@ -145,7 +146,7 @@ void ProgramRun::take_start() {
   if (std::exchange(has_start_, true)) return;
   if (program_.inner) start_inner_program();
   if (local_.model.empty()) return;
-  program_.joined_state = unsealed(local_.model);
+  program_.joined_state = unsealed(std::exchange(local_.model, {}));
   program_.model->lose_model();
 }
 

@@ -1,8 +1,10 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "node/embedding/patient_mixes.h"
@@ -30,6 +32,9 @@ struct ProgramState {
   std::optional<PatientMixes> patience;  // nothing: no mix takes place without the program
   std::optional<RobustRule> rule;        // nothing: W mixes
   WaitAdvice advice;
+  // A wait of this length gets a warning. It doubles with each, so regular ones get only a few.
+  Instant notable_wait = std::chrono::seconds(10);
+  std::string long_wait;               // the latest such warning
   InnerProgram* inner = nullptr;       // null: the program has a thread of its own
   bool must_finish = false;            // in pairwise gossip: the run ends, and the last mean is due
   std::optional<double> start_weight;  // as in synchronize()

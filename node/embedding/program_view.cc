@@ -259,6 +259,7 @@ void ProgramView::watch_neighbor(const Link* missing) {
   // After close(), programs that are behind in their gossip still make their steps.
   if (context_.program.stop_at.value_or(0) == 0) watch.require_progress(now);
   watch.expel_if_stalled(now);
+  context_.name_long_wait(now);
 }
 
 // Stands for the switch that this node is ready for; 0: none. In step, all members must switch

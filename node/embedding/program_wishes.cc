@@ -92,6 +92,7 @@ ProgramView::Wish ProgramView::wish_beside_pairs(const Wish& seen) {
   using Kind = Collective::Kind;
   ProgramState& program = context_.program;
   program.must_finish |= is_a(seen, Kind::settle);
+  context_.other_call = seen.value_or(Collective{}).other_call();
   // A process that joins after the last mean must not make the others wait for a second one.
   if (program.stop_at || (program.says_goodbye && model_.has_finished()))
     return Collective{Kind::stop};

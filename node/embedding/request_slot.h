@@ -3,6 +3,7 @@
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <functional>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -13,12 +14,17 @@
 
 namespace starling::embedding {
 
+class SharedModel;
+
 // A call of the program. The node reads its values in place until it answers.
 struct Request {
-  Collective collective;
-  std::span<const std::byte> values;
+  Collective collective = {};
+  std::span<const std::byte> values = {};
   double weight = 1;
   std::optional<Instant> waited = {};  // in wait(), since the mix before; nothing: not measured
+  std::uint64_t mark = 0;              // of a mean: starling_start_marked_mean(); 0: none
+  // Instead of a collective: runs on the thread of the node, between two collectives.
+  std::function<void(SharedModel&)> access = {};
 };
 
 struct Answer {

@@ -42,6 +42,7 @@ Storage SharedModel::part_of(const Storage& whole, const Collective& collective)
 void SharedModel::accept(const Request& request) {
   const Collective& what = request.collective;
   Pending pending{what, request.values, {request.values, lease_}, request.weight, history_.mixes};
+  pending.mark = request.mark;
   if (what.kind != Kind::mean) latest_weight_ = request.weight;
   knows_weight_ |= what.kind != Kind::mean;
   if (what.kind != Kind::mean && pairwise_) {
@@ -62,11 +63,18 @@ void SharedModel::accept(const Request& request) {
   if (what.kind == Kind::mix && coder_ && pending.weight > 0) {
     const Storage message = first_of(message_, coder_->message_bytes(what.count));
     coder_->encode({what.begin, what.count}, pending.input.bytes.data(), model_.bytes.data(),
-                   pending.weight, history_.mixes, message.bytes.data());
+                   pending.weight, rounds(), message.bytes.data());
     pending.input = {message.bytes, lease_};
   }
   pending_ = std::move(pending);
   rebase_last_change();
+  answer_missed_mean();
+}
+
+// Otherwise it would pair with a later mean of the others, and so would all that follow.
+void SharedModel::answer_missed_mean() {
+  if (pending_ && pending_->mark > 0 && pending_->mark <= missed_mark_)
+    answer_ = {{std::exchange(pending_, std::nullopt)->values, nullptr}, {}};
 }
 
 // Others may mix before the last mean, so this happens again for each model, and seen_ stays.
@@ -123,7 +131,7 @@ void SharedModel::refuse_call() {
 }
 
 void SharedModel::answer_with_mean(double weight) {
-  pending_.reset();
+  history_.mark = std::max(history_.mark, std::exchange(pending_, std::nullopt)->mark);
   answer_ = {last_mean_, weight == 0 ? "all members give the weight 0, so there is no mean" : ""};
 }
 
@@ -309,6 +317,12 @@ void SharedModel::resume(std::uint64_t mixes, bool keeps_gossip) {
   (coder_ ? history_.spoiled : history_.keeps_gossip) = keeps_gossip ? 1 : 0;
 }
 
+void SharedModel::continue_run(std::uint64_t rounds) {
+  earlier_rounds_ = rounds - history_.mixes;
+  history_.mark = missed_mark_ = 0;
+  whole_model();
+}
+
 // The next view finds that this node was absent, and replaces its model.
 void SharedModel::gain_model(std::uint64_t mixes) {
   history_ = {};
@@ -346,11 +360,14 @@ void SharedModel::catch_up(const History& leader, std::vector<Storage> state, St
   const std::uint64_t missed_mixes = history_.mixes - std::min(history_.mixes, own.mixes);
   const bool mixes = pending_ && pending_->collective.kind == Kind::mix;
   if (missed_collectives) last_mean_ = std::move(mean);
+  // A node that has begun the last collective, and only lacks its result, was not absent.
+  if (leader.collectives > own.collectives + (pending_ ? 1 : 0)) missed_mark_ = leader.mark;
   if (missed_mixes > (mixes ? 1 : 0)) stale_values_ = dimension();
   if (missed_mixes > 0) rebase_last_change();
   if (mixes && missed_mixes > 0)  // with a spoiled model, the result that it has missed is gone
     return leader.spoiled ? pending_->only_receive() : answer_with_model();
   const Collective last = decode_label(std::as_bytes(std::span(leader.last)))->collective;
+  answer_missed_mean();
   if (!missed_collectives || !asked_for(last) || (last.kind == Kind::mix && in_step())) return;
   if (last.kind == Kind::finish)
     answer_with_model();

@@ -86,6 +86,9 @@ class SharedModel {
   void start_with(Storage values, std::optional<std::uint64_t> mixes);
   // Continues a checkpoint, whose values the caller has written into model_state().
   void resume(std::uint64_t mixes, bool keeps_gossip);
+  // The program has replaced model_state() by that of an earlier run, after these rounds().
+  void continue_run(std::uint64_t rounds);
+  std::uint64_t rounds() const { return history_.mixes + earlier_rounds_; }  // of the coder
   void confirm_view() { history_.confirmed = history_.begun; }
   History history() const;
   void gain_model(std::uint64_t mixes);          // by PairGossip::copy_model()
@@ -106,7 +109,8 @@ class SharedModel {
     Payload input;
     double weight = 0;
     std::uint64_t mixes = 0;  // of the model that `input` belongs to
-    bool receives = false;    // the next mix answers it, whatever its part
+    std::uint64_t mark = 0;
+    bool receives = false;  // the next mix answers it, whatever its part
 
     void only_receive() {
       weight = 0;
@@ -122,6 +126,7 @@ class SharedModel {
   void answer_with_model();
   void answer_with_own_result(const Collective& collective);
   void answer_with_mean(double weight);
+  void answer_missed_mean();
   void refuse_call();
   void give_no_change(const Collective& what, Transfer& transfer);
 
@@ -145,6 +150,8 @@ class SharedModel {
   std::optional<Collective> seen_part_;  // of the model in the answer
   std::shared_ptr<const void> lease_ = std::make_shared<char>();
   std::uint64_t stale_values_ = 0;  // of the program, after it has missed mixes
+  std::uint64_t missed_mark_ = 0;   // the others have made the means up to this one without it
+  std::uint64_t earlier_rounds_ = 0;
 };
 
 }  // namespace starling::embedding

@@ -99,6 +99,7 @@ class Standings {
     next.mixes = mixes_of(rank);
     next.in_step = gossips_ && !pairwise_;
     next.keeps_gossip = std::ranges::any_of(all_, &History::keeps_gossip);
+    next.mark = std::ranges::max(all_, {}, &History::mark).mark;
     next.confirmed = confirmed_;
     next.begun = {confirmed_.number + 1, view};
     return next;

@@ -24,6 +24,8 @@ struct ParticipantReport {
   double gradient_age = 0;                       // mean in this view, in steps
   std::optional<TransferCounts> transfers = {};  // of pairwise gossip
   std::string advice = {};                       // ParticipantResult::advice
+  std::string long_wait = {};                    // the latest one that the node has warned of
+  std::string others_wait_in = {};  // another program, in the latest mix: "finish", "mean CHANNEL"
 };
 
 struct ParticipantResult {

@@ -72,6 +72,8 @@ std::string ProgramNode::stats() const {
   json["step"] = now.step;
   json["status"] = now.status;
   if (!now.report.advice.empty()) json["advice"] = now.report.advice;
+  if (!now.report.long_wait.empty()) json["long_wait"] = now.report.long_wait;
+  if (!now.report.others_wait_in.empty()) json["others_wait_in"] = now.report.others_wait_in;
   if (!now.warning.empty()) json["warning"] = now.warning;
   return json.dump();
 }
