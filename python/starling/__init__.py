@@ -68,7 +68,7 @@ class Mixing:
         """Afterwards wait() returns or raises at once."""
         self._node._check(_library.OK)
         while library.starling_wait(self._node._node, None, _PAUSE) == _library.BUSY:
-            self._node.offer_state()
+            self._node._while_waiting()
 
 
 class Node:
@@ -91,6 +91,7 @@ class Node:
     _leaves_at_exit = False
     _state = None
     _advice_due = 0.0
+    _passed_on: Mapping[str, str] = {}
 
     def __init__(self, config, x, *, id=None, meet=None, out=None, set={}, start="equal",
                  state=None):
@@ -158,11 +159,14 @@ class Node:
         """
         if not (isinstance(channel, int) and 0 <= channel < 2**32):
             raise Refused(f"channel = {channel!r}: expected a whole number from 0 on")
+        return self._marked_mean(value, weight, channel, 0)
+
+    def _marked_mean(self, value: Any, weight: float, channel: int, mark: int) -> Any:
         number = isinstance(value, numbers.Real)
         values = array.array("d", [float(value)]) if number else value
         vector = _vector(values)
-        self._start(library.starling_start_mean, vector, vector.address, vector.type, vector.size,
-                    float(weight), channel)
+        self._start(library.starling_start_marked_mean, vector, vector.address, vector.type,
+                    vector.size, float(weight), channel, mark)
         self._wait(vector)
         return values[0] if number else value
 
@@ -184,12 +188,16 @@ class Node:
     @property
     def joined_state(self) -> Optional[bytes]:
         """What state() of a neighbor has returned, if this process has joined a running cluster."""
+        state = self._lent_state()
+        return None if state is None else bytes(state)
+
+    def _lent_state(self) -> Optional[memoryview]:
         self._check(_library.OK)
         size = ctypes.c_size_t()
         address = library.starling_joined_state(self._node, size)
         if address is None:
             return None
-        return bytes((ctypes.c_char * size.value).from_address(address))
+        return memoryview((ctypes.c_char * size.value).from_address(address)).cast("B")
 
     def _part(self, x: Any, begin: Optional[int], writable: bool) -> Vector:
         if begin is None:
@@ -216,8 +224,9 @@ class Node:
         `with` block of this node.
         """
         if self._free.alive:
+            self._before_end()
             while library.starling_close(self._node, leave, _PAUSE) == _library.BUSY:
-                self.offer_state()
+                self._while_waiting()
             self._release(library.starling_exit_code(self._node))
         return self._exit_code
 
@@ -227,7 +236,11 @@ class Node:
         self._exit_code = exit_code
         self._destroy()
 
+    def _before_end(self) -> None:
+        """Afterwards no other thread uses the node."""
+
     def _destroy(self) -> None:
+        self._before_end()
         if self._free.detach():  # a call of the finalizer would do nothing while Python exits
             library.starling_free(self._node)
         _open_nodes.discard(self)
@@ -299,21 +312,31 @@ class Node:
 
     def _wait(self, vector):
         self._check(_library.OK)
-        status = _library.BUSY
-        while status == _library.BUSY:  # between two calls, Python handles Ctrl-C
-            self.offer_state()
-            status = library.starling_wait(self._node, vector.address, _PAUSE)
+        self.offer_state()
+        # Between two calls, Python handles Ctrl-C.
+        wait = library.starling_wait
+        while (status := wait(self._node, vector.address, _PAUSE)) == _library.BUSY:
+            self._while_waiting()
         self._in_flight = None
         self._check(status)
-        if time.monotonic() >= self._advice_due:
-            self._pass_on_advice()
+        self._pass_on_advice()
+
+    def _while_waiting(self) -> None:
+        self.offer_state()
+        self._pass_on_advice()
 
     def _pass_on_advice(self) -> None:
-        """A node gives at most one advice. As a warning, it could end a program with -W error."""
-        advice = self.stats().get("advice")
-        self._advice_due = float("inf") if advice else time.monotonic() + _ADVICE_EVERY
-        if advice:
-            logging.getLogger("starling").warning("starling: %s", advice)
+        """Says each text once. As a warning, it could end a program with -W error."""
+        if time.monotonic() < self._advice_due:
+            return
+        self._advice_due = time.monotonic() + _ADVICE_EVERY
+        before, self._passed_on = self._passed_on, self.stats()
+        for key in ("advice", "long_wait"):
+            if (text := self._passed_on.get(key)) not in (None, before.get(key)):
+                logging.getLogger("starling").warning("starling: %s", self._explained(key, text))
+
+    def _explained(self, key: str, text: str) -> str:
+        return text
 
 
 _open_nodes = weakref.WeakSet()

@@ -37,6 +37,17 @@ class Options(ctypes.Structure):
     ]
 
 
+class Kept(ctypes.Structure):
+    """starling_kept in starling.h."""
+
+    _fields_ = [
+        ("vectors", ctypes.c_void_p),
+        ("rounds", ctypes.c_uint64),
+        ("updated", ctypes.c_uint64),
+        ("has_error", ctypes.c_uint64),
+    ]
+
+
 def own_library() -> pathlib.Path | None:
     """A wheel has the library in lib/. A build folder and the other packages have a link to it."""
     package = pathlib.Path(__file__).parent
@@ -55,11 +66,16 @@ def _load():
         ("open", node, (ctypes.POINTER(Options), node)),
         ("start", ctypes.c_int, (node, node)),
         ("start_part", ctypes.c_int, (node, node, count, count, weight)),
-        ("start_mean", ctypes.c_int, (node, node, ctypes.c_int, count, weight, ctypes.c_uint32)),
+        ("start_marked_mean", ctypes.c_int,
+         (node, node, ctypes.c_int, count, weight, ctypes.c_uint32, count)),
         ("start_finish", ctypes.c_int, (node, node, weight)),
+        ("kept_vectors", ctypes.c_uint32, (node,)),
+        ("start_export", ctypes.c_int, (node, ctypes.POINTER(Kept))),
+        ("start_import", ctypes.c_int, (node, ctypes.POINTER(Kept))),
         ("state_wanted", ctypes.c_int, (node,)),
         ("offer_state", ctypes.c_int, (node, node, size)),
         ("joined_state", node, (node, ctypes.POINTER(size))),
+        ("forget_joined_state", None, (node,)),
         ("settings", size, (ctypes.POINTER(Options), ctypes.c_char_p, size)),
         ("wait", ctypes.c_int, (node, node, ctypes.c_int)),
         ("answer", ctypes.c_int, (node, ctypes.c_double, node)),

@@ -8,6 +8,7 @@
 import collections
 import json
 import math
+from collections.abc import Callable
 from typing import Any
 
 import torch
@@ -53,7 +54,7 @@ def pack(state: Any) -> bytes:
     return b"".join([len(text).to_bytes(8, "little"), text, *blocks])
 
 
-def unpack(data: bytes | bytearray) -> Any:
+def unpack(data: bytes | bytearray | memoryview) -> Any:
     """Errors: Refused if pack() has not written these bytes."""
     import numpy
 
@@ -86,10 +87,36 @@ def unpack(data: bytes | bytearray) -> Any:
         return Foreign() if kind == "foreign" else _SEQUENCES[kind](map(decode, content[0]))
 
     try:
-        return decode(json.loads(data[8:at]))
+        return decode(json.loads(bytes(data[8:at])))
     except (ValueError, TypeError, LookupError, RuntimeError) as error:
         raise Refused(f"the state of the other processes is unreadable ({error!r}); "
                       "all processes must use starling.torch of one release") from None
+
+
+def mapped(state: Any, function: Callable[[torch.Tensor, Any], Any], like: Any = None) -> Any:
+    """The state, with function(tensor, other) in the place of each tensor.
+
+    like  a similar state; `other` is the tensor that it has at this place, or on the way there
+    """
+    if isinstance(state, torch.Tensor):
+        return function(state, like if isinstance(like, torch.Tensor) else None)
+    if isinstance(like, (list, tuple)):
+        like = dict(enumerate(like))
+
+    def inner(key: Any, item: Any) -> Any:
+        return mapped(item, function, like.get(key) if isinstance(like, dict) else like)
+
+    if type(state) in (dict, collections.OrderedDict):
+        return type(state)((key, inner(key, item)) for key, item in state.items())
+    if type(state) in (list, tuple):
+        return type(state)(inner(key, item) for key, item in enumerate(state))
+    return state
+
+
+def tensors_in(state: Any) -> list[torch.Tensor]:
+    found: list[torch.Tensor] = []
+    mapped(state, lambda tensor, _: found.append(tensor))
+    return found
 
 
 def completed(received: Any, own: Any) -> Any:

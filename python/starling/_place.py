@@ -1,11 +1,13 @@
 """Completes the arguments with which attach() opens its node."""
 
 import os
+import pathlib
 import tomllib
 from collections.abc import Mapping
 from typing import Any
 
 from . import Refused, _slow_links, _torchrun
+from ._notices import say
 
 # The other keys of these sections belong to one codec or one outer optimizer.
 _CHOICES = ("shared.compression.codec", "shared.outer.kind")
@@ -50,7 +52,7 @@ class Place:
                        if key.startswith("shared.")}
         has_book = any(key == "node" or key.startswith("nodes.") for key in self._given)
         self._uses_store = meet is None and not has_book and _torchrun.is_launcher()
-        self._seconds = float(self._given.get("local.start_limit", 60))
+        self.seconds = float(self._given.get("local.start_limit", 60))
 
     def _add_defaults(self, defaults: Mapping[str, object]) -> None:
         replaced = tuple(key.rpartition(".")[0] + "." for key in _CHOICES
@@ -58,6 +60,35 @@ class Place:
         for key, value in defaults.items():
             if key not in self._given and not key.startswith(replaced):
                 self.options["set"][key] = value
+
+    def claim(self) -> list[Any]:
+        """The id and the mesh that this process names. The ranks of a replica compare them."""
+        given = self.options["id"]
+        return [_torchrun.replica_by_variable() if given is None else int(given),
+                repr((self.address[2], self._name))]
+
+    def choose_replica(self, leads: bool) -> None:
+        """For all ranks of a replica with one node. Errors: Lost, Refused."""
+        if self.claim()[0] is not None:
+            return
+        if not _torchrun.is_launcher():
+            raise Refused("several ranks hold this model, so the rank is not the id; pass id=, "
+                          "the number of this replica, on all its ranks")
+        if self._count_replicas(0 if leads else 1) == 1 and leads:
+            say("all workers of torchrun form one replica, so it mixes with no other; see "
+                "hide_other_hosts() in docs/pytorch.md")
+
+    def _count_replicas(self, shard: int) -> int:
+        self.options["id"], replicas = _torchrun.replica_of(shard, self.seconds)
+        if "shared.topology.nodes" not in self._given:
+            self.options["set"]["shared.topology.nodes"] = replicas
+        return replicas
+
+    def has_checkpoints_of_shards(self) -> bool:
+        """Whether the run folder is of a job in which each shard had a mesh of its own."""
+        out = self.options.get("out")
+        folder = pathlib.Path(out, "shard-0") if out else pathlib.Path(f"runs/{self._name}-shard-0")
+        return bool(self._given.get("shared.membership.checkpoint_every")) and folder.is_dir()
 
     def choose_shard(self, shard: int, shards: int) -> None:
         """Equal shards of all replicas form a mesh of their own. Errors: Lost, Refused."""
@@ -72,15 +103,13 @@ class Place:
             if not _torchrun.is_launcher():
                 raise Refused(f"the model has {shards} shards, so the rank is not the id; "
                               "pass id=, the number of this replica")
-            self.options["id"], replicas = _torchrun.replica_of(shard, self._seconds)
-            if "shared.topology.nodes" not in self._given:
-                self.options["set"]["shared.topology.nodes"] = replicas
+            self._count_replicas(shard)
 
     def meeting(self) -> _torchrun.Meeting | None:
         """The meeting through torchrun, if the nodes have no other way. Errors: Lost."""
         if not self._uses_store:
             return None
-        meeting = _torchrun.Meeting(self._name, self.options["id"], self._seconds)
+        meeting = _torchrun.Meeting(self._name, self.options["id"], self.seconds)
         self.options["meet"] = meeting.folder
         if _torchrun.on_one_host() and "local.bind" not in self._given:
             self.options["set"]["local.bind"] = "tcp://127.0.0.1:*"

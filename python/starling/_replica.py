@@ -7,10 +7,9 @@ from typing import Any
 import torch
 
 from . import Refused
-from ._tensors import HALF, Role, Slot, bytes_of, local, reshard, vector_type
-from ._training import Training
-
-_SAMPLED_TENSORS, _SAMPLED_VALUES = 8, 1024
+from ._notices import MasterWeights
+from ._team import Team
+from ._tensors import HALF, Role, Slot, reshard, sample_of, vector_type
 
 
 def as_list(value: Any) -> list[Any]:
@@ -32,8 +31,12 @@ class Abilities:
         # Exact means of tensors would let any member past a robust rule.
         self.means = self.in_place and keys["shared.mixing.aggregator"] == "none"
         self.outer = keys["shared.outer.kind"] != "none"
+        self.momentum = keys["shared.outer.kind"] in ("momentum", "nesterov") and float(
+            keys["shared.outer.momentum"])
+        self.holds_back = keys["shared.compression.codec"] not in ("none", "float32", "bfloat16")
         self.plain = not self.outer and keys["shared.compression.codec"] == "none"
         self.waits = keys["shared.synchrony.mode"] == "bsp"
+        self.method = f'{keys["shared.compression.codec"]}, {keys["shared.outer.kind"]}'
         # A checkpoint has only the vector of the node.
         self.carries_all = not self.means or keys["shared.membership.checkpoint_every"] != "0"
 
@@ -48,7 +51,7 @@ class Abilities:
         # A few float32 tensors, as in normalization layers, travel beside a half model.
         dtype = vector_type(carried, half=self.plain, most=0.75 if self.waits else 1)
         if dtype in HALF:
-            carried = [slot for slot in carried if slot.reals().dtype == dtype]
+            carried = [slot for slot in carried if slot.real_type == dtype]
         return carried, dtype
 
 
@@ -67,6 +70,11 @@ class Rhythm:
 
     def _interval(self) -> int:
         return self.steps_before(self.mix + 1) - self.steps_before(self.mix)
+
+    @property
+    def position(self) -> int:
+        """The steps so far. Unlike those of the optimizer, all processes agree after each mix."""
+        return self.steps_before(self.mix) + self.since
 
     def step(self) -> bool:
         """Counts a step. Returns whether a mix is due."""
@@ -91,21 +99,28 @@ class Rhythm:
 class Replica:
     """One model with its optimizers.
 
+    team    the ranks that hold it
     missed  others have mixed while this process waited at its end, so its model is out of date
     """
 
-    def __init__(self, models: Sequence[torch.nn.Module], training: Training, rhythm: Rhythm,
-                 weight: float) -> None:
-        self.models, self.training, self.rhythm, self.weight = models, training, rhythm, weight
+    def __init__(self, team: Team, rhythm: Rhythm, weight: float) -> None:
+        self.team, self.models, self.training = team, team.models, team.training
+        self.rhythm, self.weight = rhythm, weight
         self.missed = False
         self.closed = False
-        self._first_sample: list[bytes] = []
+        self.masters = MasterWeights(self.training.optimizers)
+        self._first_sample = 0
 
-    def _sample(self) -> list[bytes]:
-        """A few trained values; enough to notice a training."""
-        trained = [p for model in self.models for p in model.parameters() if p.requires_grad]
-        return [bytes(bytes_of(local(p).flatten()[:_SAMPLED_VALUES]).numpy())
-                for p in trained[:: 1 + len(trained) // _SAMPLED_TENSORS]]
+    def _sample(self) -> int:
+        return sample_of([parameter for model in self.models for parameter in model.parameters()
+                          if parameter.requires_grad])
+
+    def note_step(self) -> bool:
+        """Returns whether a mix is due."""
+        self.training.note_step()
+        self.masters.after_step()
+        self.missed = False
+        return self.rhythm.step()
 
     def note_model(self) -> None:
         self._first_sample = self._sample()

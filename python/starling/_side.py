@@ -11,6 +11,7 @@ from typing import Any
 import torch
 
 from . import Refused
+from ._device import Lane, Watch
 from ._tensors import Flat, Role, Slot, bytes_of
 
 _CHUNK = 1 << 22  # values in one mean; this bounds the memory
@@ -25,12 +26,14 @@ class Side:
     """Keeps these tensors equal in all processes. All of them call the same method together.
 
     layout    describes the rest of the model; it must be equal, too
+    overlaps  mix() must not wait for a GPU to see whether a buffer has changed
     outdated  others have mixed since the state that load() has received, so it must not count
     """
 
-    def __init__(self, slots: Sequence[Slot], layout: str, mean: Mean) -> None:
-        self._slots, self._mean = slots, mean
-        layout += repr([(slot.role is Role.DISCRETE or slot.reals().dtype) for slot in slots])
+    def __init__(self, slots: Sequence[Slot], layout: str, mean: Mean, overlaps: bool) -> None:
+        self._slots, self._mean, self._overlaps = slots, mean, overlaps
+        self._lane, self._watch = Lane(), Watch({})
+        layout += repr([(slot.role is Role.DISCRETE or slot.real_type) for slot in slots])
         self._layout = zlib.crc32(layout.encode())
         self._digests = [slot.digest() for slot in slots]
         self._versions = [slot.source()._version for slot in slots]
@@ -52,7 +55,7 @@ class Side:
         self._mean(values, 1.0, first)
         return list(values.tolist())
 
-    def _differ(self, numbers: Sequence[int], first: bool = False) -> list[bool]:
+    def differ(self, numbers: Sequence[int], first: bool = False) -> list[bool]:
         """Whether each number differs between the processes. All get the same answer."""
         own = [abs(mean - x) > 1e-4 for mean, x in zip(self._means(numbers, first), numbers)]
         return [share > 0 for share in self._means(own)]
@@ -62,13 +65,21 @@ class Side:
         count = len(self._slots)
         if not count:
             return [], []
-        differ = self._differ([*digests, *(slot.values().numel() for slot in self._slots)])
+        differ = self.differ([*digests, *(slot.shape.numel() for slot in self._slots)])
         return ([k for k in range(count) if differ[k] and not differ[count + k]],
                 [k for k in range(count) if differ[count + k]])
 
     def begin(self, start: str | int, me: int) -> None:
         """Applies the `start` of attach(). Errors: Refused, in all processes."""
-        if self._differ([self._layout], first=True)[0]:
+        self._apply(start, me)
+        self._start_watching()
+
+    def _start_watching(self) -> None:
+        buffers = [k for k in self._resting if self._slots[k].role is Role.BUFFER]
+        self._watch = Watch({k: self._slots[k] for k in buffers if self._overlaps})
+
+    def _apply(self, start: str | int, me: int) -> None:
+        if self.differ([self._layout], first=True)[0]:
             raise Refused("the processes have different models: shapes, types, shards or "
                           "requires_grad differ; build the same model in each process")
         unequal, resized = self._unequal(self._digests)
@@ -95,6 +106,8 @@ class Side:
 
     def _has_moved(self, k: int) -> bool:
         slot = self._slots[k]
+        if k in self._watch:
+            return self._watch.has_moved(k)
         if slot.role is Role.FROZEN:
             if slot.source().requires_grad:
                 return True
@@ -146,13 +159,13 @@ class Side:
     def _average(self, indices: Sequence[int], weight: float, first: bool = False) -> None:
         groups: dict[torch.dtype, list[Slot]] = {}
         for slot in (self._slots[k] for k in indices):
-            groups.setdefault(slot.reals().dtype, []).append(slot)
+            groups.setdefault(slot.real_type, []).append(slot)
         for dtype, slots in groups.items():
             flat = Flat(slots)
             for begin in range(0, flat.size, _CHUNK):
                 part = torch.empty(min(_CHUNK, flat.size - begin), dtype=dtype, device="cpu")
-                self._mean(flat.read(part, begin), weight, first)
-                flat.write(part, begin)
+                self._mean(self._lane.read(flat, part, begin), weight, first)
+                self._lane.write(flat, part, begin)
                 first = False
 
     def _is_lowest(self, me: int, candidate: bool) -> bool:
@@ -170,9 +183,8 @@ class Side:
         """Gives all processes the bytes of the source. bfloat16 holds each byte exactly."""
         if not indices:
             return
-        tensors = [self._slots[k].values() for k in indices]
-        for group in _groups(tensors):
-            blocks = [bytes_of(tensor) for tensor in group]
+        for group in _groups([self._slots[k] for k in indices]):
+            blocks = [bytes_of(slot.values()) for slot in group]
             data = torch.cat(blocks)
             for part in data.split(_CHUNK):
                 if self._means([source])[0] == 0:
@@ -181,8 +193,9 @@ class Side:
                 values = part.to(torch.bfloat16)
                 self._mean(values, float(source), False)
                 part.copy_(values)
-            for tensor, block in zip(group, data.split([len(block) for block in blocks])):
-                tensor.copy_(block.clone().view(tensor.dtype).view(tensor.shape))
+            for slot, block in zip(group, data.split([len(block) for block in blocks])):
+                with slot.changing() as tensor:
+                    tensor.copy_(block.clone().view(tensor.dtype).view(tensor.shape))
 
     def state(self) -> dict[str, Any]:
         """For a joining process: what its program cannot have built, and checksums of the rest."""
@@ -203,20 +216,44 @@ class Side:
         if wrong:
             raise Refused(f"{self._names(wrong)}: this process has other values than the others; "
                           "use the same seed and the same files")
-        for k, values in state["values"].items():
-            if values.shape == self._slots[k].values().shape:
-                self._slots[k].values().copy_(values)
-                self._digests[k] = self._slots[k].digest()
         self._replaced = list(state["values"])
+        self.restore(state)
+
+    def saved(self) -> dict[str, Any]:
+        """For a checkpoint: the tensors that may differ from those of the other processes."""
+        return {"moving": list(self._moving),
+                "values": {k: self._slots[k].values().to("cpu", copy=True) for k in self._moving}}
+
+    def fits(self, saved: dict[str, Any]) -> bool:
+        return all(k < len(self._slots) and values.shape == self._slots[k].shape
+                   for k, values in saved["values"].items())
+
+    def restore(self, state: dict[str, Any]) -> None:
+        for k, values in state["values"].items():
+            if values.shape == self._slots[k].shape:
+                with self._slots[k].changing() as own:
+                    own.copy_(values)
+                self._digests[k] = self._slots[k].digest()
         self._start_moving(state["moving"])
+        self._start_watching()
+
+    def average(self, tensors: Sequence[torch.Tensor], weight: float) -> bool:
+        """Averages further tensors in host memory, if all processes have such ones."""
+        layout = repr([(tensor.shape, tensor.dtype) for tensor in tensors])
+        if self.differ([zlib.crc32(layout.encode())])[0]:
+            return False
+        for tensor in tensors:
+            for part in tensor.view(-1).split(_CHUNK):
+                self._mean(part, self._share(weight), False)
+        return bool(tensors)
 
 
-def _groups(tensors: Sequence[torch.Tensor]) -> Iterable[list[torch.Tensor]]:
+def _groups(slots: Sequence[Slot]) -> Iterable[list[Slot]]:
     """Consecutive tensors that fill about one chunk."""
     group, size = [], 0
-    for tensor in tensors:
-        group.append(tensor)
-        size += tensor.numel() * tensor.element_size()
+    for slot in slots:
+        group.append(slot)
+        size += slot.shape.numel() * slot.source().element_size()
         if size >= _CHUNK:
             yield group
             group, size = [], 0

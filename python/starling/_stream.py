@@ -1,43 +1,18 @@
 """The vector of a model in host memory, and the mix of a fragment beside the computation."""
 
 import contextlib
-import signal
 import threading
 from collections.abc import Iterator
 from typing import Any
 
 import torch
 
-from . import Refused
+from . import Ended, Refused
+from ._device import Bucket, Lane, choose_device, empty_buckets, is_on_device, packed
+from ._signals import later_signals
 from ._tensors import Flat
 
-# With these, programs are asked to save their model.
-_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2,
-            signal.SIGALRM)
-
-
-@contextlib.contextmanager
-def _later_signals() -> Iterator[None]:
-    """Python runs their handlers after this block. Blocking them in one thread would not do."""
-    is_main = threading.current_thread() is threading.main_thread()
-    handlers: dict[int, Any] = {number: handler for number in _SIGNALS
-                                if is_main and callable(handler := signal.getsignal(number))}
-    caught: list[tuple[Any, ...]] = []
-    for number in handlers:
-        signal.signal(number, lambda *arguments: caught.append(arguments))
-    try:
-        yield
-    finally:
-        for number, handler in handlers.items():
-            signal.signal(number, handler)
-        for number, frame in caught:
-            handlers[number](number, frame)
-
-
-def _keep_valid(variances: list[tuple[torch.Tensor, torch.Tensor]]) -> None:
-    """A change that arrives late may exceed a variance that has shrunk since."""
-    for now, before in variances:
-        now.copy_(torch.where(now < 0, before, now))
+_PAUSE = 0.2  # seconds between two looks at the node while the training waits
 
 
 class Stream:
@@ -47,33 +22,47 @@ class Stream:
            single fragment needs a second copy during receive().
     """
 
-    def __init__(self, flat: Flat, dtype: torch.dtype, fragments: int, pinned: bool) -> None:
+    def __init__(self, flat: Flat, dtype: torch.dtype, fragments: int) -> None:
         if fragments > flat.size:
             raise Refused(f"fragments = {fragments}, but the model has only {flat.size} values")
-        self._flat, self._fragments = flat, fragments
+        self._flat, self._fragments, self._lane = flat, fragments, Lane()
         # With an odd size, two fragments are one value longer than the model.
-        self._memory = torch.empty(flat.size + 1, dtype=dtype, device="cpu", pin_memory=pinned)
+        self._memory = torch.empty(flat.size + 1, dtype=dtype, device="cpu")
         self._begin, self._part = 0, self._memory[:0]  # what the mix in flight has received
         self._mixing: Any = None
         self._change: torch.Tensor | None = None
 
+    @property
+    def vector(self) -> torch.Tensor:
+        """What read() fills, and write() takes."""
+        return self._memory[:-1]
+
     def read(self) -> torch.Tensor:
         """The whole model. Requires: no fragment is in flight."""
-        return self._flat.read(self._memory[:-1])
+        return self._lane.read(self._flat, self.vector)
 
     def write(self) -> None:
-        """Copies the vector that read() has returned back to the model."""
-        with _later_signals():
-            variances = self._flat.variances()
-            self._flat.write(self._memory[:-1])
-            _keep_valid(variances)
+        with self._writing():
+            self._lane.write(self._flat, self.vector)
+
+    @contextlib.contextmanager
+    def _writing(self) -> Iterator[None]:
+        with later_signals(), self._flat.keeping_valid():
+            yield
+
+    def _choose(self, fragment: int) -> None:
+        begin, end = (self._flat.size * k // self._fragments for k in (fragment, fragment + 1))
+        self._begin, self._part = begin, self._memory[:end - begin]
+
+    def _start(self, node: Any, weight: float) -> Any:
+        return node.start(self._part, weight=weight, copy=False,
+                          begin=self._begin if self._fragments > 1 else None)
 
     def send(self, node: Any, fragment: int, weight: float) -> None:
         """Starts the mix of a fragment. Requires: apply() has ended the one before."""
-        begin, end = (self._flat.size * k // self._fragments for k in (fragment, fragment + 1))
-        self._begin, self._part = begin, self._flat.read(self._memory[:end - begin], begin)
-        self._mixing = node.start(self._part, weight=weight, copy=False,
-                                  begin=begin if self._fragments > 1 else None)
+        self._choose(fragment)
+        self._flat.read(self._part, self._begin)
+        self._mixing = self._start(node, weight)
 
     def receive(self) -> None:
         """Waits for the mix in flight. The model stays as it is: autograd may still need it."""
@@ -87,25 +76,132 @@ class Stream:
     def apply(self) -> None:
         """Adds what the last mix has changed. Meanwhile the model has moved on."""
         if self._mixing is not None and self._fragments == 1:
+            self._mixing._await_end()  # a signal handler may call receive() meanwhile
+        if self._mixing is not None and self._fragments == 1:
             # The model holds its own change for a moment, so the result needs no further memory.
-            self._mixing._await_end()
-            with _later_signals():
+            with self._writing():
                 mixing, self._mixing = self._mixing, None
-                variances = self._flat.variances()
                 self._flat.write(self._part, add=-1)
                 try:
                     mixing.wait(self._part)
                 finally:
                     self._flat.write(self._part, add=1)
-                    _keep_valid(variances)
         self.receive()
         if self._change is not None:
             change, self._change = self._change, None
-            with _later_signals():
-                variances = self._flat.variances()
+            with self._writing():
                 self._flat.write(change, self._begin, add=1)
-                _keep_valid(variances)
+
+    def saved(self) -> dict[str, Any]:
+        """Copies of the model and of the change that apply() would add. Requires: receive()."""
+        return {"model": self._lane.read(self._flat, torch.empty_like(self.vector)),
+                "change": self._copy_of_change(), "begin": self._begin}
+
+    def restore(self, saved: dict[str, Any]) -> None:
+        """Requires: receive()."""
+        self.vector.copy_(saved["model"])
+        self.write()
+        self._begin = saved["begin"]
+        self._set_change(saved["change"])
+
+    def _copy_of_change(self) -> torch.Tensor | None:
+        return None if self._change is None else self._change.clone()
+
+    def _set_change(self, change: torch.Tensor | None) -> None:
+        self._change = None if change is None else change.to("cpu", copy=True)
+
+    def is_carrier(self) -> bool:
+        """Whether this thread only carries a fragment, and so must not touch the model."""
+        return False
+
+    def stop(self) -> None:
+        """Afterwards no other thread uses the node."""
 
     def free(self) -> None:
         self._memory = self._part = self._memory.new_empty(0)
         self._mixing = self._change = None
+        self._lane = Lane()
+
+
+class DeviceStream(Stream):
+    """For a model on GPUs. The training only queues copies within each device; a thread carries
+    these buckets to the node, and turns them into the change that the mix has made.
+
+    Keeps  also one fragment on the devices
+    """
+
+    def __init__(self, flat: Flat, dtype: torch.dtype, fragments: int) -> None:
+        super().__init__(flat, dtype, fragments)
+        self._buckets: list[Bucket] = []
+        self._carrier: threading.Thread | None = None
+        self._node: Any = None
+        self._error: BaseException | None = None
+        self._stops = False
+
+    def send(self, node: Any, fragment: int, weight: float) -> None:
+        self._choose(fragment)
+        self._buckets = list(packed(self._flat, self._begin, self._part))
+        self._node = node
+        self._carrier = threading.Thread(target=self._carry, args=(weight,), daemon=True)
+        self._carrier.start()
+
+    def _carry(self, weight: float) -> None:
+        try:
+            choose_device(self._buckets)
+            self._lane.download(self._buckets, self._part, self._begin)
+            self._start(self._node, weight).wait(self._part)
+            for bucket in self._buckets:
+                self._lane.upload(bucket, self._part, self._begin, subtract=True)
+        except BaseException as error:
+            self._buckets, self._error = [], error
+
+    def is_carrier(self) -> bool:
+        """Errors: Ended in that thread after stop()."""
+        is_carrier = threading.current_thread() is self._carrier
+        if is_carrier and self._stops:
+            raise Ended("the program has closed this node")
+        return is_carrier
+
+    def receive(self) -> None:
+        while self._carrier is not None:
+            self._carrier.join(_PAUSE)
+            if self._carrier.is_alive():
+                self._node._while_waiting()
+            else:
+                self._carrier = self._node = None
+        error, self._error = self._error, None
+        if error is not None:
+            raise error
+
+    def apply(self) -> None:
+        self.receive()
+        buckets, self._buckets = self._buckets, []
+        if buckets:
+            with self._writing():
+                for bucket in buckets:
+                    bucket.unpack(self._flat, add=1)
+
+    def _copy_of_change(self) -> torch.Tensor | None:
+        if not self._buckets:
+            return None
+        change = self._memory.new_empty(sum(len(bucket.values) for bucket in self._buckets))
+        self._lane.download(self._buckets, change, self._begin)
+        return change
+
+    def _set_change(self, change: torch.Tensor | None) -> None:
+        self._buckets = [] if change is None else [
+            self._lane.upload(bucket, change, self._begin)
+            for bucket in empty_buckets(self._flat, self._begin, change)]
+
+    def stop(self) -> None:
+        self._stops = True
+        if self._carrier is not None:
+            self._carrier.join()
+
+    def free(self) -> None:
+        super().free()
+        self._buckets, self._carrier, self._node = [], None, None
+
+
+def stream_of(flat: Flat, dtype: torch.dtype, fragments: int) -> Stream:
+    return (DeviceStream if is_on_device(flat) else Stream)(flat, dtype, fragments)

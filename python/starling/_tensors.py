@@ -1,9 +1,11 @@
 """The tensors of PyTorch models: which of them travel, and how they become one vector."""
 
+import contextlib
 import enum
+import itertools
 import zlib
 from collections.abc import Iterator, Sequence
-from typing import Any
+from typing import Any, Protocol
 
 import torch
 
@@ -11,6 +13,7 @@ from . import Refused
 
 HALF = (torch.bfloat16, torch.float16)
 _AVERAGED = (*HALF, torch.float32, torch.float64, torch.complex64, torch.complex128)
+_SAMPLED_TENSORS, _SAMPLED_VALUES = 8, 1024
 
 
 class Role(enum.Enum):
@@ -38,15 +41,41 @@ def bytes_of(tensor: torch.Tensor) -> torch.Tensor:
     return values.as_strided((values.numel(),), (1,)).view(torch.uint8)
 
 
+def sample_of(tensors: Sequence[torch.Tensor]) -> int:
+    """A checksum of a few values; enough to tell two models apart."""
+    chosen = tensors[:: 1 + len(tensors) // _SAMPLED_TENSORS]
+    return zlib.crc32(b"".join(bytes(bytes_of(local(tensor).flatten()[:_SAMPLED_VALUES]).numpy())
+                               for tensor in chosen))
+
+
+def _reals(values: torch.Tensor) -> torch.Tensor:
+    """Two real numbers for a complex one."""
+    return torch.view_as_real(values) if values.is_complex() else values
+
+
 def _is_dense(tensor: torch.Tensor) -> bool:
     return tensor.layout == torch.strided and not tensor.is_quantized and not tensor.is_meta
 
 
-class Slot:
-    """One parameter or buffer of a model. Errors: Refused for a parameter that cannot travel."""
+class Holders(Protocol):
+    """The ranks that hold copies or shards of a model."""
 
-    def __init__(self, name: str, module: torch.nn.Module, key: str) -> None:
+    def gather(self, number: int) -> torch.Tensor: ...
+
+    def spread(self, number: int, values: torch.Tensor) -> None: ...
+
+
+class Slot:
+    """One parameter or buffer of a model. Errors: Refused for a parameter that cannot travel.
+
+    number   names it among the ranks of a replica
+    holders  those ranks; then all methods concern the whole tensor. None: the part in this process
+    """
+
+    def __init__(self, name: str, module: torch.nn.Module, key: str, number: int,
+                 holders: Holders | None) -> None:
         self.name, self._module, self._key = name, module, key
+        self.number, self._holders = number, holders
         # A parameter is kept, because FSDP puts other tensors in its place for a while.
         self._parameter = module._parameters.get(key)
         self.is_parameter = self._parameter is not None
@@ -64,7 +93,7 @@ class Slot:
         else:
             self.role = Role.STATISTIC if key in ("running_mean", "running_var") else Role.BUFFER
         if source.dtype not in _AVERAGED or (
-            not self.is_parameter and not bool(torch.isfinite(self.values()).all())
+            not self.is_parameter and not bool(torch.isfinite(local(source)).all())
         ):
             self.role = Role.DISCRETE
 
@@ -72,35 +101,57 @@ class Slot:
         """A buffer is looked up each time, because model.to() replaces it."""
         return self._module._buffers[self._key] if self._parameter is None else self._parameter
 
+    @property
+    def shape(self) -> torch.Size:
+        source = self.source()
+        return torch.Size((source if self._holders else local(source)).shape)
+
+    @property
+    def size(self) -> int:
+        """In real numbers."""
+        return self.shape.numel() * (2 if self.source().is_complex() else 1)
+
+    @property
+    def real_type(self) -> torch.dtype:
+        dtype: torch.dtype = self.source().dtype
+        return {torch.complex64: torch.float32, torch.complex128: torch.float64}.get(dtype, dtype)
+
     def values(self) -> torch.Tensor:
+        """They may or may not be a copy."""
+        if self._holders and is_sharded(self.source()):
+            return self._holders.gather(self.number)
         return local(self.source())
 
-    def reals(self) -> torch.Tensor:
-        """The values, with two real numbers for a complex one."""
+    @contextlib.contextmanager
+    def changing(self) -> Iterator[torch.Tensor]:
+        """What the block writes to these values reaches the model on all ranks."""
         values = self.values()
-        return torch.view_as_real(values) if values.is_complex() else values
+        yield values
+        if self._holders:
+            self._holders.spread(self.number, values)
 
     def digest(self) -> int:
         return zlib.crc32(bytes_of(self.values()).numpy())
 
 
-def slots_of(models: Sequence[torch.nn.Module], caches: bool) -> list[Slot]:
+def slots_of(models: Sequence[torch.nn.Module], caches: bool,
+             holders: Holders | None = None) -> list[Slot]:
     """All parameters, then all dense buffers. A tensor that several modules share appears once.
 
     caches  include the buffers that are not in state_dict()
     """
     reshard(models)
-    slots, seen = [], set()
+    slots, seen, numbers = [], set(), itertools.count()
     for table in ("_parameters", "_buffers"):
         for prefix, module in (pair for model in models for pair in model.named_modules()):
-            for key, tensor in getattr(module, table).items():
+            for (key, tensor), number in zip(getattr(module, table).items(), numbers):
                 if tensor is None or id(tensor) in seen:
                     continue
                 is_cache = key in module._non_persistent_buffers_set and not caches
                 if table == "_buffers" and (is_cache or not _is_dense(tensor)):
                     continue
                 seen.add(id(tensor))
-                slots.append(Slot(f"{prefix}.{key}".lstrip("."), module, key))
+                slots.append(Slot(f"{prefix}.{key}".lstrip("."), module, key, number, holders))
     return slots
 
 
@@ -124,48 +175,56 @@ def shard_of(slots: Sequence[Slot]) -> tuple[int, int]:
 
 
 class Flat:
-    """Tensors, seen as one long vector. A range of it can be copied to the host and back."""
+    """Tensors, seen as one long vector. A range of it can be copied out and back."""
 
     def __init__(self, slots: Sequence[Slot]) -> None:
         self._slots = slots
-        self._sizes = [slot.reals().numel() for slot in slots]
+        self._sizes = [slot.size for slot in slots]
         self.size = sum(self._sizes)
         self._variances = [slot for slot in slots
                            if slot.role is Role.STATISTIC and slot.name.endswith("running_var")]
 
-    def _pieces(self, part: torch.Tensor, begin: int) -> Iterator[tuple[Any, slice, Any]]:
-        """Each tensor that the part touches, the range in it, and the piece of the part."""
+    def pieces(self, begin: int, count: int) -> Iterator[tuple[Slot, slice, slice]]:
+        """Each tensor that this range touches, the place in the tensor, and that in the range."""
         offset = -begin
         for slot, size in zip(self._slots, self._sizes):
-            first, last = max(offset, 0), min(offset + size, len(part))
+            first, last = max(offset, 0), min(offset + size, count)
             if first < last:
-                tensor = slot.reals()
-                if tensor.numel() != size:
-                    raise Refused(f"{slot.name} has {tensor.numel()} values, but had {size} in "
+                if slot.size != size:
+                    raise Refused(f"{slot.name} has {slot.size} values, but had {size} in "
                                   "attach(); close the node and attach again")
-                yield tensor, slice(first - offset, last - offset), part[first:last]
+                yield slot, slice(first - offset, last - offset), slice(first, last)
             offset += size
-
-    def variances(self) -> list[tuple[torch.Tensor, torch.Tensor]]:
-        """Those of the normalization layers, each with a copy."""
-        return [(slot.values(), slot.values().clone()) for slot in self._variances]
 
     def read(self, part: torch.Tensor, begin: int = 0) -> torch.Tensor:
         """Fills the part with the values from `begin` on, and returns it."""
-        for tensor, where, piece in self._pieces(part, begin):
-            piece.copy_(tensor.reshape(-1)[where])
+        for slot, inside, piece in self.pieces(begin, len(part)):
+            part[piece].copy_(_reals(slot.values()).reshape(-1)[inside])
         return part
 
     def write(self, part: torch.Tensor, begin: int = 0, *, add: int = 0) -> None:
         """Copies the part to the values from `begin` on, or adds it `add` times to them."""
-        for tensor, where, piece in self._pieces(part, begin):
-            dense = tensor.contiguous()  # a copy for formats such as channels_last
-            if add:
-                dense.view(-1)[where].add_(piece.to(dense.device), alpha=add)
-            else:
-                dense.view(-1)[where].copy_(piece)
-            if dense is not tensor:
-                tensor.copy_(dense)
+        for slot, inside, piece in self.pieces(begin, len(part)):
+            with slot.changing() as values:
+                tensor = _reals(values)
+                dense = tensor.contiguous()  # a copy for formats such as channels_last
+                if add:
+                    dense.view(-1)[inside].add_(part[piece].to(dense.device), alpha=add)
+                else:
+                    dense.view(-1)[inside].copy_(part[piece])
+                if dense is not tensor:
+                    tensor.copy_(dense)
+
+    @contextlib.contextmanager
+    def keeping_valid(self) -> Iterator[None]:
+        """A change that arrives late may exceed a variance that has shrunk since."""
+        before = [slot.values().clone() for slot in self._variances]
+        try:
+            yield
+        finally:
+            for slot, old in zip(self._variances, before):
+                with slot.changing() as now:
+                    now.copy_(torch.where(now < 0, old, now))
 
 
 def vector_type(slots: Sequence[Slot], half: bool, most: float) -> torch.dtype:
@@ -175,8 +234,8 @@ def vector_type(slots: Sequence[Slot], half: bool, most: float) -> torch.dtype:
     most  a half type is chosen if at least this share of the values has it
     """
     sizes: dict[torch.dtype, int] = {}
-    for reals in (slot.reals() for slot in slots):
-        sizes[reals.dtype] = sizes.get(reals.dtype, 0) + reals.numel()
+    for slot in slots:
+        sizes[slot.real_type] = sizes.get(slot.real_type, 0) + slot.size
     for dtype in HALF if half else ():
         if sizes.get(dtype, 0) >= most * sum(sizes.values()):
             return dtype

@@ -18,7 +18,11 @@ from . import Lost, Refused
 
 _NEEDED = ("MASTER_ADDR", "MASTER_PORT", "RANK", "WORLD_SIZE")
 _HIDDEN = (*_NEEDED, "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "TORCHELASTIC_RUN_ID")
+_OF_HOSTS = ("LOCAL_RANK", "GROUP_RANK", "LOCAL_WORLD_SIZE", "GROUP_WORLD_SIZE")
+_REPLACED = (*_NEEDED, "TORCHELASTIC_USE_AGENT_STORE")
+_HOST_SECONDS = 600.0  # for the workers of one host to import their modules
 _hidden: dict[str, str] = {}
+_servers: list[Any] = []
 
 
 def hide_launcher() -> int:
@@ -31,6 +35,43 @@ def hide_launcher() -> int:
         _hidden.update({name: os.environ.pop(name) for name in _HIDDEN if name in os.environ})
         os.environ.update(STARLING_ID=_hidden["RANK"], STARLING_SIZE=_hidden["WORLD_SIZE"])
     return int(_variable("LOCAL_RANK") or 0)
+
+
+def hide_other_hosts() -> int:
+    """Makes the workers of torchrun on this host look like a job of their own.
+
+    DDP and FSDP2 then work inside each host, and only Starling connects the hosts. Call this first
+    in the program. Returns the local rank. Without torchrun, it is 0. Errors: Lost.
+    """
+    if _hidden or not all(name in os.environ for name in (*_NEEDED, *_OF_HOSTS)):
+        return int(_variable("LOCAL_RANK") or 0)
+    _hidden.update({name: os.environ.get(name, "") for name in _REPLACED})
+    rank, host, workers, hosts = (os.environ[name] for name in _OF_HOSTS)
+    store = _store(_HOST_SECONDS)
+    key = f"starling/port/{os.environ.get('TORCHELASTIC_RESTART_COUNT')}/{host}"
+    try:
+        if rank == "0":  # init_process_group() shares this server
+            _servers.append(torch.distributed.TCPStore(
+                "127.0.0.1", 0, is_master=True, wait_for_workers=False, multi_tenant=True))
+            store.set(key, str(_servers[0].port))
+        port = store.get(key).decode()
+    except RuntimeError as error:
+        raise Lost(f"the first worker of this host has not called hide_other_hosts(): {error}") \
+            from None
+    os.environ.update(RANK=rank, WORLD_SIZE=workers, GROUP_RANK="0", GROUP_WORLD_SIZE="1",
+                      MASTER_ADDR="127.0.0.1", MASTER_PORT=port, STARLING_ID=host,
+                      STARLING_SIZE=hosts, TORCHELASTIC_USE_AGENT_STORE="False")
+    return int(rank)
+
+
+def replica_by_variable() -> int | None:
+    """STARLING_ID, unless it is only the rank."""
+    text = os.environ.get("STARLING_ID", "")
+    return int(text) if text.isdecimal() and "LOCAL_RANK" not in _hidden else None
+
+
+def world_size() -> int:
+    return int(_variable("WORLD_SIZE"))
 
 
 def _variable(name: str) -> str:
@@ -59,7 +100,10 @@ def _store(seconds: float) -> Any:
 
 
 def replica_of(shard: int, seconds: float) -> tuple[int, int]:
-    """The position of this worker among those that hold the same shard, and their number."""
+    """The position of this worker among those that hold the same shard, and their number.
+
+    With shard 0 for the first rank of each replica, these are its id and the number of nodes.
+    """
     store, rank = _store(seconds), int(_variable("RANK"))
     try:
         store.set(f"starling/shard/{rank}", str(shard))
@@ -77,7 +121,8 @@ class Meeting:
     """
 
     def __init__(self, name: str, me: int | None, seconds: float) -> None:
-        self._me = int(_variable("RANK")) if me is None else me
+        known = (me, replica_by_variable(), int(_variable("RANK")))
+        self._me = next(number for number in known if number is not None)
         self._store, self._key = _store(seconds), f"starling/meet/{name}/"
         self._nodes = int(_variable("WORLD_SIZE"))
         self._directory = tempfile.TemporaryDirectory(prefix="starling-meet-")

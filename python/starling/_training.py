@@ -112,8 +112,8 @@ class Training:
                               "expected objects with state_dict() and load_state_dict()")
         self.steps = 0
         self.has_stepped = False  # in this process
-        self._optimizers = [_inner(optimizer) for optimizer in optimizers]
-        self._stateful = list(stateful)
+        self.optimizers = [_inner(optimizer) for optimizer in optimizers]
+        self.stateful = list(stateful)
         self._paces: list[_Pace] | None = None
         self._missed: dict[int, int] = {}  # by the id of a scheduler; see _Pace
         self._ends: dict[int, list[int]] = {}  # likewise
@@ -123,16 +123,16 @@ class Training:
     def trains(self, models: Sequence[torch.nn.Module]) -> bool:
         """Whether some optimizer has a parameter of these models."""
         own = {id(parameter) for model in models for parameter in model.parameters()}
-        return any(id(parameter) in own for optimizer in self._optimizers
+        return any(id(parameter) in own for optimizer in self.optimizers
                    for parameter in parameters_of(optimizer))
 
     def hook(self, after_step: Callable[[], None]) -> None:
         """Calls the function after each step of the last optimizer."""
-        for optimizer in self._optimizers:
-            after = after_step if optimizer is self._optimizers[-1] else lambda: None
+        for optimizer in self.optimizers:
+            after = after_step if optimizer is self.optimizers[-1] else lambda: None
             self._unhooks.append(hook(optimizer, self._before_step, after))
-        if self._optimizers:
-            self._unhooks.append(watch_others(self._optimizers, lambda: self.steps))
+        if self.optimizers:
+            self._unhooks.append(watch_others(self.optimizers, lambda: self.steps))
 
     def unhook(self) -> None:
         while self._unhooks:
@@ -158,13 +158,13 @@ class Training:
         found = [item for item in gc.get_referrers(*kinds) if type(item) in kinds]
         parts = {id(part) for item in found for part in getattr(item, "_schedulers", ())}
         result = []
-        for optimizer in self._optimizers:
+        for optimizer in self.optimizers:
             own = [item for item in found if id(item) not in parts
                    and _inner(getattr(item, "optimizer", item)) is optimizer]
             result += sorted(own, key=lambda item: (type(item).__name__, _settings_of(item)))
         return result
 
-    def state(self) -> dict[str, Any]:
+    def state(self, stateful_only: bool = False) -> dict[str, Any]:
         def describe(scheduler: Any) -> tuple[Any, ...]:
             """With its pace, how many steps it lacks before the next one of the optimizer, and the
             latest ends of epochs."""
@@ -176,12 +176,19 @@ class Training:
                     ends = pace.ends_after(self.steps)
             return type(scheduler).__name__, scheduler.state_dict(), per_step, lacks, ends
 
+        if stateful_only:
+            return {"stateful": [item.state_dict() for item in self.stateful]}
         return {
             "steps": self.steps,
-            "optimizers": [optimizer.state_dict() for optimizer in self._optimizers],
+            "optimizers": [_state_of(optimizer) for optimizer in self.optimizers],
             "schedulers": [describe(scheduler) for scheduler in self._schedulers()],
-            "stateful": [item.state_dict() for item in self._stateful],
+            "stateful": [item.state_dict() for item in self.stateful],
         }
+
+    def layout(self) -> dict[str, Any]:
+        """As state(), with tensors that show how those of the state are sharded."""
+        return {"optimizers": [{"state": parameters_of(one)} for one in self.optimizers],
+                "stateful": [item.state_dict() for item in self.stateful]}
 
     def load(self, state: dict[str, Any], lag: int) -> None:
         """Takes the state of another process, which has made `lag` more steps since.
@@ -189,13 +196,13 @@ class Training:
         If the program has not made its schedulers yet, they and the optimizers wait for the first
         step: a new scheduler would overwrite the learning rate.
         """
-        if len(state["stateful"]) != len(self._stateful):
-            raise Refused(f"stateful has {len(self._stateful)} objects, "
+        if len(state["stateful"]) != len(self.stateful):
+            raise Refused(f"stateful has {len(self.stateful)} objects, "
                           f"but {len(state['stateful'])} in the other processes")
-        for item, received in zip(self._stateful, state["stateful"]):
+        for item, received in zip(self.stateful, state["stateful"]):
             item.load_state_dict(completed(received, item.state_dict()))
         self.steps = state["steps"] + lag
-        self._waiting = (state, lag)
+        self._waiting = ({**state, "stateful": None}, lag)
         if len(self._schedulers()) >= len(state["schedulers"]):
             self._before_step()
 
@@ -203,10 +210,10 @@ class Training:
         if self._waiting is None:
             return
         (state, lag), self._waiting = self._waiting, None
-        if len(state["optimizers"]) != len(self._optimizers):
-            raise Refused(f"this process has {len(self._optimizers)} optimizers, "
+        if len(state["optimizers"]) != len(self.optimizers):
+            raise Refused(f"this process has {len(self.optimizers)} optimizers, "
                           f"but the others have {len(state['optimizers'])}")
-        for optimizer, received in zip(self._optimizers, state["optimizers"]):
+        for optimizer, received in zip(self.optimizers, state["optimizers"]):
             _load_optimizer(optimizer, received)
         own = self._schedulers()
         for kind, received, per_step, lacks, ends in state["schedulers"]:
@@ -233,8 +240,17 @@ def _settings_of(scheduler: Any) -> bytes:
     return pack([getattr(scheduler, key, None) for key in keys])
 
 
-def _load_optimizer(optimizer: Any, received: dict[str, Any]) -> None:
-    own = optimizer.state_dict()
+def _state_of(optimizer: Any) -> dict[str, Any] | None:
+    """ZeroRedundancyOptimizer has no state_dict() unless all its ranks have sent their parts."""
+    return None if hasattr(optimizer, "consolidate_state_dict") else optimizer.state_dict()
+
+
+def _load_optimizer(optimizer: Any, received: dict[str, Any] | None) -> None:
+    own = _state_of(optimizer)
+    if own is None or received is None:
+        warnings.warn("starling: the state of a ZeroRedundancyOptimizer does not travel, so this "
+                      "process continues with its own", stacklevel=2)
+        return
     sizes = [[len(group["params"]) for group in state["param_groups"]] for state in (own, received)]
     if sizes[0] != sizes[1]:
         warnings.warn(f"starling: the optimizer has groups of {sizes[0]} parameters, but of "

@@ -4,30 +4,33 @@
     node.close()                                                # one model in all processes
 """
 
-import array
 import contextlib
 import functools
-import logging
-import math
 import numbers
 import warnings
 import weakref
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 import torch
 
-from . import Ended, Lost, Node, Refused, _newest, _slow_links, settings
-from ._packing import pack, unpack
+from . import Ended, Lost, Node, Refused, _joining, _saving, _slow_links, settings
+from ._follower import Follower
+from ._forming import team_of
+from ._library import OK, library
+from ._metrics import Marks, add_ranks, mean_of, with_values
+from ._notices import LoneTraining, check_outer_momentum, name_unequal_every, say
+from ._packing import unpack
 from ._place import Place
 from ._replica import Abilities, Replica, Rhythm, as_list, require_count
 from ._side import Side
-from ._stream import Stream
-from ._tensors import Flat, Role, Slot, reshard, shard_of, slots_of
-from ._torchrun import hide_launcher
+from ._stream import stream_of
+from ._team import Team
+from ._tensors import Flat, Role, Slot, reshard
+from ._torchrun import hide_launcher, hide_other_hosts
 from ._training import Training
 
-__all__ = ["FurtherModel", "ModelNode", "attach", "hide_launcher"]
+__all__ = ["FurtherModel", "ModelNode", "attach", "hide_launcher", "hide_other_hosts"]
 
 # The channels of Node.mean(). The lowest one goes first, so a process that is out of step waits in
 # a high one while the others work. Model k has the channels 2k and 2k + 1.
@@ -35,14 +38,16 @@ _MODELS = 16
 _ALIGNMENT = 2 * _MODELS
 _METRICS = _ALIGNMENT + 1
 _ARRIVAL = 255
+_PASSED_PERIODS = 10  # of the others, before a mean that waits is named
 
-_open_nodes: "weakref.WeakValueDictionary[object, ModelNode]" = weakref.WeakValueDictionary()
+_open_nodes: "weakref.WeakValueDictionary[object, Any]" = weakref.WeakValueDictionary()
 
 
 class _Attached:
     """What attach() returns has these properties."""
 
     _replica: Replica
+    _host: "ModelNode"
 
     @property
     def optimizer_steps(self) -> int:
@@ -62,32 +67,66 @@ class _Attached:
     def weight(self, weight: float) -> None:
         self._replica.weight = weight
 
+    def state_dict(self) -> dict[str, Any]:
+        """For a checkpoint of this process. It waits for a mix in flight. Errors: Ended, Lost."""
+        with self._host._turn("state_dict()", needed=self._host._is_sharded):
+            return _saving.saved(self._host, self._replica)
+
+    def load_state_dict(self, state: Mapping[str, Any] | None) -> None:
+        """Continues a job. All processes call it, those without a checkpoint with None.
+
+        The process with the most steps gives its state to those with fewer. One that has joined a
+        running job keeps what it has received. Errors: Ended, Lost, Refused.
+        """
+        with self._host._turn("load_state_dict()"), self._host._without_joiners():
+            _saving.load(self._host, self._replica, state)
+
 
 class ModelNode(_Attached, Node):
     """A node that mixes a model after every `every` steps of its optimizer. See attach()."""
 
     _leaves_at_exit = True  # the others may have more batches
-    _in_step = _in_metric = False
+    _in_step, _admits = False, True
+    _metric_since: int | None = None  # the count of mixes when mean() began to wait
+    _has_named_metric = False
+    _earlier_mixes = 0  # of the run that this one continues
 
     def __init__(self, model: Any, config: Any, every: int, overlap: bool, *, optimizer: Any = (),
                  fragments: int = 1, slow_links: bool = False, weight: float = 1.0,
                  start: str | int = "equal", stateful: Sequence[Any] = (),
-                 steps: int | None = None, **node: Any) -> None:
-        require_count("every", every)
-        require_count("fragments", fragments, every)
-        models = as_list(model)
-        self._replica = Replica(models, Training(as_list(optimizer), as_list(stateful)),
-                                Rhythm(int(every), int(fragments)), weight)
-        self._replicas: list[tuple[Replica, Side]] = []
-        self._overlaps = overlap or fragments > 1
-        self._place = Place(config, node, slow_links)
-        self._slots = slots_of(models, caches=False)
-        shard = shard_of(self._slots)
-        self._place.choose_shard(*shard)
-        options = self._place.options
+                 steps: int | None = None, formed: tuple[Team, Place] | None = None,
+                 **node: Any) -> None:
+        team, self._place = formed or (
+            Team(as_list(model), Training(as_list(optimizer), as_list(stateful))),
+            Place(config, node, slow_links))
+        self._crew, self._result = team.crew, None
+        with self._turn("attach()", assemble=False):
+            require_count("every", every)
+            require_count("fragments", fragments, every)
+            self._replica = Replica(team, Rhythm(int(every), int(fragments)), weight)
+            self._replicas: list[tuple[Replica, Side]] = []
+            self._overlaps = overlap or fragments > 1
+            self._marks, self._lone = Marks(), LoneTraining()
+            self._prepare(config, slow_links, start)
+            self._meeting = self._place.meeting()
+            with self._meeting or contextlib.nullcontext():
+                super().__init__(config, self._stream.read(), **self._place.options)
+            try:
+                self._take_start(start, steps)
+            except BaseException:
+                super().close(leave=True)
+                raise
+        self._replica.note_model()
+        self._replica.training.hook(self.after_step)
+        _open_nodes[self._place.address] = self
+
+    def _prepare(self, config: Any, slow_links: bool, start: str | int) -> None:
+        """Chooses the tensors that travel, and completes the options of the node."""
+        replica, options = self._replica, self._place.options
+        fragments, weight = replica.rhythm.fragments, replica.weight
+        stateful = replica.training.stateful
         self._can = Abilities(settings(config, options["set"], id=options["id"]))
-        if self._can.carries_all:
-            self._slots = slots_of(models, caches=True)
+        self._slots = replica.team.slots(caches=self._can.carries_all)
         if not self._can.means:
             if fragments != 1:
                 self._require_in_place("slow_links" if slow_links else "fragments")
@@ -100,55 +139,87 @@ class ModelNode(_Attached, Node):
         carried, dtype = self._can.carried(self._slots)
         if not any(slot.is_parameter for slot in carried):
             raise Refused("the model has no parameters that require a gradient")
-        self._stream = Stream(Flat(carried), dtype, int(fragments), carried[0].values().is_cuda)
+        self._stream = stream_of(Flat(carried), dtype, fragments)
+        check_outer_momentum(self._can.momentum, self._overlaps or self._can.holds_back)
         if self._can.means:
-            layout = repr((shard, [(slot.reals().shape, slot.reals().dtype) for slot in carried]))
+            layout = repr([(slot.shape, slot.size, slot.real_type) for slot in carried])
             inside = set(carried)
             side = self._side([slot for slot in self._slots if slot not in inside], layout)
-            self._replicas.append((self._replica, side))
-            options.update(start=start, state=self._state_for_others)
-        self._meeting = self._place.meeting()
-        with self._meeting or contextlib.nullcontext():
-            super().__init__(config, self._stream.read(), **options)
-        try:
-            self._received = unpack(self.joined_state) if self.joined_state else []
-            self._replica.rhythm.restart(self.step)
-            self._replica.training.steps = self._replica.rhythm.steps_before(self.step)
-            if steps is not None and not self._received and self.step == 0:
-                start = self._resume(steps, start)
-            self._stream.write()
-            if self._can.means:
-                self._begin(0, start)
-        except BaseException:
-            super().close(leave=True)
-            raise
-        self._replica.note_model()
-        self._replica.training.hook(self.after_step)
-        _open_nodes[self._place.address] = self
+            self._replicas.append((replica, side))
+            options.update(start=start, state=functools.partial(_joining.offered, self))
 
-    def _resume(self, steps: int, start: str | int) -> str | int:
-        """The process with the most steps gives its state. Returns the start that this means."""
-        training = self._replica.training
-        training.steps = steps
-        if not self._can.means or isinstance(start, str):
-            return start
-        mean = functools.partial(self._relaying_mean, channel=_ARRIVAL)
-        counts = _newest.steps_of_all(steps, self.id, self.size, mean)
-        most = max(counts)
-        leader = start if counts[start] == most else counts.index(most)
-        if leader != start:
-            if not self._can.plain:  # the node refers each change to the model of `start`
-                raise Refused(f"node {leader} has made {most} steps, and node {start} fewer; pass "
-                              f"start={leader} in all processes, so that this work is not lost")
-            mean(self._stream.read(), float(self.id == leader))
-        if any(0 <= count < most for count in counts):
-            state = _newest.broadcast(pack(training.state()) if self.id == leader else None, mean)
-            if steps < most:
-                training.load(unpack(state), 0)
-                logging.getLogger("starling").warning(
-                    "starling: this process has made %d steps, and continues from step %d of node "
-                    "%d", steps, most, leader)
-        return leader
+    def _take_start(self, start: str | int, steps: int | None) -> None:
+        state = self._lent_state()
+        self._received = unpack(state) if state else []
+        library.starling_forget_joined_state(self._node)
+        self._has_joined = bool(self._received)
+        if self._received:
+            self._earlier_mixes = self._received[0]["earlier_mixes"]
+        rhythm = self._replica.rhythm
+        rhythm.restart(self._mixes)
+        self._replica.training.steps = rhythm.steps_before(self._mixes)
+        if steps is not None and not self._received and self.step == 0:
+            start = _saving.follow_most_steps(self, steps, start)
+        self._stream.write()
+        if self._can.means:
+            self._begin(0, start)
+
+    @property
+    def _host(self) -> "ModelNode":
+        return self
+
+    @property
+    def _mixes(self) -> int:
+        return self.step + self._earlier_mixes
+
+    @property
+    def _is_sharded(self) -> bool:
+        return bool(self._crew and self._crew.is_sharded)
+
+    @contextlib.contextmanager
+    def _turn(self, call: str, *, needed: bool = True, assemble: bool = True) -> Iterator[None]:
+        """The other ranks of this replica serve this one during the block. They receive _result."""
+        crew = self._crew
+        if not needed or crew is None or crew.call:
+            yield
+            return
+        if call != "attach()":
+            self._check(OK)
+        if assemble:
+            crew.assemble(call)
+        self._result = None
+        with crew.turn(call, self._outcome):
+            yield
+
+    def _outcome(self) -> tuple[Any, dict[str, Any], list[int]]:
+        figures = {name: getattr(self, name) for name in ("id", "size", "members", "step")}
+        figures.update(stats=self.stats(), has_ended=not self._free.alive,
+                       joined_state=b"" if self._has_joined else None)
+        return self._result, figures, [team.training.steps for team in self._crew.teams]
+
+    def _while_waiting(self) -> None:
+        if self._stream.is_carrier():
+            return self._pass_on_advice()
+        in_turn = bool(self._crew and self._crew.call)
+        if in_turn:
+            self._crew.tell("idle")  # the other ranks may now handle signals
+        if in_turn or not self._is_sharded:
+            self.offer_state()
+        self._pass_on_advice()
+        self._name_lone_metric()
+
+    def _explained(self, key: str, text: str) -> str:
+        if key == "long_wait" and self._metric_since is not None:
+            return f"{text}, in node.mean(); all processes must make this call"
+        return text
+
+    def _name_lone_metric(self) -> None:
+        passed = 0 if self._metric_since is None else self.step - self._metric_since
+        if passed >= _PASSED_PERIODS * self._replica.rhythm.fragments \
+                and not self._has_named_metric:
+            self._has_named_metric = True
+            say(f"node.mean() waits, but the other processes have mixed {passed} times without "
+                "calling it; all processes must make this call, at the same step")
 
     def _require_in_place(self, name: str) -> None:
         if not self._can.in_place:
@@ -157,75 +228,74 @@ class ModelNode(_Attached, Node):
 
     def _side(self, slots: Sequence[Slot], layout: str) -> Side:
         """The side of the next model."""
-        return Side(slots, layout, functools.partial(self._side_mean, 2 * len(self._replicas)))
+        mean = functools.partial(self._side_mean, 2 * len(self._replicas))
+        return Side(slots, layout, mean, self._overlaps)
 
     def _side_mean(self, channel: int, values: torch.Tensor, weight: float, first: bool) -> None:
         self._relaying_mean(values, weight, channel + first)
 
-    def _relaying_mean(self, value: Any, weight: float, channel: int) -> Any:
+    def _relaying_mean(self, value: Any, weight: float, channel: int = _ARRIVAL,
+                       mark: int = 0) -> Any:
         """Node.mean(). If the others mix meanwhile, this process has skipped steps, and it counts
         from their mix on. Otherwise it could miss all later mixes in the same way."""
         self._stream.receive()
         before = self.step
-        result = super().mean(value, weight=weight, channel=channel)
+        result = self._marked_mean(value, weight, channel, mark)
         if self.step != before:
-            self._replica.rhythm.restart(self.step)
+            self._replica.rhythm.restart(self._mixes)
         return result
 
     def _begin(self, index: int, start: str | int) -> None:
         """Makes a model equal to that of the others."""
         replica, side = self._replicas[index]
-        state = self._received[index] if index < len(self._received) else None
-        if state is None:
+        if index < len(self._received) and self._received[index]:
+            state, self._received[index] = self._received[index], None
+            every = state["every"]
+            _joining.take(self, replica, side, state)
+            differs = every != (replica.rhythm.every, replica.rhythm.fragments)
+        else:
             self._relaying_mean(0.0, 1.0, _ARRIVAL)
             side.begin(start, self.id)
-            return
-        self._received[index] = None
-        side.load(state["side"])
-        mix = self.step if index == 0 else state["rhythm"][0]
-        # During a step, the schedulers have not moved yet, so that step can be made once more.
-        lag = replica.rhythm.catch_up(state["rhythm"], mix, -1 if state["in_step"] else 0)
-        side.outdated = lag > 0 and self._can.waits
-        replica.training.load(state["training"], lag)
-
-    def _state_for_others(self) -> bytes:
-        return pack([
-            {"side": side.state(), "training": replica.training.state(),
-             "rhythm": (replica.rhythm.mix, replica.rhythm.since),
-             "in_step": self._in_step and replica is self._replica}
-            for replica, side in self._replicas
-        ])
+            differs = any(side.differ([replica.rhythm.every, replica.rhythm.fragments]))
+        if differs and self._can.waits:
+            name_unequal_every(replica.rhythm.every, replica.rhythm.fragments)
 
     def after_step(self, *_: Any) -> None:
-        """Called after each step of the optimizer. Errors: Ended, Lost, Refused."""
-        self._replica.training.note_step()
-        self._replica.missed = False
-        self._in_step = True
-        try:
-            due = self._replica.rhythm.step()
-            if self._can.means:
-                self.offer_state()
-            if due:
-                self._mix_model()
-        finally:
-            self._in_step = False
+        """Counts a step, and mixes if that is due. The attached optimizer calls this itself.
+
+        Errors  Ended, Lost, Refused
+        """
+        with self._turn("a step", assemble=False):
+            due = self._replica.note_step()
+            self._in_step, self._marks.calls = True, 0
+            try:
+                if self._can.means:
+                    self.offer_state()
+                if due:
+                    self._mix_model()
+            finally:
+                self._in_step = False
 
     def _mix_model(self) -> None:
         rhythm = self._replica.rhythm
         self._stream.apply()
-        if self._can.means and self.step % rhythm.fragments == 0:
+        if self._can.means and self._mixes % rhythm.fragments == 0:
             side = self._replicas[0][1]
             if self._can.waits:
                 side.mix(self.weight)
             else:
                 side.refuse_thawed()
-        mix = self.step
+        mix = self._mixes
         if self._overlaps:
             self._stream.send(self, mix % rhythm.fragments, self.weight)
         else:
             self.mix(self._stream.read(), weight=self.weight)
             self._stream.write()
         rhythm.restart(mix + 1)
+        self._replica.team.equalize_copies()
+        if self._lone.is_due(self.optimizer_steps):
+            self._lone.look(self.optimizer_steps,
+                            self.stats().get("others_wait_in") == f"mean {_ARRIVAL}")
 
     def mean(self, value: Any, *, weight: float = 1.0, channel: int = 1) -> Any:
         """The exact mean of a metric over all processes. It waits for a mix that is in flight.
@@ -237,48 +307,51 @@ class ModelNode(_Attached, Node):
         self._require_in_place("mean()")
         if not 0 <= channel < _ARRIVAL - _METRICS:
             raise Refused(f"channel = {channel}: expected 0 to {_ARRIVAL - _METRICS - 1}")
-        self._in_metric = True
-        try:
+        if self._crew is None:
             return self._metric(value, weight, _METRICS + channel)
-        finally:
-            self._in_metric = False
+        self._check(OK)
+        self._crew.assemble("mean()")
+        of_ranks, weight = add_ranks(self._crew.channel, value, weight)
+        with self._turn("mean()", assemble=False):
+            self._result = self._metric(of_ranks, weight, _METRICS + channel)
+        return with_values(value, self._result)
 
     def offer_state(self) -> None:
-        """A process that joined during a metric would go on without it, and pair the next ones
-        wrongly. So it waits for the next step."""
-        if not self._in_metric:
-            super().offer_state()
+        if self._admits and not self._stream.is_carrier():
+            with self._turn("offer_state()", needed=self._is_sharded):
+                super().offer_state()
+
+    @contextlib.contextmanager
+    def _without_joiners(self) -> Iterator[None]:
+        """A process that took the state of this moment would not make the call that runs now."""
+        self._admits = False
+        try:
+            yield
+        finally:
+            self._admits = True
 
     def _metric(self, value: Any, weight: float, channel: int) -> Any:
-        if len(self._replicas) > 1:
-            self._align_further_models()
-        if isinstance(value, torch.Tensor) and value.dim() == 0:
-            value = value.item()
-        if isinstance(value, numbers.Real):
-            return self._mean_of_number(float(value), weight, channel)
-        if not isinstance(value, torch.Tensor):
-            return self._relaying_mean(value, weight, channel)
-        if not value.is_floating_point():
-            raise Refused(f"the tensor has the type {value.dtype}, which cannot hold a mean; "
-                          "use tensor.double()")
-        values = value.detach().cpu().contiguous()
-        self._relaying_mean(values, weight, channel)
-        value.detach().copy_(values)
-        return value
+        self._metric_since = self.step
+        try:
+            with self._without_joiners():
+                if len(self._replicas) > 1:
+                    self._align_further_models()
+                result = mean_of(value, functools.partial(self._metric_mean, weight, channel))
+            self._name_lone_metric()
+            return result
+        finally:
+            self._metric_since = None
 
-    def _mean_of_number(self, value: float, weight: float, channel: int) -> float:
-        """A loss that overflows must not end its process, but only finite values can travel."""
-        parts = array.array("d", [value if math.isfinite(value) else 0,
-                                  not value < math.inf, not value > -math.inf])
-        mean, above, below = self._relaying_mean(parts, weight, channel)
-        return float(mean + (math.inf if above else 0) - (math.inf if below else 0))
+    def _metric_mean(self, weight: float, channel: int, values: Any) -> Any:
+        mark = self._marks.next(self._replica.rhythm.position)
+        return values if mark is None else self._relaying_mean(values, weight, channel, mark)
 
     def _align_further_models(self) -> None:
         """Their mixes are means, so node.step does not show that a process has missed one."""
         counts = torch.zeros(_MODELS, dtype=torch.float64, device="cpu")
         for index, (replica, _) in enumerate(self._replicas):
             counts[index] = replica.rhythm.since
-        self._relaying_mean(counts, 1.0, _ALIGNMENT)
+        self._metric_mean(1.0, _ALIGNMENT, counts)
         for index, (replica, _) in enumerate(self._replicas[1:], 1):
             replica.rhythm.since = round(float(counts[index]))
 
@@ -297,14 +370,28 @@ class ModelNode(_Attached, Node):
         replica.training.unhook()
         if not replica.closed and replica.has_changed_without_steps():
             warnings.warn("starling: the model has changed, but the attached optimizer has made no "
-                          "step, so it has never mixed; attach the optimizer that trains it",
+                          "step, so it has never mixed; attach the optimizer that trains it, or "
+                          "call node.after_step() after each step",
                           stacklevel=3)
         was_closed, replica.closed = replica.closed, True
+        # A rank that leaves may be alone in this, for example after an exception.
+        together = self._free.alive and not (leave or end or was_closed)
+        try:
+            with self._turn("close()", needed=together):
+                self._result = self._end_model(replica, leave, end, together)
+        finally:
+            if self._crew and not self._free.alive:
+                self._crew.channel.close()
+        return self._result
+
+    def _end_model(self, replica: Replica, leave: bool, end: bool, together: bool) -> int:
         if self._free.alive:
             last = all(other.closed for other, _ in self._replicas)
-            agrees = self._can.means and not (leave or end or was_closed)
+            agrees = self._can.means and together
             try:
-                self._stream.apply()
+                if together or not self._crew:
+                    reshard(replica.models)
+                    self._stream.apply()
                 if agrees:
                     self._agree(replica, last)
                 if not (last or leave or end):
@@ -322,7 +409,6 @@ class ModelNode(_Attached, Node):
         return int(super().close(leave=leave))
 
     def _agree(self, replica: Replica, last: bool) -> None:
-        reshard(replica.models)
         before = self.step
         self._relaying_mean(0.0, 1.0, _ARRIVAL)
         for other, _ in self._replicas:
@@ -330,7 +416,9 @@ class ModelNode(_Attached, Node):
         weight = 0.0 if replica.missed else replica.weight
         if self._relaying_mean(weight, 1.0, 0) == 0:  # the processes with the newest model died
             weight = 1.0
-        dict(self._replicas)[replica].finish(weight, self.id)
+        side = dict(self._replicas)[replica]
+        side.finish(weight, self.id)
+        _saving.average_copies_of_model(replica, side, weight)
         if last:
             # Where mixes wait for nobody, the node carries the last change to the newest model.
             self.finish(self._stream.read(), weight=weight if self._can.waits else replica.weight)
@@ -338,6 +426,9 @@ class ModelNode(_Attached, Node):
             self._relaying_mean(self._stream.read(), weight, 0)
         if replica is self._replica:
             self._stream.write()
+
+    def _before_end(self) -> None:
+        self._stream.stop()
 
     def _release(self, exit_code: int, **stats: str) -> None:
         super()._release(exit_code, **stats)
@@ -348,15 +439,17 @@ class ModelNode(_Attached, Node):
             del _open_nodes[self._place.address]
         if self._meeting:
             self._meeting.remove()
+        if self._crew and not self._crew.call:
+            self._crew.channel.close()
 
     def _add(self, replica: Replica, start: str | int) -> Side:
         if len(self._replicas) == _MODELS:
             raise Refused(f"a node mixes at most {_MODELS} models; attach a list of models")
         known = {id(slot.source()) for slot in self._slots}
-        slots = [slot for slot in slots_of(replica.models, caches=False)
+        slots = [slot for slot in replica.team.slots(caches=False)
                  if id(slot.source()) not in known]
-        trained = [slot.values().shape for slot in slots if slot.role is Role.TRAINED]
-        side = self._side(slots, repr((shard_of(slots), trained)))
+        trained = [slot.shape for slot in slots if slot.role is Role.TRAINED]
+        side = self._side(slots, repr(trained))
         self._replicas.append((replica, side))
         try:
             self._begin(len(self._replicas) - 1, start)
@@ -387,11 +480,10 @@ class FurtherModel(_Attached):
 
     def after_step(self, *_: Any) -> None:
         """Called after each step of the optimizer. Errors: Ended, Lost, Refused."""
-        self._replica.training.note_step()
-        self._replica.missed = False
-        if self._replica.rhythm.step():
-            self._side.mix(self.weight)
-            self._replica.rhythm.restart(self._replica.rhythm.mix + 1)
+        with self._host._turn("a step", assemble=False):
+            if self._replica.note_step():
+                self._side.mix(self.weight)
+                self._replica.rhythm.restart(self._replica.rhythm.mix + 1)
 
     def close(self, *, leave: bool = False, end: bool = False) -> int:
         """As ModelNode.close(). The node ends with its last model, or with `leave` or `end`."""
@@ -407,16 +499,17 @@ class FurtherModel(_Attached):
             self._host.__exit__(kind, error, trace)
 
 
-def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None = None,
+def attach(model: Any, optimizer: Any = None, config: Any = None, *, every: int | None = None,
            overlap: bool = False, fragments: int | None = None, slow_links: bool = False,
            weight: float = 1.0, start: str | int = "equal", stateful: Sequence[Any] = (),
-           steps: int | None = None, **node: Any) -> ModelNode | FurtherModel:
+           steps: int | None = None, group: Any = None, **node: Any) -> ModelNode | FurtherModel:
     """Mixes the model with those of the other nodes after every `every` steps of the optimizer.
 
     The optimizer, its schedulers and GradScaler work as before. The model keeps its tensors.
 
     model       a module, or a list of them
-    optimizer   an optimizer, or a list of them; then the steps of the last one count
+    optimizer   an optimizer, or a list of them; then the steps of the last one count.
+                None: call node.after_step() after each step
     config      a TOML file; None: the launcher or `set` tells the number of nodes
     every       the steps between two mixes of a parameter; 1 by default
     overlap     mix while the next steps are computed; the result arrives `every` steps later
@@ -428,6 +521,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     stateful    further objects with a state_dict() that a joining process receives
     steps       those that this process has made before, by its own checkpoint; if `start` is an
                 id, the process with the most steps takes the place of that node
+    group       the process group whose ranks hold copies of the model, if it is not wrapped in DDP
     node        id, meet, out and set, as for starling.Node; torchrun needs none of them
     Errors      Refused, Lost; optimizer.step() raises Ended when another node has ended the run
     """
@@ -438,24 +532,34 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
         fragments = min(_slow_links.FRAGMENTS, every) if slow_links else 1
     if steps is not None and not (isinstance(steps, numbers.Integral) and steps >= 0):
         raise Refused(f"steps = {steps!r}: expected a whole number from 0 on")
-    if not as_list(optimizer):
+    if optimizer is not None and not as_list(optimizer):
         raise Refused("the list of optimizers is empty")
-    if not (training := Training(as_list(optimizer), as_list(stateful))).trains(as_list(model)):
-        warnings.warn("starling: the optimizer has no parameter of the model", stacklevel=2)
+    models = as_list(model)
+    training = Training([] if optimizer is None else as_list(optimizer), as_list(stateful))
+    if training.optimizers and not training.trains(models):
+        warnings.warn("starling: the optimizer has no parameter of the model; if it trains master "
+                      "weights, attach a torch.nn.ParameterList of those", stacklevel=2)
     place = Place(config, node, slow_links)
     host = _open_nodes.get(place.address)
+    if isinstance(host, Follower) and not host._is_open:
+        host = None
+    team = Team(models, training, host._crew) if host else team_of(models, training, place, group)
+    if team.crew and not team.crew.group.leads:
+        follower: Any = Follower(team, weight, host)
+        _open_nodes[place.address] = host or follower
+        return follower
     if host is None:
-        return ModelNode(model, config, every, overlap or slow_links, optimizer=optimizer,
-                         fragments=fragments, slow_links=slow_links, weight=weight, start=start,
-                         stateful=stateful, steps=steps, **node)
-    can = host._can
-    simple = can.means and can.plain and can.waits and place.shared == host._place.shared
-    if not simple or overlap or fragments != 1:
-        raise Refused("a second attach() at the place of an open node needs the same settings, "
-                      "without overlap, fragments, codec or outer optimizer; attach both at once: "
-                      "attach([first, second], [first_optimizer, second_optimizer], ...)")
-    training.steps = steps or 0
-    if start not in ("equal", "mean", *range(host.size)):
-        raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')
-    return FurtherModel(host, Replica(as_list(model), training, Rhythm(int(every), 1), weight),
-                        start)
+        return ModelNode(model, config, every, overlap or slow_links, fragments=fragments,
+                         slow_links=slow_links, weight=weight, start=start, steps=steps,
+                         formed=(team, place))
+    with host._turn("attach()", assemble=False):
+        can = host._can
+        simple = can.means and can.plain and can.waits and place.shared == host._place.shared
+        if not simple or overlap or fragments != 1:
+            raise Refused("a second attach() at the place of an open node needs the same settings, "
+                          "without overlap, fragments, codec or outer optimizer; attach both at "
+                          "once: attach([first, second], [first_optimizer, second_optimizer], ...)")
+        training.steps = steps or 0
+        if start not in ("equal", "mean", *range(host.size)):
+            raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')
+        return FurtherModel(host, Replica(team, Rhythm(int(every), 1), weight), start)

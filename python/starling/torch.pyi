@@ -5,10 +5,13 @@ from typing import Any, Protocol, TypeAlias, overload
 import torch
 
 from . import Node, _ArrayT, _Path, _Start
+from ._place import Place
 from ._replica import Replica
+from ._team import Team
 from ._torchrun import hide_launcher as hide_launcher
+from ._torchrun import hide_other_hosts as hide_other_hosts
 
-__all__ = ["FurtherModel", "ModelNode", "attach", "hide_launcher"]
+__all__ = ["FurtherModel", "ModelNode", "attach", "hide_launcher", "hide_other_hosts"]
 
 class _Optimizer(Protocol):
     """Also the wrappers of Accelerate and Lightning."""
@@ -26,12 +29,14 @@ _Optimizers: TypeAlias = _Optimizer | Sequence[_Optimizer]
 class _Attached:
     optimizer_steps: int
     weight: float
+    def state_dict(self) -> dict[str, Any]: ...
+    def load_state_dict(self, state: Mapping[str, Any] | None) -> None: ...
 
 class ModelNode(_Attached, Node):
     def __init__(self, model: _Models, config: _Path | None, every: int, overlap: bool, *,
                  optimizer: _Optimizers = ..., fragments: int = 1, slow_links: bool = False,
                  weight: float = 1.0, start: _Start = "equal", stateful: Sequence[_Stateful] = ...,
-                 steps: int | None = None,
+                 steps: int | None = None, formed: tuple[Team, Place] | None = None,
                  id: int | None = ..., meet: _Path | None = ..., out: _Path | None = ...,
                  set: Mapping[str, object] = ...) -> None: ...
     def after_step(self, *_: object) -> None: ...
@@ -60,9 +65,10 @@ class FurtherModel(_Attached):
     @property
     def step(self) -> int: ...
 
-def attach(model: _Models, optimizer: _Optimizers, config: _Path | None = None, *,
+def attach(model: _Models, optimizer: _Optimizers | None = None, config: _Path | None = None, *,
            every: int | None = None, overlap: bool = False, fragments: int | None = None,
            slow_links: bool = False, weight: float = 1.0, start: _Start = "equal",
-           stateful: Sequence[_Stateful] = ..., steps: int | None = None, id: int | None = ...,
+           stateful: Sequence[_Stateful] = ..., steps: int | None = None,
+           group: torch.distributed.ProcessGroup | None = None, id: int | None = ...,
            meet: _Path | None = ..., out: _Path | None = ...,
            set: Mapping[str, object] = ...) -> ModelNode | FurtherModel: ...

@@ -3,19 +3,38 @@
     Trainer(model, ..., callbacks=[starling.transformers.StarlingCallback(every=20)])
 """
 
+import pathlib
 from typing import Any
 
+import torch
 from transformers import TrainerCallback
 
-from . import Refused
-from .torch import attach
+from ._frameworks import attach_in, resumable_state
+
+
+def _checkpoint_of(args: Any, state: Any) -> pathlib.Path:
+    return pathlib.Path(args.output_dir, f"checkpoint-{state.global_step}")
+
+
+def _file_in(checkpoint: pathlib.Path, node: int) -> pathlib.Path:
+    return checkpoint / f"starling-{node}.pt"
+
+
+def _saved_state(args: Any, state: Any, node: int) -> Any:
+    """Trainer does not tell a callback from which folder it has resumed."""
+    given = args.resume_from_checkpoint
+    for folder in (given, _checkpoint_of(args, state)):
+        if state.global_step > 0 and isinstance(folder, (str, pathlib.Path)) \
+                and (file := _file_in(pathlib.Path(folder), node)).is_file():
+            return torch.load(file, map_location="cpu", weights_only=True, mmap=True)
+    return None
 
 
 class StarlingCallback(TrainerCallback):
     """Calls attach() with these arguments when the training begins, and close() when it ends.
 
     `start` is 0 by default: all processes begin with the model of node 0, as with DDP, unless
-    another one has a later checkpoint.
+    another one has a later checkpoint. Each checkpoint gets a file with node.state_dict().
 
     node  the result of attach(), from the beginning of the training on
     """
@@ -26,15 +45,20 @@ class StarlingCallback(TrainerCallback):
         self.node: Any = None
 
     def on_train_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
-        if args.world_size > 1 and self._options.get("id") is None:
-            raise Refused(f"Trainer already averages each gradient over {args.world_size} "
-                          "processes; call starling.torch.hide_launcher() first in the program")
-        self.node = attach(parts["model"], parts["optimizer"], self._config, **self._options,
-                           steps=state.global_step)  # of a checkpoint
+        self.node = attach_in("Trainer", args.world_size, parts["model"], parts["optimizer"],
+                              self._config, self._options, state.global_step,
+                              lambda node: _saved_state(args, state, node))
         if self.node.joined_state is None and self.node.optimizer_steps <= state.global_step:
             self.node.optimizer_steps = state.global_step
         else:
             state.global_step = self.node.optimizer_steps  # so that it ends with the others
+
+    def on_save(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
+        if saved := resumable_state(self.node):
+            file = _file_in(_checkpoint_of(args, state), self.node.id)
+            file.parent.mkdir(parents=True, exist_ok=True)
+            torch.save(saved, file.with_suffix(".new"))
+            file.with_suffix(".new").replace(file)
 
     def on_train_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         self.node.close()

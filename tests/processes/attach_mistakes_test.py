@@ -2,6 +2,7 @@
 """Ordinary PyTorch jobs that must not go wrong in silence."""
 
 import contextlib
+import logging.handlers
 import os
 import signal
 import threading
@@ -16,10 +17,8 @@ import numpy  # noqa: E402 (in the Python that has torch)
 import starling  # noqa: E402
 import torch  # noqa: E402
 from harness import skip, until  # noqa: E402
-from torch_jobs import (Job, Replicas, attach, loss_of, network, place, refusal, sgd,  # noqa: E402
-                        train, values)
-
-WAYS = ({}, {"shared.mixing.steps": 1}, {"shared.synchrony.mode": "pairwise"})
+from torch_jobs import (WAYS, Job, Replicas, attach, loss_of, network, place,  # noqa: E402
+                        refusal, sgd, train, values)
 
 
 def require_torch_2():
@@ -91,6 +90,118 @@ class Steps(Job):
         self.assertIn("another SGD than the attached optimizer", said)
 
 
+class Mastered(torch.optim.Optimizer):
+    def __init__(self, parameters, keeps):
+        super().__init__(parameters, {})
+        self.keeps = keeps
+
+    @torch.no_grad()
+    def step(self):
+        for parameter in self.param_groups[0]["params"]:
+            own = self.state[parameter].setdefault("own", parameter.double())
+            own.sub_(0.1 * parameter.grad)
+            parameter.copy_(own) if self.keeps else parameter.sub_(0.1 * parameter.grad + 0.01)
+
+
+def logged():
+    """A function that returns what Starling has logged in this process since."""
+    handler = logging.handlers.BufferingHandler(100)
+    logging.getLogger("starling").addHandler(handler)
+    return lambda: " ".join(record.getMessage() for record in handler.buffer)
+
+
+class Silence(Job):
+    def said(self, nodes, work):
+        """The warnings of each process."""
+        def recording(me):
+            with warnings.catch_warnings(record=True) as said:
+                warnings.simplefilter("always")
+                work(me, network())
+            return " ".join(str(warning.message) for warning in said)
+
+        return self.run_all(nodes, recording)
+
+    def test_master_weights_are_named(self):
+        def work(me, model):
+            optimizer = Mastered(model.parameters(), keeps=me == 0)
+            with attach(me, 2, model, optimizer):
+                train(model, optimizer, me, range(3))
+
+        keeps, plain = self.said(2, work)
+        self.assertEqual(keeps.count("Mastered keeps master weights"), 1)
+        self.assertEqual(plain, "")
+
+    def test_unequal_every_is_named_where_a_mix_waits(self):
+        def work(keys):
+            return lambda me, model: attach(me, 2, model, sgd(model), keys, every=2 + me).close()
+
+        for me, said in enumerate(self.said(2, work({}))):
+            self.assertIn(f"this process has every={2 + me}", said)
+        self.assertEqual(self.said(2, work(WAYS[2])), ["", ""])
+
+    def test_outer_momentum_with_overlap_is_named(self):
+        def work(momentum):
+            keys = {"shared.outer.kind": "nesterov", "shared.outer.momentum": momentum}
+            return lambda me, model: attach(me, 2, model, sgd(model), keys, overlap=True).close()
+
+        self.assertIn("shared.outer.momentum = 0.9", self.said(2, work(0.9))[0])
+        self.assertEqual(self.said(2, work(0.5)), ["", ""])
+
+    def test_a_loop_without_an_optimizer_mixes_by_one_call(self):
+        def work(me):
+            model = network()
+            with attach(me, 2, model, None, every=2) as node:
+                for step in range(4):
+                    train(model, sgd(model), me, [step])
+                    node.after_step()
+                return values(model)
+
+        for state in self.run_all(2, work):
+            self.assert_close(state, Replicas(network(), 2).run(4, 2), 1e-6)
+
+    def test_a_mean_that_the_others_do_not_ask_for_is_named(self):
+        def work(me):
+            model, log = network(), logged()
+            optimizer = sgd(model)
+            with attach(me, 2, model, optimizer) as node:
+                train(model, optimizer, me, range(20)) if me else node.mean(1.0)
+            return log()
+
+        alone, other = self.run_all(2, work)
+        self.assertRegex(alone, r"mean\(\) waits, but the other processes have mixed \d+ times")
+        self.assertEqual(other, "")
+
+    def test_a_long_wait_names_the_process(self):
+        def work(me):
+            model, log = network(), logged()
+            optimizer, file = sgd(model), self.folder / "runs/starling/node-0/log.txt"
+            with attach(me, 3, model, optimizer, {"shared.topology.kind": "path"}):
+                if me == 2:
+                    until(lambda: (self.folder / "named").exists(), 60, "the warning")
+                if me == 0:
+                    threading.Thread(target=lambda: until(log, 60, "the warning")
+                                     and (self.folder / "named").touch()).start()
+                optimizer.step()
+            return log(), file.read_text("utf-8")
+
+        for text in self.run_all(3, work)[0]:
+            self.assertRegex(text, r"has waited \d+ s for node 1, which waits for node 2")
+
+    def test_a_process_that_trains_on_long_after_a_close_names_the_way_to_end_it(self):
+        def work(me, keys):
+            model, log = network(), logged()
+            optimizer = sgd(model)
+            with attach(me, 3, model, optimizer, keys) as node:
+                while me == 0 and not log():
+                    optimizer.step()
+            return node.optimizer_steps, log()
+
+        for keys in WAYS:
+            steps, said = self.run_all(3, work, keys)[0]
+            self.assertGreaterEqual(steps, 100)
+            self.assertIn("call close(end=True)", said)
+
+
 class WholeModel(Job):
     def test_a_signal_handler_sees_the_model_while_an_overlapped_mix_waits(self):
         def work(me):
@@ -156,15 +267,16 @@ class Restart(Job):
                 self.assertEqual(began, 7)
                 self.assert_close(state, values(self.trained(8)[0]), 1e-6)
 
-    def test_with_a_codec_all_learn_the_right_start_and_keep_their_models(self):
+    def test_with_a_codec_the_changes_begin_at_the_most_advanced_model(self):
         def work(me):
             model, optimizer = self.trained(5 * me)
-            return refusal(attach, me, 2, model, optimizer, slow_links=True, start=0,
-                           steps=5 * me), values(model)
+            with attach(me, 2, model, optimizer, slow_links=True, start=0, steps=5 * me) as node:
+                for _ in range(6):
+                    node.after_step()
+                return values(model)
 
-        for me, (said, state) in enumerate(self.run_all(2, work)):
-            self.assertIn("pass start=1", said)
-            self.assert_close(state, values(self.trained(5 * me)[0]), 0)
+        for state in self.run_all(2, work):
+            self.assert_close(state, values(self.trained(5)[0]), 0)
 
 
 if __name__ == "__main__":

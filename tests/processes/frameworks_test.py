@@ -108,26 +108,18 @@ class Shards(Job):
             with torch.no_grad():
                 outputs = model(torch.ones(6))
             whole = {name: tensor.full_tensor() for name, tensor in model.state_dict().items()}
-            # What a returning process would do with the state of another one.
-            training = node._replica.training
-            state, before = starling.torch.pack(training.state()), optimizer.state_dict()["state"]
-            optimizer.state.clear()
-            training.load(starling.torch.unpack(state), 0)
-            for index, entries in optimizer.state_dict()["state"].items():
-                moment, expected = entries["exp_avg"], before.pop(index)["exp_avg"]
-                assert torch.equal(moment.full_tensor(), expected.full_tensor())
-            return (node.id, node.size, before), whole, outputs
+            return (node.id, node.size), whole, outputs
 
         expected = network()
         expected.load_state_dict(
             Replicas(network(), 2, lambda m: torch.optim.Adam(m.parameters(), lr=0.01)).run(5, 2))
         for rank, (node, whole, outputs) in enumerate(self.run_all(4, work, free_port())):
-            self.assertEqual(node, (rank // 2, 2, {}))
+            self.assertEqual(node, (rank // 2, 2))
             self.assert_close(whole, values(expected), 1e-5)
             self.assert_close(outputs, expected(torch.ones(6)).detach(), 1e-5)
 
 
-def fit_with_trainer(me, steps, options, after_step=lambda node: None):
+def fit_with_trainer(me, steps, options, after_step=lambda node: None, resume=None, **more):
     """Trains LoRA adapters, which differ at the start. Returns the model, its node, and the number
     of steps that this process has made."""
     import peft
@@ -150,16 +142,17 @@ def fit_with_trainer(me, steps, options, after_step=lambda node: None):
     callback, counter = starling.transformers.StarlingCallback(**options), Counter()
     arguments = transformers.TrainingArguments(
         f"trainer-{me}", max_steps=steps, per_device_train_batch_size=2, use_cpu=True,
-        learning_rate=0.01, report_to=[], save_strategy="no", disable_tqdm=True)
+        learning_rate=0.01, report_to=[], disable_tqdm=True, **{"save_strategy": "no", **more})
     trainer = transformers.Trainer(model, arguments, train_dataset=rows,
                                    callbacks=[callback, counter])
     trainer.remove_callback(transformers.PrinterCallback)
-    trainer.train()
+    trainer.train(resume_from_checkpoint=resume)
     assert trainer.lr_scheduler.get_last_lr() == [0, 0], "the schedule ends with the last step"
     return model, callback.node, counter.steps
 
 
-def fit_with_lightning(me, steps, options, after_step=lambda node: None):
+def fit_with_lightning(me, steps, options, after_step=lambda node: None, resume=None, save_at=None,
+                       **more):
     """As fit_with_trainer(), for the network of the oracle."""
     from lightning import pytorch as lightning
 
@@ -169,10 +162,12 @@ def fit_with_lightning(me, steps, options, after_step=lambda node: None):
             self.network = network(seed=1 + me)
 
         def training_step(self, batch, index):
-            return loss_of(self.network, me, index)
+            return loss_of(self.network, me, self.global_step)
 
         def on_train_batch_end(self, *_):
             after_step(callback.node)
+            if self.global_step == save_at:
+                trainer.save_checkpoint(f"lightning-{me}.ckpt")
 
         def configure_optimizers(self):
             return sgd(self)
@@ -180,9 +175,9 @@ def fit_with_lightning(me, steps, options, after_step=lambda node: None):
     logging.getLogger("lightning.pytorch").setLevel(logging.ERROR)
     warnings.filterwarnings("ignore", module="lightning")
     module, callback = Module(), starling.lightning.StarlingCallback(**options)
-    trainer = lightning.Trainer(accelerator="cpu", devices=1, max_steps=steps, barebones=True,
-                                callbacks=[callback])
-    trainer.fit(module, torch.utils.data.DataLoader(range(steps)))
+    trainer = lightning.Trainer(accelerator="cpu", max_steps=steps, barebones=True,
+                                callbacks=[callback], **{"devices": 1, **more})
+    trainer.fit(module, torch.utils.data.DataLoader(range(2 * steps)), ckpt_path=resume)
     return module.network, callback.node, trainer.global_step
 
 
@@ -238,6 +233,54 @@ class Frameworks(Job):
 
         for state in self.run_all(2, work, free_port()):
             self.assert_close(state, Replicas(network(), 2).run(7, 3), 1e-6)
+
+    def in_two_hosts(self, fit):
+        """The models of four workers of one torchrun, and the id and size of their nodes."""
+        def work(rank, port):
+            as_worker(rank, 4, port)
+            host, local = divmod(rank, 2)
+            os.environ.update(LOCAL_RANK=str(local), LOCAL_WORLD_SIZE="2", GROUP_RANK=str(host),
+                              GROUP_WORLD_SIZE="2")
+            assert starling.torch.hide_other_hosts() == local
+            model, node, _ = fit(host)
+            return values(model), (node.id, node.size, torch.distributed.get_world_size())
+
+        states, figures = zip(*self.run_all(4, work, free_port()))
+        self.assertEqual(figures, ((0, 2, 2),) * 2 + ((1, 2, 2),) * 2)
+        self.assert_one_model(states)
+        return states[0]
+
+    def test_trainer_has_ddp_inside_each_host(self):
+        require(*TRAINER)
+        self.in_two_hosts(lambda host: fit_with_trainer(
+            host, 5, {"every": 2, "set": LOOPBACK}, save_strategy="steps", save_steps=3))
+        self.assertEqual(sorted(str(file.relative_to(self.folder))
+                                for file in self.folder.glob("*/checkpoint-3/starling*")),
+                         [f"trainer-{host}/checkpoint-3/starling-{host}.pt" for host in range(2)])
+
+    def test_lightning_has_ddp_inside_each_host(self):
+        require(*LIGHTNING)
+        state = self.in_two_hosts(lambda host: fit_with_lightning(
+            host, 7, {"every": 3, "set": LOOPBACK}, save_at=4, devices=2, strategy="ddp"))
+        self.assert_close(state, Replicas(network(), 2).run(7, 3), 1e-6)
+
+    def resume_diloco(self, fit, checkpoint, **saving):
+        def work(me, resumes):
+            options = {"every": 2, **place(me, 2, {"shared.outer.kind": "nesterov"})}
+            more = {"resume": checkpoint.format(me)} if resumes else saving
+            return values(fit(me, 9, options, **more)[0])
+
+        expected = self.run_all(2, work, False)
+        self.assert_close(self.run_all(2, work, True), expected, 1e-6)
+
+    def test_a_checkpoint_of_trainer_continues_diloco_exactly(self):
+        require(*TRAINER)
+        self.resume_diloco(fit_with_trainer, "trainer-{}/checkpoint-5", save_strategy="steps",
+                           save_steps=5)
+
+    def test_a_checkpoint_of_lightning_continues_diloco_exactly(self):
+        require(*LIGHTNING)
+        self.resume_diloco(fit_with_lightning, "lightning-{}.ckpt", save_at=5)
 
     def return_to(self, fit):
         """Process 2 leaves after four steps, and returns while the others are at the fifth."""

@@ -82,12 +82,16 @@ starling_process_test(web web_test.py PARTS browser servers)
 if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load such a library
   starling_process_test(embedding embedding_test.py PARTS pytorch slow)
   foreach(script attach_test.py attach_gossip_test.py attach_life_test.py attach_mistakes_test.py
-      frameworks_test.py)
+      attach_resume_test.py frameworks_test.py)
     string(REPLACE _test.py "" name ${script})
     starling_process_test(${name} ${script} PYTORCH)
     starling_process_test(${name}_debian ${script} SLOW PYTORCH
       ENVIRONMENT STARLING_TEST_TORCH_PYTHON=/usr/bin/python3)
   endforeach()
+  starling_process_test(attach_device attach_device_test.py PYTORCH)
+  starling_process_test(attach_ranks attach_ranks_test.py PYTORCH PARTS slow)
+  starling_process_test(attach_ranks_debian attach_ranks_test.py SLOW PYTORCH PARTS slow
+    ENVIRONMENT STARLING_TEST_TORCH_PYTHON=/usr/bin/python3)
   starling_process_test(minimize minimize_test.py)
   starling_process_test(in_place in_place_test.py)
   starling_process_test(examples examples_test.py PARTS pytorch)

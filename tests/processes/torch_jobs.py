@@ -20,6 +20,8 @@ from harness import patience, scratch, until
 torch.set_num_threads(1)
 torch.optim.SGD([torch.zeros(1)], lr=1).step()  # the first optimizer imports a lot
 
+WAYS = ({}, {"shared.mixing.steps": 1}, {"shared.synchrony.mode": "pairwise"})
+
 
 class Job(unittest.TestCase):
     """Each test has a folder, which is the working directory of its processes."""

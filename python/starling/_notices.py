@@ -1,0 +1,98 @@
+"""Says why a job does not mix, or does not learn, although no call has failed."""
+
+import logging
+import time
+import warnings
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import torch
+
+from ._hooks import parameters_of
+from ._tensors import is_sharded, local
+
+_LOOK_EVERY = 25  # steps
+_LEAST_STEPS, _MOST_SECONDS = 100, 600.0  # after the close() of another process
+_MOST_LATE_MOMENTUM = 0.5  # docs/pytorch.md has the losses
+_DEPTH = 4  # of the containers in which an optimizer may keep master weights
+_COMPARED = 2  # parameters
+
+
+def say(text: str) -> None:
+    """For what may be intended. As a warning, it could end a program with -W error."""
+    logging.getLogger("starling").warning("starling: %s", text)
+
+
+def check_outer_momentum(momentum: float, arrives_late: bool) -> None:
+    if arrives_late and momentum > _MOST_LATE_MOMENTUM:
+        warnings.warn("starling: with overlap, fragments, slow_links or a coarse codec, changes "
+                      f"arrive late, and shared.outer.momentum = {momentum:g} makes the model "
+                      f"oscillate; use {_MOST_LATE_MOMENTUM:g}, or no outer optimizer",
+                      stacklevel=2)
+
+
+def name_unequal_every(every: int, fragments: int) -> None:
+    warnings.warn(f"starling: this process has every={every} and fragments={fragments}, but "
+                  "another one has other values; they will wait for each other, and mix after "
+                  "different steps", stacklevel=2)
+
+
+class LoneTraining:
+    """Notices that this process trains on long after another one has called close()."""
+
+    def __init__(self) -> None:
+        self._due: float = 0
+        self._since: tuple[int, float] | None = None
+
+    def is_due(self, steps: int) -> bool:
+        return steps >= self._due
+
+    def look(self, steps: int, another_has_closed: bool) -> None:
+        self._due = steps + _LOOK_EVERY
+        self._since = (self._since or (steps, time.monotonic())) if another_has_closed else None
+        if self._since is None:
+            return
+        first, at = self._since
+        if steps - first >= max(_LEAST_STEPS, first) or time.monotonic() - at > _MOST_SECONDS:
+            self._due = float("inf")
+            say(f"another process has waited in close() for {steps - first} steps of this one; "
+                "if it should end the run for all, call close(end=True) there")
+
+
+def _tensors_in(value: Any, depth: int = _DEPTH) -> Iterator[torch.Tensor]:
+    if isinstance(value, torch.Tensor):
+        yield value
+    elif depth and isinstance(value, (dict, list, tuple)):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _tensors_in(item, depth - 1)
+
+
+class MasterWeights:
+    """Notices an optimizer that keeps copies of the parameters, and so overwrites each mix.
+
+    Such a copy equals its parameter after two steps in a row. Those of PyTorch keep none.
+    """
+
+    def __init__(self, optimizers: Sequence[Any]) -> None:
+        self._suspects = [one for one in optimizers
+                          if not type(one).__module__.startswith("torch.optim")]
+        self._looks = 0
+
+    def after_step(self) -> None:
+        self._suspects = [one for one in self._suspects if self._has_copy(one)]
+        self._looks += 1
+        if self._suspects and self._looks == 2:
+            name, self._suspects = type(self._suspects[0]).__name__, []
+            warnings.warn(f"starling: {name} keeps master weights, and overwrites each mix with "
+                          "them; keep the parameters in float32 and use torch.autocast, or attach "
+                          "a torch.nn.ParameterList of the master weights", stacklevel=2)
+
+    @staticmethod
+    def _has_copy(optimizer: Any) -> bool:
+        parameters = parameters_of(optimizer)
+        own = {local(parameter).data_ptr() for parameter in parameters}
+        kept = [local(tensor) for tensor in _tensors_in(vars(optimizer))
+                if tensor.layout == torch.strided and local(tensor).data_ptr() not in own]
+        trained = [local(one) for one in parameters if one.requires_grad or is_sharded(one)]
+        return any(values.any() and torch.equal(copy.to(values.device, values.dtype), values)
+                   for values in trained[:_COMPARED] for copy in kept if copy.shape == values.shape)

@@ -1,0 +1,29 @@
+"""Keeps the signal handlers of a program from seeing a model that is half written."""
+
+import contextlib
+import signal
+import threading
+from collections.abc import Iterator
+from typing import Any
+
+# With these, programs are asked to save their model.
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2,
+            signal.SIGALRM)
+
+
+@contextlib.contextmanager
+def later_signals() -> Iterator[None]:
+    """Python runs their handlers after this block. Blocking them in one thread would not do."""
+    is_main = threading.current_thread() is threading.main_thread()
+    handlers: dict[int, Any] = {number: handler for number in _SIGNALS
+                                if is_main and callable(handler := signal.getsignal(number))}
+    caught: list[tuple[Any, ...]] = []
+    for number in handlers:
+        signal.signal(number, lambda *arguments: caught.append(arguments))
+    try:
+        yield
+    finally:
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
+        for number, frame in caught:
+            handlers[number](number, frame)
