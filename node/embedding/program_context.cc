@@ -148,7 +148,7 @@ void ProgramContext::serve_beside_views(Lock& lock, bool may_mix) {
 // A neighbor may only pass the wait on. Then its heartbeats name the next node of the chain.
 void ProgramContext::name_long_wait(Instant now) {
   const double seconds = watch.seconds(now);
-  if (seconds < seconds_in(program.notable_wait) || !program.model->wish()) return;
+  if (seconds < seconds_in(program.notable_wait) || program.inner || !program.model->wish()) return;
   program.notable_wait *= 2;
   std::string text = "this program has waited " + std::to_string(std::lround(seconds)) +
                      " s for node " + std::to_string(*watch.peer());

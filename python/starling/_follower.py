@@ -1,12 +1,13 @@
 """What attach() returns on the ranks of a replica that have no node (_team.py)."""
 
-from collections.abc import Mapping
+import contextlib
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from . import Ended, Refused
 from ._metrics import add_ranks, with_values
 from ._saving import FORMAT
-from ._team import Crew, Team
+from ._team import Crew, Team, is_told
 from ._tensors import reshard
 
 
@@ -22,14 +23,26 @@ class Follower:
         self._follow("attach()")
         team.training.hook(self.after_step)
 
+    @contextlib.contextmanager
+    def _leaving_on_failure(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException as error:
+            if not is_told(error):
+                self._exit_code = 1
+                self._end()
+            raise
+
     def _assemble(self, call: str) -> str:
         if not self._is_open:
             raise Ended("the program has closed this node")
-        self._crew.assemble(call)
+        with self._leaving_on_failure():
+            self._crew.assemble(call)
         return call
 
     def _follow(self, call: str) -> Any:
-        result, self._first._figures, steps = self._crew.follow(call)
+        with self._leaving_on_failure():
+            result, self._first._figures, steps = self._crew.follow(call)
         for team, count in zip(self._crew.teams, steps):
             team.training.steps = count
         if not self._is_open:

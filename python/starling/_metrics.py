@@ -19,6 +19,10 @@ def _is_number(value: Any) -> bool:
     return isinstance(value, numbers.Real) or isinstance(value, torch.Tensor) and value.dim() == 0
 
 
+def _number_of(value: Any) -> float:
+    return float(value.item() if isinstance(value, torch.Tensor) else value)
+
+
 def _tensor_of(value: Any) -> torch.Tensor:
     """It shares the memory of the value."""
     import numpy
@@ -34,7 +38,7 @@ def mean_of(value: Any, mean: Callable[[Any], Any]) -> Any:
     """mean(array) replaces finite values in host memory by their mean."""
     if _is_number(value):
         # A loss that overflows must not end its process, but only finite values can travel.
-        number = float(value.item() if isinstance(value, torch.Tensor) else value)
+        number = _number_of(value)
         finite, above, below = mean(array.array("d", [
             number if math.isfinite(number) else 0, not number < math.inf, not number > -math.inf]))
         return float(finite + (math.inf if above else 0) - (math.inf if below else 0))
@@ -53,14 +57,15 @@ def with_values(value: Any, result: Any) -> Any:
 
 def add_ranks(channel: Channel, value: Any, weight: float) -> tuple[Any, float]:
     """The mean over the ranks of a replica, and the sum of their weights. Errors: Refused, Lost."""
-    own = torch.as_tensor(value, dtype=torch.float64) if _is_number(value) else _tensor_of(value)
+    own = torch.tensor(_number_of(value), dtype=torch.float64, device="cpu") \
+        if _is_number(value) else _tensor_of(value)
     shape = zlib.crc32(repr(own.shape).encode())
     head = torch.tensor([1, weight, shape], dtype=torch.float64, device="cpu")
     channel.sum(head)
     ranks, total, shapes = head.tolist()
     if shapes != ranks * shape:
         raise Refused("the ranks of this replica ask for means of different sizes")
-    own = own.detach().to("cpu", torch.float64)
+    own = own.to("cpu", torch.float64)
     share = weight / total if total else 1 / ranks
     values = (own * share if share else torch.zeros_like(own)).contiguous()
     channel.sum(values)

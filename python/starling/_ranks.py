@@ -23,6 +23,10 @@ _PATIENCE = datetime.timedelta(days=7)
 _meetings: collections.Counter[tuple[int, ...]] = collections.Counter()
 
 
+class RankLost(Lost):
+    """A replica cannot continue without one of its ranks, but the other replicas can."""
+
+
 def _ranks_of(group: Any) -> list[int]:
     return [dist.get_global_rank(group, k) for k in range(dist.get_world_size(group))]
 
@@ -84,13 +88,13 @@ def losing_ranks() -> Iterator[None]:
     except RuntimeError as error:
         if "out of memory" in str(error):
             raise
-        raise Lost(f"another rank of this replica has ended or left ({error})") from None
+        raise RankLost(f"another rank of this replica has ended or left ({error})") from None
 
 
 class Channel:
     """Connects the ranks in host memory, so that no message makes a GPU wait.
 
-    Messages are pickled: the ranks of one process group trust each other. Errors: Lost.
+    Messages are pickled: the ranks of one process group trust each other. Errors: RankLost.
     """
 
     def __init__(self, group: Group, store: Any) -> None:
@@ -100,7 +104,7 @@ class Channel:
 
     def _connection(self) -> Any:
         if self._gloo is None:
-            raise Lost("this rank has left its replica")
+            raise RankLost("this rank has left its replica")
         return self._gloo
 
     def broadcast(self, tensor: torch.Tensor) -> None:

@@ -92,7 +92,7 @@ def load(node: Any, replica: Replica, state: Mapping[str, Any] | None) -> None:
     reshard(replica.models)
     node._stream.receive()
     is_fresh = not replica.training.has_stepped
-    if is_fresh and node._has_joined:
+    if is_fresh and (node._has_joined or node.step > 0 and not node._can.means):
         state = None
     elif node._can.means:
         state = _most_advanced(node, replica, state, is_fresh)
@@ -147,7 +147,7 @@ def _restore(node: Any, replica: Replica, state: Mapping[str, Any]) -> None:
     if state["side"]:
         dict(node._replicas)[replica].restore(state["side"])
     if state["stream"]:
-        node._earlier_mixes = rhythm.mix - node.step
+        node._earlier_mixes, node._marks.first = rhythm.mix - node.step, 0
         node._stream.restore(state["stream"])
         if node._can.in_place:
             import_kept(node, node._stream.vector, state["kept"])

@@ -28,6 +28,11 @@ _LONG_WAIT = 10.0  # seconds
 _Method = TypeVar("_Method", bound=Callable[..., Any])
 
 
+def is_told(error: BaseException) -> bool:
+    """After any other error, the ranks may be anywhere in an order, so their replica must leave."""
+    return type(error) in _ERRORS.values()
+
+
 def _distributed(whole: torch.Tensor, like: Any) -> Any:
     """The values of the lead, sharded as `like`."""
     from torch.distributed.tensor import distribute_tensor
@@ -73,7 +78,7 @@ class Crew:
         try:
             yield
         except BaseException as error:
-            with contextlib.suppress(Lost):
+            if is_told(error):
                 self.tell("error", type(error).__name__, str(error))
             raise
         else:
@@ -99,8 +104,7 @@ class Crew:
                 return content[0]
             if kind == "error":
                 name, text = content
-                raise _ERRORS[name](text) if name in _ERRORS else Lost(
-                    f"rank {self.group.ranks[0]} of this replica has failed: {name}: {text}")
+                raise _ERRORS[name](text)
 
     def _next(self, call: str) -> list[Any]:
         theirs, *message = self.channel.receive()

@@ -25,7 +25,7 @@ from ._place import Place
 from ._replica import Abilities, Replica, Rhythm, as_list, require_count
 from ._side import Side
 from ._stream import stream_of
-from ._team import Team
+from ._team import Team, is_told
 from ._tensors import Flat, Role, Slot, reshard
 from ._torchrun import hide_launcher, hide_other_hosts
 from ._training import Training
@@ -185,11 +185,23 @@ class ModelNode(_Attached, Node):
             return
         if call != "attach()":
             self._check(OK)
-        if assemble:
-            crew.assemble(call)
-        self._result = None
-        with crew.turn(call, self._outcome):
+        with self._leaving_on_failure():
+            if assemble:
+                crew.assemble(call)
+            self._result = None
+            with crew.turn(call, self._outcome):
+                yield
+
+    @contextlib.contextmanager
+    def _leaving_on_failure(self) -> Iterator[None]:
+        try:
             yield
+        except BaseException as error:
+            if not is_told(error):
+                self._crew.channel.close()
+                if hasattr(self, "_free"):
+                    self._abort()
+            raise
 
     def _outcome(self) -> tuple[Any, dict[str, Any], list[int]]:
         figures = {name: getattr(self, name) for name in ("id", "size", "members", "step")}
@@ -310,8 +322,9 @@ class ModelNode(_Attached, Node):
         if self._crew is None:
             return self._metric(value, weight, _METRICS + channel)
         self._check(OK)
-        self._crew.assemble("mean()")
-        of_ranks, weight = add_ranks(self._crew.channel, value, weight)
+        with self._leaving_on_failure():
+            self._crew.assemble("mean()")
+            of_ranks, weight = add_ranks(self._crew.channel, value, weight)
         with self._turn("mean()", assemble=False):
             self._result = self._metric(of_ranks, weight, _METRICS + channel)
         return with_values(value, self._result)
@@ -401,6 +414,8 @@ class ModelNode(_Attached, Node):
                     warnings.warn("starling: the run was ended before close(), so the processes "
                                   "may have different models", stacklevel=3)
             except Lost as error:
+                if not is_told(error):  # the others must not take this for the end of the run
+                    raise
                 warnings.warn(f"starling: close() could not agree on a model: {error}",
                               stacklevel=3)
             except BaseException:

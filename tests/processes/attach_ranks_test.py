@@ -2,6 +2,7 @@
 """Replicas of several ranks: DDP, FSDP2 and HSDP inside a host, Starling between the hosts."""
 
 import os
+import threading
 import time
 import unittest
 
@@ -203,6 +204,28 @@ class Life(Job):
         results = self.run_all(4, work)
         self.assertEqual(results[:2], [[0], [0]])
         self.assertIn("another rank of this replica has ended", results[2])
+
+    def test_the_death_of_a_rank_that_waits_in_close_does_not_end_the_run(self):
+        def work(worker):
+            host, rank = divmod(worker, 2)
+            model = wrapped("ddp", network(), host, rank)
+            optimizer = sgd(model)
+            node = attach(host, 2, model, optimizer)
+            if worker == 3:
+                threading.Thread(target=lambda: until(mixed.exists, 60, "a mix") and os._exit(9),
+                                 daemon=True).start()
+            if host == 1:
+                with self.assertRaises(starling.Lost):
+                    node.close()
+                return node.close()
+            while len(node.members) == 2:
+                optimizer.step()
+                mixed.touch()
+            optimizer.step()
+            return node.close()
+
+        mixed = self.folder / "mixed"
+        self.assertEqual(self.run_all(4, work), [0, 0, 1, None])
 
     def test_the_end_of_the_run_reaches_all_ranks(self):
         def work(worker):

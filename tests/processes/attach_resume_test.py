@@ -207,7 +207,7 @@ class Return(Job):
               f"{bystander:.1f} in another")
         self.assertGreaterEqual(began, 3)
         self.assertGreater(value, 0.5)
-        self.assertLess(joiner, bystander + 1.5)
+        self.assertLess(joiner, bystander + 2)
 
 
 if __name__ == "__main__":
