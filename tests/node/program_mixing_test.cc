@@ -87,12 +87,13 @@ TEST(ValueTypes, HalfValuesAddUpInFloat32) {
 }
 
 TEST(Labels, OnlyWhatANodeWritesIsRead) {
-  const Label label{
-      {Collective::Kind::mean, 7, 0, 9, ValueType::float16}, Label::Role::up, true, 2.5};
+  Label label{{Collective::Kind::mean, 7, 0, 9, ValueType::float16}, Label::Role::up, true, 2.5};
+  label.laggards.other_call = 0x80c0e0f0;
   const LabelWords words = encode_label(label);
+  EXPECT_EQ(decode_label(std::as_bytes(std::span(words)))->laggards.other_call, 0x80c0e0f0);
   EXPECT_EQ(decode_label(std::as_bytes(std::span(words)))->collective, label.collective);
   EXPECT_FALSE(decode_label(std::as_bytes(std::span(words).first(6))));
-  for (std::size_t byte = 0; byte < 8; ++byte) {
+  for (std::size_t byte = 0; byte < 4; ++byte) {
     LabelWords wrong = words;
     wrong[0] |= std::uint64_t{0x80} << 8 * byte;
     EXPECT_FALSE(decode_label(std::as_bytes(std::span(wrong)))) << byte;

@@ -51,7 +51,9 @@ class InPlace(unittest.TestCase):
 
     def test_a_mix_and_the_end_need_one_copy_and_chunks(self):
         for mixer in ("auto", "chebyshev"):
-            run = self.programs("memory", **{"shared.mixing.acceleration": mixer})
+            # The window of a short link. On a busy machine it would grow, as for a long one.
+            run = self.programs("memory", **{"shared.mixing.acceleration": mixer,
+                                             "local.link_window": 4 << 20})
             for told in run.start().finish():
                 self.assertLess(told["models"], 1.5, mixer)
                 self.assertAlmostEqual(told["x"], 2.5, delta=0.1)
