@@ -101,6 +101,8 @@ class Follower:
 
     def load_state_dict(self, state: Mapping[str, Any] | None) -> None:
         reshard(self._team.models)
+        steps = state.get("steps") if isinstance(state, Mapping) else None
+        self._team.saved_steps = steps if isinstance(steps, int) else None
         self._follow(self._assemble("load_state_dict()"))
 
     def close(self, *, leave: bool = False, end: bool = False) -> int:

@@ -7,6 +7,7 @@ import torch
 
 from . import Ended, Lost, Refused, _torchrun
 from ._notices import say
+from ._saving import misfit
 from .torch import attach
 
 
@@ -25,8 +26,8 @@ def attach_in(framework: str, ranks: int, model: Any, optimizer: Any, config: An
     node = attach(model, optimizer, config, **{"group": group, **options}, steps=steps)
     state = saved(node.id) or None
     lead = getattr(node, "_host", None)
-    if lead and state and state.get("method") != lead._can.method:
-        say("the checkpoint has another codec or outer optimizer, so theirs begin anew")
+    if lead and state and (why := misfit(lead, node._replica, state)):
+        say(f"{why}; so the job continues without the state of Starling, such as outer momentum")
         state = None
     elif lead and not state and steps > 0 and not lead._can.plain and node.joined_state is None:
         say("the checkpoint has no state of Starling, such as the outer momentum")

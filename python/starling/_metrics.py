@@ -65,11 +65,11 @@ def add_ranks(channel: Channel, value: Any, weight: float) -> tuple[Any, float]:
     ranks, total, shapes = head.tolist()
     if shapes != ranks * shape:
         raise Refused("the ranks of this replica ask for means of different sizes")
-    own = own.to("cpu", torch.float64)
+    dtype, own = own.dtype, own.to("cpu", torch.float64)
     share = weight / total if total else 1 / ranks
     values = (own * share if share else torch.zeros_like(own)).contiguous()
     channel.sum(values)
-    return values.item() if _is_number(value) else values, total
+    return values.item() if _is_number(value) else values.to(dtype), total
 
 
 class Marks:

@@ -3,7 +3,7 @@
 import logging
 import time
 import warnings
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
 import torch
@@ -67,6 +67,17 @@ def _tensors_in(value: Any, depth: int = _DEPTH) -> Iterator[torch.Tensor]:
             yield from _tensors_in(item, depth - 1)
 
 
+def _is_ordinary(tensor: torch.Tensor) -> bool:
+    return is_sharded(tensor) or type(tensor) in (torch.Tensor, torch.nn.Parameter) \
+        and tensor.layout == torch.strided and not tensor.is_meta
+
+
+def _plain(tensors: Iterable[torch.Tensor]) -> list[torch.Tensor]:
+    """Subclasses, as for states of 8 bits, may lack any operation."""
+    return [values for values in (local(one) for one in tensors if _is_ordinary(one))
+            if type(values) is torch.Tensor and values.is_floating_point()]
+
+
 class MasterWeights:
     """Notices an optimizer that keeps copies of the parameters, and so overwrites each mix.
 
@@ -89,10 +100,9 @@ class MasterWeights:
 
     @staticmethod
     def _has_copy(optimizer: Any) -> bool:
-        parameters = parameters_of(optimizer)
-        own = {local(parameter).data_ptr() for parameter in parameters}
-        kept = [local(tensor) for tensor in _tensors_in(vars(optimizer))
-                if tensor.layout == torch.strided and local(tensor).data_ptr() not in own]
-        trained = [local(one) for one in parameters if one.requires_grad or is_sharded(one)]
+        parameters = _plain(parameters_of(optimizer))
+        own = {values.data_ptr() for values in parameters}
+        kept = [one for one in _plain(_tensors_in(vars(optimizer))) if one.data_ptr() not in own]
+        trained = _plain(one for one in parameters_of(optimizer) if one.requires_grad)
         return any(values.any() and torch.equal(copy.to(values.device, values.dtype), values)
                    for values in trained[:_COMPARED] for copy in kept if copy.shape == values.shape)

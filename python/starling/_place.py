@@ -70,13 +70,15 @@ class Place:
     def choose_replica(self, leads: bool) -> None:
         """For all ranks of a replica with one node. Errors: Lost, Refused."""
         if self.claim()[0] is not None:
-            return
-        if not _torchrun.is_launcher():
+            is_alone = self.options["id"] is None and os.environ.get("STARLING_SIZE") == "1"
+        elif _torchrun.is_launcher():
+            is_alone = self._count_replicas(0 if leads else 1) == 1
+        else:
             raise Refused("several ranks hold this model, so the rank is not the id; pass id=, "
                           "the number of this replica, on all its ranks")
-        if self._count_replicas(0 if leads else 1) == 1 and leads:
-            say("all workers of torchrun form one replica, so it mixes with no other; see "
-                "hide_other_hosts() in docs/pytorch.md")
+        if is_alone and leads:
+            say("all workers of torchrun form one replica, so it mixes with no other; with one "
+                "torchrun on each host, pass the number of the host as id")
 
     def _count_replicas(self, shard: int) -> int:
         self.options["id"], replicas = _torchrun.replica_of(shard, self.seconds)

@@ -106,6 +106,7 @@ class Replica:
     def __init__(self, team: Team, rhythm: Rhythm, weight: float) -> None:
         self.team, self.models, self.training = team, team.models, team.training
         self.rhythm, self.weight = rhythm, weight
+        self.slots: Sequence[Slot] = ()  # with their roles in attach()
         self.missed = False
         self.closed = False
         self.masters = MasterWeights(self.training.optimizers)

@@ -4,6 +4,7 @@ node.state_dict() returns plain values and tensors. Format 1 has these keys:
 
     format, steps   1, and the steps of the optimizer
     rhythm          every, fragments, the number of the next mix, and the steps since the last one
+    layout          a checksum of the shapes of all tensors, and of which ones are trained
     method          the codec and the outer optimizer
     side            the tensors outside the vector that may differ between processes (_side.py)
     stream          the vector of the model, and the change of a mix that it has not received yet
@@ -27,9 +28,12 @@ from ._packing import mapped, tensors_in
 from ._replica import Replica
 from ._resume import broadcast, counts_of_all, export_kept, import_kept
 from ._side import Side
-from ._tensors import bytes_of, reshard
+from ._tensors import Role, bytes_of, reshard
 
 FORMAT = 1
+_KEYS = {"steps", "rhythm", "layout", "method", "side", "stream", "kept"}
+_RANKS_DIFFER = ("the ranks of this replica have loaded checkpoints of different steps; load one "
+                 "step on all of them, or none")
 
 
 def _say_who_leads(own: int, most: int, leader: int) -> None:
@@ -40,6 +44,8 @@ def follow_most_steps(node: Any, steps: int, start: str | int) -> str | int:
     """For attach(steps=...). Returns the `start` that holds for the other tensors."""
     team, mean = node._replica.team, node._relaying_mean
     team.training.steps = steps
+    if not team.ranks_agree():
+        raise Refused(_RANKS_DIFFER)
     if not node._can.means or isinstance(start, str):
         return start
     counts = {k: own for k, (own,) in counts_of_all([steps], node.id, node.size, mean).items()}
@@ -54,6 +60,12 @@ def follow_most_steps(node: Any, steps: int, start: str | int) -> str | int:
     return leader
 
 
+def _layout_of(node: Any, replica: Replica) -> int:
+    slots = [(slot.number, slot.shape.numel(), slot.role is Role.TRAINED)
+             for slot in replica.slots]
+    return zlib.crc32(repr((slots, node._can.carries_all)).encode())
+
+
 def saved(node: Any, replica: Replica) -> dict[str, Any]:
     node._check(OK)
     reshard(replica.models)
@@ -62,44 +74,60 @@ def saved(node: Any, replica: Replica) -> dict[str, Any]:
     is_first = replica is node._replica
     keeps = is_first and can.in_place and not can.plain
     return {"format": FORMAT, "steps": replica.training.steps, "method": can.method,
+            "layout": _layout_of(node, replica),
             "rhythm": [rhythm.every, rhythm.fragments, rhythm.mix, rhythm.since],
             "side": side.saved() if side else None,
             "stream": node._stream.saved() if is_first else None,
             "kept": export_kept(node, node._stream.vector) if keeps else None}
 
 
-def _check(node: Any, replica: Replica, state: Any) -> None:
+def misfit(node: Any, replica: Replica, state: Any) -> str:
+    """Why this state cannot be loaded; empty if it can."""
     if not isinstance(state, Mapping) or not isinstance(state.get("format"), int):
-        raise Refused("load_state_dict() expects the result of node.state_dict(), or None")
+        return "load_state_dict() expects the result of node.state_dict(), or None"
     if state["format"] != FORMAT:
-        raise Refused(f"the state has format {state['format']}; a newer Starling has written it")
-    if not {"steps", "method", "rhythm", "side", "stream", "kept"} <= state.keys():
-        raise Refused("the state is not complete; of a replica with several ranks, save that of "
-                      "the first rank")
+        return f"the state has format {state['format']}; a newer Starling has written it"
+    if not _KEYS <= state.keys():
+        return "the state is not complete; of a replica with several ranks, save that of the first"
     if state["method"] != node._can.method:
-        raise Refused(f"the state has the codec and outer optimizer {state['method']}, but this "
-                      f"job has {node._can.method}; to change them, pass steps= to attach()")
-    side, stream = dict(node._replicas).get(replica), state["stream"]
-    size = len(node._stream.vector) if replica is node._replica else None
-    if (stream and len(stream["model"])) != size or bool(side) != bool(state["side"]) \
-            or side and not side.fits(state["side"]):
-        raise Refused("the state is of another model, or of other settings")
+        return (f"the state has the codec and outer optimizer {state['method']}, but this job has "
+                f"{node._can.method}")
+    if state["layout"] != _layout_of(node, replica) or bool(state["side"]) != node._can.means:
+        return ("the state is of another model or other settings, or requires_grad differs from "
+                "that in attach() of the saved job")
+    return ""
 
 
 def load(node: Any, replica: Replica, state: Mapping[str, Any] | None) -> None:
-    if state is not None:
-        _check(node, replica, state)
     reshard(replica.models)
     node._stream.receive()
     is_fresh = not replica.training.has_stepped
     if is_fresh and (node._has_joined or node.step > 0 and not node._can.means):
         state = None
-    elif node._can.means:
-        state = _most_advanced(node, replica, state, is_fresh)
+    else:
+        _refuse_together(node, replica, state)
+        if node._can.means:
+            state = _most_advanced(node, replica, state, is_fresh)
     if state is not None:
         _restore(node, replica, state)
     elif is_fresh and replica is node._replica:
         node._stream.write()  # the program may have loaded an older model since attach()
+
+
+def _refuse_together(node: Any, replica: Replica, state: Any) -> None:
+    """Otherwise the processes without a checkpoint would go on from step 0."""
+    why = "" if state is None else misfit(node, replica, state)
+    replica.team.saved_steps = None if state is None or why else state["steps"]
+    why = why or ("" if replica.team.ranks_agree() else _RANKS_DIFFER)
+    if node._can.means:
+        try:
+            flags = counts_of_all([bool(why)], node.id, node.size, node._relaying_mean)
+        except Refused as error:
+            raise Refused(f"{error}; all processes must call load_state_dict()") from None
+        if not why and (others := [k for k, (flag,) in flags.items() if flag]):
+            raise Refused(f"node {others[0]} cannot load its state")
+    if why:
+        raise Refused(why)
 
 
 def _common_of(state: Mapping[str, Any]) -> int:
@@ -145,7 +173,7 @@ def _restore(node: Any, replica: Replica, state: Mapping[str, Any]) -> None:
     if (every, fragments) != (rhythm.every, rhythm.fragments):
         rhythm.restart(state["steps"] * rhythm.fragments // rhythm.every)
     if state["side"]:
-        dict(node._replicas)[replica].restore(state["side"])
+        dict(node._replicas)[replica].resume(state["side"])
     if state["stream"]:
         node._earlier_mixes, node._marks.first = rhythm.mix - node.step, 0
         node._stream.restore(state["stream"])

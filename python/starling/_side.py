@@ -220,13 +220,24 @@ class Side:
         self.restore(state)
 
     def saved(self) -> dict[str, Any]:
-        """For a checkpoint: the tensors that may differ from those of the other processes."""
-        return {"moving": list(self._moving),
-                "values": {k: self._slots[k].values().to("cpu", copy=True) for k in self._moving}}
+        """For a checkpoint: checksums of the parameters that rest, and the values of the others."""
+        resting = {k for k in self._with(Role.FROZEN, Role.DISCRETE)
+                   if k not in self._moving and self._slots[k].is_parameter
+                   and not self._slots[k].source().requires_grad
+                   and self._slots[k].source()._version == self._versions[k]}
+        return {"moving": list(self._moving), "digests": {k: self._digests[k] for k in resting},
+                "values": {k: slot.values().to("cpu", copy=True)
+                           for k, slot in enumerate(self._slots) if k not in resting}}
 
-    def fits(self, saved: dict[str, Any]) -> bool:
-        return all(k < len(self._slots) and values.shape == self._slots[k].shape
-                   for k, values in saved["values"].items())
+    def resume(self, saved: dict[str, Any]) -> None:
+        wrong = [k for k, digest in saved["digests"].items() if self._slots[k].digest() != digest]
+        if wrong:
+            warnings.warn(f"starling: the frozen {self._names(wrong)} differ from those of the "
+                          "saved job; if attach() has replaced them, also pass it steps=",
+                          stacklevel=2)
+        for k in saved["digests"].keys() - wrong:  # loading them has changed nothing
+            self._versions[k] = self._slots[k].source()._version
+        self.restore(saved)
 
     def restore(self, state: dict[str, Any]) -> None:
         for k, values in state["values"].items():

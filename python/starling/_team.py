@@ -138,6 +138,7 @@ class Team:
                  crew: Crew | None = None, copies: Group | None = None) -> None:
         self.models, self.training, self.crew, self._copies = models, training, crew, copies
         self.is_sharded = False
+        self.saved_steps: int | None = None  # of the checkpoint that this rank has named
         if crew:
             self._slots = {slot.number: slot for slot in slots_of(models, caches=True)}
             self.is_sharded = any(is_sharded(slot.source()) for slot in self._slots.values())
@@ -177,6 +178,20 @@ class Team:
             if source.device_mesh.size() < len(self._group.ranks):
                 self._group.broadcast(whole)
             own.copy_(local(_distributed(whole, source)))
+
+    def ranks_agree(self) -> bool:
+        """Whether all ranks have loaded files of one step, as far as that shows."""
+        return self.crew is None or self._ranks_agree()
+
+    @_on_all_ranks
+    def _ranks_agree(self) -> bool:
+        table = torch.zeros(2, len(self._group.ranks), dtype=torch.float64, device="cpu")
+        me = self._group.ranks.index(dist.get_rank())
+        table[0, me] = self.training.fingerprint()
+        table[1, me] = 0 if self.saved_steps is None else 1 + self.saved_steps
+        self._channel.sum(table)
+        fingerprints, steps = table.tolist()
+        return len(set(fingerprints)) == 1 and set(steps) <= {0, steps[0]}
 
     def state(self, stateful_only: bool = False) -> dict[str, Any]:
         """Training.state() with whole tensors."""

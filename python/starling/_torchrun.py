@@ -59,8 +59,10 @@ def hide_other_hosts() -> int:
         raise Lost(f"the first worker of this host has not called hide_other_hosts(): {error}") \
             from None
     os.environ.update(RANK=rank, WORLD_SIZE=workers, GROUP_RANK="0", GROUP_WORLD_SIZE="1",
-                      MASTER_ADDR="127.0.0.1", MASTER_PORT=port, STARLING_ID=host,
-                      STARLING_SIZE=hosts, TORCHELASTIC_USE_AGENT_STORE="False")
+                      MASTER_ADDR="127.0.0.1", MASTER_PORT=port,
+                      TORCHELASTIC_USE_AGENT_STORE="False")
+    if "STARLING_ID" not in os.environ:
+        os.environ.update(STARLING_ID=host, STARLING_SIZE=hosts)
     return int(rank)
 
 

@@ -2,6 +2,7 @@
 
 import gc
 import warnings
+import zlib
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -184,6 +185,14 @@ class Training:
             "schedulers": [describe(scheduler) for scheduler in self._schedulers()],
             "stateful": [item.state_dict() for item in self.stateful],
         }
+
+    def fingerprint(self) -> int:
+        """A checksum of the counts of steps in the optimizers, and of their rates."""
+        counts = [([float(group.get("lr") or 0) for group in optimizer.param_groups],
+                   [float(entries.get("step", 0)) for entries in optimizer.state.values()
+                    if isinstance(entries, dict)][:1])
+                  for optimizer in self.optimizers]
+        return zlib.crc32(repr(counts).encode())
 
     def layout(self) -> dict[str, Any]:
         """As state(), with tensors that show how those of the state are sharded."""

@@ -126,7 +126,8 @@ class ModelNode(_Attached, Node):
         fragments, weight = replica.rhythm.fragments, replica.weight
         stateful = replica.training.stateful
         self._can = Abilities(settings(config, options["set"], id=options["id"]))
-        self._slots = replica.team.slots(caches=self._can.carries_all)
+        replica.slots = replica.team.slots(caches=self._can.carries_all)
+        self._slots = list(replica.slots)
         if not self._can.means:
             if fragments != 1:
                 self._require_in_place("slow_links" if slow_links else "fragments")
@@ -472,6 +473,7 @@ class ModelNode(_Attached, Node):
             self._replicas.pop()
             raise
         self._slots += slots
+        replica.slots = slots
         return side
 
 
@@ -552,13 +554,15 @@ def attach(model: Any, optimizer: Any = None, config: Any = None, *, every: int 
     models = as_list(model)
     training = Training([] if optimizer is None else as_list(optimizer), as_list(stateful))
     if training.optimizers and not training.trains(models):
-        warnings.warn("starling: the optimizer has no parameter of the model; if it trains master "
-                      "weights, attach a torch.nn.ParameterList of those", stacklevel=2)
+        warnings.warn("starling: the optimizer has no parameter of the model; make it after "
+                      "fully_shard(), or, if it trains master weights, attach a "
+                      "torch.nn.ParameterList of those", stacklevel=2)
     place = Place(config, node, slow_links)
     host = _open_nodes.get(place.address)
     if isinstance(host, Follower) and not host._is_open:
         host = None
     team = Team(models, training, host._crew) if host else team_of(models, training, place, group)
+    team.saved_steps = steps
     if team.crew and not team.crew.group.leads:
         follower: Any = Follower(team, weight, host)
         _open_nodes[place.address] = host or follower

@@ -10,6 +10,7 @@ import torch
 from transformers import TrainerCallback
 
 from ._frameworks import attach_in, resumable_state
+from ._notices import say
 
 
 def _checkpoint_of(args: Any, state: Any) -> pathlib.Path:
@@ -42,6 +43,7 @@ class StarlingCallback(TrainerCallback):
     def __init__(self, config: Any = None, **options: Any) -> None:
         self._config = config
         self._options: dict[str, Any] = {"start": 0, **options}
+        self._shares_folder = False
         self.node: Any = None
 
     def on_train_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
@@ -59,6 +61,10 @@ class StarlingCallback(TrainerCallback):
             file.parent.mkdir(parents=True, exist_ok=True)
             torch.save(saved, file.with_suffix(".new"))
             file.with_suffix(".new").replace(file)
+            if not self._shares_folder and len(list(file.parent.glob("starling-*.pt"))) > 1:
+                self._shares_folder = True
+                say("several replicas write their checkpoints to one output_dir, and overwrite "
+                    "each other's optimizer; give each a folder of its own")
 
     def on_train_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         self.node.close()

@@ -86,8 +86,9 @@ class Mixes(Job):
                                        (1, "ddp", 0, 2), (1, "ddp", 1, 2), (2, None, 0, 1))[worker]
             model = wrapped(kind, network(host), host, rank, ranks) if kind else network(host)
             optimizer = sgd(model)
-            with attach(host, 3, model, optimizer, every=2, start=1):
+            with attach(host, 3, model, optimizer, every=2, start=1) as node:
                 train(model, optimizer, host, range(5))
+                self.assertEqual(node.mean(torch.tensor([7.0 * host]).bfloat16()).item(), 4)
             return whole(model)
 
         states = self.run_all(7, work)
@@ -306,6 +307,20 @@ class Mistakes(Job):
             (self.folder / "done").touch()
 
         self.run_all(2, work)
+
+    def test_ranks_with_files_of_different_steps_are_refused(self):
+        def work(rank, names_its_state):
+            model = wrapped(KINDS[-1], network(), names_its_state, rank)
+            optimizer = sgd(model) if names_its_state else torch.optim.Adam(model.parameters())
+            model(torch.ones(6)).sum().backward()
+            for _ in range(3 - rank):
+                optimizer.step()
+            with attach(0, 1, model, optimizer, {"shared.topology.kind": "path"}) as node:
+                state = node.state_dict() | {"steps": 3 - rank}
+                return refusal(node.load_state_dict, state if names_its_state or not rank else None)
+
+        for said in (*self.run_all(2, work, True), *self.run_all(2, work, False)):
+            self.assertIn("checkpoints of different steps", said)
 
     def test_each_rank_gets_the_refusal_and_different_parameters_are_no_copies(self):
         def work(rank):

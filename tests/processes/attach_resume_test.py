@@ -73,7 +73,7 @@ class Resume(Job):
             self.assertEqual(found["node"]["steps"], 10)
             self.assert_close(found["node"]["kept"], expected["node"]["kept"], 0)
             self.assert_close(found["optimizer"]["state"], expected["optimizer"]["state"], 0)
-            self.assert_close(found["model"]["0.0.weight"], expected["model"]["0.0.weight"], 0)
+            self.assert_close(found["model"], expected["model"], 0)
 
     def test_a_state_of_format_1_continues_its_job(self):
         keys = DILOCO | {"shared.compression.codec": "sparse", "shared.compression.keep": 0.5,
@@ -98,8 +98,38 @@ class Resume(Job):
                     other_method, other_model, model.state_dict(), {"format": 2}, {"format": 1})]
 
         for said, expected in zip(self.run_all(1, work)[0], (
-                "none, nesterov", "another model", "expects the result", "newer", "first rank")):
+                "none, nesterov", "another model", "expects the result", "newer", "of the first")):
             self.assertIn(expected, said)
+
+    def test_other_trained_parameters_of_the_same_size_are_refused_in_all_processes(self):
+        def work(me):
+            def attached(frozen):
+                model = torch.nn.ModuleList(network(seed) for seed in (1, 2))
+                model[frozen].requires_grad_(False)
+                return attach(me, 2, model, None)
+
+            with attached(0) as node:
+                state = node.state_dict()
+            with attached(1) as node:
+                return refusal(node.load_state_dict, state if me else None)
+
+        without, with_file = self.run_all(2, work)
+        self.assertIn("node 1 cannot load", without)
+        self.assertIn("requires_grad differs", with_file)
+
+    def test_frozen_parameters_that_attach_has_replaced_are_named(self):
+        def work(me):
+            def attached(seed):
+                model = network(seed)
+                model[0].requires_grad_(False)
+                return attach(me, 2, model, None, start=0)
+
+            with attached(1) as node:
+                state = node.state_dict()
+            with attached(2 - me) as node, self.assertWarnsRegex(UserWarning, "also pass it steps"):
+                node.load_state_dict(state if me else None)
+
+        self.run_all(2, work)
 
     def test_the_ema_of_a_model_ends_equal_but_other_state_stays(self):
         def work(me):

@@ -86,6 +86,23 @@ with open(f"result-{node.id}", "w") as file:
             self.assertEqual(node, me)
             self.assert_close(state, Replicas(network(), 4).run(7, 2), 1e-6)
 
+    def test_a_torchrun_for_each_host_keeps_the_id_of_the_host(self):
+        def work(worker, ports):
+            host, rank = divmod(worker, 2)
+            as_worker(rank, 2, ports[host])
+            os.environ.update(LOCAL_RANK=str(rank), LOCAL_WORLD_SIZE="2", GROUP_RANK="0",
+                              GROUP_WORLD_SIZE="1", STARLING_ID=str(host))
+            starling.torch.hide_other_hosts()
+            torch.distributed.init_process_group("gloo")
+            model = torch.nn.parallel.DistributedDataParallel(network())
+            with starling.torch.attach(model, sgd(model), **place(None, 2)) as node:
+                return node.id, node.mean(float(worker))
+
+        with socket.socket() as other:  # so that the two ports differ
+            other.bind(("127.0.0.1", 0))
+            ports = other.getsockname()[1], free_port()
+        self.assertEqual(self.run_all(4, work, ports), [(0, 1.5)] * 2 + [(1, 1.5)] * 2)
+
 
 class Shards(Job):
     def test_equal_shards_of_two_replicas_mix(self):
