@@ -22,8 +22,8 @@ def attach_in(framework: str, ranks: int, model: Any, optimizer: Any, config: An
         raise Refused(f"{framework} already averages each gradient over {ranks} processes; call "
                       "starling.torch.hide_other_hosts() or hide_launcher() first in the program, "
                       "or pass the number of this host as id")
-    group = torch.distributed.group.WORLD if ranks > 1 else None
-    node = attach(model, optimizer, config, **{"group": group, **options}, steps=steps)
+    options = {"group": torch.distributed.group.WORLD if ranks > 1 else None, **options}
+    node: Any = attach(model, optimizer, config, **options, steps=steps)
     state = saved(node.id) or None
     lead = getattr(node, "_host", None)
     if lead and state and (why := misfit(lead, node._replica, state)):

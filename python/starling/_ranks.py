@@ -54,8 +54,8 @@ class Group:
 
 def group_of(models: Sequence[torch.nn.Module], given: Any) -> Group | None:
     """The ranks that hold copies or shards of these models. None: this process alone."""
-    meshes = [parameter.device_mesh for model in models for parameter in model.parameters()
-              if is_sharded(parameter)]
+    parameters: list[Any] = [one for model in models for one in model.parameters()]
+    meshes = [parameter.device_mesh for parameter in parameters if is_sharded(parameter)]
     copies = [module.process_group for model in models for module in model.modules()
               if isinstance(module, torch.nn.parallel.DistributedDataParallel)]
     found = [(_ranks_of(group), [group]) for group in (*copies, given) if group is not None]
