@@ -106,6 +106,7 @@ const CodecEntry kCodecs[] = {
      .bytes = Sparse::bytes,
      .encode = Sparse::encode,
      .decode = Sparse::decode,
+     .decode_kept = Sparse::decode_kept,
      .precise = false},
 };
 

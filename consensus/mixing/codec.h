@@ -37,6 +37,12 @@ struct CompressionSettings {
 
 struct Codec;
 
+// A value of C(v) that a message names. All others are 0.
+struct KeptValue {
+  std::uint32_t position = 0;
+  float value = 0;
+};
+
 // How a vector travels in few bytes. The receiver reads C(v), an approximation of v:
 //
 //   E |C(v) - v|^2 <= (1 - delta) |v|^2                      for every v
@@ -52,6 +58,9 @@ struct CodecEntry {
   std::size_t (*bytes)(const Codec&, std::size_t values);
   void (*encode)(const Codec&, std::span<const float> v, RandomStream& draw, std::byte* out);
   void (*decode)(const Codec&, const std::byte* in, RandomStream& draw, std::span<float> v);
+  // decode() without the zeros, for a codec that keeps few values. It replaces `kept`.
+  void (*decode_kept)(const Codec&, const std::byte* in, std::size_t values,
+                      std::vector<KeptValue>& kept) = nullptr;
   bool unbiased = false;
   bool precise = true;  // the error is small enough for algorithms that correct each mix
 };

@@ -3,6 +3,8 @@
 // The bytes of the codec `sparse`: the largest values of each block, with few bits for each.
 
 #include <algorithm>
+#include <array>
+#include <bit>
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
@@ -11,6 +13,7 @@
 #include <vector>
 
 #include "consensus/mixing/codec_formats.h"
+#include "consensus/mixing/largest.h"
 
 namespace starling::mixing::formats {
 
@@ -35,18 +38,31 @@ class Sparse {
   }
   static void encode(const Codec& codec, std::span<const float> v, RandomStream& /*draw*/,
                      std::byte* out) {
-    for (std::size_t first = 0; first < v.size(); first += kValues)
-      out += encode_block(codec, v.subspan(first, std::min(kValues, v.size() - first)), out);
+    Scratch scratch;
+    for (std::size_t first = 0; first < v.size(); first += kValues) {
+      const auto block = v.subspan(first, std::min(kValues, v.size() - first));
+      out += encode_block(codec, block, scratch, out);
+    }
   }
   static void decode(const Codec& codec, const std::byte* in, RandomStream& /*draw*/,
                      std::span<float> v) {
+    std::vector<KeptValue> kept;
+    decode_kept(codec, in, v.size(), kept);
     std::ranges::fill(v, 0.0F);
-    for (std::size_t first = 0; first < v.size(); first += kValues)
-      in += decode_block(codec, in, v.subspan(first, std::min(kValues, v.size() - first)));
+    for (const auto [position, value] : kept) v[position] = value;
+  }
+  // Whatever the bytes are, the positions are below `values`.
+  static void decode_kept(const Codec& codec, const std::byte* in, std::size_t values,
+                          std::vector<KeptValue>& kept) {
+    kept.clear();
+    for (std::size_t first = 0; first < values; first += kValues)
+      in += decode_block(codec, in, first, std::min(kValues, values - first), kept);
   }
 
  private:
   static constexpr int kFits = 6;
+  static constexpr std::size_t kWordBits = 64;
+  static_assert(std::endian::native == std::endian::little, "a block is copied from words");
 
   struct Scale {
     float lowest = 0, distance = 0;
@@ -55,6 +71,14 @@ class Sparse {
   struct Layout {
     std::size_t kept = 0, low = 0, field = 0, set_begin = 0, set_size = 0, bytes = 0;
   };
+  struct Scratch {
+    Largest largest;
+    std::vector<double> magnitudes;
+    std::vector<int> level;
+  };
+  // The bits of a block. A value takes at most 8 bits and 2 for its position, and a field may
+  // touch the word after the last.
+  using Words = std::array<std::uint64_t, (8 * sizeof(Scale) + 10 * kValues) / kWordBits + 1>;
 
   static Layout layout_of(const Codec& codec, std::size_t values) {
     Layout l{.kept = TopK::kept(codec, values)};
@@ -66,15 +90,18 @@ class Sparse {
     l.bytes = (l.set_begin + l.set_size + 7) / 8;
     return l;
   }
-  static void put(std::byte* out, std::size_t at, std::size_t number) {
-    for (number <<= at % 8, out += at / 8; number != 0; number >>= 8)
-      *out++ |= static_cast<std::byte>(number);
+  static void put(Words& words, std::size_t at, std::uint64_t number) {
+    words[at / kWordBits] |= number << at % kWordBits;
+    words[at / kWordBits + 1] |= number >> 1 >> (kWordBits - 1 - at % kWordBits);
   }
-  static std::size_t get(const std::byte* in, std::size_t at, std::size_t bits) {
-    std::size_t number = 0;
-    for (std::size_t k = (at + bits + 7) / 8; k-- > at / 8;)
-      number = number << 8 | std::to_integer<std::size_t>(in[k]);
-    return number >> at % 8 & ((std::size_t{1} << bits) - 1);
+  // The 64 bits from `at` on.
+  static std::uint64_t get(const Words& words, std::size_t at) {
+    return words[at / kWordBits] >> at % kWordBits | words[at / kWordBits + 1]
+                                                         << 1 << (kWordBits - 1 - at % kWordBits);
+  }
+  // Sets as many words to 0 as put() and get() can reach.
+  static void clear(Words& words, const Layout& l) {
+    std::fill_n(words.begin(), (l.set_begin + l.set_size - 1) / kWordBits + 2, 0);
   }
 
   // Takes turns: the nearest level for each magnitude, then the scale of least squares. So the
@@ -84,7 +111,7 @@ class Sparse {
     const auto count = static_cast<double>(magnitudes.size());
     double distance = (most - least) / levels;
     double lowest = least + distance / 2;
-    for (int turn = 0; turn < kFits; ++turn) {
+    for (int turn = 0; turn < (levels > 1 ? kFits : 1); ++turn) {
       double sum = 0, sum_of_levels = 0, squares = 0, products = 0;
       const double per_magnitude = distance > 0 ? 1 / distance : 0;
       for (std::size_t i = 0; i < magnitudes.size(); ++i) {
@@ -102,39 +129,55 @@ class Sparse {
     return {static_cast<float>(lowest), static_cast<float>(distance)};
   }
 
-  static std::size_t encode_block(const Codec& codec, std::span<const float> v, std::byte* out) {
+  static std::size_t encode_block(const Codec& codec, std::span<const float> v, Scratch& scratch,
+                                  std::byte* out) {
     const Layout l = layout_of(codec, v.size());
-    const auto positions =
-        TopK::select(codec, v.size(), [&](std::uint32_t k) { return magnitude(v[k]); });
-    std::vector<double> magnitudes(l.kept);
-    for (std::size_t i = 0; i < l.kept; ++i) magnitudes[i] = std::abs(v[positions[i]]);
-    std::vector<int> level(l.kept);
-    const Scale scale = fit(magnitudes, 1 << (codec.bits - 1), level);
-    std::fill_n(out, l.bytes, std::byte{0});
-    std::memcpy(out, &scale, sizeof scale);
+    const auto positions = scratch.largest.positions(v, l.kept);
+    scratch.magnitudes.resize(l.kept);
+    scratch.level.resize(l.kept);
+    for (std::size_t i = 0; i < l.kept; ++i) scratch.magnitudes[i] = std::abs(v[positions[i]]);
+    const Scale scale = fit(scratch.magnitudes, 1 << (codec.bits - 1), scratch.level);
+    Words words;
+    clear(words, l);
+    std::memcpy(words.data(), &scale, sizeof scale);
     for (std::size_t i = 0; i < l.kept; ++i) {
       const std::size_t at = positions[i];
-      const std::size_t value = 2 * static_cast<std::size_t>(level[i]) + (v[at] < 0 ? 1 : 0);
-      put(out, 8 * sizeof scale + i * l.field, value << l.low | at % (std::size_t{1} << l.low));
-      put(out, l.set_begin + i + (at >> l.low), 1);
+      const auto value = 2 * static_cast<std::size_t>(scratch.level[i]) + (v[at] < 0 ? 1 : 0);
+      put(words, 8 * sizeof scale + i * l.field, value << l.low | at % (std::size_t{1} << l.low));
+      put(words, l.set_begin + i + (at >> l.low), 1);
     }
+    std::memcpy(out, words.data(), l.bytes);
     return l.bytes;
   }
 
-  // Whatever the bytes are, it stays inside the block.
-  static std::size_t decode_block(const Codec& codec, const std::byte* in, std::span<float> v) {
-    const Layout l = layout_of(codec, v.size());
+  // Appends the values of the block that begins at `first`.
+  static std::size_t decode_block(const Codec& codec, const std::byte* in, std::size_t first,
+                                  std::size_t values, std::vector<KeptValue>& kept) {
+    const Layout l = layout_of(codec, values);
+    Words words;
+    clear(words, l);
+    std::memcpy(words.data(), in, l.bytes);
     Scale scale;
     std::memcpy(static_cast<void*>(&scale), in, sizeof scale);
-    for (std::size_t bit = 0, i = 0; bit < l.set_size && i < l.kept; ++bit) {
-      if (get(in, l.set_begin + bit, 1) == 0) continue;
-      const std::size_t field = get(in, 8 * sizeof scale + i * l.field, l.field);
-      const std::size_t at = (bit - i) << l.low | field % (std::size_t{1} << l.low);
-      const std::size_t value = field >> l.low;
-      const float size = scale.lowest + static_cast<float>(value >> 1) * scale.distance;
-      v[std::min(at, v.size() - 1)] = value % 2 == 0 ? size : -size;
-      ++i;
+    const std::size_t before = kept.size();
+    kept.resize(before + l.kept);
+    std::size_t i = 0;
+    for (std::size_t base = 0; base < l.set_size; base += kWordBits) {
+      std::uint64_t set = get(words, l.set_begin + base);
+      if (l.set_size - base < kWordBits) set %= std::uint64_t{1} << (l.set_size - base);
+      for (; set != 0 && i < l.kept; set &= set - 1, ++i) {
+        const std::size_t bit = base + static_cast<std::size_t>(std::countr_zero(set));
+        const std::size_t field =
+            get(words, 8 * sizeof scale + i * l.field) % (std::uint64_t{1} << l.field);
+        const std::size_t at = (bit - i) << l.low | field % (std::size_t{1} << l.low);
+        const auto value = static_cast<std::uint32_t>(field >> l.low);
+        const float size = scale.lowest + static_cast<float>(value >> 1) * scale.distance;
+        // The lowest bit flips the sign. A branch would guess wrong for every second value.
+        kept[before + i] = {static_cast<std::uint32_t>(first + std::min(at, values - 1)),
+                            std::bit_cast<float>(std::bit_cast<std::uint32_t>(size) ^ value << 31)};
+      }
     }
+    kept.resize(before + i);
     return l.bytes;
   }
 };

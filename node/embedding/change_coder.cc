@@ -6,6 +6,9 @@
 #include <type_traits>
 #include <vector>
 
+#include "consensus/kernels/vectorized.h"
+#include "node/embedding/parallel.h"
+
 namespace starling::embedding {
 
 namespace {
@@ -18,14 +21,37 @@ struct MessageHead {
   std::uint32_t node = 0, round = 0;  // they name the random numbers
 };
 
+// A block of C(d) as the receiver reads it.
+class Decoded {
+ public:
+  explicit Decoded(const Codec& codec) : codec_(codec) {}
+
+  void read(const std::byte* in, RandomStream draws, std::size_t count) {
+    if (codec_.entry->decode_kept) return codec_.entry->decode_kept(codec_, in, count, kept_);
+    all_.resize(count);
+    codec_.entry->decode(codec_, in, draws, all_);
+  }
+  // Calls use(position, value), ascending. It may leave out zeros.
+  template <class Use>
+  void for_each(Use use) const {
+    for (const auto [position, value] : kept_) use(position, value);
+    for (std::size_t k = 0; k < all_.size(); ++k) use(k, all_[k]);
+  }
+
+ private:
+  const Codec& codec_;
+  std::vector<KeptValue> kept_;  // the codec fills one of the two
+  std::vector<float> all_;
+};
+
 // The s with the least |s read - change|. With it, every codec reduces the error, also one whose
 // noise is larger than the change.
-float best_factor(std::span<const float> change, std::span<const float> read) {
+float best_factor(std::span<const float> change, const Decoded& read) {
   double products = 0, squares = 0;
-  for (std::size_t k = 0; k < read.size(); ++k) {
-    products += double{change[k]} * read[k];
-    squares += double{read[k]} * read[k];
-  }
+  read.for_each([&](std::size_t k, float value) {
+    products += double{change[k]} * value;
+    squares += double{value} * value;
+  });
   return squares == 0 ? 0 : static_cast<float>(products / squares);
 }
 
@@ -53,14 +79,29 @@ ValueType wire_type_of(const Codec& codec, ValueType type) {
   return codec.entry->name == name_of(ValueType::bfloat16) ? ValueType::bfloat16 : ValueType::bytes;
 }
 
+// Calls job(Real{}) with the C++ type of these values.
+template <class Job>
+void with_real(ValueType type, Job job) {
+  type == ValueType::float32 ? job(float{}) : job(double{});
+}
+
 }  // namespace
 
+// The messages of all nodes in one mix.
+struct ChangeCoder::Messages {
+  std::vector<MessageHead> heads;
+  const std::byte* first = nullptr;
+  std::size_t stride = 0;
+  double total = 0, own_share = 0;  // of the weights
+};
+
 ChangeCoder::ChangeCoder(const Config& config, std::uint32_t node, ValueType type,
-                         std::size_t dimension)
+                         std::size_t dimension, std::size_t threads)
     : node_(node),
       type_(type),
       codec_(make_codec(config.shared.compression, config.shared.seed)),
       wire_type_(wire_type_of(codec_, type)),
+      threads_(threads),
       outer_(config.shared.outer, dimension, size_of(type)) {
   if (wire_type_ != ValueType::bytes) return;
   error_ = allocate(dimension * size_of(type));
@@ -87,57 +128,76 @@ RandomStream ChangeCoder::draws(std::uint32_t node, std::uint32_t round, std::si
           static_cast<std::uint32_t>(first), round};
 }
 
+template <class Job>
+void ChangeCoder::for_pieces(const Part& part, Job job) const {
+  in_parallel(threads_ > 0 ? threads_ : threads_for(part.count), part.count, kCodedValues,
+              [&](std::size_t begin, std::size_t end) {
+                job(Part{part.begin + begin, end - begin}, begin);
+              });
+}
+
 template <class Real>
-void ChangeCoder::encode_as(const Part& part, const Real* x, const Real* mean, std::uint32_t round,
-                            std::byte* message) {
-  mean += part.begin;
+void ChangeCoder::encode_numbers(const Part& piece, const Real* x, const Real* mean,
+                                 std::byte* blocks) const {
+  mean += piece.begin;
   if (wire_type_ == type_) {
-    auto* const change = reinterpret_cast<Real*>(message);
-    for (std::size_t k = 0; k < part.count; ++k) change[k] = x[k] - mean[k];
+    auto* const change = reinterpret_cast<Real*>(blocks);
+    for (std::size_t k = 0; k < piece.count; ++k) change[k] = x[k] - mean[k];
     return;
   }
-  if constexpr (std::is_same_v<Real, float>)
-    if (wire_type_ == ValueType::bfloat16) return narrow_change(x, mean, part.count, message);
-  std::vector<float> change, read;
-  for (std::size_t first = 0; first < part.count; first += kCodedValues) {
-    const std::size_t count = std::min(kCodedValues, part.count - first);
+  if constexpr (std::is_same_v<Real, float>) return narrow_change(x, mean, piece.count, blocks);
+  std::vector<float> change;
+  for (std::size_t first = 0; first < piece.count; first += kCodedValues) {
+    const std::size_t count = std::min(kCodedValues, piece.count - first);
     change.resize(count);
-    if (wire_type_ == ValueType::bytes) {
-      Real* const error = error_from<Real>(part.begin + first);
+    for (std::size_t k = 0; k < count; ++k)
+      change[k] = static_cast<float>(x[first + k] - mean[first + k]);
+    if (wire_type_ == ValueType::bfloat16)
+      narrow(wire_type_, change.data(), count, blocks);
+    else
+      std::memcpy(blocks, change.data(), block_bytes(count));
+    blocks += block_bytes(count);
+  }
+}
+
+template <class Real>
+void ChangeCoder::encode_as(const Part& piece, const Real* x, const Real* mean, std::uint32_t round,
+                            std::byte* blocks) {
+  std::vector<float> change;
+  Decoded read(codec_);
+  for (std::size_t first = 0; first < piece.count; first += kCodedValues) {
+    const std::size_t begin = piece.begin + first;
+    const std::size_t count = std::min(kCodedValues, piece.count - first);
+    change.resize(count);
+    Real* const error = error_from<Real>(begin);
+    vectorized([=, now = x + first, before = mean + begin, out = change.data()] {
       for (std::size_t k = 0; k < count; ++k)
-        change[k] = static_cast<float>(error[k] += x[first + k] - mean[first + k]);
-      RandomStream writing = draws(node_, round, part.begin + first), reading = writing;
-      read.resize(count);
-      codec_.entry->encode(codec_, change, writing, message + sizeof(float));
-      codec_.entry->decode(codec_, message + sizeof(float), reading, read);
-      const float factor = best_factor(change, read);
-      std::memcpy(message, &factor, sizeof factor);
-      for (std::size_t k = 0; k < count; ++k) error[k] -= Real{factor} * read[k];
-    } else {
-      for (std::size_t k = 0; k < count; ++k)
-        change[k] = static_cast<float>(x[first + k] - mean[first + k]);
-      if (wire_type_ == ValueType::bfloat16)
-        narrow(wire_type_, change.data(), count, message);
-      else
-        std::memcpy(message, change.data(), block_bytes(count));
-    }
-    message += block_bytes(count);
+        out[k] = static_cast<float>(error[k] += now[k] - before[k]);
+    });
+    RandomStream writing = draws(node_, round, begin);
+    codec_.entry->encode(codec_, change, writing, blocks + sizeof(float));
+    read.read(blocks + sizeof(float), draws(node_, round, begin), count);
+    const float factor = best_factor(change, read);
+    std::memcpy(blocks, &factor, sizeof factor);
+    read.for_each([=](std::size_t k, float value) { error[k] -= Real{factor} * value; });
+    blocks += block_bytes(count);
   }
 }
 
 void ChangeCoder::encode(const Part& part, const std::byte* x, const std::byte* mean, double weight,
                          std::uint64_t round, std::byte* message) {
   const MessageHead head{weight, node_, static_cast<std::uint32_t>(round)};
-  if (wire_type_ == ValueType::bytes) {
-    std::memcpy(message, &head, sizeof head);
-    message += sizeof head;
-  }
-  if (type_ == ValueType::float32)
-    encode_as(part, reinterpret_cast<const float*>(x), reinterpret_cast<const float*>(mean),
-              head.round, message);
-  else
-    encode_as(part, reinterpret_cast<const double*>(x), reinterpret_cast<const double*>(mean),
-              head.round, message);
+  const bool gathered = wire_type_ == ValueType::bytes;
+  if (gathered) std::memcpy(message, &head, sizeof head);
+  for_pieces(part, [&](const Part& piece, std::size_t offset) {
+    with_real(type_, [&]<class Real>(Real) {
+      const Real* const own = reinterpret_cast<const Real*>(x) + offset;
+      const auto* const all = reinterpret_cast<const Real*>(mean);
+      std::byte* const blocks = message + message_bytes(offset);
+      gathered ? encode_as(piece, own, all, head.round, blocks)
+               : encode_numbers(piece, own, all, blocks);
+    });
+  });
 }
 
 void ChangeCoder::encode_no_change(double weight, std::span<std::byte> message) const {
@@ -147,87 +207,114 @@ void ChangeCoder::encode_no_change(double weight, std::span<std::byte> message) 
 }
 
 template <class Real>
-void ChangeCoder::apply_as(const Part& part, std::span<const std::byte> result, Real* mean) {
+void ChangeCoder::move_mean(std::size_t begin, std::span<const Real> change, std::uint64_t earlier,
+                            Real* mean) {
+  outer_.update(begin, change, earlier, mean);
+  require_finite(!find_not_finite(type_, std::as_bytes(std::span(mean + begin, change.size()))));
+}
+
+template <class Real>
+void ChangeCoder::apply_numbers(const Part& piece, const std::byte* blocks, std::uint64_t earlier,
+                                Real* mean) {
   if constexpr (std::is_same_v<Real, float>)
     if (wire_type_ == ValueType::bfloat16 && !outer_.state().owner)
-      return require_finite(add_narrow_change(result.data(), part.count, mean + part.begin));
-  const bool gathered = wire_type_ == ValueType::bytes;
-  const std::size_t stride = message_bytes(part.count);
-  std::vector<MessageHead> heads(gathered ? result.size() / stride : 0);
-  double total = 0;
-  for (std::size_t i = 0; i < heads.size(); ++i) {
-    std::memcpy(static_cast<void*>(&heads[i]), result.data() + i * stride, sizeof(MessageHead));
-    total += heads[i].weight;
-  }
-  double own_share = 0;
-  for (const MessageHead& head : heads)
-    if (head.node == node_ && head.weight > 0) own_share = head.weight / total;
-  common_parts_.clear();
-  const std::byte* block = result.data() + (gathered ? sizeof(MessageHead) : 0);
-  std::vector<Real> change, sent;
+      return require_finite(add_narrow_change(blocks, piece.count, mean + piece.begin));
+  std::vector<Real> change;
   std::vector<float> read;
-  for (std::size_t first = 0; first < part.count; first += kCodedValues) {
-    const std::size_t count = std::min(kCodedValues, part.count - first);
-    change.assign(count, 0);
-    if (own_share > 0) sent.assign(count, 0);
-    read.resize(count);
+  for (std::size_t first = 0; first < piece.count; first += kCodedValues) {
+    const std::size_t count = std::min(kCodedValues, piece.count - first);
+    change.resize(count);
     if (wire_type_ == type_) {
-      std::memcpy(change.data(), block, block_bytes(count));
-    } else if (!gathered) {
+      std::memcpy(change.data(), blocks, block_bytes(count));
+    } else {
+      read.resize(count);
       if (wire_type_ == ValueType::bfloat16)
-        widen(wire_type_, block, count, read.data());
+        widen(wire_type_, blocks, count, read.data());
       else
-        std::memcpy(read.data(), block, block_bytes(count));
+        std::memcpy(read.data(), blocks, block_bytes(count));
       std::ranges::copy(read, change.begin());
     }
-    for (std::size_t i = 0; i < heads.size(); ++i) {
-      if (heads[i].weight == 0) continue;
-      RandomStream reading = draws(heads[i].node, heads[i].round, part.begin + first);
+    move_mean<Real>(piece.begin + first, change, earlier + first, mean);
+    blocks += block_bytes(count);
+  }
+}
+
+template <class Real>
+void ChangeCoder::apply_as(const Part& piece, std::size_t offset, const Messages& messages,
+                           Real* mean) {
+  const std::byte* blocks = messages.first + message_bytes(offset);
+  std::vector<Real> change, sent;
+  Decoded read(codec_);
+  for (std::size_t first = 0; first < piece.count; first += kCodedValues) {
+    const std::size_t begin = piece.begin + first;
+    const std::size_t count = std::min(kCodedValues, piece.count - first);
+    change.assign(count, 0);
+    if (messages.own_share > 0) sent.assign(count, 0);
+    for (std::size_t i = 0; i < messages.heads.size(); ++i) {
+      const MessageHead& head = messages.heads[i];
+      const std::byte* const block = blocks + i * messages.stride;
       float factor = 0;
-      std::memcpy(&factor, block + i * stride, sizeof factor);
-      if (factor == 0) continue;
-      codec_.entry->decode(codec_, block + i * stride + sizeof factor, reading, read);
-      const auto share = static_cast<Real>(factor * (heads[i].weight / total));
-      for (std::size_t k = 0; k < count; ++k) change[k] += share * read[k];
-      if (heads[i].node == node_)
-        for (std::size_t k = 0; k < count; ++k) sent[k] = Real{factor} * read[k];
+      std::memcpy(&factor, block, sizeof factor);
+      if (head.weight == 0 || factor == 0) continue;
+      read.read(block + sizeof factor, draws(head.node, head.round, begin), count);
+      const auto share = static_cast<Real>(factor * (head.weight / messages.total));
+      read.for_each([&](std::size_t k, float value) { change[k] += share * value; });
+      if (head.node == node_ && messages.own_share > 0)
+        read.for_each([&](std::size_t k, float value) { sent[k] = Real{factor} * value; });
     }
-    if (own_share > 0)
-      common_parts_.push_back(
-          common_part<Real>(error_from<Real>(part.begin + first), sent, change, own_share));
-    outer_.update<Real>(part.begin + first, change, mean);
-    require_finite(
-        !find_not_finite(type_, std::as_bytes(std::span(mean + part.begin + first, count))));
-    block += block_bytes(count);
+    if (messages.own_share > 0)
+      common_parts_[(offset + first) / kCodedValues] =
+          common_part<Real>(error_from<Real>(begin), sent, change, messages.own_share);
+    move_mean<Real>(begin, change, outer_.updated() + offset + first, mean);
+    blocks += block_bytes(count);
   }
 }
 
 void ChangeCoder::apply(const Part& part, std::span<const std::byte> result, std::byte* mean) {
-  if (type_ == ValueType::float32)
-    apply_as(part, result, reinterpret_cast<float*>(mean));
-  else
-    apply_as(part, result, reinterpret_cast<double*>(mean));
+  const bool gathered = wire_type_ == ValueType::bytes;
+  Messages messages{{}, result.data(), message_bytes(part.count)};
+  messages.heads.resize(gathered ? result.size() / messages.stride : 0);
+  for (std::size_t i = 0; i < messages.heads.size(); ++i) {
+    MessageHead& head = messages.heads[i];
+    std::memcpy(static_cast<void*>(&head), result.data() + i * messages.stride, sizeof head);
+    messages.total += head.weight;
+  }
+  for (const MessageHead& head : messages.heads)
+    if (head.node == node_ && head.weight > 0) messages.own_share = head.weight / messages.total;
+  common_parts_.resize(messages.own_share > 0 ? (part.count + kCodedValues - 1) / kCodedValues : 0);
+  for_pieces(part, [&](const Part& piece, std::size_t offset) {
+    with_real(type_, [&]<class Real>(Real) {
+      auto* const all = reinterpret_cast<Real*>(mean);
+      if (gathered) return apply_as(piece, offset, messages, all);
+      apply_numbers(piece, result.data() + message_bytes(offset), outer_.updated() + offset, all);
+    });
+  });
+  outer_.set_updated(outer_.updated() + part.count);
 }
 
 template <class Real>
-void ChangeCoder::write_own_result_as(const Part& part, const Real* mean, bool in_next_change,
-                                      Real* x) {
-  Real* const error = error_from<Real>(part.begin);
-  mean += part.begin;
-  for (std::size_t k = 0; k < part.count; ++k)
-    x[k] = mean[k] + static_cast<Real>(common_parts_[k / kCodedValues]) * error[k];
-  if (!in_next_change) return;
-  for (std::size_t k = 0; k < part.count; ++k) error[k] -= x[k] - mean[k];
+void ChangeCoder::write_own_result_as(const Part& piece, std::size_t offset, const Real* mean,
+                                      bool in_next_change, Real* x) {
+  for (std::size_t first = 0; first < piece.count; first += kCodedValues) {
+    const std::size_t count = std::min(kCodedValues, piece.count - first);
+    const auto common = static_cast<Real>(common_parts_[(offset + first) / kCodedValues]);
+    vectorized([=, error = error_from<Real>(piece.begin + first), from = mean + piece.begin + first,
+                out = x + first] {
+      for (std::size_t k = 0; k < count; ++k) out[k] = from[k] + common * error[k];
+      if (!in_next_change) return;
+      for (std::size_t k = 0; k < count; ++k) error[k] -= out[k] - from[k];
+    });
+  }
 }
 
 void ChangeCoder::write_own_result(const Part& part, const std::byte* mean, bool in_next_change,
                                    std::byte* x) {
-  if (type_ == ValueType::float32)
-    write_own_result_as(part, reinterpret_cast<const float*>(mean), in_next_change,
-                        reinterpret_cast<float*>(x));
-  else
-    write_own_result_as(part, reinterpret_cast<const double*>(mean), in_next_change,
-                        reinterpret_cast<double*>(x));
+  for_pieces(part, [&](const Part& piece, std::size_t offset) {
+    with_real(type_, [&]<class Real>(Real) {
+      write_own_result_as(piece, offset, reinterpret_cast<const Real*>(mean), in_next_change,
+                          reinterpret_cast<Real*>(x) + offset);
+    });
+  });
 }
 
 }  // namespace starling::embedding

@@ -30,10 +30,13 @@ namespace starling::embedding {
 // on the way, and there is no e_i. With other codecs every node receives all q_i.
 //
 // Requires  float32 or float64. apply() gives all nodes the same bits.
+// Threads   a long part is divided among several, which changes no bit.
 // Source    error feedback on the changes of local steps: [SarfiEtAl2025].
 class ChangeCoder {
  public:
-  ChangeCoder(const Config& config, std::uint32_t node, ValueType type, std::size_t dimension);
+  // threads: for each call; 0: as many as pay.
+  ChangeCoder(const Config& config, std::uint32_t node, ValueType type, std::size_t dimension,
+              std::size_t threads = 0);
 
   // The type of a message; bytes: every node needs all messages.
   ValueType wire_type() const { return wire_type_; }
@@ -62,13 +65,27 @@ class ChangeCoder {
   const Storage& error() const { return error_; }  // e_i; without an owner if there is none
 
  private:
+  struct Messages;
+
+  // Calls job(piece, offset) for pieces of the part, each of whole blocks and on its own thread.
+  template <class Job>
+  void for_pieces(const Part& part, Job job) const;
+  // These take a piece. x and `blocks` begin at this piece, and `mean` is the whole model.
   template <class Real>
-  void encode_as(const Part& part, const Real* x, const Real* mean, std::uint32_t round,
-                 std::byte* message);
+  void encode_as(const Part& piece, const Real* x, const Real* mean, std::uint32_t round,
+                 std::byte* blocks);
   template <class Real>
-  void apply_as(const Part& part, std::span<const std::byte> result, Real* mean);
+  void encode_numbers(const Part& piece, const Real* x, const Real* mean, std::byte* blocks) const;
   template <class Real>
-  void write_own_result_as(const Part& part, const Real* mean, bool in_next_change, Real* x);
+  void apply_as(const Part& piece, std::size_t offset, const Messages& messages, Real* mean);
+  template <class Real>
+  void apply_numbers(const Part& piece, const std::byte* blocks, std::uint64_t earlier, Real* mean);
+  template <class Real>
+  void move_mean(std::size_t begin, std::span<const Real> change, std::uint64_t earlier,
+                 Real* mean);
+  template <class Real>
+  void write_own_result_as(const Part& piece, std::size_t offset, const Real* mean,
+                           bool in_next_change, Real* x);
   template <class Real>
   Real* error_from(std::size_t first) const;
   std::size_t block_bytes(std::size_t count) const;
@@ -78,6 +95,7 @@ class ChangeCoder {
   const ValueType type_;
   const Codec codec_;
   const ValueType wire_type_;
+  const std::size_t threads_;
   Storage error_;                     // empty if the changes travel as numbers
   std::vector<double> common_parts_;  // c_i for each block of the latest apply()
   OuterOptimizer outer_;

@@ -41,15 +41,15 @@ void OuterOptimizer::set_updated(std::uint64_t values) {
 }
 
 template <class Real>
-void OuterOptimizer::update(std::size_t begin, std::span<const Real> change, Real* model) {
+void OuterOptimizer::update(std::size_t begin, std::span<const Real> change, std::uint64_t earlier,
+                            Real* model) {
   Real* const values = model + begin;
   if (!entry_) {
     for (std::size_t k = 0; k < change.size(); ++k) values[k] += change[k];
     return;
   }
   auto* const updated = reinterpret_cast<std::uint64_t*>(state_.bytes.data());
-  const std::uint64_t pass = *updated / dimension_ + 1;  // fragments take turns
-  *updated += change.size();
+  const std::uint64_t pass = earlier / dimension_ + 1;  // fragments take turns
   const std::vector<Real> before(values, values + change.size());
   VectorUpdate<Real> step{};
   set_numbers(step, settings_, static_cast<double>(pass));
@@ -67,7 +67,7 @@ void OuterOptimizer::update(std::size_t begin, std::span<const Real> change, Rea
     entry_->update_double(step);
 }
 
-template void OuterOptimizer::update(std::size_t, std::span<const float>, float*);
-template void OuterOptimizer::update(std::size_t, std::span<const double>, double*);
+template void OuterOptimizer::update(std::size_t, std::span<const float>, std::uint64_t, float*);
+template void OuterOptimizer::update(std::size_t, std::span<const double>, std::uint64_t, double*);
 
 }  // namespace starling::embedding

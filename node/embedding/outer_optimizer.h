@@ -19,8 +19,11 @@ class OuterOptimizer {
   OuterOptimizer(const OuterSettings& settings, std::size_t dimension, std::size_t value_bytes);
 
   // Updates the values of the model from `begin` on. Without an optimizer, it adds the change.
+  // earlier: the number of values updated before these. The caller counts them by set_updated().
+  //
+  // Threads   several at once, for different values.
   template <class Real>
-  void update(std::size_t begin, std::span<const Real> change, Real* model);
+  void update(std::size_t begin, std::span<const Real> change, std::uint64_t earlier, Real* model);
 
   // All that a member needs to make the same updates; empty if there is nothing.
   Storage& state() { return state_; }

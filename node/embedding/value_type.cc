@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "consensus/kernels/mix.h"
+#include "consensus/kernels/vectorized.h"
 
 namespace starling::embedding {
 
@@ -61,21 +62,6 @@ float from_bfloat16(std::uint32_t half) { return float_of(half << 16); }
 std::uint32_t to_bfloat16(float value) {
   const std::uint32_t bits = bits_of(value);
   return either((bits & 0x7fffffff) > 0x7f800000, 0x7fc0, (bits + 0x7fff + (bits >> 16 & 1)) >> 16);
-}
-
-// Runs a loop over long vectors with the widest instructions that pay. They round alike.
-#if defined(__x86_64__)
-template <class Loop>
-[[gnu::target("avx2"), gnu::flatten]] auto with_avx2(Loop loop) {
-  return loop();
-}
-#endif
-template <class Loop>
-auto vectorized(Loop loop) {
-#if defined(__x86_64__)
-  if (__builtin_cpu_supports("avx2")) return with_avx2(loop);
-#endif
-  return loop();
 }
 
 // An exponent of all ones carries into the sign bit when its lowest bit is added. Several places at

@@ -41,8 +41,8 @@ starling_tests(program_tests MODULE embedding FOLDER node LABELS simulation
   SOURCES pair_gossip_test program_faults_test program_mixing_test robust_gossip_test
     step_gossip_test wait_advice_test
   SWEEPS PairGossipPace LIBRARIES starling::simulation starling::embedding)
-starling_tests(change_coder_tests MODULE embedding FOLDER node LABELS unit SOURCES change_coder_test
-  LIBRARIES starling::embedding)
+starling_tests(change_coder_tests MODULE embedding FOLDER node LABELS unit
+  SOURCES change_coder_test sparse_oracle_test LIBRARIES starling::embedding)
 # A program with nodes inside it sees the public headers only.
 starling_tests(embedding_tests PLAIN MODULE embedding FOLDER node LABELS threads
   SOURCES embedding_test LIBRARIES starling_library)

@@ -1,6 +1,6 @@
 # The target starling-bench also builds the programs that it starts.
-add_executable(starling-bench main.cc graphs.cc kernel.cc)
-target_link_libraries(starling-bench PRIVATE starling::cli starling::execution benchmark::benchmark)
+add_executable(starling-bench main.cc codec.cc graphs.cc kernel.cc)
+target_link_libraries(starling-bench PRIVATE starling::embedding benchmark::benchmark)
 target_compile_definitions(starling-bench PRIVATE
   STARLING_VERSION="${PROJECT_VERSION}"
   STARLING_BENCH_SCRIPTS="${CMAKE_CURRENT_SOURCE_DIR}")

@@ -9,6 +9,9 @@ namespace starling::tools {
 // result, and with Chebyshev also the previous value.
 int bench_kernel(int argc, char** argv);
 
+// Measures the codec of a program with slow links: encoding, applying and the own result.
+int bench_codec(int argc, char** argv);
+
 // Measures all kinds of schedules: time to make one, its slowest round, and memory.
 int bench_schedules(int argc, char** argv);
 

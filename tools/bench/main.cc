@@ -21,6 +21,7 @@ constexpr const char* kUsage =
   kernel      the mixing kernel beside the memory bandwidth; takes options of Google Benchmark
   exchange    a gossip step beside raw TCP, OpenMPI and Gloo
   mean        the mean of a program's vector beside the all-reduce of Gloo and OpenMPI
+  codec       the codec of slow_links=True: time per million values
   links       vectors over slow and distant links, beside raw TCP; needs root
   rounds      newton over slow links, beside mudag and Newton's method around a server
   fit         a fit on two processes beside scikit-learn       [--sparse FILE]
@@ -59,7 +60,7 @@ int refuse(const std::string& command) {
       stderr,
       "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
       "spectra hogwild gradient training slow-node slow-link waiting bounds rounds fit links "
-      "mean language troubles\n",
+      "mean language troubles codec\n",
       command.c_str());
   return 2;
 }
@@ -80,6 +81,7 @@ int main(int argc, char** argv) try {
   const int count = static_cast<int>(arguments.words().size());
   char** const words = argv + argc - count;
   if (command == "kernel") return starling::tools::bench_kernel(count, words);
+  if (command == "codec") return starling::tools::bench_codec(count, words);
   if (command == "schedules") return starling::tools::bench_schedules(count, words);
   if (command == "spectra") return starling::tools::bench_spectra(count, words);
   if (command == "exchange") return script("/exchange.py", count - 1, words + 1);

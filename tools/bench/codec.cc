@@ -1,0 +1,104 @@
+// starling-bench codec: the processor time that a program with a codec spends on one mix.
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstdio>
+#include <ctime>
+#include <string>
+#include <vector>
+
+#include "node/cli/cli.h"
+#include "node/embedding/change_coder.h"
+#include "tools/bench/bench.h"
+
+namespace starling::tools {
+namespace {
+
+constexpr std::size_t kPeriods = 7;
+constexpr double kSlowLinksKeep = 0.05;  // as in python/starling/_slow_links.py
+constexpr int kSlowLinksBits = 1;
+
+struct Times {
+  std::vector<double> processor, elapsed;  // ms
+};
+
+template <class Job>
+void measure(Times& times, Job job) {
+  const std::clock_t used = std::clock();
+  const auto began = std::chrono::steady_clock::now();
+  job();
+  const std::chrono::duration<double, std::milli> took = std::chrono::steady_clock::now() - began;
+  times.processor.push_back(1e3 * static_cast<double>(std::clock() - used) / CLOCKS_PER_SEC);
+  times.elapsed.push_back(took.count());
+}
+
+double median_of(std::vector<double> values) {
+  std::ranges::sort(values);
+  return values[values.size() / 2];
+}
+
+// One node is measured. The messages of the others come from one more coder.
+void print_codec_row(const Config& config, std::size_t values, std::size_t nodes) {
+  ChangeCoder own(config, 0, ValueType::float32, values);
+  ChangeCoder others(config, 1, ValueType::float32, values);
+  const ChangeCoder::Part all{0, values};
+  const std::size_t size = own.message_bytes(values);
+  std::vector<std::byte> messages(nodes * size);
+  std::vector<float> x(values), mean(values);
+  auto* const x_bytes = reinterpret_cast<std::byte*>(x.data());
+  auto* const mean_bytes = reinterpret_cast<std::byte*>(mean.data());
+  RandomStream draw(1, Purpose::test);
+  const auto train = [&] {
+    for (std::size_t k = 0; k < values; ++k) x[k] = mean[k] + static_cast<float>(draw.normal());
+  };
+  std::array<Times, 4> times;
+  auto& [encoding, applying, answering, period] = times;
+  for (std::size_t round = 0; round < kPeriods; ++round) {
+    train();
+    for (std::size_t i = 1; i < nodes; ++i)
+      others.encode(all, x_bytes, mean_bytes, 1, round, &messages[i * size]);
+    train();
+    measure(period, [&] {
+      measure(encoding, [&] { own.encode(all, x_bytes, mean_bytes, 1, round, messages.data()); });
+      measure(applying, [&] { own.apply(all, messages, mean_bytes); });
+      measure(answering, [&] {
+        if (own.has_own_result()) own.write_own_result(all, mean_bytes, true, x_bytes);
+      });
+    });
+  }
+  const double millions = static_cast<double>(values) / 1e6;
+  std::printf("| %zu |", nodes);
+  for (const Times& part : times) std::printf(" %.2f |", median_of(part.processor) / millions);
+  std::printf(" %.2f |\n", median_of(period.elapsed) / millions);
+  std::fflush(stdout);
+}
+
+int run_codec(const Arguments& given) {
+  if (!given.words().empty()) throw ConfigError("unexpected argument '" + given.words()[0] + "'");
+  const std::size_t values = given.integer("values", 1, 1'000'000'000).value_or(10'000'000);
+  std::vector<std::size_t> clusters = {2, 4, 16};
+  if (const auto nodes = given.integer("nodes", 1, 1024)) clusters = {*nodes};
+  Config config;
+  config.shared.compression = {"sparse", kSlowLinksBits, kSlowLinksKeep};
+  std::printf(
+      "Milliseconds per million values:\n\n"
+      "| nodes | encode | apply | own result | period | period, elapsed |\n"
+      "|---:|---:|---:|---:|---:|---:|\n");
+  for (const std::size_t nodes : clusters) print_codec_row(config, values, nodes);
+  return 0;
+}
+
+}  // namespace
+
+int bench_codec(int argc, char** argv) {
+  CliProgram program;
+  program.name = "starling-bench codec";
+  program.usage = "starling-bench codec [OPTION]...";
+  program.summary = "Measures the codec of slow_links=True on one node, without a network.";
+  program.options = {{"values", "D", "of float32 (default: 10000000)"},
+                     {"nodes", "N", "whose messages the node applies (default: 2, 4 and 16)"}};
+  return cli::run_program(program, argc, argv, run_codec);
+}
+
+}  // namespace starling::tools
