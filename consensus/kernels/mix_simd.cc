@@ -15,6 +15,9 @@ namespace {
 constexpr std::size_t kBlock = 512;
 
 template <class Real>
+using BitsOf = std::conditional_t<sizeof(Real) == 4, std::uint32_t, std::uint64_t>;
+
+template <class Real>
 inline bool mix_block(const Real* own, const Real* previous, const Real* const* neighbors,
                       const Real* weights, std::size_t degree, Real omega, std::size_t offset,
                       std::size_t count, Real* out) {
@@ -40,7 +43,7 @@ inline bool mix_block(const Real* own, const Real* previous, const Real* const* 
   } else {
     for (std::size_t k = 0; k < count; ++k) acc[k] = own[k] + acc[k];
   }
-  using Bits = std::conditional_t<sizeof(Real) == 4, std::uint32_t, std::uint64_t>;
+  using Bits = BitsOf<Real>;
   Bits any = 0;
   for (std::size_t k = 0; k < count; ++k) {
     out[k] = acc[k];
@@ -49,9 +52,29 @@ inline bool mix_block(const Real* own, const Real* previous, const Real* const* 
   return any == 0;
 }
 
+// The same sums in one loop, which reads all vectors at once and so waits less for the memory.
+template <std::size_t kDegree, class Real>
+bool mix_few(const Real* own, const Real* const* neighbors, const Real* weights, std::size_t count,
+             Real* __restrict out) {
+  static_assert(kDegree == 1 || kDegree == 2);
+  const Real *const first = neighbors[0], *const last = neighbors[kDegree - 1];
+  const Real first_weight = weights[0], last_weight = weights[kDegree - 1];
+  BitsOf<Real> any = 0;
+  for (std::size_t k = 0; k < count; ++k) {
+    Real acc = first_weight * (first[k] - own[k]);
+    if constexpr (kDegree == 2) acc += last_weight * (last[k] - own[k]);
+    acc = own[k] + acc;
+    out[k] = acc;
+    any |= __builtin_bit_cast(BitsOf<Real>, acc - acc);  // 0, or NaN
+  }
+  return any == 0;
+}
+
 template <class Real>
 bool mix_all(const Real* own, const Real* previous, const Real* const* neighbors,
              const Real* weights, std::size_t degree, Real omega, std::size_t count, Real* out) {
+  if (!previous && degree == 1) return mix_few<1>(own, neighbors, weights, count, out);
+  if (!previous && degree == 2) return mix_few<2>(own, neighbors, weights, count, out);
   std::size_t offset = 0;
   bool finite = true;
   for (; offset + kBlock <= count; offset += kBlock)
