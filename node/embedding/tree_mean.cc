@@ -4,6 +4,8 @@
 #include <stdexcept>
 #include <utility>
 
+#include "node/embedding/streaming_copy.h"
+
 namespace starling::embedding {
 
 namespace {
@@ -174,8 +176,10 @@ Payload TreeMean::mean_of(std::uint32_t segment, const FromChildren& below, doub
 void TreeMean::pass_down(std::uint32_t segment, Label label, Payload values) {
   label.role = Label::Role::down;
   if (const Storage output = output_of(segment); output.owner && label.weight > 0) {
-    if (values.bytes.data() != output.bytes.data()) copy_bytes(values.bytes, output.bytes);
-    if (route_.lends_output) values = output;
+    if (values.bytes.data() != output.bytes.data())
+      copy_part_of_vector(values.bytes, output.bytes, transfer_.output.bytes.size());
+    // The values of a root may be its input. Others pass on their frame, which is in the cache.
+    if (route_.lends_output && !place_of(segment).parent) values = output;
     has_written_ = true;
   } else if (transfer_.gathers) {
     std::ranges::fill(output.bytes, std::byte{0});
