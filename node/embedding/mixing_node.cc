@@ -2,12 +2,12 @@
 
 #include <cmath>
 #include <csignal>
-#include <cstring>
 #include <utility>
 
 #include "node/cli/error.h"
 #include "node/config/in_place.h"
 #include "node/embedding/program_run.h"
+#include "node/embedding/streaming_copy.h"
 #include "topology/text.h"
 
 namespace starling::embedding {
@@ -46,8 +46,8 @@ MixingNode::Status MixingNode::wait(void* x, std::chrono::milliseconds limit) {
   const std::optional<Answer> answer = program_.slot.take_answer();
   if (!answer) return end_status();
   if (!answer->refusal.empty()) return refuse(answer->refusal);
-  if (const auto bytes = answer->values.bytes; !bytes.empty())
-    std::memmove(x, bytes.data(), bytes.size());
+  const std::span<const std::byte> result = answer->values.bytes;
+  copy_part_of_vector(result, {static_cast<std::byte*>(x), result.size()}, result.size());
   opened_ = true;
   return Status::ok;
 }
