@@ -11,8 +11,10 @@
 #include <atomic>
 #include <cerrno>
 #include <cstddef>
+#include <cstdlib>
 #include <cstring>
 #include <memory>
+#include <mutex>
 #include <vector>
 
 #include "node/transport/name_cache.h"
@@ -25,6 +27,9 @@ constexpr std::string_view kTcp = "tcp://", kIpc = "ipc://";
 // libzmq keeps smaller messages in its read buffer of 8 KiB. There they may lie at any address, and
 // a reference would keep the whole buffer alive.
 constexpr std::size_t kCopyBelowBytes = 8192;
+
+// With parts of the first size, malloc should keep the second size: the windows of a few links.
+constexpr std::size_t kLongPartBytes = 64 << 10, kKeptPartsBytes = 16 << 20;
 
 // 11 days, which means never; libzmq adds a random number of the same size without an overflow.
 // With -1, libzmq would discard received but unread messages when the connection ends.
@@ -97,9 +102,22 @@ zmq::message_t share(const SharedBytes& bytes) {
   return message;
 }
 
+// libzmq allocates each part that arrives. At first, glibc returns so much free memory to the
+// system at once, and the next part pays a page fault for every 4 KiB. glibc raises its limits when
+// it sees a larger block being freed (mallopt(3)). Unlike tune_malloc(), this overrides no setting
+// of a program that embeds the node.
+void let_malloc_keep_parts() {
+  static std::once_flag once;
+  std::call_once(once, [] {
+    void* volatile block = std::malloc(kKeptPartsBytes);  // or the compiler drops both calls
+    std::free(block);
+  });
+}
+
 // Copies a small or misaligned part; moves any other part into the result.
 ReceivedBytes keep(zmq::message_t& part) {
   const std::size_t size = part.size();
+  if (size >= kLongPartBytes) let_malloc_keep_parts();
   const bool aligned = reinterpret_cast<std::uintptr_t>(part.data()) % 8 == 0;
   if (size >= kCopyBelowBytes && aligned) {
     auto owner = std::make_shared<zmq::message_t>(std::move(part));
