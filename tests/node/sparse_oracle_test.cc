@@ -73,6 +73,7 @@ struct Coded {
 void append_block(std::span<const float> v, double keep, int bits, Coded& coded) {
   const std::vector<std::size_t> kept = largest_by_sorting(v, keep);
   std::vector<double> sizes;
+  sizes.reserve(kept.size());
   for (const std::size_t k : kept) sizes.push_back(std::abs(v[k]));
   const Fit fit = fit_levels(sizes, 1 << (bits - 1));
   const auto lowest = static_cast<float>(fit.lowest), distance = static_cast<float>(fit.distance);

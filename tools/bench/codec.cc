@@ -1,7 +1,6 @@
 // starling-bench codec: the processor time that a program with a codec spends on one mix.
 
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <cstdio>
 #include <ctime>
@@ -52,8 +51,7 @@ void print_codec_row(const Config& config, std::size_t values, std::size_t nodes
   const auto train = [&] {
     for (std::size_t k = 0; k < values; ++k) x[k] = mean[k] + static_cast<float>(draw.normal());
   };
-  std::array<Times, 4> times;
-  auto& [encoding, applying, answering, period] = times;
+  Times encoding, applying, answering, period;
   for (std::size_t round = 0; round < kPeriods; ++round) {
     train();
     for (std::size_t i = 1; i < nodes; ++i)
@@ -69,7 +67,8 @@ void print_codec_row(const Config& config, std::size_t values, std::size_t nodes
   }
   const double millions = static_cast<double>(values) / 1e6;
   std::printf("| %zu |", nodes);
-  for (const Times& part : times) std::printf(" %.2f |", median_of(part.processor) / millions);
+  for (const Times& part : {encoding, applying, answering, period})
+    std::printf(" %.2f |", median_of(part.processor) / millions);
   std::printf(" %.2f |\n", median_of(period.elapsed) / millions);
   std::fflush(stdout);
 }
