@@ -2,6 +2,7 @@
 
 Each side makes one mean to warm up, and then several after a barrier each. A time is the median of
 the slowest process. The sides take turns in each pass, and the table has the median of the passes.
+The processor time is that of the busiest process. Other work on the machine changes it less.
 
 Writes  a Markdown table to stdout.
 Exits   with 1 if a mean is wrong.
@@ -33,7 +34,7 @@ from shaped_link import enter  # noqa: E402
 NAME = "starling-bench mean"
 SIDES = {"gloo": "Gloo", "mpi": "OpenMPI", "plain": "Starling", "header": "header checksum",
          "keys": "with keys", "bfloat16": "keys, bfloat16", "chebyshev": "Chebyshev",
-         "one-peer": "one peer, in step", "pairwise": "pairwise"}
+         "one-peer": "one peer, in step", "pairwise": "pairwise", "long-chunks": "chunks of 1 MiB"}
 # Without these names, OpenMPI would use shared memory instead of TCP.
 MPIRUN = ("mpirun --allow-run-as-root --oversubscribe --bind-to none --mca pml ob1 --mca btl "
           "tcp,self --mca btl_tcp_if_include lo --mca oob_tcp_if_include lo -np").split()
@@ -82,10 +83,12 @@ def compare(given: argparse.Namespace, nodes: int) -> None:
     for (k, values), side in itertools.product(enumerate(given.values), given.sides):
         own, first = ([one[name][k] for one in passes] for name in (side, given.sides[0]))
         median = {key: statistics.median(figures[key] for figures in own) for key in own[0]}
-        ratio = statistics.median(a["seconds"] / b["seconds"] for a, b in zip(own, first))
+        ratios = [statistics.median(a[key] / b[key] for a, b in zip(own, first))
+                  for key in ("seconds", "processor")]
         cipher = cipher_seconds(nodes * median["sent"] * 4 * values) / len(os.sched_getaffinity(0))
         cells = [nodes, f"{values:,}", SIDES[side], f"{1e3 * median['seconds']:.4g}",
-                 f"{ratio:.2f}", f"{1e3 * cipher:.4g}" if side in ("keys", "bfloat16") else "",
+                 *(f"{ratio:.2f}" for ratio in ratios),
+                 f"{1e3 * cipher:.4g}" if side in ("keys", "bfloat16") else "",
                  f"{median['memory']:.2f}" if values >= 1e7 else "",
                  f"{median['sent']:.2f}" if median["sent"] else ""]
         print("|", " | ".join(map(str, cells)), "|", flush=True)
@@ -108,8 +111,9 @@ def run(words: list[str]) -> int:
     given = parser.parse_args(words)
     if given.mbits and "mpi" in given.sides:
         parser.error("OpenMPI runs only on loopback; name other --sides")
-    print(f"{header()}\n\n| processes | values | side | ms | ratio | cipher on all cores, ms |"
-          " extra memory, models | sent, models |\n|---:|---:|---|---:|---:|---:|---:|---:|")
+    print(f"{header()}\n\n| processes | values | side | ms | ratio | ratio of processor time |"
+          " cipher on all cores, ms | extra memory, models | sent, models |\n"
+          "|---:|---:|---|---:|---:|---:|---:|---:|---:|")
     given.values = sorted({int(values) for values in given.values})
     for nodes in given.nodes:
         compare(given, nodes)

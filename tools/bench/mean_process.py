@@ -16,6 +16,7 @@ Call = Callable[[], Any]
 SETTINGS: dict[str, dict[str, object]] = {
     "plain": {"shared.security": "none"},
     "header": {"shared.security": "none", "shared.checksum": "header"},
+    "long-chunks": {"shared.security": "none", "shared.chunk": 1 << 20},
     "keys": {},
     "bfloat16": {"shared.compression.codec": "bfloat16"},
     "chebyshev": {"shared.security": "none", "shared.mixing.acceleration": "chebyshev"},
@@ -87,13 +88,14 @@ def measure(given: argparse.Namespace, values: int) -> dict[str, float]:
     before = resident("VmRSS")
     opened = {"gloo": over_gloo, "mpi": over_mpi}.get(given.side, over_starling)
     mean, barrier, end = opened(given, x)
-    times = []
+    times, used = [], []
     for _ in range(1 + max(3, min(100, 15_000_000 // values))):
         x.fill(given.id)
         barrier()
-        began = time.perf_counter()
+        began, used_before = time.perf_counter(), time.process_time()
         mean()
         times.append(time.perf_counter() - began)
+        used.append(time.process_time() - used_before)
     tolerance = 0.05 * given.nodes if given.side in ("bfloat16", "chebyshev") else 1e-6
     sent, expected = end(), (given.nodes - 1) / 2
     if given.side == "one-peer":
@@ -101,7 +103,7 @@ def measure(given: argparse.Namespace, values: int) -> dict[str, float]:
         expected = (given.id + (given.id ^ 1 << (len(times) - 1) % rounds)) / 2
     if max(abs(value - expected) for value in (x.min(), x.max())) > tolerance:
         sys.exit(f"the mean over {given.side} is wrong: from {x.min()} to {x.max()}")
-    return {"seconds": statistics.median(times[1:]),
+    return {"seconds": statistics.median(times[1:]), "processor": statistics.median(used[1:]),
             "memory": (resident("VmHWM") - before) / x.nbytes,
             "sent": (sent or 0) / len(times) / x.nbytes}
 
