@@ -516,7 +516,7 @@ class FurtherModel(_Attached):
             self._host.__exit__(kind, error, trace)
 
 
-def attach(model: Any, optimizer: Any = None, config: Any = None, *, every: int | None = None,
+def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None = None,
            overlap: bool = False, fragments: int | None = None, slow_links: bool = False,
            weight: float = 1.0, start: str | int = "equal", stateful: Sequence[Any] = (),
            steps: int | None = None, group: Any = None, **node: Any) -> ModelNode | FurtherModel:

@@ -65,7 +65,7 @@ class FurtherModel(_Attached):
     @property
     def step(self) -> int: ...
 
-def attach(model: _Models, optimizer: _Optimizers | None = None, config: _Path | None = None, *,
+def attach(model: _Models, optimizer: _Optimizers | None, config: _Path | None = None, *,
            every: int | None = None, overlap: bool = False, fragments: int | None = None,
            slow_links: bool = False, weight: float = 1.0, start: _Start = "equal",
            stateful: Sequence[_Stateful] = ..., steps: int | None = None,
