@@ -264,6 +264,24 @@ class Life(Job):
             for state in self.run_all(4, work, kind, 12, "rest"):
                 self.assert_close(state, expected, 1e-6)
 
+    def test_each_rank_of_a_host_that_is_behind_gets_the_moments_of_the_leader(self):
+        def moments(model, steps):
+            optimizer = torch.optim.Adam(model.parameters(), lr=0.01)
+            train(model, optimizer, 1, range(steps))
+            parameters = list(model.parameters())
+            return optimizer, lambda: [optimizer.state[one]["exp_avg"] for one in parameters]
+
+        def work(worker, kind):
+            host, rank = divmod(worker, 2)
+            model = wrapped(kind, network(), f"{kind}-{host}", rank)
+            optimizer, own = moments(model, 3 * host)
+            with attach(host, 2, model, optimizer, start=0, steps=3 * host):
+                return [one.full_tensor() if kind == "fsdp" else one for one in own()]
+
+        expected = self.run_all(1, lambda _: moments(network(), 3)[1]())[0]
+        for kind in KINDS:
+            self.assert_close(self.run_all(4, work, kind), [expected] * 4, 1e-6)
+
     def test_a_run_folder_with_a_mesh_for_each_shard_resumes(self):
         if not HAS_FSDP2:
             skip(f"PyTorch {torch.__version__} has no FSDP2")
