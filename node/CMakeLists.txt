@@ -27,7 +27,7 @@ foreach(module transport cluster participant embedding simulation)
   target_compile_options(starling_${module} PRIVATE $<$<CONFIG:Release>:-O2>)
 endforeach()
 
-add_executable(starling_node_program main.cc)
+add_executable(starling_node_program main.cc site_report.cc)
 set_target_properties(starling_node_program PROPERTIES OUTPUT_NAME starling-node)
 starling_compile(starling_node_program SMALL)
 target_link_libraries(starling_node_program PRIVATE starling::embedding)

@@ -19,6 +19,7 @@
 #include "node/participant/console.h"
 #include "node/participant/hub_host.h"
 #include "node/participant/live_node.h"
+#include "node/site_report.h"
 #include "node/status/web_page.h"
 #include "node/transport/zmq_transport.h"
 
@@ -157,6 +158,12 @@ int body(const Arguments& arguments) {
   std::signal(SIGTTOU, SIG_IGN);  // a terminal could stop a node in the background that prints
   const int code = run_live_node(config, options).exit_code;
   flush_console();
+  const bool has_estimates = !config.local.data.empty() &&
+                             find_objective(config.shared.objective.kind)->loss_curvature > 0;
+  // A launcher that reads the progress lines writes one report for all nodes.
+  if (has_estimates && !options.progress_lines &&
+      (code == 0 || code == exit_code(ExitCode::budget)))
+    write_site_report(options.out + "/node-" + std::to_string(options.id));
   return code;
 }
 

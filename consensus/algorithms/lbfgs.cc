@@ -1,4 +1,5 @@
 #include "consensus/algorithms/registry.h"
+#include "consensus/descent/confirmation.h"
 #include "consensus/descent/curvature_pairs.h"
 #include "consensus/descent/line_search.h"
 #include "consensus/descent/stopping_rule.h"
@@ -17,11 +18,12 @@ namespace {
 // Invariant  all nodes hold the same bits of x.
 // Mixes      one sum of d values for each trial point.
 // Keeps      x, g and the pairs: 62 d.
-// Source     [LiuNocedal1989]. Departure: l1 and bounds (curvature_pairs.h).
+// Source     [LiuNocedal1989]. Departure: l1 and bounds (curvature_pairs.h), and a check of
+//            the end (confirmation.h).
 template <class Real>
 Program global_lbfgs(Context<Real>& self) {
   auto& x = self.state("x");
-  GlobalObjective<Real> f(self);
+  GlobalObjective<Real> f(self, self.fit());
   CurvaturePairs pairs(f.problem(), self.fit());
   StoppingRule stop(f.problem(), self.fit(), Order::gradient);
   Iterate here;
@@ -30,10 +32,12 @@ Program global_lbfgs(Context<Real>& self) {
   if (self.fresh()) {
     ColumnScales scales = co_await f.column_scales();
     pairs.set_scales(std::move(scales));
-    here = co_await f.start(Order::gradient);
+    const Column start = x.template cast<double>();
+    here = co_await f.start(start, Order::gradient);
   }
   Direction p = pairs.direction(here);
   if (self.fresh()) stop.judge(here, p);
+  co_await confirm_optimum(self, f.problem(), here);
   x = here.x.cast<Real>();
 
   while (co_await self.next_step()) {
@@ -53,6 +57,7 @@ Program global_lbfgs(Context<Real>& self) {
       pairs.restart_in(units);
       p = pairs.direction(here);
     }
+    co_await confirm_optimum(self, f.problem(), here);
     x = here.x.cast<Real>();
   }
 }

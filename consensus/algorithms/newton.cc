@@ -1,8 +1,5 @@
 #include "consensus/algorithms/registry.h"
-#include "consensus/descent/final_hessian.h"
-#include "consensus/descent/line_search.h"
-#include "consensus/descent/newton_model.h"
-#include "consensus/descent/stopping_rule.h"
+#include "consensus/descent/conclusion.h"
 
 namespace starling::algorithms {
 
@@ -22,41 +19,19 @@ namespace {
 template <class Real>
 Program newton(Context<Real>& self) {
   auto& x = self.state("x");
-  GlobalObjective<Real> f(self);
-  NewtonModel model(f.problem(), self.fit());
-  StoppingRule stop(f.problem(), self.fit(), Order::hessian);
-  Iterate here;
-  here.keep_in(self.fit());
-  f.use_basis(model.basis());
-  const bool quadratic = f.problem().quadratic();
-
+  NewtonFit<Real> fit(self, self.fit());
   if (self.fresh()) {
-    here = co_await f.start(Order::hessian);
-    if (match_mean_count(f.problem(), here)) here = co_await f.at_accepted(here.x, Order::hessian);
-    if (model.choose_basis(here)) here = co_await f.at_accepted(here.x, Order::hessian);
+    const Column start = x.template cast<double>();
+    co_await fit.begin(start);
+  } else {
+    fit.resume();
   }
-  Direction p = model.direction(here);
-  if (self.fresh()) stop.judge(here, p);
-  co_await invert_final_hessian(f, model, here, p, self.fit());
-  x = here.x.cast<Real>();
-
-  while (co_await self.next_step()) {
-    const bool updates = model.may_update() && (stop.falls_fast() || here.x.isZero(0));
-    const Column from = here.x, slope = here.gradient;
-    const Order order =
-        quadratic || updates || stop.in_last_steps(here, p) ? Order::gradient : Order::hessian;
-    const bool moved = co_await line_search(f, here, p, order, Acceptance::armijo);
-    if (moved) {
-      if (updates) NewtonModel::update(here.hessian, here.x - from, here.gradient - slope);
-      if (order == Order::hessian && model.choose_basis(here))
-        here = co_await f.at_accepted(here.x, order);
-      p = model.direction(here);
-      stop.judge(here, p);
-    } else {
-      stop.give_up(here, p);
-    }
-    co_await invert_final_hessian(f, model, here, p, self.fit());
-    x = here.x.cast<Real>();
+  for (;;) {
+    co_await conclude(self, fit);
+    x = fit.here.x.template cast<Real>();
+    const bool goes_on = co_await self.next_step();
+    if (!goes_on) break;
+    co_await fit.step();
   }
 }
 

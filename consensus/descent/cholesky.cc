@@ -6,7 +6,7 @@
 namespace starling::descent {
 
 PivotedCholesky::PivotedCholesky(const Column& a, Index d, double shift, double least)
-    : factor_(d * d), order_(d) {
+    : factor_(Column::Zero(d * d)), order_(d) {
   std::iota(order_.begin(), order_.end(), 0);
   Column remainder = packed_diagonal(a, d).array() + shift, products(d);
   std::vector<const double*> below;

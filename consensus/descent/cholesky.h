@@ -29,6 +29,11 @@ class PivotedCholesky {
   std::vector<Column> null_space() const;
   // Column k < rank of R = P L^-T, for which R^T (A + shift I) R = I.
   Column inverse_root(Index k) const { return substitute_back(Column::Unit(rank_, k)); }
+  // The column of A that became pivot k, and the size of that pivot.
+  Index pivot_column(Index k) const { return order_[k]; }
+  double pivot(Index k) const { return row(k)[k] * row(k)[k]; }
+  // Column k < rank of P L. The sum of their squares is A + shift I.
+  Column root(Index k) const { return factor_(Eigen::seqN(k, order_.size(), order_.size())); }
 
  private:
   // The row of L that belongs to pivot k.

@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "consensus/objectives/reproducible.h"
+#include "consensus/program/wide_number.h"
 
 namespace starling::descent {
 
@@ -123,6 +124,16 @@ Task<Words> sum_words(Context<Real>& self, Words words) {
 }
 
 template <class Real>
+Task<std::vector<double>> sum_wide(Context<Real>& self, std::vector<double> values) {
+  Words own;
+  for (const double value : values) append_wide(own, value);
+  auto adding = sum_words(self, std::move(own));
+  const Words words = co_await adding;
+  for (std::size_t k = 0; k < values.size(); ++k) values[k] = wide_value(&words[k * kWideWords]);
+  co_return std::move(values);
+}
+
+template <class Real>
 Task<SumOutcome> exact_sum(Context<Real>& self, const std::vector<Summand*>& parts,
                            std::uint64_t digest) {
   auto& route = *self.plan().sum;
@@ -172,6 +183,8 @@ std::uint64_t digest_of_values(const Column& values) {
 
 template Task<Words> sum_words(Context<float>&, Words);
 template Task<Words> sum_words(Context<double>&, Words);
+template Task<std::vector<double>> sum_wide(Context<float>&, std::vector<double>);
+template Task<std::vector<double>> sum_wide(Context<double>&, std::vector<double>);
 template Task<bool> drop_broken_nodes(Context<float>&, SumOutcome);
 template Task<bool> drop_broken_nodes(Context<double>&, SumOutcome);
 template Task<SumOutcome> exact_sum(Context<float>&, const std::vector<Summand*>&, std::uint64_t);

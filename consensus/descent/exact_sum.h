@@ -29,6 +29,10 @@ class BrokenNode : public std::runtime_error {
 template <class Real>
 Task<std::vector<std::uint64_t>> sum_words(Context<Real>& self, std::vector<std::uint64_t> words);
 
+// The sums of a few values of any size, by one sum_words(). NaN where a value is not finite.
+template <class Real>
+Task<std::vector<double>> sum_wide(Context<Real>& self, std::vector<double> values);
+
 // Values that share one power of two.
 struct Summand {
   Column values;        // of this node, and then the sum

@@ -23,14 +23,20 @@ double unit_of(double diagonal) {
   return std::ldexp(1.0, -std::max(std::ilogb(diagonal), -900) / 2);
 }
 
+template <class Real>
+double share_without(const Context<Real>& self, std::optional<NodeId> without) {
+  const double share = self.share(self.rank());
+  return !without ? share : without == self.rank() ? 0 : share / (1 - self.share(*without));
+}
+
 }  // namespace
 
 template <class Real>
-GlobalObjective<Real>::GlobalObjective(Context<Real>& self)
+GlobalObjective<Real>::GlobalObjective(Context<Real>& self, Fit& fit, std::optional<NodeId> without)
     : self_(self),
       problem_(self.parameters(), self.data(), static_cast<Index>(self.dimension()),
-               sizeof(Real) == sizeof(float) ? Precision::float32 : Precision::float64) {
-  Fit& fit = self.fit();
+               sizeof(Real) == sizeof(float) ? Precision::float32 : Precision::float64),
+      share_(share_without(self, without)) {
   fit.keep("exponent.value", value_.exponent);
   fit.keep("exponent.gradient", gradient_.exponent);
   fit.keep("exponent.hessian", hessian_.exponent);
@@ -40,14 +46,13 @@ GlobalObjective<Real>::GlobalObjective(Context<Real>& self)
 }
 
 template <class Real>
-Task<Iterate> GlobalObjective<Real>::start(Order order) {
-  auto& model = self_.state("x");
+Task<Iterate> GlobalObjective<Real>::start(Column model, Order order) {
   Iterate point;
-  point.x = problem_.feasible(model.template cast<double>());
+  point.x = problem_.feasible(std::move(model));
   const bool same = co_await evaluate(point, order);
   if (!same) {
     Summand mean;
-    mean.values = self_.share() * point.x;
+    mean.values = share_ * point.x;
     const std::vector<Summand*> parts(1, &mean);
     outcome_ = co_await exact_sum(self_, parts);
     if (outcome_.finite) {
@@ -84,17 +89,20 @@ template <class Real>
 Task<bool> GlobalObjective<Real>::evaluate_locally(Iterate& own, Order order) {
   auto& d = problem_.dimension;
   Column square(order == Order::hessian ? d * d : 0);
-  own.gradient.resize(d);
+  own.gradient.setZero(d);
   starling_derivatives wanted = {own.x.data(), nullptr, &own.value, own.gradient.data(), nullptr};
   if (has_basis()) {
-    co_await self_.derivatives(wanted);
-    own.basis_gradient.resize(d);
+    if (share_ > 0) co_await self_.derivatives(wanted);
+    own.basis_gradient.setZero(d);
     wanted.basis = basis_->data();
     wanted.gradient = own.basis_gradient.data();
   }
   if (order == Order::hessian) wanted.hessian = square.data();
-  co_await self_.derivatives(wanted);
-  const double share = self_.share();
+  if (share_ > 0)
+    co_await self_.derivatives(wanted);
+  else
+    square.setZero();
+  const double share = share_;
   own.value *= share;
   own.gradient *= share;
   own.basis_gradient *= share;
@@ -164,12 +172,12 @@ Task<ColumnScales> GlobalObjective<Real>::column_scales() {
   const bool intercept = data.penalty != nullptr;
   ColumnScales scales;
   scales.diagonal = Column::Ones(problem.dimension);
-  if (!problem.linear || (intercept && !data.column)) co_return scales;
+  if (!problem.linear || (intercept && (!data.column || data.shift))) co_return scales;
   Summand sum;
   sum.values = column_means(data, !intercept);
   if (!intercept)
     sum.values = (sum.values.array() + problem.l2).sqrt();  // a root needs half the bits
-  sum.values *= self_.share();
+  sum.values *= share_;
   const std::vector<Summand*> parts(1, &sum);
   const SumOutcome outcome = co_await exact_sum(self_, parts);
   if (!outcome.finite) co_return scales;

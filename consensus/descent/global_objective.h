@@ -1,5 +1,7 @@
 #pragma once
 
+#include <optional>
+
 #include "consensus/descent/exact_sum.h"
 #include "consensus/descent/problem.h"
 
@@ -13,14 +15,16 @@ enum class Order { gradient, hessian };
 template <class Real>
 class GlobalObjective {
  public:
-  explicit GlobalObjective(Context<Real>& self);
+  // fit      keeps what one evaluation hands to the next
+  // without  a node whose rows do not count; it still takes part in the sums
+  GlobalObjective(Context<Real>& self, Fit& fit, std::optional<NodeId> without = {});
   GlobalObjective(const GlobalObjective&) = delete;
   GlobalObjective& operator=(const GlobalObjective&) = delete;
 
   const Problem& problem() const { return problem_; }
 
   // At the model of the nodes. After a change of members their models may differ; then at the mean.
-  Task<Iterate> start(Order order);
+  Task<Iterate> start(Column model, Order order);
   // At a trial point, where f need not be finite.
   Task<Iterate> at(const Column& x, Order order);
   // At a point that the fit has accepted. As in start(), nodes whose f_i alone is not finite end
@@ -46,6 +50,7 @@ class GlobalObjective {
 
   Context<Real>& self_;
   const Problem problem_;
+  const double share_;  // of this node
   const Column* basis_ = nullptr;
   Summand value_, gradient_, hessian_, basis_gradient_;
   // Powers of two that bring the diagonal of the Hessian near 1. Gradient and Hessian travel in

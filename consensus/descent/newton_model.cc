@@ -16,8 +16,18 @@ namespace {
 // basis, directions with an original pivot above kLeastPivot kLeastPivotInBasis become visible.
 constexpr double kLeastPivot = 1e-12, kLeastPivotInBasis = 1e-10, kWeakPivot = 1e-9;
 
-// A basis makes the rows dense, and a Hessian three times as expensive.
-constexpr Index kMostBasisColumns = 512;
+// A wide basis mixes the columns whose pivot is below this.
+constexpr double kMixedPivot = 1e-6;
+
+// Pivots of the middle of a sandwich, as a share of its median diagonal entry. Smaller ones are
+// rounding errors.
+constexpr double kLeastMeat = 1e-15;
+
+double typical_entry(Column v) {
+  std::ranges::sort(v);
+  const auto first = std::ranges::upper_bound(v, 0.0);
+  return first == v.end() ? 0 : first[(v.end() - first) / 2];
+}
 
 // A classifier that is far worse than guessing is sure of its errors, so its Hessian is almost 0
 // and says nothing. The way to x = 0 descends instead. Classes that a view leaves out stay out.
@@ -41,6 +51,12 @@ std::optional<Direction> retreat(const Problem& problem, const Iterate& here) {
 NewtonModel::NewtonModel(const Problem& problem, Fit& fit) : problem_(problem) {
   fit.keep("basis", basis_);
   fit.keep("diagonal", diagonal_);
+  index_basis();
+}
+
+void NewtonModel::index_basis() {
+  const auto columns = static_cast<std::size_t>(problem_.columns());
+  if (basis_.size() > 0 && columns > kMostFullBasisColumns) wide_.emplace(basis_.data(), columns);
 }
 
 // In the basis, a small diagonal entry is rounding noise that must stay small.
@@ -56,7 +72,10 @@ Column NewtonModel::from_basis(const Column& v) const {
   const Index d = problem_.columns(), outputs = problem_.outputs;
   for (Index c = 0; basis_.size() > 0 && c < outputs; ++c) {
     const Column own = v(Eigen::seqN(c, d, outputs));
-    for (Index j = 0; j < d; ++j) x[j * outputs + c] = inner(&basis_[j * d], own.data(), d);
+    Column combined(d);
+    if (wide_) wide_->combine(own.data(), combined.data());
+    for (Index j = 0; !wide_ && j < d; ++j) combined[j] = inner(&basis_[j * d], own.data(), d);
+    x(Eigen::seqN(c, d, outputs)) = combined;
   }
   return x;
 }
@@ -85,11 +104,14 @@ Column NewtonModel::shortest_step(const PivotedCholesky& factor, const Column& s
 
 bool NewtonModel::choose_basis(const Iterate& here) {
   const Index d = problem_.columns();
-  if (basis_.size() > 0 || !problem_.linear || !problem_.smooth() || d > kMostBasisColumns ||
-      !std::isfinite(here.value) || retreat(problem_, here))
+  if (basis_.size() > 0 || !problem_.linear || !problem_.smooth() || !std::isfinite(here.value) ||
+      retreat(problem_, here))
     return false;
   Column hessian = column_hessian(problem_, here.hessian);
-  const Column diagonal = packed_diagonal(hessian, d), scales = scales_of(diagonal);
+  const bool wide = static_cast<std::size_t>(d) > kMostFullBasisColumns;
+  const Column diagonal = packed_diagonal(hessian, d);
+  Column scales = scales_of(diagonal);
+  if (wide && problem_.intercept) scales[d - 1] *= 2;  // the first pivot, so it stays plain
   scale_packed(hessian, scales);
   if (PivotedCholesky(hessian, d, 0, kWeakPivot).rank() == (diagonal.array() > 0).count())
     return false;
@@ -97,8 +119,13 @@ bool NewtonModel::choose_basis(const Iterate& here) {
     const PivotedCholesky factor(hessian, d, shift, shift / 2);
     if (factor.rank() < d) continue;
     basis_.resize(d * d);
-    for (Index k = 0; k < d; ++k)
-      basis_(Eigen::seqN(k, d, d)) = scales.cwiseProduct(factor.inverse_root(k));
+    for (Index k = 0; k < d; ++k) {
+      const Index j = wide ? factor.pivot_column(k) : k;
+      const bool plain = wide && factor.pivot(k) >= kMixedPivot;
+      const Column column = plain ? Column(Column::Unit(d, j)) : factor.inverse_root(k);
+      basis_(Eigen::seqN(j, d, d)) = scales.cwiseProduct(column);
+    }
+    index_basis();
     diagonal_ = packed_diagonal(here.hessian, problem_.dimension);
     return true;
   }
@@ -168,7 +195,7 @@ Direction NewtonModel::direction(const Iterate& here) const {
   return direction;
 }
 
-Findings NewtonModel::findings(const Iterate& here) const {
+void NewtonModel::invert(const Iterate& here, Column meat, Findings& found) const {
   const Index d = problem_.dimension;
   const bool in_basis = basis_.size() > 0;
   Column hessian = here.hessian;
@@ -177,16 +204,21 @@ Findings NewtonModel::findings(const Iterate& here) const {
   scale_packed(hessian, scales);
   const PivotedCholesky factor(hessian, d, 0, in_basis ? kLeastPivotInBasis : kLeastPivot);
   const Column slope = scales.cwiseProduct(in_basis ? here.basis_gradient : here.gradient);
-  Findings found;
   found.value = here.value;
   found.diagonal = in_basis ? diagonal_ : packed_diagonal(here.hessian, d);
   found.decrement =
       inner(slope, factor.solve(slope).x) - 100 * problem_.rounding(here.x, found.diagonal);
-  for (Index k = 0; k < factor.rank(); ++k)
+  found.rank = static_cast<std::size_t>(factor.rank());
+  for (Index k = 0; meat.size() == 0 && k < factor.rank(); ++k)
     found.roots.push_back(from_basis(scales.cwiseProduct(factor.inverse_root(k))));
+  if (meat.size() > 0) {
+    scale_packed(meat, scales);
+    const PivotedCholesky squares(meat, d, 0, kLeastMeat * typical_entry(packed_diagonal(meat, d)));
+    for (Index k = 0; k < squares.rank(); ++k)
+      found.roots.push_back(from_basis(scales.cwiseProduct(factor.solve(squares.root(k)).x)));
+  }
   for (const Column& v : factor.null_space())
     found.flat.push_back(from_basis(scales.cwiseProduct(v)));
-  return found;
 }
 
 // Uses a power of two, because std::log may round differently on other processors.

@@ -1,7 +1,10 @@
 #pragma once
 
+#include <optional>
+
 #include "consensus/descent/cholesky.h"
 #include "consensus/descent/problem.h"
+#include "consensus/objectives/row_basis.h"
 
 namespace starling::descent {
 
@@ -16,7 +19,8 @@ class NewtonModel {
   NewtonModel& operator=(const NewtonModel&) = delete;
 
   // A Hessian squares the condition number of the data. If this one has lost more than half of its
-  // digits, its inverse root becomes the basis of all later ones. Returns whether it has.
+  // digits, its inverse root becomes the basis of all later ones; of a wide one, only the weak columns of
+  // that root. Returns whether it has.
   bool choose_basis(const Iterate& here);
   const Column& basis() const { return basis_; }  // columns x columns, row by row; empty: none
 
@@ -26,10 +30,14 @@ class NewtonModel {
   static void update(Column& hessian, const Column& s, const Column& y);
 
   Direction direction(const Iterate& here) const;
+  // Adds the inverse Hessian to the findings, or H^-1 meat H^-1.
+  //
+  // meat      packed, and in the basis; empty: none
   // Requires  a convex, smooth problem.
-  Findings findings(const Iterate& here) const;
+  void invert(const Iterate& here, Column meat, Findings& found) const;
 
  private:
+  void index_basis();
   Column scales_of(const Column& diagonal) const;
   Column from_basis(const Column& v) const;
   Column shortest_step(const PivotedCholesky& factor, const Column& scales, const Column& solution,
@@ -37,6 +45,7 @@ class NewtonModel {
 
   const Problem& problem_;
   Column basis_, diagonal_;  // of the last Hessian without the basis
+  std::optional<RowBasis> wide_;
 };
 
 // Moves the intercept of a Poisson model until it expects about as many events as there are. From

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "consensus/descent/columns.h"
+#include "consensus/objectives/row_loss.h"
 #include "consensus/objectives/starling_objective.h"
 #include "consensus/program/fit.h"
 #include "consensus/program/run_parameters.h"
@@ -56,6 +57,12 @@ struct Problem : FitSettings {
   Column l1, lower, upper;  // empty for a smooth problem
 
   Index columns() const { return dimension / outputs; }
+  bool penalized() const { return l2 > 0 || !smooth(); }
+  // Of a linear model other than Cox's.
+  RowLoss loss() const {
+    if (classifies) return outputs > 1 ? RowLoss::cross_entropy : RowLoss::logistic;
+    return counts ? RowLoss::poisson : RowLoss::squared;
+  }
   bool smooth() const { return l1.size() == 0; }
   // The first number for float64, the second for float32.
   double by_precision(double wide, double narrow) const {

@@ -8,7 +8,7 @@ namespace starling::descent {
 namespace {
 
 // Toward an optimum at infinity, each step of Newton's method divides the decrement by e.
-constexpr double kLinearSteps = 6, kSeparatedLoss = 1e-10;
+constexpr double kLinearSteps = 6;
 constexpr const char* kSeparated =
     "no finite optimum: some columns separate the classes, so their coefficients would grow "
     "without limit; set shared.objective.l2 > 0";
@@ -16,6 +16,10 @@ constexpr const char* kSeparated =
 constexpr const char* kOnlyZeros =
     "no finite optimum: some columns separate rows whose counts are all 0, so their coefficients "
     "would grow without limit; set shared.objective.l2 > 0";
+
+constexpr const char* kOrdered =
+    "no finite optimum: some columns separate the events from the others at risk, so their "
+    "coefficients would grow without limit; set shared.objective.l2 > 0";
 
 std::string two_digits(double value) {
   char text[32];
@@ -92,7 +96,8 @@ bool StoppingRule::meets_gradient_norm(const Iterate& here, const Direction& nex
   if (!(fit_.gradient_norm <= target)) return false;
   if (!problem_.linear || negligible(next)) return true;
   return next.decrement <= target * size(here) &&
-         (problem_.classifies || fit_.gradient_norm <= target * std::sqrt(2 * size(here)));
+         (problem_.classifies || problem_.survival ||
+          fit_.gradient_norm <= target * std::sqrt(2 * size(here)));
 }
 
 bool StoppingRule::doubts(const Iterate& here) {
@@ -109,7 +114,7 @@ bool StoppingRule::doubts(const Iterate& here) {
 
 bool StoppingRule::may_separate() const {
   const bool bounded = !problem_.smooth() && std::isfinite(problem_.upper[0] - problem_.lower[0]);
-  return (problem_.classifies || problem_.counts) && !bounded && problem_.l2 == 0 &&
+  return problem_.linear && !problem_.quadratic() && !bounded && problem_.l2 == 0 &&
          largest_entry(problem_.l1) == 0;
 }
 
@@ -128,29 +133,33 @@ bool StoppingRule::in_last_steps(const Iterate& here, const Direction& direction
 void StoppingRule::converge(const Iterate& here, const Direction& direction, std::string note) {
   fit_.verdict = Fit::Verdict::converged;
   fit_.note = std::move(note);
-  const bool separated = fit_.note == kSeparated || fit_.note == kOnlyZeros;
-  if (problem_.linear) {
-    Findings findings;
-    findings.value = here.value;
-    if (separated) findings.escape = newton_ ? direction.step : here.x;
-    fit_.findings = std::make_shared<Findings>(std::move(findings));
-  }
-  if (separated) return;  // that explains the following, too
+  Findings findings;
+  findings.value = here.value;
+  if (fit_.note == kSeparated || fit_.note == kOnlyZeros || fit_.note == kOrdered)
+    findings.escape = newton_ ? direction.step : here.x;  // that explains any doubt, too
+  else if (!(findings.doubt = doubt_about(here, direction)).empty())
+    fit_.note = findings.doubt;
+  if (problem_.linear) fit_.findings = std::make_shared<Findings>(std::move(findings));
+}
+
+std::string StoppingRule::doubt_about(const Iterate& here, const Direction& direction) const {
+  std::string doubt;
   if (direction.ill_conditioned)
-    fit_.note =
+    doubt =
         "the problem is too ill-conditioned for lbfgs, so coefficients may be far from the "
         "optimum; use \"newton\", or a larger shared.objective.l2";
   if (problem_.linear && problem_.precision == Precision::float32 &&
       direction.rounding > 1e-3 * size(here))
-    fit_.note =
+    doubt =
         "the fit is as precise as rounding allows in float32, which costs a visible part of the "
         "objective; use shared.precision = \"float64\"";
   if (direction.undetermined > 0)
-    fit_.note = "the data do not determine the coefficients in " +
-                std::to_string(direction.undetermined) +
-                (direction.undetermined > 1 ? " directions" : " direction") +
-                ": columns are collinear, or the problem is too ill-conditioned; leave columns "
-                "out, or use a larger shared.objective.l2";
+    doubt = "the data do not determine the coefficients in " +
+            std::to_string(direction.undetermined) +
+            (direction.undetermined > 1 ? " directions" : " direction") +
+            ": columns are collinear, or the problem is too ill-conditioned; leave columns "
+            "out, or use a larger shared.objective.l2";
+  return doubt;
 }
 
 void StoppingRule::fail_as_not_finite() {
@@ -170,14 +179,17 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
     const double unit = problem_.counts ? std::max(here.size, 1.0) : 1;
     const bool escapes = linear_ >= kLinearSteps && next.decrement <= kSeparatedLoss * unit;
     if (escapes || (problem_.classifies && here.value <= kSeparatedLoss))
-      return converge(here, next, problem_.counts ? kOnlyZeros : kSeparated);
+      return converge(here, next,
+                      problem_.counts     ? kOnlyZeros
+                      : problem_.survival ? kOrdered
+                                          : kSeparated);
     if (linear_ >= 2) return;
   }
   if (meets_gradient_norm(here, next)) return converge(here, next);
 
   // A general function may contain a large constant. The loss of a classifier has no unit.
   double scale = problem_.linear ? size(here) : std::min(size(here), first_value_ - fit_.value);
-  if (problem_.classifies) scale = 1;
+  if (problem_.classifies || problem_.survival) scale = 1;
   const double ratio =
       newton_ ? problem_.by_precision(1e-18, 1e-11) : problem_.by_precision(1e-13, 1e-12);
   const bool own_target = !problem_.stop.names_target();

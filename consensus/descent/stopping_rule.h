@@ -7,6 +7,9 @@
 
 namespace starling::descent {
 
+// A classifier with this loss separates all rows. A step that promises no more ends a fit that escapes.
+inline constexpr double kSeparatedLoss = 1e-10;
+
 // Decides when a fit is right, from values that all nodes share. It writes the verdict to the Fit.
 //
 // The decrement estimates 2 (F(x) - F*). Its ratio to F depends on the units of neither labels nor
@@ -51,6 +54,7 @@ class StoppingRule {
   bool may_separate() const;
   double size(const Iterate& here) const { return here.size + problem_.penalty(here.x); }
   void converge(const Iterate& here, const Direction& direction, std::string note = {});
+  std::string doubt_about(const Iterate& here, const Direction& direction) const;
 
   const Problem& problem_;
   Fit& fit_;

@@ -17,7 +17,8 @@ bool strongly_convex(const ObjectiveSettings& objective) {
       kind == "strongly_convex_function")
     return true;
   const ObjectiveEntry& entry = *find_objective(kind);
-  return entry.loss_curvature > 0 && !entry.counts && (objective.l2 > 0 || objective.intercept);
+  return entry.loss_curvature > 0 && !entry.counts && !entry.survival &&
+         (objective.l2 > 0 || objective.intercept);
 }
 
 // Why accelerated algorithms do not fit to the local work and the mixes; empty: they do.

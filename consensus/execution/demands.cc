@@ -103,6 +103,12 @@ Demands synchrony_demands(const Settings& settings) {
 
 Demands demands_of(const Settings& settings, GraphNature nature) {
   Demands demands = local_work_demands(settings);
+  if (settings.objective.validate)
+    demands.push_back({"shared.objective.validate = true", &AlgorithmEntry::uses_sums,
+                       [](const AlgorithmEntry& a) {
+                         return "shared.objective.validate = true: " + in_quotes(a.name) +
+                                " cannot fit again without a site; use \"newton\"";
+                       }});
   demands.push_back(graph_demand(nature));
   if (const WayEntry& way = way_of(settings, nature); way.accepts)
     demands.push_back(way_demand(settings, way));

@@ -18,14 +18,27 @@ constexpr double kSparseSlowdown = 16;
 
 // Newton's method is more precise and its count more certain, which is worth this time.
 constexpr double kNewtonBonusSeconds = 1;
+// Only it gives standard errors, and whoever fits a linear model without a penalty wants them.
+constexpr double kErrorsBonusSeconds = 60;
 constexpr double kMostAutomaticBytes = 1 << 30;
+// lbfgs checks its end with a Hessian that needs at most this memory, and this time beyond its own.
+constexpr double kMostCheckBytes = 1 << 28, kCheckSeconds = 10;
 
 // Rounded up to a power of two, because the other nodes learn this number.
 std::uint64_t rough_work(double products) {
   return std::bit_ceil(static_cast<std::uint64_t>(std::min(products, 0x1p60)));
 }
 
-AlgorithmChoice choose_by_size(const ProblemSize& size, const std::vector<MixPlan>& plans) {
+bool affords_check(const ProblemSize& size, const std::vector<MixPlan>& plans) {
+  if (size.hessian_work >= ProblemSize::kNoHessian) return false;
+  const SumCosts newton = predict_sums(*find_algorithm("newton"), size, plans);
+  return newton.memory_bytes <= kMostCheckBytes &&
+         newton.seconds / newton.sums <=
+             predict_sums(*find_algorithm("lbfgs"), size, plans).seconds + kCheckSeconds;
+}
+
+AlgorithmChoice choose_by_size(const ObjectiveSettings& objective, bool linear,
+                               const ProblemSize& size, const std::vector<MixPlan>& plans) {
   const std::string full = "full gradients; ";
   if (size.hessian_work >= ProblemSize::kNoHessian) return {"lbfgs", full + "no Hessian"};
   const std::string hessian =
@@ -33,10 +46,14 @@ AlgorithmChoice choose_by_size(const ProblemSize& size, const std::vector<MixPla
   const SumCosts newton = predict_sums(*find_algorithm("newton"), size, plans);
   if (newton.memory_bytes > kMostAutomaticBytes)
     return {"lbfgs", hessian + "needs too much memory"};
-  if (newton.seconds >
-      predict_sums(*find_algorithm("lbfgs"), size, plans).seconds + kNewtonBonusSeconds)
-    return {"lbfgs", hessian + "costs more time than it saves"};
-  return {"newton", hessian + "saves time"};
+  const double longer =
+      newton.seconds - predict_sums(*find_algorithm("lbfgs"), size, plans).seconds;
+  if (longer <= kNewtonBonusSeconds) return {"newton", hessian + "saves time"};
+  if (objective.validate) return {"newton", hessian + "serves the validation"};
+  if (linear && objective.l2 == 0 && !objective.nonsmooth() &&
+      (longer <= kErrorsBonusSeconds || objective.errors != "auto" || !objective.cluster.empty()))
+    return {"newton", hessian + "gives standard errors"};
+  return {"lbfgs", hessian + "costs more time than it saves"};
 }
 
 }  // namespace
@@ -59,7 +76,7 @@ ProblemSize size_of(const Objective& objective) {
   if (data.rows > 0) {
     const auto rows = static_cast<double>(data.rows), columns = static_cast<double>(data.columns);
     const double outputs = std::max(d / columns, 1.0),
-                 entries = static_cast<double>(stored_values(data)) / rows;
+                 entries = data.time ? columns : static_cast<double>(stored_values(data)) / rows;
     gradient = 2 * rows * entries * outputs;
     hessian = rows * outputs * (outputs + 1) / 4 *
               std::min(columns * columns, kSparseSlowdown * entries * entries);
@@ -99,12 +116,20 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
         "shared.topology: the rounds of this graph reach no exact sum, which newton and lbfgs "
         "need; use an undirected graph or \"base_graph\"");
   const ProblemSize& size = parameters.constants.size;
-  if (settings.algorithm.by_size) parameters.algorithm = choose_by_size(size, plans);
-  parameters.mix = predict_sums(*find_algorithm(parameters.algorithm.kind), size, plans).plan;
-  const ObjectiveEntry* objective = find_objective(settings.objective.kind);
+  const ObjectiveSettings& keys = settings.objective;
+  const ObjectiveEntry* objective = find_objective(keys.kind);
   const bool linear = objective && objective->loss_curvature > 0;
-  parameters.fit = {linear, linear && objective->classifies, settings.objective.l2, settings.stop,
-                    linear && objective->counts};
+  if (settings.algorithm.by_size) parameters.algorithm = choose_by_size(keys, linear, size, plans);
+  parameters.mix = predict_sums(*find_algorithm(parameters.algorithm.kind), size, plans).plan;
+  parameters.fit = {.linear = linear,
+                    .classifies = linear && objective->classifies,
+                    .l2 = keys.l2,
+                    .stop = settings.stop,
+                    .counts = linear && objective->counts,
+                    .survival = linear && objective->survival,
+                    .sandwich = keys.sandwich(),
+                    .validates = keys.validate,
+                    .affords_hessian = linear && affords_check(size, plans)};
 }
 
 }  // namespace starling::execution

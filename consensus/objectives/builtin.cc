@@ -176,6 +176,14 @@ RowObjective::RowObjective(const starling_objective_request& request, const Obje
       l2_(keys_.number("l2", 0, 0, 1e6)),
       sampler_(rows_.count(), request.node) {}
 
+double RowObjective::gradient(const double* x, double* gradient) {
+  if (!rows_.data().shift) return gradient_over({nullptr, rows_.count()}, x, gradient);
+  std::vector<double> unused(gradient ? 0 : dimension());
+  double value = 0;
+  derivatives({x, nullptr, &value, gradient ? gradient : unused.data(), nullptr});
+  return value;
+}
+
 DataRows RowObjective::rows_to_predict(const starling_data& data) const {
   const DataRows rows(&data, name_);
   if (rows.columns() != rows_.columns())
@@ -226,7 +234,7 @@ starling_objective_vtable builtin_table(const ObjectiveEntry& entry) {
   table.error = [](const starling_objective* handle) { return instance_of(handle).error.c_str(); };
   table.optimum = optimum;
   table.accuracy = has_rows && entry.classifies ? accuracy : nullptr;
-  table.stochastic_gradient = has_rows ? stochastic_gradient : nullptr;
+  table.stochastic_gradient = has_rows && !entry.survival ? stochastic_gradient : nullptr;
   table.local_steps = has_rows ? local_steps : nullptr;
   table.global_constants = global_constants;
   table.initial = initial;

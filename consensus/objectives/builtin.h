@@ -55,9 +55,7 @@ class RowObjective : public BuiltinObjective {
  public:
   RowObjective(const starling_objective_request& request, const ObjectiveEntry& entry);
 
-  double gradient(const double* x, double* gradient) final {
-    return gradient_over({nullptr, rows_.count()}, x, gradient);
-  }
+  double gradient(const double* x, double* gradient) final;
   double stochastic_gradient(const double* x, std::uint64_t seed, std::uint64_t step,
                              std::uint64_t batch, double* gradient) override {
     return gradient_over(sampler_.draw(seed, step, batch), x, gradient);
@@ -69,6 +67,8 @@ class RowObjective : public BuiltinObjective {
 
  protected:
   // The mean over the rows of the batch only. `gradient` may be null.
+  //
+  // Requires  rows without a shift. Only runs on exact sums have one, and these use no batches.
   virtual double gradient_over(const Batch& batch, const double* x, double* gradient) = 0;
 
   // For linear models: makes local steps row by row if local.solver asks for it.

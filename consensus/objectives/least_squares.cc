@@ -16,14 +16,15 @@ namespace {
 // With an intercept, |x|^2 has the penalties of the columns; intercept_curvature() has L and mu.
 class LeastSquares final : public RowObjective {
  public:
-  static constexpr ObjectiveEntry kEntry{.name = "least_squares",
-                                         .summary = "linear regression, mean squared error / 2, L2",
-                                         .data = DataUse::rows,
-                                         .keys = "l2",
-                                         .words = "intercept offset weights",
-                                         .loss_curvature = 1,
-                                         .has_hessian = true,
-                                         .smooth = true};
+  static constexpr ObjectiveEntry kEntry{
+      .name = "least_squares",
+      .summary = "linear regression, mean squared error / 2, L2",
+      .data = DataUse::rows,
+      .keys = "l2",
+      .words = "intercept offset weights errors cluster validate",
+      .loss_curvature = 1,
+      .has_hessian = true,
+      .smooth = true};
 
   explicit LeastSquares(const starling_objective_request& request) : RowObjective(request, kEntry) {
     allow_row_steps(request, RowLoss::squared);

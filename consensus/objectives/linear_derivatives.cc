@@ -1,7 +1,10 @@
 #include "consensus/objectives/linear_derivatives.h"
 
 #include <algorithm>
+#include <optional>
 #include <thread>
+
+#include "consensus/objectives/row_basis.h"
 
 namespace starling::objectives {
 
@@ -10,26 +13,37 @@ namespace {
 // Adds up one range of rows, block by block. A block stays in the cache for all its products.
 class RowPass {
  public:
-  RowPass(const DataRows& rows, RowLoss loss, const starling_derivatives& wanted)
+  // wide  of `wanted`, if that is a basis with few mixed columns; else null
+  RowPass(const DataRows& rows, RowLoss loss, SecondOrder order, const starling_derivatives& wanted,
+          const RowBasis* wide)
       : rows_(rows),
         loss_(loss),
+        order_(order),
         wanted_(wanted),
+        wide_(wide),
         columns_(rows.columns()),
         outputs_(loss == RowLoss::cross_entropy ? rows.classes() : 1),
         pairs_(wanted.hessian ? triangle(outputs_) : 0),
-        by_entries_(rows.sparse() && !wanted.basis && (!wanted.hessian || mostly_zeros(rows))),
+        by_entries_(rows.sparse() && (!wanted.basis || (wide && !wide->mixes(columns_ - 1))) &&
+                    (!wanted.hessian || mostly_zeros(rows))),
+        x_(by_entries_ ? rows.for_entries(wanted.x, outputs_) : std::vector<double>()),
         sums_(columns_, outputs_, wanted.hessian != nullptr),
         scores_(kBlock * outputs_),
         second_(kBlock * pairs_),
         strip_(kBlock * gram_stride(1)),
         dense_(rows.sparse() && !by_entries_ ? kBlock * columns_ : 0),
-        in_basis_(wanted.basis ? kBlock * columns_ : 0) {}
+        in_basis_(wanted.basis ? kBlock * columns_ : 0) {
+    for (std::size_t k = 0; wide && k < wide->mixed().size(); ++k)
+      mixed_shift_.push_back(
+          rows.data().shift ? dot_in_order(rows.data().shift, wide->mixed_column(k), columns_) : 0);
+  }
 
   void add(std::uint64_t begin, std::uint64_t end) {
     for (std::uint64_t first = begin; first < end; first += kBlock) {
       const std::size_t count = std::min<std::uint64_t>(kBlock, end - first);
       by_entries_ ? add_sparse(first, count) : add_dense(first, count);
     }
+    if (by_entries_ && rows_.data().shift) subtract_shift();
   }
   RowSums& sums() { return sums_; }
 
@@ -43,41 +57,87 @@ class RowPass {
   double* block(std::size_t pair) { return &sums_.blocks[pair * columns_ * gram_stride(columns_)]; }
 
   void add_losses(std::uint64_t first, std::size_t count) {
-    if (rows_.has_row_terms()) {
-      for (std::size_t r = 0, row = first; r < count; ++r, ++row)
-        sums_.loss +=
-            weighted_derivatives(loss_, rows_.label(row), rows_.offset(row), rows_.weight(row),
-                                 &scores_[r], pairs_ > 0 ? &second_[r] : nullptr);
-      return;
-    }
     SplitLoss sum;
-    for (std::size_t r = 0; r < count; ++r)
-      sum.add(loss_derivatives(loss_, rows_.label(first + r), outputs_, &scores_[r * outputs_],
-                               pairs_ > 0 ? &second_[r] : nullptr, kBlock));
+    for (std::size_t r = 0, row = first; r < count; ++r, ++row) {
+      double* const z = &scores_[r * outputs_];
+      double* const second = pairs_ > 0 ? &second_[r] : nullptr;
+      if (!rows_.has_row_terms()) {
+        sum.add(loss_derivatives(loss_, rows_.label(row), outputs_, z, second, kBlock));
+        continue;
+      }
+      const double weight = rows_.weight(row);
+      *z += rows_.offset(row);
+      sums_.loss +=
+          weight * loss_derivatives(loss_, rows_.label(row), outputs_, z, second, kBlock).value();
+      for (std::size_t c = 0; c < outputs_; ++c) z[c] *= weight;
+      for (std::size_t pair = 0; pair < pairs_; ++pair) second[pair * kBlock] *= weight;
+    }
     sums_.loss += sum.value();
+    for (std::size_t r = 0; order_ == SecondOrder::squared_slopes && r < count; ++r)
+      for (std::size_t c = 0; c < outputs_; ++c)
+        for (std::size_t e = 0; e <= c; ++e)
+          second_[(triangle(c) + e) * kBlock + r] =
+              scores_[r * outputs_ + c] * scores_[r * outputs_ + e];
   }
 
   void add_sparse(std::uint64_t first, std::size_t count) {
     for (std::size_t r = 0; r < count; ++r) {
       const DataRows::Entries a = rows_.entries(first + r);
       if (outputs_ == 1)
-        scores_[r] = rows_.dot(first + r, wanted_.x);
+        scores_[r] = rows_.dot(first + r, x_.data());
       else
-        row_blocks().entry_scores(a.column, a.value, a.size, wanted_.x, outputs_,
+        row_blocks().entry_scores(a.column, a.value, a.size, x_.data(), outputs_,
                                   &scores_[r * outputs_]);
     }
     add_losses(first, count);
     for (std::size_t r = 0; r < count; ++r) {
-      const DataRows::Entries a = rows_.entries(first + r);
-      if (outputs_ == 1)
-        rows_.add(first + r, scores_[r], sums_.gradient.data());
-      else
+      const DataRows::Entries a = wide_ ? entries_in_basis(first + r) : rows_.entries(first + r);
+      if (outputs_ > 1)
         row_blocks().entry_outer(a.column, a.value, a.size, &scores_[r * outputs_], outputs_,
                                  sums_.gradient.data());
+      for (std::size_t k = 0; outputs_ == 1 && k < a.size; ++k)
+        sums_.gradient[a.column[k]] += scores_[r] * a.value[k];
+      for (std::size_t pair = 0; pair < pairs_; ++pair)
+        add_square(a, second_[pair * kBlock + r], block(pair));
     }
-    for (std::size_t pair = 0; pair < pairs_; ++pair)
-      for (std::size_t r = 0; r < count; ++r)
-        add_square(rows_.entries(first + r), second_[pair * kBlock + r], block(pair));
+  }
+
+  // The mixed columns already lack their shift, because it may cancel most of their digits.
+  DataRows::Entries entries_in_basis(std::uint64_t row) {
+    const DataRows::Entries a = rows_.entries(row);
+    const auto& mixed = wide_->mixed();
+    entry_columns_.clear();
+    in_basis_.clear();
+    for (std::size_t k = 0, m = 0; k < a.size || m < mixed.size();) {
+      if (m < mixed.size() && (k == a.size || mixed[m] <= a.column[k])) {
+        entry_columns_.push_back(mixed[m]);
+        in_basis_.push_back(rows_.dot(row, wide_->mixed_column(m)) - mixed_shift_[m]);
+        if (k < a.size && a.column[k] == mixed[m]) ++k;
+        ++m;
+      } else {
+        entry_columns_.push_back(a.column[k]);
+        in_basis_.push_back(a.value[k] * wide_->scale(a.column[k]));
+        ++k;
+      }
+    }
+    return {entry_columns_.data(), in_basis_.data(), entry_columns_.size()};
+  }
+
+  // A row is its entries minus s times its last column, so the sums of that column correct the rest.
+  void subtract_shift() {
+    const std::size_t last = columns_ - 1, stride = gram_stride(columns_);
+    std::vector<double> s(rows_.data().shift, rows_.data().shift + columns_);
+    for (std::size_t j = 0; wide_ && j < columns_; ++j)
+      s[j] *= wide_->scale(j) / wide_->scale(last);
+    for (std::size_t j = 0; j < last; ++j)
+      add_scaled(&sums_.gradient[j * outputs_], -s[j], &sums_.gradient[last * outputs_], outputs_);
+    for (std::size_t pair = 0; pair < pairs_; ++pair) {
+      double* const h = block(pair);
+      const std::vector<double> v(h + last * stride, h + last * stride + columns_);
+      for (std::size_t j = 0; j < columns_; ++j)
+        for (std::size_t k = 0; k <= j; ++k)
+          h[j * stride + k] -= s[j] * v[k] + s[k] * (v[j] - s[j] * v[last]);
+    }
   }
 
   void add_square(const DataRows::Entries& a, double weight, double* h) const {
@@ -95,8 +155,7 @@ class RowPass {
         __builtin_prefetch(rows_.values(first) + k, 0, 2);
       return rows_.values(first);
     }
-    std::ranges::fill(dense_, 0.0);
-    for (std::size_t r = 0; r < count; ++r) rows_.add(first + r, 1, &dense_[r * columns_]);
+    for (std::size_t r = 0; r < count; ++r) write_dense(rows_, first + r, &dense_[r * columns_]);
     return dense_.data();
   }
 
@@ -113,7 +172,9 @@ class RowPass {
       kernels.scores(a, count, columns_, wanted_.x, outputs_, scores_.data());
     add_losses(first, count);
     if (wanted_.basis) {
-      kernels.scores(a, count, columns_, wanted_.basis, columns_, in_basis_.data());
+      if (!wide_) kernels.scores(a, count, columns_, wanted_.basis, columns_, in_basis_.data());
+      for (std::size_t r = 0; wide_ && r < count; ++r)
+        wide_->project(a[r], &in_basis_[r * columns_]);
       point_to(in_basis_.data());
     }
     if (outputs_ == 1)
@@ -126,11 +187,15 @@ class RowPass {
 
   const DataRows& rows_;
   const RowLoss loss_;
+  const SecondOrder order_;
   const starling_derivatives& wanted_;
+  const RowBasis* const wide_;
   const std::size_t columns_, outputs_, pairs_;
   const bool by_entries_;
+  const std::vector<double> x_;  // for the entries
   RowSums sums_;
-  std::vector<double> scores_, second_, strip_, dense_, in_basis_;
+  std::vector<double> scores_, second_, strip_, dense_, in_basis_, mixed_shift_;
+  std::vector<std::uint32_t> entry_columns_;
 };
 
 // The penalty of column j is like one more row e_j, which becomes row j of the basis.
@@ -148,6 +213,7 @@ void add_penalty(const DataRows& rows, std::size_t outputs, double l2,
       }
       const double* const row = wanted.basis + j * rows.columns();
       for (std::size_t a = 0, c = k % outputs; a < rows.columns(); ++a) {
+        if (row[a] == 0) continue;
         wanted.gradient[a * outputs + c] += factor * wanted.x[k] * row[a];
         for (std::size_t b = 0; wanted.hessian && b <= a; ++b)
           wanted.hessian[(a * outputs + c) * d + b * outputs + c] += factor * row[a] * row[b];
@@ -193,14 +259,18 @@ void finish_derivatives(const DataRows& rows, const RowSums& sums, double l2,
 }
 
 void linear_derivatives(const DataRows& rows, RowLoss loss, double l2, unsigned threads,
-                        const starling_derivatives& wanted) {
+                        const starling_derivatives& wanted, SecondOrder order) {
   constexpr std::uint64_t kLeastRows = 256;  // that are worth a thread
   const std::uint64_t m = rows.count();
   const std::uint64_t parts =
       std::max<std::uint64_t>(std::min<std::uint64_t>(threads, m / kLeastRows), 1);
+  std::optional<RowBasis> wide;
+  if (wanted.basis && rows.columns() > kMostFullBasisColumns)
+    wide.emplace(wanted.basis, rows.columns());
   std::vector<RowPass> passes;
   passes.reserve(parts);
-  while (passes.size() < parts) passes.emplace_back(rows, loss, wanted);
+  while (passes.size() < parts)
+    passes.emplace_back(rows, loss, order, wanted, wide ? &*wide : nullptr);
   const auto work = [&](std::uint64_t part) {
     passes[part].add(m * part / parts, m * (part + 1) / parts);
   };

@@ -7,6 +7,9 @@
 
 namespace starling::objectives {
 
+// What stands for loss'' below: itself, or the product of the slopes, as robust errors need it.
+enum class SecondOrder { curvature, squared_slopes };
+
 // Value, gradient and Hessian of a linear model with C outputs, in one pass over its m rows a:
 //
 //   f          = 1/m sum loss(a^T W) + l2/2 sum_j penalty_j |w_j|^2
@@ -18,7 +21,8 @@ namespace starling::objectives {
 // Shapes    B: columns x columns, the same for each output.
 // Cost      m C (C + 1) / 2 times half the square of the entries in a row.
 void linear_derivatives(const DataRows& rows, RowLoss loss, double l2, unsigned threads,
-                        const starling_derivatives& wanted);
+                        const starling_derivatives& wanted,
+                        SecondOrder order = SecondOrder::curvature);
 
 // Value and gradient over a batch, for one output and rows that may have offsets and weights.
 // `gradient` may be null.

@@ -17,7 +17,9 @@ class Logistic final : public RowObjective {
                                          .data = DataUse::rows,
                                          .classifies = true,
                                          .keys = "l2",
-                                         .words = "intercept offset weights event",
+                                         .words =
+                                             "intercept offset weights event trials "
+                                             "errors cluster validate",
                                          .loss_curvature = 0.25,
                                          .has_hessian = true,
                                          .smooth = true};
@@ -27,7 +29,8 @@ class Logistic final : public RowObjective {
       throw ObjectiveError("logistic: needs data with 2 classes; this data has " +
                            std::to_string(rows_.classes()) + " (softmax takes more than 2)");
     for (std::uint64_t row = 0; row < rows_.count(); ++row)
-      if (rows_.label(row) != 0 && rows_.label(row) != 1)
+      if (const double label = rows_.label(row);
+          rows_.data().trials ? label < 0 || label > 1 : label != 0 && label != 1)
         throw ObjectiveError("logistic: the label of row " + std::to_string(row) +
                              " is neither 0 nor 1");
     allow_row_steps(request, RowLoss::logistic);
@@ -50,9 +53,10 @@ class Logistic final : public RowObjective {
 
   std::uint64_t correct(const double* x, const starling_data& data) override {
     const DataRows rows = rows_to_predict(data);
+    const std::vector<double> scores = rows.scores(x);
     std::uint64_t correct = 0;
     for (std::uint64_t row = 0; row < rows.count(); ++row)
-      correct += (rows.dot(row, x) + rows.offset(row) > 0 ? 1.0 : 0.0) == rows.label(row);
+      correct += (scores[row] + rows.offset(row) > 0) == (rows.label(row) > 0.5);
     return correct;
   }
 };

@@ -16,15 +16,16 @@ namespace {
 // The second derivative mu_s has no bound, so there is no L.
 class Poisson final : public RowObjective {
  public:
-  static constexpr ObjectiveEntry kEntry{.name = "poisson",
-                                         .summary = "counts and rates, Poisson deviance / 2, L2",
-                                         .data = DataUse::rows,
-                                         .keys = "l2",
-                                         .words = "intercept offset exposure weights",
-                                         .loss_curvature = 1,
-                                         .has_hessian = true,
-                                         .smooth = true,
-                                         .counts = true};
+  static constexpr ObjectiveEntry kEntry{
+      .name = "poisson",
+      .summary = "counts and rates, Poisson deviance / 2, L2",
+      .data = DataUse::rows,
+      .keys = "l2",
+      .words = "intercept offset exposure weights errors cluster validate",
+      .loss_curvature = 1,
+      .has_hessian = true,
+      .smooth = true,
+      .counts = true};
 
   explicit Poisson(const starling_objective_request& request) : RowObjective(request, kEntry) {
     for (std::uint64_t row = 0; row < rows_.count(); ++row)

@@ -48,8 +48,13 @@ double apply_quadratic(const std::vector<double>& spectrum, const std::vector<do
 struct ReferenceSamples {
   std::vector<double> value, label;
   starling_data view(std::uint64_t columns) const {
-    return {label.size(), columns,      2,       nullptr, nullptr,
-            value.data(), label.data(), nullptr, nullptr, nullptr};
+    starling_data data{};
+    data.rows = label.size();
+    data.columns = columns;
+    data.classes = 2;
+    data.value = value.data();
+    data.label = label.data();
+    return data;
   }
 };
 

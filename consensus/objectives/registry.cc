@@ -8,6 +8,7 @@
   OBJECTIVE(least_squares)             \
   OBJECTIVE(logistic)                  \
   OBJECTIVE(poisson)                   \
+  OBJECTIVE(cox)                       \
   OBJECTIVE(softmax)                   \
   OBJECTIVE(mlp)                       \
   OBJECTIVE(cnn)                       \

@@ -12,7 +12,7 @@ namespace starling::objectives {
 
 // The loss of one row with scores z_c = a.w_c:
 //
-//   logistic       log(1 + exp(-b z)),  b = 2 label - 1
+//   logistic       log(1 + exp(-b z)),  b = 2 label - 1; a label between 0 and 1 mixes both
 //   squared        (z - label)^2 / 2
 //   cross_entropy  log sum_c exp(z_c) - z_label
 //   poisson        exp(z) - label - label (z - log label): half the deviance
@@ -72,6 +72,13 @@ STARLING_HOST_DEVICE inline SplitLoss loss_derivatives(RowLoss loss, double labe
     *z = label > 0 ? label * std::expm1(excess) : mean;
     if (second) *second = mean;
     return {*z - label * excess, 0};
+  }
+  if (label > 0 && label < 1) {
+    const double e = std::exp(-std::fabs(*z)), likely = 1 / (1 + e);
+    const double linear = *z > 0 ? (1 - label) * *z : -label * *z;
+    *z = (*z > 0 ? likely : e * likely) - label;
+    if (second) *second = e * likely * likely;
+    return {linear, e};
   }
   const double sign = 2 * label - 1, margin = sign * *z;
   const double e = std::exp(-std::fabs(margin)), likely = 1 / (1 + e);

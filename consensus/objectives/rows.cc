@@ -85,6 +85,26 @@ void require_classes(const DataRows& rows, std::string_view objective) {
   }
 }
 
+std::vector<double> DataRows::for_entries(const double* x, std::uint64_t outputs) const {
+  std::vector<double> moved(x, x + columns() * outputs);
+  for (std::uint64_t j = 0; data_.shift && j + 1 < columns(); ++j)
+    add_scaled(&moved[(columns() - 1) * outputs], -data_.shift[j], x + j * outputs, outputs);
+  return moved;
+}
+
+std::vector<double> DataRows::scores(const double* x, std::uint64_t outputs) const {
+  const std::vector<double> w = for_entries(x, outputs);
+  std::vector<double> z(count() * outputs);
+  if (outputs == 1)
+    through({nullptr, count()}, w.data(), nullptr,
+            [&](std::uint64_t row, double score) { return z[row] = score; });
+  for (std::uint64_t row = 0; outputs > 1 && row < count(); ++row)
+    for_each(row, [&](std::uint64_t j, double value) {
+      add_scaled(&z[row * outputs], value, &w[j * outputs], outputs);
+    });
+  return z;
+}
+
 void DataRows::normal_product(const double* x, double* y) const {
   std::fill_n(y, columns(), 0.0);
   through({nullptr, count()}, x, y,

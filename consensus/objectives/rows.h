@@ -66,6 +66,15 @@ class DataRows {
   double weight(std::uint64_t row) const { return data_.weight ? data_.weight[row] : 1; }
   bool has_row_terms() const { return data_.offset || data_.weight; }
 
+  const starling_data& data() const { return data_; }
+  // With a shift, the functions below see only the stored entries. They give the right scores for
+  // this x, whose intercepts have moved.
+  //
+  // Shapes    x: columns x outputs, row by row.
+  std::vector<double> for_entries(const double* x, std::uint64_t outputs) const;
+  // a_row . w_c for all rows and outputs, without offsets.
+  std::vector<double> scores(const double* x, std::uint64_t outputs = 1) const;
+
   bool sparse() const { return data_.column != nullptr; }
   std::uint64_t stored() const { return stored_values(data_); }
   // The stored entries of a sparse row.

@@ -27,7 +27,7 @@ class Softmax final : public RowObjective {
                                          .data = DataUse::rows,
                                          .classifies = true,
                                          .keys = "l2",
-                                         .words = "intercept",
+                                         .words = "intercept weights errors cluster validate",
                                          .loss_curvature = 0.5,
                                          .has_hessian = true,
                                          .smooth = true};
@@ -67,9 +67,10 @@ class Softmax final : public RowObjective {
   // Predicts the class with the highest score, or the first of several.
   std::uint64_t correct(const double* x, const starling_data& data) override {
     const DataRows rows = rows_to_predict(data);
+    const std::vector<double> w = rows.for_entries(x, classes_);
     std::uint64_t correct = 0;
     for (std::uint64_t row = 0; row < rows.count(); ++row) {
-      score(rows, row, x);
+      score(rows, row, w.data());
       const auto best =
           std::max_element(scores_.data(), scores_.data() + classes_) - scores_.data();
       correct += static_cast<double>(best) == rows.label(row);
@@ -105,15 +106,16 @@ class Softmax final : public RowObjective {
     return sum;
   }
   // Returns the loss of a row with scores z. Replaces z by (softmax(z) - one-hot label) / size.
+  // Both are multiplied by the weight of the row.
   double cross_entropy(std::uint64_t row, std::uint64_t size, double* z) const {
     const auto label = static_cast<std::uint64_t>(rows_.label(row));
-    const double m = static_cast<double>(size), own = z[label],
+    const double weight = rows_.weight(row), m = static_cast<double>(size) / weight, own = z[label],
                  highest = *std::max_element(z, z + classes_);
     double total = 0;
     for (std::uint64_t c = 0; c < classes_; ++c) total += z[c] = std::exp(z[c] - highest);
     for (std::uint64_t c = 0; c < classes_; ++c) z[c] /= total * m;
     z[label] -= 1 / m;
-    return std::log(total) + (highest - own);
+    return weight * (std::log(total) + (highest - own));
   }
   // scores_ = W^T a_row
   void score(const DataRows& rows, std::uint64_t row, const double* x) {

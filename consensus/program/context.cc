@@ -146,9 +146,9 @@ Pending<Real> Context<Real>::derivatives(const starling_derivatives& wanted) {
 }
 
 template <class Real>
-double Context<Real>::share() const {
+double Context<Real>::share(NodeId rank) const {
   const std::vector<double>& scale = parameters_->objective_scale;
-  return parameters_->matrix.stationary[rank_] * (scale.empty() ? 1 : scale[rank_]);
+  return parameters_->matrix.stationary[rank] * (scale.empty() ? 1 : scale[rank]);
 }
 
 template <class Real>

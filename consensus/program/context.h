@@ -132,7 +132,8 @@ class Context {
   const SumMasks* masks() const { return masks_; }  // null: the run has no keys
   // f_i with its derivatives. What `wanted` points to must live until the operation has finished.
   Pending<Real> derivatives(const starling_derivatives& wanted);
-  double share() const;  // pi_i, the weight of f_i in the global objective
+  double share(NodeId rank) const;  // pi_i, the weight of f_i in the global objective
+  NodeId rank() const { return rank_; }
   Fit& fit() { return fit_; }
 
   // --- for executors

@@ -10,20 +10,10 @@
 #include <string>
 #include <vector>
 
+#include "consensus/program/findings.h"
 #include "consensus/program/snapshot.h"
 
 namespace starling::program {
-
-// What the sums say about a linear model whose fit has converged. Vectors are directions in x.
-struct Findings {
-  double value = 0;        // of f, without the l1 term
-  double decrement = 0;    // that a further step promises, beyond rounding
-  Eigen::VectorXd escape;  // along which f falls forever; empty: the optimum is finite
-  // Only after Newton's method without a penalty. The sum of r r^T over `roots` inverts the
-  // Hessian, except along `flat`, where f does not curve.
-  std::vector<Eigen::VectorXd> roots, flat;
-  Eigen::VectorXd diagonal;  // of the Hessian, roughly
-};
 
 // What an algorithm on exact sums shares with its executor. All nodes hold the same values.
 class Fit {

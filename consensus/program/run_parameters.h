@@ -71,9 +71,13 @@ struct FitSettings {
   bool classifies = false;  // of a linear model
   double l2 = 0;
   StopSettings stop;
-  bool counts = false;  // a Poisson model
+  bool counts = false;    // a Poisson model
+  bool survival = false;  // a Cox model
+  bool sandwich = false;  // robust standard errors
+  bool validates = false;
+  bool affords_hessian = false;  // lbfgs may check its end with one
 
-  bool quadratic() const { return linear && !classifies && !counts; }
+  bool quadratic() const { return linear && !classifies && !counts && !survival; }
 };
 
 // Everything that all nodes of a run agree on.

@@ -45,7 +45,8 @@ struct ObjectiveSettings {
   std::string data, labels;
   std::string label, columns, classes, ignore, header = "auto", missing = "refuse";
   std::string names, missing_codes, categorical, reference, event, offset, exposure, weights;
-  bool site_effects = false;
+  std::string time, entry, strata, trials, cluster, errors = "auto";
+  bool site_effects = false, validate = false;
   std::string scale = "none", weighting = "samples", partition = "iid";
   std::uint64_t features = 0;  // 0: as in the data
   double l2 = 0;
@@ -57,6 +58,7 @@ struct ObjectiveSettings {
 
   // Whether the problem has terms without a gradient.
   bool nonsmooth() const { return l1 > 0 || lower || upper; }
+  bool sandwich() const { return errors == "robust" || !cluster.empty(); }
 
   template <class Keys>
   void list_keys(Keys& key) {
@@ -70,7 +72,7 @@ struct ObjectiveSettings {
     key("columns", columns, "columns to use, in this order: names separated by commas").list();
     key("ignore", ignore, "columns to leave out: names or numbers, separated by commas").list();
     key("classes", classes, "all classes, separated by commas; default: those in the data").list();
-    key("event", event, "logistic: the class whose odds are modeled, or a threshold such as > 0")
+    key("event", event, "logistic, cox: the label that is the event, or a threshold such as > 0")
         .own()
         .literal();
     key("names", names, "names of all columns of a table without a header").list();
@@ -84,6 +86,34 @@ struct ObjectiveSettings {
     key("offset", offset, "column that is added to the score of each row").own().literal();
     key("exposure", exposure, "poisson: column whose logarithm is the offset").own().literal();
     key("weights", weights, "column with the weight of each row").own().literal();
+    key("trials", trials, "logistic: column with the trials, of which the label counts successes")
+        .own()
+        .optional()
+        .literal();
+    key("time", time, "cox: column with the time of the event, or of the end of observation")
+        .own()
+        .optional()
+        .literal();
+    key("entry", entry, "cox: column with the time after which a row is at risk")
+        .own()
+        .optional()
+        .literal();
+    key("strata", strata, "cox: columns whose values have their own baseline hazard, as sites do")
+        .own()
+        .optional()
+        .list();
+    key("errors", errors, "standard errors; auto: robust with a cluster, else those of the model")
+        .one_of("model robust quasi")
+        .or_auto()
+        .own()
+        .optional();
+    key("cluster", cluster, "column whose rows of equal value may depend on each other")
+        .own()
+        .optional()
+        .literal();
+    key("validate", validate, "fit again without each site, and measure the model on its rows")
+        .own()
+        .optional();
     key("features", features, "number of columns of a LIBSVM file; default: its largest index")
         .from(1)
         .optional();

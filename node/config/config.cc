@@ -219,7 +219,7 @@ bool has_intercept(const ObjectiveSettings& settings) {
 
 bool needs_statistics(const ObjectiveSettings& settings) {
   return has_intercept(settings) || settings.scale == "standardize" || settings.missing == "mean" ||
-         !settings.weights.empty();
+         !settings.weights.empty() || !settings.trials.empty();
 }
 
 Book book_of(const Config& config) {

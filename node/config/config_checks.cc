@@ -36,6 +36,33 @@ void check_own_data(const Config& config, DataUse use) {
            "weights");
 }
 
+void check_study(const Config& config) {
+  const ObjectiveSettings& o = config.shared.objective;
+  const auto refuse_if = [&](bool conflict, const std::string& key, const std::string& why) {
+    if (conflict) throw ConfigError(shown(config, key) + why);
+  };
+  const bool cox = find_objective(o.kind)->survival;
+  if (cox && o.time.empty())
+    throw ConfigError(
+        "shared.objective.time is missing: cox needs the column with the time of the event, or of "
+        "the end of observation");
+  refuse_if(cox && o.site_effects, "shared.objective.site_effects",
+            "in a Cox model, each site already has its own baseline hazard; remove this key");
+  refuse_if(cox && !o.classes.empty(), "shared.objective.classes",
+            "a Cox model has no classes; shared.objective.event names the label of an event");
+  refuse_if(cox && config.shared.synchrony.balances_rows(), "shared.synchrony.balance",
+            "the rows of a stratum must stay together; use \"none\"");
+  refuse_if(!o.trials.empty() && !(o.event.empty() && o.classes.empty()), "shared.objective.trials",
+            "the label counts successes; remove shared.objective.event and classes");
+  refuse_if(o.errors == "quasi" && o.kind != "poisson" && o.trials.empty(),
+            "shared.objective.errors",
+            "only counts have a dispersion: poisson, or logistic with trials; use \"robust\"");
+  refuse_if(!o.cluster.empty() && (o.errors == "model" || o.errors == "quasi"),
+            "shared.objective.errors", "shared.objective.cluster needs \"robust\"");
+  refuse_if(o.kind == "softmax" && !o.weights.empty() && config.local.device != "cpu",
+            "local.device", "softmax has weights only on the \"cpu\"");
+}
+
 void check_objective(const Config& config) {
   const ObjectiveSettings& o = config.shared.objective;
   const std::string data = "shared.objective.data";
@@ -138,6 +165,7 @@ void check_solver(const Config& config) {
           "shared.objective.kind", "logistic, least_squares or softmax");
   require(s.objective.offset.empty(), "shared.objective.offset", "no offset");
   require(s.objective.weights.empty(), "shared.objective.weights", "no weights");
+  require(s.objective.trials.empty(), "shared.objective.trials", "no trials");
   std::string algorithms;
   for (const AlgorithmEntry& entry : all_algorithms())
     if (entry.local_steps) algorithms += (algorithms.empty() ? "" : ", ") + std::string(entry.name);
@@ -178,6 +206,7 @@ void check_privacy(const Config& config) {
   refuse_if(o.scale == "standardize", "shared.objective.scale",
             means + "use \"unit_rows\" or \"max:V\"");
   refuse_if(!o.weights.empty(), "shared.objective.weights", means + "remove this key");
+  refuse_if(!o.trials.empty(), "shared.objective.trials", means + "remove this key");
   refuse_if(o.missing == "mean", "shared.objective.missing", means + "use \"drop\"");
   refuse_if(dropout != config.values.end() && std::atof(dropout->second.text.c_str()) > 0,
             "shared.objective.dropout", "a row would always lose the same units; use 0");
@@ -225,6 +254,7 @@ void check_device(const Config& config) {
 
 void complete_settings(Config& config) {
   check_objective(config);
+  check_study(config);
   resolve_automatic_values(config);
   const Settings& s = config.shared;
   if (config.local.grace > config.local.grace_max)

@@ -15,7 +15,10 @@ namespace {
 void choose_reference(TableForm& form, const std::string& entry) {
   const std::string key = "shared.objective.reference = " + double_quoted(entry) + ": ";
   const auto [column, level] = split_assignment(entry);
-  const auto variable = std::ranges::find(form.variables, column, &Variable::name);
+  auto variable = std::ranges::find(form.variables, column, &Variable::name);
+  if (variable == form.variables.end())
+    variable = std::ranges::find(form.variables, folded(column),
+                                 [](const Variable& other) { return folded(other.name); });
   if (variable == form.variables.end() || !variable->has_levels())
     throw ConfigError(key + "expected COLUMN=LEVEL with a text column, or one of `categorical`");
   auto& levels = variable->levels;
@@ -40,9 +43,44 @@ void replace_values(Dataset& data, Array<double> values, std::uint64_t columns) 
   data.seal();
 }
 
+// Numbers are stored even if they are 0, so offset and weight are the last entries of each row.
+void encode_sparse(Dataset& data, const std::vector<Encoding>& encodings, std::uint64_t width) {
+  Dataset rows(data.store());
+  const auto add = [&](std::uint64_t column, double value) {
+    rows.column.push_back(static_cast<std::uint32_t>(column));
+    rows.value.push_back(value);
+  };
+  rows.row_begin.push_back(0);
+  for (std::uint64_t row = 0; row < data.rows(); ++row) {
+    for (std::size_t k = 0, first = 0; k < encodings.size(); ++k) {
+      const Variable& variable = data.form.variables[k];
+      const double value = data.value[row * data.columns + encodings[k].source];
+      if (!variable.has_levels() || std::isnan(value))
+        for (std::uint64_t j = 0; j < variable.encoded_columns(); ++j) add(first + j, value);
+      else if (const auto position = encodings[k].positions[static_cast<std::size_t>(value)])
+        add(first + position - 1, 1);
+      first += variable.encoded_columns();
+    }
+    if (rows.value.size() > data.store().max_values())
+      throw ConfigError(counted(data.rows(), "row") + " with missing levels are " +
+                        too_many(data.store()));
+    rows.row_begin.push_back(rows.value.size());
+  }
+  data.columns = width;
+  data.row_begin = std::move(rows.row_begin);
+  data.column = std::move(rows.column);
+  data.value = std::move(rows.value);
+  data.seal();
+}
+
 void encode_rows(Dataset& data, const std::vector<Encoding>& encodings) {
+  // A sparse entry needs half as much again, and scaling copies it.
+  constexpr std::uint64_t kLeastSparseWidth = 16, kLeastColumnsPerEntry = 3;
   std::uint64_t width = 0;
   for (const Variable& variable : data.form.variables) width += variable.encoded_columns();
+  if (data.sparse_levels && width >= kLeastSparseWidth &&
+      width > kLeastColumnsPerEntry * encodings.size())
+    return encode_sparse(data, encodings, width);
   if (data.rows() * width > data.store().max_values())
     throw ConfigError(counted(data.rows(), "row") + " with " + counted(width, "column") +
                       ", one for each level, are " + too_many(data.store()));
@@ -86,14 +124,14 @@ void settle_levels(TableForm& form, const TableOptions& options, const std::stri
 
 void encode_categories(Dataset& data, const std::vector<Variable>& variables) {
   if (variables.empty()) return;
-  std::map<std::string, std::size_t> sources;
-  for (const Variable& own : data.form.variables) sources.emplace(own.name, sources.size());
+  const std::vector<std::size_t> sources =
+      places_of_names(names_in(variables), names_in(data.form.variables));
   std::vector<Encoding> encodings;
   std::vector<Variable> ordered;
   bool changes = false;
   for (const Variable& agreed : variables) {
     Encoding& encoding = encodings.emplace_back();
-    encoding.source = sources.at(agreed.name);
+    encoding.source = sources[ordered.size()];
     changes |= agreed.has_levels() || encoding.source != ordered.size();
     Variable& own = ordered.emplace_back(data.form.variables[encoding.source]);
     for (const std::string& level : own.levels) {
@@ -104,6 +142,7 @@ void encode_categories(Dataset& data, const std::vector<Variable>& variables) {
                           double_quoted(agreed.levels));
       encoding.positions.push_back(*found);
     }
+    own.name = agreed.name;
     own.levels = agreed.levels;
   }
   data.form.variables = std::move(ordered);
@@ -123,15 +162,27 @@ void split_row_terms(Dataset& data, const std::vector<double>& means) {
     const bool weight = variable->role == Variable::Role::weight;
     if (weight) data.mean_weight = means.at(terms);
     for (std::uint64_t row = 0; row < data.rows(); ++row) {
-      const double value = data.value[row * data.columns + terms];
+      const double value = data.value[data.row_begin[row + 1] - (data.columns - terms)];
       weight ? data.weight.push_back(value / data.mean_weight) : data.offset.push_back(value);
     }
   }
   if (terms == data.columns) return;
   Array<double> values(data.store());
-  for (std::uint64_t row = 0; row < data.rows(); ++row)
-    values.append(data.value.data() + row * data.columns, terms);
-  replace_values(data, std::move(values), terms);
+  Array<std::uint32_t> columns(data.store());
+  Array<std::uint64_t> row_begin(data.store());
+  row_begin.push_back(0);
+  for (std::uint64_t row = 0; row < data.rows(); ++row) {
+    const std::uint64_t begin = data.row_begin[row];
+    const std::uint64_t count = data.row_begin[row + 1] - begin - (data.columns - terms);
+    values.append(data.value.data() + begin, count);
+    if (!data.dense()) columns.append(data.column.data() + begin, count);
+    row_begin.push_back(values.size());
+  }
+  data.columns = terms;
+  data.row_begin = std::move(row_begin);
+  data.column = std::move(columns);
+  data.value = std::move(values);
+  data.seal();
 }
 
 }  // namespace starling::data

@@ -77,6 +77,21 @@ std::optional<std::size_t> find_name(const std::vector<std::string>& names, std:
   return static_cast<std::size_t>(found - names.begin());
 }
 
+std::vector<std::size_t> places_of_names(const std::vector<std::string>& names,
+                                         const std::vector<std::string>& among) {
+  std::vector<std::size_t> places(names.size(), kNowhere);
+  std::map<std::string_view, std::size_t> exact;
+  for (std::size_t j = 0; j < among.size(); ++j) exact.emplace(among[j], j);
+  for (std::size_t j = 0; j < names.size(); ++j)
+    if (const auto found = exact.extract(names[j])) places[j] = found.mapped();
+  std::map<std::string, std::size_t> similar;
+  for (const auto& [name, place] : exact) similar.emplace(folded(name), place);
+  for (std::size_t j = 0; j < names.size(); ++j)
+    if (places[j] == kNowhere)
+      if (const auto found = similar.extract(folded(names[j]))) places[j] = found.mapped();
+  return places;
+}
+
 std::string class_name(double number) {
   const double size = std::abs(number);
   std::array<char, 64> buffer;
@@ -129,7 +144,8 @@ void set_classes(Dataset& data, const std::vector<std::string>& names, std::stri
                         ": expected one of " + double_quoted(names));
     position.push_back(static_cast<double>(found->second));
   }
-  for (double& label : data.label.writable()) label = position[static_cast<std::size_t>(label)];
+  if (names != data.class_names)  // shares of trials are no positions
+    for (double& label : data.label.writable()) label = position[static_cast<std::size_t>(label)];
   data.class_names = names;
   data.classes = names.size();
 }

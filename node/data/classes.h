@@ -21,6 +21,12 @@ std::string folded(std::string_view name);
 // The position of a name, else of one that differs only in case or blanks.
 std::optional<std::size_t> find_name(const std::vector<std::string>& names, std::string_view name);
 
+// For each of many names, its position in `among`, by the same rule; kNowhere if it has none. No
+// position is given twice.
+inline constexpr std::size_t kNowhere = SIZE_MAX;
+std::vector<std::size_t> places_of_names(const std::vector<std::string>& names,
+                                         const std::vector<std::string>& among);
+
 // Puts the classes into the order that all nodes use, without duplicates: numbers ascending, or by
 // bytes if one of them is a text.
 //

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <cstdio>
 #include <map>
 
 #include "node/data/classes.h"
@@ -11,37 +10,6 @@
 namespace starling::data {
 
 namespace {
-
-struct Moments {
-  double mean = 0, deviation = 0;
-
-  double size() const { return std::hypot(mean, deviation); }
-  // A column that is mostly 0 can easily be much smaller on a small host.
-  bool dwarfs(const Moments& other) const {
-    if (std::abs(mean) > deviation) return size() > 8 * other.size();
-    return other.size() > 0 && size() > 30 * other.size();
-  }
-  std::string text() const {
-    char line[80];
-    std::snprintf(line, sizeof line, "mean %.4g and deviation %.4g", mean, deviation);
-    return line;
-  }
-};
-
-// The moments without a part that has this share of the rows; all of them if it cannot be a part.
-Moments without_part(const Moments& all, const Moments& part, double share) {
-  const double mean = (all.mean - share * part.mean) / (1 - share), apart = part.mean - mean;
-  const double total = all.deviation * all.deviation;
-  const double variance =
-      (total - share * part.deviation * part.deviation) / (1 - share) - share * apart * apart;
-  return variance < -0.1 * total ? all : Moments{mean, std::sqrt(std::max(variance, 0.0))};
-}
-
-bool far_apart(const Moments& here, const Moments& others) {
-  const double spread = std::max(here.deviation, others.deviation);
-  return here.dwarfs(others) || (others.dwarfs(here) && (here.size() > 0 || others.size() > 1)) ||
-         (here.deviation > 0 && std::abs(here.mean - others.mean) > 8 * spread);
-}
 
 // Without accents, blanks and most punctuation, and with wide letters as plain ones.
 std::string bare_letters(const std::string& level) {
@@ -104,30 +72,6 @@ std::vector<std::string> column_notes(const Dataset& data, const Statistics& sta
   if (!almost.empty())
     notes.push_back("columns are almost constant: " + double_quoted(almost) +
                     "; leave them out if their values differ only by rounding");
-  return notes;
-}
-
-std::vector<std::string> unit_notes(const Dataset& own, std::uint32_t node,
-                                    const Statistics& pooled, std::uint64_t pooled_rows) {
-  constexpr std::size_t kLeastRows = 5, kMostNotes = 5;
-  std::vector<std::string> notes;
-  if (pooled.mean.empty() || own.form.variables.empty() || own.rows() < kLeastRows ||
-      pooled_rows < own.rows() + kLeastRows)
-    return notes;
-  const Statistics statistics = statistics_of(own);
-  const double share = static_cast<double>(own.rows()) / static_cast<double>(pooled_rows);
-  std::size_t j = 0;
-  for (const Variable& variable : own.form.variables) {
-    if (variable.role == Variable::Role::number && notes.size() < kMostNotes) {
-      const Moments here{statistics.mean[j], statistics.deviation[j]};
-      const Moments others = without_part({pooled.mean[j], pooled.deviation[j]}, here, share);
-      if (far_apart(here, others))
-        notes.push_back(own.form.title(variable) + " has " + here.text() + " on node " +
-                        std::to_string(node) + ", but " + others.text() +
-                        " on the others: check its unit, and codes for missing values");
-    }
-    j += variable.encoded_columns();
-  }
   return notes;
 }
 

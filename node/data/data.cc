@@ -101,14 +101,16 @@ bool consecutive(std::span<const std::uint64_t> rows) {
 void refuse_columns(const Source& source, const TableOptions& options) {
   if (!options.label.empty() || !options.columns.empty() || !options.ignore.empty())
     source.fail("is not a table: remove the keys label, columns and ignore");
-  for (const auto& [key, absent] : {std::pair("names", options.names.empty()),
-                                    std::pair("missing_codes", options.missing_codes.empty()),
-                                    std::pair("categorical", options.categorical.empty()),
-                                    std::pair("reference", options.reference.empty()),
-                                    std::pair("site_effects", options.site.empty()),
-                                    std::pair("offset", options.offset.empty()),
-                                    std::pair("exposure", options.exposure.empty()),
-                                    std::pair("weights", options.weights.empty())})
+  for (const auto& [key, absent] :
+       {std::pair("names", options.names.empty()),
+        std::pair("missing_codes", options.missing_codes.empty()),
+        std::pair("categorical", options.categorical.empty()),
+        std::pair("reference", options.reference.empty()),
+        std::pair("site_effects", options.site.empty()),
+        std::pair("offset", options.offset.empty()),
+        std::pair("exposure", options.exposure.empty()),
+        std::pair("weights", options.weights.empty()), std::pair("time", options.time.empty()),
+        std::pair("cluster", options.cluster.empty()), std::pair("trials", options.trials.empty())})
     if (!absent) source.fail("is not a table: remove the key " + std::string(key));
 }
 
@@ -190,7 +192,14 @@ TableOptions table_options(const program::ObjectiveSettings& settings) {
   options.offset = settings.offset;
   options.exposure = settings.exposure;
   options.weights = settings.weights;
+  options.time = settings.time;
+  options.entry = settings.entry;
+  options.strata = split_names("shared.objective.strata", settings.strata);
+  options.cluster = settings.cluster;
+  options.trials = settings.trials;
   options.counts = find_objective(settings.kind)->counts;
+  options.survival = find_objective(settings.kind)->survival;
+  options.two_classes = settings.kind == "logistic";
   options.all_levels = !settings.intercept && settings.scale != "standardize";
   options.features = settings.features;
   options.header = settings.header;
@@ -206,7 +215,8 @@ Dataset load_rows(const std::string& file, const std::string& labels, LabelKind 
   if (const auto format = foreign_format(source->peek()); !binary && !format.empty())
     source->fail(format);
   if (binary && !trained) refuse_columns(*source, options);
-  const auto threshold = Threshold::of(options);
+  const auto threshold = options.survival ? std::nullopt : Threshold::of(options);
+  if (!options.trials.empty()) kind = LabelKind::values;
   Dataset data = binary ? load_binary(*source, labels, store)
                         : load_text(*source, labels, threshold ? LabelKind::values : kind, store,
                                     options, trained);
@@ -215,6 +225,13 @@ Dataset load_rows(const std::string& file, const std::string& labels, LabelKind 
   if (threshold) threshold->classify(data);
   if (kind == LabelKind::classes && !data.label.empty())
     arrange_classes(file, data, options, trained);
+  if (!options.trials.empty()) {
+    data.class_names = {"failure", "success"};
+    data.classes = data.class_names.size();
+  }
+  if (options.counts) data.label_kind = Dataset::Label::count;
+  if (options.survival) data.label_kind = Dataset::Label::event;
+  data.sparse_levels = options.sparse_levels;
   if (trained) {
     encode_categories(data, std::vector(data.form.variables));
   } else if (!options.own_rows) {
@@ -241,6 +258,8 @@ Dataset Dataset::subset(std::span<const std::uint64_t> chosen) const {
   result.class_names = class_names;
   result.intercept = intercept;
   result.penalty = penalty;
+  result.shift = shift;
+  result.mean_weight = mean_weight;
   const bool share = consecutive(chosen) && (store().on_disk() || chosen.size() == rows());
   if (share) {
     const std::uint64_t first = row_begin[chosen.front()];
@@ -254,8 +273,8 @@ Dataset Dataset::subset(std::span<const std::uint64_t> chosen) const {
   for (const std::uint64_t row : chosen) {
     const std::uint64_t begin = row_begin[row], count = row_begin[row + 1] - begin;
     result.row_begin.push_back(reached += count);
-    if (!offset.empty()) result.offset.push_back(offset[row]);
-    if (!weight.empty()) result.weight.push_back(weight[row]);
+    for (const auto term : kRowTerms)
+      if (!(this->*term).empty()) (result.*term).push_back((this->*term)[row]);
     if (share) continue;
     result.value.append(value.data() + begin, count);
     if (!dense()) result.column.append(column.data() + begin, count);
@@ -270,8 +289,7 @@ void Dataset::forget_rows() {
   column.clear();
   value.clear();
   label.clear();
-  offset.clear();
-  weight.clear();
+  for (const auto term : kRowTerms) (this->*term).clear();
 }
 
 void Dataset::seal() {
@@ -279,8 +297,7 @@ void Dataset::seal() {
   column.seal();
   value.seal();
   label.seal();
-  offset.seal();
-  weight.seal();
+  for (const auto term : kRowTerms) (this->*term).seal();
 }
 
 starling_data Dataset::view() const {
@@ -293,10 +310,18 @@ starling_data Dataset::view() const {
   result.row_begin = row_begin.data();
   result.column = dense() ? nullptr : column.empty() ? &kNoColumn : column.data();
   result.value = value.empty() ? &kNoEntry : value.data();
-  result.label = label.empty() ? nullptr : label.data();
-  result.offset = offset.empty() ? nullptr : offset.data();
-  result.weight = weight.empty() ? nullptr : weight.data();
-  result.penalty = penalty.empty() ? nullptr : penalty.data();
+  const auto or_null = [](const auto& values) { return values.empty() ? nullptr : values.data(); };
+  result.label = or_null(label);
+  result.penalty = or_null(penalty);
+  result.offset = or_null(offset);
+  result.weight = or_null(weight);
+  result.weight_unit = mean_weight;
+  result.time = or_null(time);
+  result.entry = or_null(entry);
+  result.stratum = or_null(stratum);
+  result.cluster = or_null(cluster);
+  result.trials = or_null(trials);
+  result.shift = or_null(shift);
   return result;
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <span>
 #include <string>
@@ -9,17 +10,34 @@
 #include "consensus/objectives/starling_objective.h"
 #include "consensus/program/settings.h"
 #include "node/data/array.h"
+#include "node/data/codes.h"
 #include "node/data/table_form.h"
 
 namespace starling::data {
 
 struct Statistics;
 
+// What every reader of the result should know about one table. It names no value of a row.
+struct Remark {
+  std::string text;
+  bool vague = false;  // the cause may be at another site
+};
+
 // Rows of samples, dense or sparse, with labels.
 struct Dataset {
   Dataset() : Dataset(DataStore()) {}
   explicit Dataset(const DataStore& store)
-      : row_begin(store), column(store), value(store), label(store), offset(store), weight(store) {}
+      : row_begin(store),
+        column(store),
+        value(store),
+        label(store),
+        offset(store),
+        weight(store),
+        time(store),
+        entry(store),
+        stratum(store),
+        cluster(store),
+        trials(store) {}
 
   std::uint64_t columns = 0, classes = 0;  // classes = 0: the labels are real values, or absent
   Array<std::uint64_t> row_begin;          // rows + 1
@@ -29,7 +47,17 @@ struct Dataset {
   // Of each row; empty: none. Until scale_columns(), they are the last columns instead.
   Array<double> offset, weight;
   double mean_weight = 1;  // over all hosts; `weight` is divided by it
+  // Of each row, as in starling_data; empty: none. They are no columns, and never leave the host.
+  Array<double> time, entry, stratum, cluster, trials;
+  static constexpr std::array kRowTerms = {&Dataset::offset, &Dataset::weight,  &Dataset::time,
+                                           &Dataset::entry,  &Dataset::stratum, &Dataset::cluster,
+                                           &Dataset::trials};
+  enum class Label { plain, count, event } label_kind = Label::plain;  // of a Poisson or Cox model
   TableForm form;
+  bool sparse_levels = false;  // encode_categories() may make the rows sparse
+  Codes label_codes;           // of the numbers in the label column of a table
+  std::uint64_t dropped = 0;   // rows with a missing value that were left out
+  std::vector<Remark> remarks;
   std::vector<std::uint64_t>
       gaps;  // of rows to predict: for each incomplete one, the rows before it
   std::vector<std::string> column_names;  // of the terms; empty: the file has none
@@ -46,6 +74,7 @@ struct Dataset {
   std::vector<double> mean, deviation;
   bool intercept = false;       // one more column follows: it is 1 in every row
   std::vector<double> penalty;  // factor of l2 for each column; empty: 1
+  std::vector<double> shift;    // of a sparse table, as in starling_data; empty: none
 
   std::uint64_t rows() const { return row_begin.empty() ? 0 : row_begin.size() - 1; }
   // A set without any value is sparse: a dense set has a value in every column.
@@ -57,6 +86,15 @@ struct Dataset {
   void forget_rows();          // keeps columns, classes and scaling
   void seal();                 // frees unused capacity after the last row
   starling_data view() const;  // points into this object
+
+  // Calls visit(column, value) for every stored value. A sparse set has zeros elsewhere.
+  template <class Visit>
+  void for_each_value(Visit visit) const {
+    const bool is_dense = dense();
+    for (std::uint64_t row = 0; row < rows(); ++row)
+      for (std::uint64_t k = row_begin[row]; k < row_begin[row + 1]; ++k)
+        visit(is_dense ? k - row_begin[row] : column[k], value[k]);
+  }
 };
 
 // classes: texts or numbers, which become positions in class_names. values: numbers.
@@ -72,11 +110,15 @@ struct TableOptions {
   bool labels = true;                        // false: rows to predict, whose labels do not matter
   std::uint64_t features = 0;  // for all formats: number of columns; 0: as in the file
   std::vector<std::string> names, missing_codes, categorical, reference;  // as their keys
-  std::string event, offset, exposure, weights;
-  std::string site;         // the level of the category `site` in all rows; empty: none
-  bool counts = false;      // labels must not be negative
-  bool all_levels = false;  // the first category has no reference, and replaces an intercept
-  bool own_rows = false;    // categories keep the positions of their levels, until conform()
+  std::string event, offset, exposure, weights, time, entry, cluster, trials;
+  std::vector<std::string> strata;
+  bool survival = false;       // a label is 1 for an event, else 0
+  bool two_classes = false;    // more are an error
+  bool sparse_levels = false;  // as in Dataset
+  std::string site;            // the level of the category `site` in all rows; empty: none
+  bool counts = false;         // labels must not be negative
+  bool all_levels = false;     // the first category has no reference, and replaces an intercept
+  bool own_rows = false;       // categories keep the positions of their levels, until conform()
   bool keeps_dropped_classes = false;  // a class counts although all its rows are left out
 };
 // Errors  ConfigError with the key: names without a comma between them.
@@ -112,7 +154,8 @@ Dataset load_dataset(const std::string& file, const std::string& labels = {},
 //
 // `penalty` keeps the regularization of the coefficients that the rule asks for. Centering would
 // fill a sparse column, so there only columns with |mean| > deviation are centered: more than half
-// of their entries are not 0. The others have mean 0 and t_j = sqrt(mean of a^2 + ridge).
+// of their entries are not 0. The others have mean 0 and t_j = sqrt(mean of a^2 + ridge). A table
+// that is sparse only for its indicators has the variables of a dense one, and `shift` centers it.
 //
 // ridge   l2 / ObjectiveEntry::loss_curvature; only read with an intercept
 // Errors  ConfigError: an unknown rule, V <= 0, or a set that is too large to become dense or to

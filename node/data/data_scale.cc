@@ -77,15 +77,18 @@ bool rescale_dense(const Dataset& from, Dataset& data) {
 // Zeros remain zeros, except in the columns that are centered.
 bool rescale_sparse(const Dataset& from, Dataset& data) {
   std::vector<std::uint32_t> centered;
-  for (std::uint32_t j = 0; j < data.columns; ++j)
-    if (from.mean[j] != 0) centered.push_back(j);
+  std::vector<double> mean = from.mean;
+  for (std::uint32_t j = 0; j < data.columns; ++j) {
+    if (!data.shift.empty() && data.shift[j] != 0) mean[j] = 0;
+    if (mean[j] != 0) centered.push_back(j);
+  }
   Array<std::uint64_t> row_begin(data.store());
   Array<std::uint32_t> column(data.store());
   Array<double> value(data.store());
   bool finite = true;
   const auto add = [&](std::uint32_t j, double entry) {
     column.push_back(j);
-    value.push_back((entry - from.mean[j]) / from.deviation[j]);
+    value.push_back((entry - mean[j]) / from.deviation[j]);
     finite = finite && std::isfinite(value.back());
   };
   row_begin.push_back(0);
@@ -143,7 +146,8 @@ double divisor_of(std::string_view rule) {
 }
 
 void scale_rows(Dataset& data, std::string_view rule) {
-  if (rule == "standardize") return make_dense(data);
+  if (rule == "standardize" && data.form.variables.empty()) make_dense(data);
+  if (rule == "standardize") return;
   if (rule == "unit_rows" && data.fills_missing && data.fill.empty())
     throw ConfigError(
         "scale = unit_rows: a row needs all its values; use missing = \"drop\" instead of "
@@ -162,6 +166,7 @@ void scale_rows(Dataset& data, std::string_view rule) {
 void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_view rule,
                    bool intercept, double ridge) {
   const bool standardize = rule == "standardize", dense = data.dense();
+  const bool shifts = !dense && !data.form.variables.empty();
   const double unit = divisor_of(rule);
   split_row_terms(data, of_all_columns.mean);
   Statistics statistics = of_all_columns;
@@ -176,7 +181,7 @@ void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_
   data.deviation.assign(data.columns, unit);
   for (std::uint64_t j = 0; j < data.columns && centers; ++j) {
     const double mean = statistics.mean[j], deviation = statistics.deviation[j];
-    const bool centered = dense || std::abs(mean) > deviation;
+    const bool centered = dense || shifts || std::abs(mean) > deviation;
     double t = deviation;
     if (!standardize)
       t = std::sqrt(deviation * deviation + (centered ? 0 : mean * mean) + unit * unit * ridge);
@@ -185,12 +190,14 @@ void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_
                         " has no finite deviation");
     if (centered) data.mean[j] = mean;
     if (t > 0) data.deviation[j] = t;  // a constant column is only centered
+    if (shifts) data.shift.push_back(std::abs(mean) > deviation ? 0 : mean / data.deviation[j]);
   }
   if (intercept) {
     data.intercept = true;
     for (const double t : data.deviation)
       data.penalty.push_back(standardize ? 1 : unit / t * (unit / t));
     data.penalty.push_back(0);
+    if (shifts) data.shift.push_back(0);
   }
   rescale(data, data, rule);
 }

@@ -19,7 +19,14 @@ void refuse_identifiers(const Dataset& data, const std::string& file, bool trust
 // The same for the classes. Other hosts may see this message.
 void refuse_identifier_as_label(const Dataset& data, std::uint32_t node);
 
-// local.min_rows and local.min_level_rows.
+// Below these numbers, a site or a cell gets a warning, and descriptive tables hide it. A cell is a
+// class, a level, or a value of a column that has only two.
+inline constexpr std::uint64_t kLeastSiteRows = 10, kLeastCellRows = 3;
+
+// Adds notes and remarks about the rows, or about the cells, of a table.
+void note_small_cells(Dataset& data, const std::string& file, bool rows, bool levels);
+
+// local.min_rows, and local.min_level_rows for each cell.
 void require_rows(const Dataset& data, const std::string& file, std::uint64_t least,
                   std::uint64_t least_per_level);
 

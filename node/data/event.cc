@@ -24,8 +24,7 @@ std::string Threshold::name(bool above, bool inclusive) const {
 }
 
 void Threshold::classify(Dataset& data) const {
-  for (double& label : data.label.writable())
-    label = label == limit_ ? inclusive_ : (label > limit_) == above_;
+  for (double& label : data.label.writable()) label = holds(label);
   number_classes(data, "event");  // a host may have only one of the two
   for (std::string& text : data.class_names)
     text = text == "1" ? event() : name(!above_, !inclusive_);

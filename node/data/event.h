@@ -17,6 +17,9 @@ class Threshold {
   static std::optional<Threshold> of(const TableOptions& options);
 
   std::string event() const { return name(above_, inclusive_); }
+  bool holds(double label) const {
+    return label == limit_ ? inclusive_ : (label > limit_) == above_;
+  }
   // Replaces the labels by classes such as "<= 0" and "> 0".
   void classify(Dataset& data) const;
 

@@ -36,18 +36,11 @@ void require_same(std::span<const std::uint32_t> nodes, std::span<const Profile>
   throw ConfigError(subject + " is " + text + remedy);
 }
 
-constexpr std::size_t kNowhere = SIZE_MAX;
-
 // For each column of `from`, its place in `to`.
 std::vector<std::size_t> places_in(const Profile& to, const Profile& from) {
+  if (!from.columns.empty()) return places_of_names(from.columns, to.columns);
   std::vector<std::size_t> places(from.width);
   std::iota(places.begin(), places.end(), std::size_t{0});
-  std::map<std::string_view, std::size_t> by_name;
-  for (std::size_t j = 0; j < to.columns.size(); ++j) by_name.emplace(to.columns[j], j);
-  for (std::size_t j = 0; j < from.columns.size(); ++j) {
-    const auto found = by_name.extract(from.columns[j]);
-    places[j] = found ? found.mapped() : kNowhere;
-  }
   return places;
 }
 
@@ -66,28 +59,31 @@ std::optional<std::size_t> extra_column(const Profile& profile, const Profile& o
                                 std::size_t column) {
   const std::string& name = owner.columns[column];
   const std::string subject = "columns differ: column " + std::to_string(column + 1);
-  require_same(nodes, profiles, subject, "", [&](const Profile& profile) -> std::string {
-    if (std::ranges::count(profile.columns, name) > 0) return double_quoted(name);
+  const std::string remedy = "; give it one name, or leave it out with shared.objective.ignore";
+  require_same(nodes, profiles, subject, remedy, [&](const Profile& profile) -> std::string {
+    if (find_name(profile.columns, name)) return double_quoted(name);
     const auto instead = extra_column(profile, owner);
     return instead ? double_quoted(profile.columns[*instead]) : "missing";
   });
-  throw ConfigError(subject + " is " + double_quoted(name) + " on some hosts only");
+  throw ConfigError(subject + " is " + double_quoted(name) + " on some hosts only" + remedy);
 }
 
 std::set<std::string> categories_of(const Profile& profile) {
   std::set<std::string> names;
   for (const auto& [j, levels] : profile.levels)
-    names.insert(profile.columns.empty() ? std::to_string(j + 1) : profile.columns[j]);
+    names.insert(profile.columns.empty() ? std::to_string(j + 1) : folded(profile.columns[j]));
   return names;
 }
 
 // The variables of a host in the order of the description, with its levels.
 std::vector<Variable> variables_of(const Profile& schema, const TableForm& form) {
   std::vector<Variable> variables = form.variables;
-  std::map<std::string_view, const Variable*> by_name;
-  for (const Variable& variable : form.variables) by_name.emplace(variable.name, &variable);
+  const std::vector<std::size_t> places = places_of_names(schema.columns, names_in(form.variables));
   for (std::size_t j = 0; j < variables.size(); ++j) {
-    if (form.named) variables[j] = *by_name.at(schema.columns[j]);
+    if (form.named) {
+      variables[j] = form.variables.at(places.at(j));
+      variables[j].name = schema.columns[j];
+    }
     if (!form.variables[j].is_term() && variables[j].role != form.variables[j].role)
       throw ConfigError("the hosts use different columns as offset or weight; choose them by name");
     if (variables[j].has_levels()) variables[j].levels = schema.levels.at(j);
@@ -173,7 +169,10 @@ void require_equal_headings(std::span<const std::uint32_t> nodes,
   const auto comparable = [&](const Profile& p) {
     return !p.label.empty() && p.columns.empty() == profiles[0].columns.empty();
   };
-  if (std::ranges::all_of(profiles, comparable))
+  const auto same_label = [&](const Profile& p) {
+    return folded(p.label) == folded(profiles[0].label);
+  };
+  if (std::ranges::all_of(profiles, comparable) && !std::ranges::all_of(profiles, same_label))
     require_same(nodes, profiles, "labels differ: the label",
                  "; give it the same name and meaning in all files, and set shared.objective.label",
                  [](const Profile& p) { return double_quoted(p.label); });
@@ -192,7 +191,7 @@ void require_equal_headings(std::span<const std::uint32_t> nodes,
 }
 
 void require_heading_of_run(const Profile& own, const Profile& schema) {
-  if (own.label != schema.label && !own.label.empty() && !schema.label.empty())
+  if (folded(own.label) != folded(schema.label) && !own.label.empty() && !schema.label.empty())
     throw ConfigError("the label is " + double_quoted(own.label) + ", but this run uses " +
                       double_quoted(schema.label));
   const auto extra = extra_column(own, schema), lacking = extra_column(schema, own);
@@ -219,6 +218,12 @@ Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Pro
   require_equal_headings(nodes, profiles);
   Profile schema = profiles[0];
   schema.classes = merge_classes(nodes, profiles);
+  // A threshold would hide this, and count all rows of one site as events.
+  if (options.two_classes && schema.classes.size() > 2 &&
+      std::ranges::all_of(profiles, [](const Profile& p) { return p.classes.size() <= 2; }))
+    require_same(nodes, profiles, "codes differ: the label " + double_quoted(schema.label),
+                 "; write the two classes alike in all files",
+                 [](const Profile& p) { return double_quoted(p.classes); });
   put_event_last(schema.classes, options);
   for (const Profile& profile : profiles.subspan(1)) {
     schema.rows += profile.rows;
@@ -237,29 +242,9 @@ Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Pro
   return schema;
 }
 
-std::vector<std::string> coding_notes(std::span<const std::uint32_t> nodes,
-                                      std::span<const Profile> profiles, std::size_t own) {
-  const Profile& here = profiles[own];
-  std::vector<std::string> notes;
-  const auto compare = [&](const std::string& title, const auto& values_of) {
-    const std::vector<std::string> values = values_of(here);
-    if (values.size() < 2 || profiles.size() < 2) return;
-    for (const Profile& other : profiles)
-      if (&other != &here && std::ranges::find_first_of(values, values_of(other)) != values.end())
-        return;
-    notes.push_back(title + " has " + double_quoted(values) + " on node " +
-                    std::to_string(nodes[own]) +
-                    ", and none of these on the others: check that all sites use the same codes");
-  };
-  if (double number = 0; !here.classes.empty() && !parse_number(here.classes[0], number))
-    compare("the label", [](const Profile& p) { return p.classes; });
-  for (const auto& category : here.levels) {
-    const std::size_t j = category.first;
-    compare(
-        "column " + (here.columns.empty() ? std::to_string(j + 1) : double_quoted(here.columns[j])),
-        [&](const Profile& p) { return p.levels.at(places_in(p, here)[j]); });
-  }
-  return notes;
+std::vector<std::string> levels_at(const Profile& site, const Profile& schema, std::size_t column) {
+  const auto found = site.levels.find(places_in(site, schema).at(column));
+  return found == site.levels.end() ? std::vector<std::string>() : found->second;
 }
 
 std::vector<std::int16_t> encoded_exponents(const Profile& schema) {
@@ -281,6 +266,7 @@ void conform(Dataset& data, const Profile& schema) {
                                              : "the file has no classes, but this run uses some");
   if (!schema.classes.empty())
     set_classes(data, schema.classes, "the classes of this run are fixed");
+  if (!data.label_name.empty() && !schema.label.empty()) data.label_name = schema.label;
   data.columns = schema.width;
   encode_categories(data, variables_of(schema, data.form));
 }
@@ -292,6 +278,7 @@ Dataset concatenate(std::span<const Dataset> parts) {
   all.column_names = parts[0].column_names;
   all.form = parts[0].form;
   all.label_name = parts[0].label_name;
+  all.label_kind = parts[0].label_kind;
   all.class_names = parts[0].class_names;
   all.fills_missing = parts[0].fills_missing;
   all.row_begin.push_back(0);
@@ -303,6 +290,8 @@ Dataset concatenate(std::span<const Dataset> parts) {
     all.value.append(part.value.data(), part.value.size());
     all.column.append(part.column.data(), part.column.size());
     all.label.append(part.label.data(), part.label.size());
+    for (const auto term : Dataset::kRowTerms)
+      (all.*term).append((part.*term).data(), (part.*term).size());
   }
   all.seal();
   return all;

@@ -33,7 +33,8 @@ struct Profile {
 };
 Profile profile_of(const Dataset& data);
 
-// Compares the label, then the columns in any order, then which of them are categories.
+// Compares the label, then the columns in any order, then which of them are categories. Names may
+// differ in case.
 //
 // Errors  as merge_profiles().
 void require_equal_headings(std::span<const std::uint32_t> nodes,
@@ -50,11 +51,8 @@ void require_heading_of_run(const Profile& own, const Profile& schema);
 Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Profile> profiles,
                        const TableForm& form = {}, const TableOptions& options = {});
 
-// Names the columns in which profiles[own] shares no value with any other host, as with M and F
-// against Male and Female.
-// Requires  profiles that merge_profiles() accepts.
-std::vector<std::string> coding_notes(std::span<const std::uint32_t> nodes,
-                                      std::span<const Profile> profiles, std::size_t own);
+// The levels that one site has in this column of the common description.
+std::vector<std::string> levels_at(const Profile& site, const Profile& schema, std::size_t column);
 
 // The exponents of the columns that conform() makes.
 std::vector<std::int16_t> encoded_exponents(const Profile& schema);

@@ -76,15 +76,6 @@ double to_double(const Limbs& value) {
   return std::ldexp(static_cast<double>(head | (rest != 0)), 64 * top - shift);
 }
 
-// Visits every value that the set stores. A sparse set has zeros elsewhere.
-template <class Visit>
-void for_each_value(const Dataset& data, Visit visit) {
-  const bool dense = data.dense();
-  for (std::uint64_t row = 0; row < data.rows(); ++row)
-    for (std::uint64_t k = data.row_begin[row]; k < data.row_begin[row + 1]; ++k)
-      visit(dense ? k - data.row_begin[row] : data.column[k], data.value[k]);
-}
-
 }  // namespace
 
 void ColumnSums::add(const ColumnSums& other) {
@@ -96,7 +87,7 @@ void ColumnSums::add(const ColumnSums& other) {
 std::vector<std::int16_t> exponents_of(const Dataset& data) {
   std::vector<double> largest(data.columns, -1.0);
   if (!data.dense() && data.rows() > 0) std::fill(largest.begin(), largest.end(), 0.0);
-  for_each_value(data, [&](std::uint64_t column, double value) {
+  data.for_each_value([&](std::uint64_t column, double value) {
     largest[column] = std::max(largest[column], std::isnan(value) ? -1.0 : std::abs(value));
   });
   std::vector<std::int16_t> exponents;
@@ -113,7 +104,7 @@ std::vector<ColumnSums> sums_of(const Dataset& data, std::span<const std::int16_
   // Multiplying by 2^k is exact; a scale beyond the range of a double goes through ldexp.
   std::vector<double> scale(data.columns);
   for (std::size_t j = 0; j < scale.size(); ++j) scale[j] = std::ldexp(1.0, kBits - exponents[j]);
-  for_each_value(data, [&](std::uint64_t j, double value) {
+  data.for_each_value([&](std::uint64_t j, double value) {
     if (std::isnan(value)) {
       ++sums[j].missing;
       return;
@@ -135,6 +126,7 @@ Statistics statistics_of(std::span<const ColumnSums> sums, std::span<const std::
   Statistics result;
   for (std::size_t j = 0; j < sums.size(); ++j) {
     const std::uint64_t present = rows - sums[j].missing;
+    result.present.push_back(present);
     if (present == 0) {
       result.mean.push_back(std::numeric_limits<double>::quiet_NaN());
       result.deviation.push_back(0);
@@ -173,9 +165,8 @@ void fill_missing(Dataset& data, const Statistics& statistics) {
 
 void fill_missing(Dataset& data, const std::vector<double>& fill) {
   const auto values = data.value.writable();
-  for (std::size_t k = 0; k < values.size();
-       ++k)  // only tables have missing values: they are dense
-    if (std::isnan(values[k])) values[k] = fill[k % data.columns];
+  for (std::size_t k = 0; k < values.size(); ++k)
+    if (std::isnan(values[k])) values[k] = fill[data.dense() ? k % data.columns : data.column[k]];
   data.fill = fill;
 }
 

@@ -41,6 +41,7 @@ inline constexpr std::int16_t kNoValue = -2000;
 struct Statistics {
   std::vector<double> mean;       // over the rows that have a value; NaN if none has
   std::vector<double> deviation;  // of all rows; a missing value counts as the mean; 0: all equal
+  std::vector<std::uint64_t> present = {};  // rows that have a value
 };
 
 // The least e of each column with |a| < 2^e for all its values.

@@ -27,4 +27,10 @@ bool TableForm::only_numbers() const {
                      [](const Variable& v) { return v.role == Variable::Role::number; });
 }
 
+std::vector<std::string> names_in(const std::vector<Variable>& variables) {
+  std::vector<std::string> names;
+  for (const Variable& variable : variables) names.push_back(variable.name);
+  return names;
+}
+
 }  // namespace starling::data

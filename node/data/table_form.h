@@ -38,4 +38,6 @@ struct TableForm {
   bool only_numbers() const;  // no categories, offsets or weights
 };
 
+std::vector<std::string> names_in(const std::vector<Variable>& variables);
+
 }  // namespace starling::data

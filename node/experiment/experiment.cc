@@ -12,11 +12,13 @@
 #include "node/cli/cli.h"
 #include "node/config/configured_graph.h"
 #include "node/config/options.h"
-#include "node/data/column_notes.h"
 #include "node/data/disclosure.h"
 #include "node/data/event.h"
+#include "node/data/loaders/loaders.h"
 #include "node/data/schema.h"
+#include "node/data/whole_groups.h"
 #include "node/experiment/bare_model.h"
+#include "node/experiment/memory_limit.h"
 #include "node/experiment/objective_library.h"
 #include "node/experiment/trained_model.h"
 #include "node/transport/curve.h"
@@ -30,10 +32,12 @@ auto explain_bad_alloc(const Config& config, Make make) {
   try {
     return make();
   } catch (const std::bad_alloc&) {
-    const std::string& data = config.shared.objective.data;
+    const bool own = !config.local.data.empty();
+    const std::string& data = own ? config.local.data : config.shared.objective.data;
     if (data.empty()) throw;
-    const std::string why =
-        "out of memory with shared.objective.data = \"" + printable(data) + "\"";
+    const std::string why = std::string("out of memory with ") +
+                            (own ? "local" : "shared.objective") + ".data = \"" + printable(data) +
+                            "\"";
     if (config.local.data_store.empty())
       throw RunError(why + ": local.data_store = \"DIR\" keeps its rows on disk");
     throw RunError(why + ", although its rows are in local.data_store");
@@ -57,8 +61,11 @@ void assign_rows(Experiment& experiment, const Settings& settings) {
     for (std::uint32_t node = 0; node < nodes; ++node) experiment.rows[node] = {node};
     return;
   }
-  experiment.rows =
-      partition_rows(experiment.data, settings.objective.partition, nodes, settings.seed);
+  Dataset& data = experiment.data;
+  const std::string& rule = settings.objective.partition;
+  experiment.rows = data.time.empty() && data.cluster.empty()
+                        ? partition_rows(data, rule, nodes, settings.seed)
+                        : partition_whole_groups(data, rule, nodes, settings.seed);
   for (std::uint32_t node = 0; node < nodes; ++node)
     experiment.samples[node] = static_cast<double>(experiment.rows[node].size());
 }
@@ -166,6 +173,8 @@ Dataset read_rows(const Config& config, const Experiment& experiment,
   // Stored runs of gossip algorithms have parameters for such classes.
   options.keeps_dropped_classes =
       !uses_sums(config.shared) && objective.kind != "logistic" && local.min_level_rows == 0;
+  options.sparse_levels =
+      uses_sums(config.shared) && has_intercept(objective) && local.device == "cpu";
   if (owner && objective.site_effects)
     options.site = with_id(local.site.empty() ? "{id}" : local.site, *owner);
   Dataset rows = load_dataset(file, owner ? local.labels : objective.labels,
@@ -189,6 +198,8 @@ Dataset read_rows(const Config& config, const Experiment& experiment,
   if (owner) {
     refuse_identifiers(rows, file, local.min_level_rows > 0);
     require_rows(rows, file, local.min_rows, local.min_level_rows);
+    if (!config.shared.privacy.on())
+      note_small_cells(rows, file, local.min_rows == 0, local.min_level_rows == 0);
   }
   data::scale_rows(rows, objective.scale);
   return rows;
@@ -226,14 +237,29 @@ void read_own_rows(const Config& config, Experiment& experiment,
   const data::Profile schema =
       merge_profiles(ids, profiles, parts[0].form, table_options(config.shared.objective));
   for (Dataset& part : parts) data::conform(part, schema);
+  std::vector<data::Portrait> portraits;
+  const bool has_totals = has_portrait(config.shared, parts[0]);
+  if (has_totals) std::ranges::transform(parts, std::back_inserter(portraits), portrait_of);
   experiment.data = data::concatenate(parts);
+  for (Dataset& part : parts) part.forget_rows();
   const Statistics pooled = statistics_of(experiment.data);
-  const auto notes = std::back_inserter(experiment.data.notes);
+  Study& study = experiment.study;
+  if (has_totals) study.all = {schema.rows, pooled, total_census(portraits)};
   for (const std::uint32_t node : ids) {
-    std::ranges::move(unit_notes(parts[node], node, pooled, schema.rows), notes);
-    std::ranges::move(coding_notes(ids, profiles, node), notes);
+    if (has_totals) study.own[node] = std::move(portraits[node]);
+    study.facts[node] = examine_site(config, study, parts[node], schema, profiles, node, node,
+                                     experiment.data.notes);
   }
   scale_columns(config, experiment, pooled);
+}
+
+void read_common_rows(const Config& config, Experiment& experiment) {
+  const Dataset& data = experiment.data = read_rows(config, experiment, {});
+  const Statistics statistics =
+      needs_statistics(config.shared.objective) ? statistics_of(data) : Statistics();
+  if (has_portrait(config.shared, data))
+    experiment.study.all = {data.rows(), statistics, census_of(data)};
+  scale_columns(config, experiment, statistics);
 }
 
 std::optional<Model> start_model(const std::string& file) {
@@ -283,10 +309,7 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   if (own) {
     read_own_rows(config, experiment, self);
   } else if (!settings.objective.data.empty()) {
-    experiment.data = read_rows(config, experiment, {});
-    scale_columns(config, experiment,
-                  needs_statistics(settings.objective) ? data::statistics_of(experiment.data)
-                                                       : data::Statistics());
+    read_common_rows(config, experiment);
   }
   if (const std::string hint = scale_hint(experiment, settings.objective); !hint.empty())
     experiment.data.notes.push_back(hint);
@@ -355,6 +378,9 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
   if (const Settings& s = config.shared; s.privacy.on())
     local->objective->make_private({s.privacy, noise_source(experiment, s.seed, node)});
   require_hessian(config.shared, *local->objective);
+  if (config.shared.algorithm.kind == "newton" && !config.shared.algorithm.by_size)
+    require_memory_for_newton(local->objective->dimension(),
+                              experiment.simulated ? experiment.nodes() : 1);
   if (config.shared.stop.relative_error > 0 && !local->objective->has_optimum())
     throw ConfigError("shared.stop.relative_error = " +
                       config.values.at("shared.stop.relative_error").toml + ": the optimum of " +
@@ -398,6 +424,12 @@ void scale_columns(const Config& config, Experiment& experiment, const Statistic
     require_two_classes(experiment.data);
     if (settings.event.empty()) note_event(experiment.data);
   }
+  if (const auto& all = experiment.study.all; experiment.objective->survival && all &&
+                                              !all->census.codes.empty() &&
+                                              all->census.label.sum == 0)
+    throw ConfigError("cox: no row has an event in the label " +
+                      double_quoted(label_of(experiment.data)) +
+                      "; check shared.objective.label and shared.objective.event");
   if (!settings.intercept && settings.scale == "standardize" && !experiment.objective->classifies)
     experiment.data.notes.emplace_back(
         "intercept = false with centered columns cannot fit the mean of the labels: set intercept "
@@ -445,6 +477,8 @@ std::unique_ptr<LocalObjective> make_objective(const Config& config, const Exper
 Constants constants_of(Objective& objective) {
   const double l = objective.smoothness(), mu = objective.strong_convexity();
   Constants constants{l, mu, l, mu, size_of(objective)};
+  if (!has_memory_for_newton(objective.dimension()))
+    constants.size.hessian_work = ProblemSize::kNoHessian;
   if (const auto global = objective.global_constants()) {
     constants.global_smoothness = global->first;
     constants.global_strong_convexity = global->second;

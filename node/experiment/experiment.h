@@ -10,6 +10,7 @@
 #include "node/config/config.h"
 #include "node/data/statistics.h"
 #include "node/experiment/class_presence.h"
+#include "node/experiment/study.h"
 #include "node/files/model.h"
 #include "node/files/privacy_ledger.h"
 #include "topology/schedule.h"
@@ -43,8 +44,9 @@ struct Experiment {
   std::shared_ptr<const ClassPresence> classes;      // null: no classifier with an intercept
   std::vector<double> samples;                       // number of rows of each node; 1 without data
   std::vector<double> weights;                       // weight of each f_i in the global objective
-  std::optional<Model> start;                        // the model of shared.objective.start
-  std::shared_ptr<PrivacyLedger> ledger;             // of a live node with privacy; else null
+  Study study;
+  std::optional<Model> start;             // the model of shared.objective.start
+  std::shared_ptr<PrivacyLedger> ledger;  // of a live node with privacy; else null
 
   std::uint32_t nodes() const { return graph.nodes(); }
 };

@@ -2,11 +2,12 @@
 
 #include <algorithm>
 #include <cmath>
+#include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "consensus/descent/columns.h"
 #include "consensus/execution/requirements.h"
 #include "node/data/loaders/loaders.h"
+#include "node/experiment/faulty_terms.h"
 
 namespace starling::experiment {
 
@@ -14,87 +15,35 @@ namespace {
 
 using Json = nlohmann::json;
 
-// Parts of a flat direction below this share of the largest are rounding errors.
-constexpr double kFlatShare = 1e-6;
+constexpr const char* kNoFiniteEstimate = "no finite estimate exists";
 
-// The terms of a summary as a linear function of x: for each class, the intercept and then the
-// coefficients in the units of the file. Softmax compares each other class with the first.
-class Terms {
- public:
-  Terms(const Dataset& data, Index dimension)
-      : data_(data),
-        inputs_(static_cast<Index>(data.columns - data.intercept)),
-        outputs_(dimension / static_cast<Index>(data.columns)) {}
-
-  Index size() const { return std::max<Index>(outputs_ - 1, 1) * (inputs_ + 1); }
-
-  // absolute  adds the sizes of all parts, so that none cancel
-  Column at(const Column& x, bool absolute = false) const {
-    Column terms(size());
-    const auto part = [&](double value) { return absolute ? std::abs(value) : value; };
-    for (Index c = outputs_ > 1, first = 0; c < outputs_; ++c, first += inputs_ + 1) {
-      const auto entry = [&](Index j) {
-        return part(x[j * outputs_ + c]) + part(outputs_ > 1 ? -x[j * outputs_] : 0);
-      };
-      terms[first] = data_.intercept ? entry(inputs_) : 0;
-      for (Index j = 0; j < inputs_; ++j) {
-        double& term = terms[first + 1 + j] = entry(j);
-        if (data_.mean.empty()) continue;
-        term /= data_.deviation[static_cast<std::size_t>(j)];
-        terms[first] += part(-term * data_.mean[static_cast<std::size_t>(j)]);
-      }
-    }
-    return terms;
-  }
-
-  // The columns in which x exceeds this share of its largest one.
-  std::vector<std::string> names_in(const Column& x, double share) const {
-    const std::vector<std::string> all = input_names(data_);
-    std::vector<std::string> names;
-    const double least =
-        share * std::max(largest_entry(x.head(inputs_ * outputs_)), 1e-6 * largest_entry(x));
-    for (Index j = 0; j < inputs_; ++j)
-      if (x.segment(j * outputs_, outputs_).cwiseAbs().maxCoeff() > least)
-        names.push_back(all[static_cast<std::size_t>(j)]);
-    if (names.empty() && largest_entry(x) > 0) names.emplace_back("intercept");
-    return names;
-  }
-
- private:
-  const Dataset& data_;
-  const Index inputs_, outputs_;
-};
-
-// Without rounding errors, and without constant columns, whose coefficients stay 0.
-Column essential_part(const Column& flat, const Column& diagonal) {
-  const Column size =
-      flat.cwiseAbs().cwiseProduct((diagonal.array() > 0).select(diagonal.cwiseSqrt(), 1));
-  return (size.array() > kFlatShare * size.maxCoeff() && diagonal.array() > 0).select(flat, 0);
-}
-
-std::vector<std::string> columns_at_fault(const Dataset& data, const Findings& found) {
-  if (found.escape.size() > 0) return Terms(data, found.escape.size()).names_in(found.escape, 0.01);
-  if (found.flat.empty()) return {};
-  Column all = Column::Zero(found.diagonal.size());
-  for (const Column& flat : found.flat) all += essential_part(flat, found.diagonal).cwiseAbs();
-  return Terms(data, all.size()).names_in(all, 0);
-}
-
-// Null for a term that the data do not determine.
-Json standard_errors(const Dataset& data, const Findings& found, double variance) {
+// The error is null for a term that the data do not determine, and its covariances are 0.
+void add_errors(Model& model, Json& fit, const Dataset& data, const Findings& found,
+                double variance) {
   const Terms terms(data, found.diagonal.size());
+  const auto size = static_cast<std::size_t>(terms.size());
+  const std::vector<bool> lost = undetermined_terms(data, found);
   Column squares = Column::Zero(terms.size());
-  for (const Column& root : found.roots) squares += terms.at(root).cwiseAbs2();
-  for (const Column& flat : found.flat) {
-    const Column part = essential_part(flat, found.diagonal), moved = terms.at(part),
-                 most = terms.at(part, true);
-    for (Index k = 0; k < terms.size(); ++k)
-      if (std::abs(moved[k]) > kFlatShare * most[k]) squares[k] = 0;
+  std::vector<double> covariance(terms.size() <= kMostCovarianceTerms ? size * size : 0);
+  for (const Column& root : found.roots) {
+    Column part = terms.at(root);
+    for (std::size_t k = 0; k < size; ++k)
+      if (lost[k]) part[static_cast<Index>(k)] = 0;
+    squares += part.cwiseAbs2();
+    for (std::size_t k = 0; k < size && !covariance.empty(); ++k)
+      add_multiple(part[static_cast<Index>(k)], part.data(), terms.size(), &covariance[k * size]);
   }
-  Json errors = Json::array();
+  if (found.escape.size() > 0 && largest_entry(squares) == 0) {
+    fit["no_standard_errors"] = kNoFiniteEstimate;
+    return;
+  }
+  Json& errors = fit["standard_errors"] = Json::array();
   for (const double square : squares)
     errors.push_back(square > 0 ? Json(std::sqrt(square * variance)) : Json());
-  return errors;
+  for (double& entry : covariance) entry *= variance;
+  if (!covariance.empty() &&
+      std::ranges::all_of(covariance, [](double v) { return std::isfinite(v); }))
+    model.tensors.push_back({"fit.covariance", {size, size}, std::move(covariance)});
 }
 
 // ClassPresence lowers the intercept of such a class by 1000.
@@ -114,23 +63,117 @@ std::string why_no_errors(const Settings& settings, const Findings* found) {
   if (settings.algorithm.batch > 0)
     return "mini-batches leave noise in the estimates; use all rows and \"newton\"";
   if (!found && uses_sums(settings)) return "the fit has not converged";
-  if (found && found->escape.size() > 0) return "no finite estimate exists";
-  if (!found || found->roots.empty())
+  if (found && found->escape.size() > 0 && found->rank == 0) return kNoFiniteEstimate;
+  if (!found || found->rank == 0)
     return "they need the Hessian at the optimum; use shared.algorithm.kind = \"newton\" without a "
            "target";
   return {};
 }
 
-Json fit_warnings(const Dataset& data, const Findings& found) {
-  Json warnings = Json::array();
-  const std::vector<std::string> names = columns_at_fault(data, found);
-  if (found.escape.size() > 0)
-    warnings.push_back("separation by " + double_quoted(names) +
-                       ": these estimates would grow without limit; leave the columns out, or set "
-                       "shared.objective.l2 > 0");
-  else if (!names.empty())
-    warnings.push_back("collinear columns: " + double_quoted(names) +
-                       "; their estimates are arbitrary until you leave one out");
+std::string kind_of_errors(const ObjectiveSettings& objective) {
+  if (!objective.cluster.empty()) return "clustered";
+  return objective.errors == "auto" ? "model" : objective.errors;
+}
+
+// Whether the errors fit the data. Pearson's statistic must be both large and far beyond chance.
+void check_errors(const ObjectiveSettings& objective, const FitTotals& totals, double freedom,
+                  Json& warnings) {
+  constexpr double kDispersion = 1.25, kDeviations = 3.5;
+  constexpr double kSurveyWeight = 50, kSurveyRows = 100, kFewClusters = 30;
+  if (!objective.cluster.empty() && totals.clusters < kFewClusters)
+    warnings.push_back("only " + counted(static_cast<std::uint64_t>(totals.clusters), "cluster") +
+                       ": with fewer than 30, clustered standard errors are too small");
+  if (objective.sandwich()) return;
+  const double mean_weight = totals.frequency / totals.rows;
+  const bool fractions = totals.fractional_weights > 0 && objective.kind != "least_squares";
+  if (!objective.weights.empty() &&
+      (fractions || (mean_weight >= kSurveyWeight && totals.rows >= kSurveyRows)))
+    warnings.push_back("the weights are " + std::string(fractions ? "no whole numbers" : "large") +
+                       ", as survey weights are; these standard errors then do not hold, so set "
+                       "shared.objective.errors = \"robust\"");
+  const double pearson = totals.pearson / mean_weight;
+  if (objective.errors == "quasi" || (objective.kind != "poisson" && objective.trials.empty()) ||
+      freedom < 1 || pearson < kDispersion * freedom ||
+      pearson - freedom < kDeviations * std::sqrt(totals.pearson_variance))
+    return;
+  char factor[32];
+  std::snprintf(factor, sizeof factor, "%.3g", pearson / freedom);
+  warnings.push_back(std::string("overdispersion: the counts vary ") + factor +
+                     " times as much as the model says, so the standard errors are too small; set "
+                     "shared.objective.errors = \"quasi\" or \"robust\"");
+}
+
+void add_totals(Json& fit, const ObjectiveSettings& objective, const FitTotals& totals) {
+  const bool squares = objective.kind == "least_squares";
+  fit["deviance"] = totals.deviance;
+  fit["null_deviance"] = totals.null_deviance;
+  if (objective.errors != "quasi") fit["log_likelihood"] = totals.log_likelihood;
+  if (!squares && objective.kind != "softmax") fit["events"] = totals.events;
+  if (objective.kind == "cox") fit["concordance"] = totals.concordance;
+  if (!objective.cluster.empty()) fit["clusters"] = std::llround(totals.clusters);
+  if (!squares) return;
+  fit["r2"] = 1 - totals.deviance / totals.null_deviance;
+  fit["rmse"] = std::sqrt(totals.deviance / totals.frequency);
+}
+
+// For a fit without totals.
+void add_first_events(Json& fit, const Dataset& data, const Study& study, std::uint64_t rows) {
+  if (!study.all || study.all->rows != rows || study.all->census.codes.empty()) return;
+  const Census& census = study.all->census;
+  if (census.classes.size() == 2) fit["events"] = census.classes[1];
+  if (data.label_kind != Dataset::Label::plain) fit["events"] = census.label.sum;
+}
+
+Json validation_of(const HeldOut& site) {
+  constexpr std::array kOutcomes = {"", "too few rows", "too few events",
+                                    "the other sites give no fit"};
+  for (std::size_t k = 1; k < kOutcomes.size(); ++k)
+    if (site.outcome == static_cast<double>(k)) return {{"not_measured", kOutcomes.at(k)}};
+  Json groups = Json::array();
+  for (const HeldOut::Group& group : site.groups)
+    if (group.rows > 0)
+      groups.push_back({{"rows", std::llround(group.rows)},
+                        {"observed", group.observed},
+                        {"predicted", group.predicted}});
+  return {{"rows", std::llround(site.rows)},
+          {"score", site.score},
+          {"slope", site.slope},
+          {"slope_error", site.slope_error},
+          {"own_intercept", site.own_intercept > 0},
+          {"groups", groups}};
+}
+
+void add_sites(Json& fit, const Experiment& experiment, std::span<const NodeId> members,
+               const Findings* found) {
+  const auto& facts = experiment.study.facts;
+  const bool validated = found && found->held_out.size() == members.size();
+  std::uint64_t dropped = facts.empty() ? experiment.data.dropped : 0;
+  for (std::size_t rank = 0; rank < members.size() && (validated || !facts.empty()); ++rank) {
+    const NodeId node = members[rank];
+    Json site{{"node", node}, {"rows", std::llround(experiment.samples[node])}};
+    if (const auto told = facts.find(node); told != facts.end()) {
+      if (!told->second.name.empty()) site["name"] = told->second.name;
+      site["dropped_rows"] = told->second.dropped;
+      dropped += told->second.dropped;
+    }
+    if (validated) site["validation"] = validation_of(found->held_out[rank]);
+    fit["by_site"].push_back(std::move(site));
+  }
+  fit["dropped_rows"] = dropped;
+}
+
+Json warnings_of(const Settings& settings, const Experiment& experiment,
+                 std::span<const NodeId> members, const Findings* found) {
+  const Dataset& data = experiment.data;
+  Json warnings = found ? Json(term_warnings(data, *found)) : Json::array();
+  if (!found && uses_sums(settings))
+    warnings.push_back("not converged: the estimates may be far from the optimum");
+  if (found && settings.objective.validate && found->held_out.empty())
+    warnings.push_back("no validation: it needs shared.algorithm.kind = \"newton\"");
+  for (const std::string& note : data.shared_notes) warnings.push_back(note);
+  for (const std::string& text : site_warnings(experiment.study, members)) warnings.push_back(text);
+  if (experiment.study.facts.empty() && !settings.privacy.on())
+    for (const Remark& remark : data.remarks) warnings.push_back("the data: " + remark.text);
   return warnings;
 }
 
@@ -144,52 +187,53 @@ double mean_loss(const ObjectiveSettings& objective, const Dataset& data,
 
 }  // namespace
 
-std::vector<std::string> input_names(const Dataset& data) {
-  auto names = data.column_names.empty() ? data.form.term_names() : data.column_names;
-  while (names.size() + data.intercept < data.columns)
-    names.push_back("column " + std::to_string(names.size() + 1));
-  return names;
-}
-
-std::string with_column_names(const std::string& warning, const Dataset& data,
-                              const Progress& progress) {
-  if (warning.empty() || !progress.findings) return warning;
-  const std::vector<std::string> names = columns_at_fault(data, *progress.findings);
-  return names.empty() ? warning : warning + "; the columns are " + double_quoted(names);
-}
-
-std::string fit_statistics(const Settings& settings, const Dataset& data,
-                           const std::vector<double>& x, const Progress& progress,
-                           std::uint64_t rows, std::size_t sites) {
+void add_fit(Model& model, const Settings& settings, const Experiment& experiment,
+             const std::vector<double>& x, const Progress& progress,
+             std::span<const NodeId> members) {
+  const ObjectiveSettings& objective = settings.objective;
+  const Dataset& data = experiment.data;
   const Findings* const found = progress.findings.get();
-  const auto count = static_cast<double>(rows);
+  const auto count = static_cast<double>(model.rows);
   const double weight = count * data.mean_weight,
-               loss = found ? mean_loss(settings.objective, data, x, found->value) : 0;
-  Json fit{{"sites", sites}, {"warnings", found ? fit_warnings(data, *found) : Json::array()}};
-  if (!found && uses_sums(settings))
-    fit["warnings"].push_back("not converged: the estimates may be far from the optimum");
-  for (const std::string& note : data.shared_notes) fit["warnings"].push_back(note);
-  if (found && settings.objective.weighting == "samples") fit["deviance"] = 2 * weight * loss;
+               loss = found ? mean_loss(objective, data, x, found->value) : 0;
+  Json fit{{"sites", members.size()},
+           {"warnings", warnings_of(settings, experiment, members, found)}};
+  add_sites(fit, experiment, members, found);
+  add_first_events(fit, data, experiment.study, model.rows);
+  if (found && objective.weighting == "samples") {
+    if (found->totals)
+      add_totals(fit, objective, *found->totals);
+    else if (objective.trials.empty() && objective.time.empty())
+      fit["deviance"] = 2 * weight * loss;
+  }
   std::string why = why_no_errors(settings, found);
   if (why.empty()) {
-    const bool squares = settings.objective.kind == "least_squares";
+    const FitTotals& totals = found->totals.value();
+    const bool squares = objective.kind == "least_squares", quasi = objective.errors == "quasi";
     const std::size_t outputs = x.size() / data.columns,
-                      rank =
-                          found->roots.size() - (outputs > 1 ? found->roots.size() / outputs : 0);
+                      rank = found->rank - (outputs > 1 ? found->rank / outputs : 0);
     const double freedom = count - static_cast<double>(rank),
-                 variance = squares ? 2 * loss / freedom : 1 / weight;
-    if (freedom >= 0) fit["residual_df"] = rows - rank;
-    if (squares && freedom < 1)
+                 dispersion = (squares ? 2 * weight * loss : totals.pearson) / freedom,
+                 variance = (squares || quasi ? dispersion : 1) / weight;
+    if (freedom >= 0 && objective.time.empty()) fit["residual_df"] = model.rows - rank;
+    if (!quasi) fit["aic"] = 2 * (static_cast<double>(rank + squares) - totals.log_likelihood);
+    if (objective.kind == "poisson" || !objective.trials.empty()) fit["dispersion"] = dispersion;
+    if ((squares || quasi) && freedom < 1)
       why = "there are no more rows than terms";
     else if (lacks_a_class(data, x))
       why = "a class has no rows";
-    else if (found->decrement > 1e-4 * variance && !(squares && progress.step > 0))
+    else if (found->decrement > 1e-4 * variance && found->escape.size() == 0 &&
+             !(squares && progress.step > 0))
       why = "the fit ended before its optimum; remove shared.stop.gradient_norm";
     else
-      fit["standard_errors"] = standard_errors(data, *found, variance);
+      add_errors(model, fit, data, *found, objective.sandwich() ? 1 : variance);
+    if (fit.contains("standard_errors")) {
+      fit["errors"] = kind_of_errors(objective);
+      check_errors(objective, totals, freedom, fit["warnings"]);
+    }
   }
   if (!why.empty()) fit["no_standard_errors"] = why;
-  return fit.dump(-1, ' ', false, Json::error_handler_t::replace);
+  model.fit = fit.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
 }  // namespace starling::experiment

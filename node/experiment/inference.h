@@ -1,6 +1,6 @@
 #pragma once
 
-#include <string>
+#include <span>
 #include <vector>
 
 #include "consensus/execution/runner.h"
@@ -10,20 +10,17 @@ namespace starling::experiment {
 
 // From the findings of a fit to what a statistician reads. With N rows and the Hessian H of their
 // mean loss, the covariance of x is  dispersion H^-1 / N.  The dispersion is 1, except for least
-// squares: deviance / (N - rank).
+// squares and quasi-likelihood: Pearson's statistic / (N - rank). A sandwich needs no factor.
 
-// The metadata `fit` of a linear model (docs/data.md).
+// A model with more terms stores no covariance matrix, which would be most of its file.
+inline constexpr Index kMostCovarianceTerms = 512;
+
+// Adds the metadata `fit` and the tensor `fit.covariance` to a linear model (docs/studies.md).
 //
-// rows, sites  that the last view has used
-std::string fit_statistics(const Settings& settings, const Dataset& data,
-                           const std::vector<double>& x, const Progress& progress,
-                           std::uint64_t rows, std::size_t sites);
-
-// The warning of a fit, with the names of the columns that separate or are collinear.
-std::string with_column_names(const std::string& warning, const Dataset& data,
-                              const Progress& progress);
-
-// Of each input. Without names, "column 3" is the third one of the file.
-std::vector<std::string> input_names(const Dataset& data);
+// model    has its rows
+// members  of the last view
+void add_fit(Model& model, const Settings& settings, const Experiment& experiment,
+             const std::vector<double>& x, const Progress& progress,
+             std::span<const NodeId> members);
 
 }  // namespace starling::experiment

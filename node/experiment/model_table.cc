@@ -7,6 +7,7 @@
 
 #include "node/cli/error.h"
 #include "node/data/event.h"
+#include "node/data/loaders/records.h"
 
 namespace starling::experiment {
 
@@ -54,6 +55,17 @@ TableForm form_of(const Json& json) {
   return form;
 }
 
+void read_row_fields(const Model& model, TableOptions& options) {
+  const Json settings = Json::parse(model.settings);
+  options.trials = settings.value("trials", "");
+  options.survival = model.objective == "cox";
+  if (!options.survival) return;
+  options.event = settings.value("event", "");
+  options.time = settings.value("time", "");
+  options.entry = settings.value("entry", "");
+  options.strata = split_names("strata", settings.value("strata", ""));
+}
+
 }  // namespace
 
 void store_table(Model& model, const TableForm& form, const TableOptions& options) {
@@ -93,10 +105,11 @@ TrainedTable trained_table(const Model& model) {
     table.options.missing = "mean";
   }
   table.options.counts = model.objective == "poisson";
-  if (model.table.empty() && !model.needs_table) return table;
   try {
+    read_row_fields(model, table.options);
+    if (model.table.empty() && !model.needs_table) return table;
     const Json json = Json::parse(model.table);
-    table.options.event = json.value("threshold", "");
+    table.options.event = json.value("threshold", table.options.event);
     table.options.missing_codes = json.value("missing_codes", std::vector<std::string>());
     if (!json.contains("variables")) return table;
     data.form = form_of(json);

@@ -74,7 +74,8 @@ void for_each_value(const TensorInX& place, Visit visit) {
 std::vector<TensorInX> tensors_in_x(const std::string& objective, const std::string& settings,
                                     std::uint64_t columns, std::uint64_t classes,
                                     std::uint64_t dimension) {
-  if (objective == "least_squares" || objective == "logistic" || objective == "poisson")
+  if (objective == "least_squares" || objective == "logistic" || objective == "poisson" ||
+      objective == "cox")
     return linear_places(columns, 1, false, dimension > columns);
   if (objective == "softmax")
     return linear_places(columns, classes, true, dimension > columns * classes);

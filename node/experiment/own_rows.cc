@@ -11,7 +11,6 @@
 #include "node/cli/error.h"
 #include "node/data/categories.h"
 #include "node/data/classes.h"
-#include "node/data/column_notes.h"
 #include "node/data/loaders/loaders.h"
 
 namespace starling::experiment {
@@ -25,7 +24,7 @@ std::uint64_t hash_of(const std::string& text, std::uint64_t seed = 0) {
 
 // --- sums as text: for each column, 2 words for `sum`, 3 for `squares` and 1 for `missing`
 
-constexpr std::size_t kWords = 6, kDigits = 16 * kWords;
+constexpr std::size_t kWords = 6, kWordDigits = 16;
 
 std::array<std::uint64_t, kWords> words_of(const ColumnSums& sums) {
   return {static_cast<std::uint64_t>(sums.sum >> 64),
@@ -44,24 +43,39 @@ ColumnSums sums_of_words(const std::array<std::uint64_t, kWords>& words) {
   return sums;
 }
 
-std::string text_of(const std::vector<ColumnSums>& all) {
+using Words = std::vector<std::uint64_t>;
+
+std::string text_of(const Words& words) {
   std::string text;
-  char digits[17];
-  for (const ColumnSums& sums : all)
-    for (const std::uint64_t word : words_of(sums)) {
-      std::snprintf(digits, sizeof digits, "%016" PRIx64, word);
-      text += digits;
-    }
+  char digits[kWordDigits + 1];
+  for (const std::uint64_t word : words) {
+    std::snprintf(digits, sizeof digits, "%016" PRIx64, word);
+    text += digits;
+  }
   return text;
 }
 
+Words words_of_text(const std::string& text) {
+  if (text.size() % kWordDigits != 0) throw std::invalid_argument("words");
+  Words words;
+  for (std::size_t at = 0; at < text.size(); at += kWordDigits)
+    words.push_back(std::stoull(text.substr(at, kWordDigits), nullptr, 16));
+  return words;
+}
+
+std::string text_of(const std::vector<ColumnSums>& all) {
+  Words words;
+  for (const ColumnSums& sums : all) std::ranges::copy(words_of(sums), std::back_inserter(words));
+  return text_of(words);
+}
+
 std::vector<ColumnSums> sums_of_text(const std::string& text) {
-  if (text.size() % kDigits != 0) throw std::invalid_argument("sums");
+  const Words all_words = words_of_text(text);
+  if (all_words.size() % kWords != 0) throw std::invalid_argument("sums");
   std::vector<ColumnSums> all;
-  for (std::size_t at = 0; at < text.size(); at += kDigits) {
+  for (std::size_t at = 0; at < all_words.size(); at += kWords) {
     std::array<std::uint64_t, kWords> words{};
-    for (std::size_t k = 0; k < kWords; ++k)
-      words[k] = std::stoull(text.substr(at + 16 * k, 16), nullptr, 16);
+    std::copy_n(&all_words[at], kWords, words.begin());
     all.push_back(sums_of_words(words));
   }
   return all;
@@ -79,14 +93,22 @@ ColumnSums negative(const ColumnSums& sums) {
 }
 
 // Adds random numbers that node `other` subtracts. So the total of all nodes does not change.
-void mask(std::vector<ColumnSums>& sums, const KeyPair& own, const std::string& other_key,
-          bool subtract, const std::string& profiles) {
+void mask(std::vector<ColumnSums>& sums, Words& census, const KeyPair& own,
+          const std::string& other_key, bool subtract, const std::string& profiles) {
   std::array<std::uint64_t, kWords> words{};
-  const auto bytes = shared_random(own.secret_key, other_key, profiles, sums.size() * sizeof words);
+  const auto bytes =
+      shared_random(own.secret_key, other_key, profiles,
+                    sums.size() * sizeof words + census.size() * sizeof(std::uint64_t));
   for (std::size_t j = 0; j < sums.size(); ++j) {
     std::memcpy(words.data(), bytes.data() + j * sizeof words, sizeof words);
     const ColumnSums random = sums_of_words(words);
     sums[j].add(subtract ? negative(random) : random);
+  }
+  for (std::size_t k = 0; k < census.size(); ++k) {
+    std::uint64_t random = 0;
+    std::memcpy(&random, bytes.data() + sums.size() * sizeof words + k * sizeof random,
+                sizeof random);
+    census[k] += subtract ? -random : random;
   }
 }
 
@@ -139,6 +161,8 @@ struct OwnRows::Statement {
   bool withholds = false;  // its classes, which look like identifiers
   std::uint64_t round = 0;
   std::vector<ColumnSums> sums;
+  Words census;  // the agreement of an earlier release has none
+  std::optional<SiteFacts> facts;
 };
 
 // Errors  UnreadableStatement
@@ -155,7 +179,9 @@ OwnRows::Statement OwnRows::parse(const std::string& text, std::uint32_t node) {
     if (json.contains("sums")) {
       result.round = json.at("round").get<std::uint64_t>();
       result.sums = sums_of_text(json.at("sums").get<std::string>());
+      result.census = words_of_text(json.value("census", ""));
     }
+    if (json.contains("facts")) result.facts = SiteFacts::of_json(json.at("facts"));
     return result;
   } catch (const std::exception&) {  // of nlohmann::json, or invalid digits
     throw UnreadableStatement{node};
@@ -225,6 +251,7 @@ bool OwnRows::update(std::span<const NodeId> members, std::span<const std::strin
     return update(members, statements, agreement);
   }
   if (std::ranges::any_of(all, only_heading) || (!fixed && !agree(members, all))) return false;
+  if (!share_facts(members, all)) return false;
   // Which member has which class may change with every view.
   const data::Profile schema = parse(agreement_, self_).profile;
   std::vector<std::vector<bool>> has(experiment_.nodes(), std::vector<bool>(schema.classes.size()));
@@ -257,15 +284,22 @@ bool OwnRows::agree(std::span<const NodeId> members, std::vector<Statement>& all
     add_sums(members, all, schema, profiles);
     const auto rank = static_cast<std::size_t>(std::ranges::find(members, self_) - members.begin());
     all[rank] = parse(statement_, self_);
-    if (warn_) std::ranges::for_each(coding_notes(members, each, rank), warn_);
   }
   std::vector<ColumnSums> total(number_of_sums(config_, schema));
+  Words census(all[0].census.size());
   for (const Statement& statement : all) {
-    if (statement.round != round_ || statement.sums.size() != total.size()) return false;
+    if (statement.round != round_ || statement.sums.size() != total.size() ||
+        statement.census.size() != census.size())
+      return false;
+    for (std::size_t k = 0; k < census.size(); ++k) census[k] += statement.census[k];
     for (std::size_t j = 0; j < total.size(); ++j) total[j].add(statement.sums[j]);
   }
-  const std::string agreed =
-      Json{{"profile", json_of(schema)}, {"round", round_}, {"sums", text_of(total)}}.dump();
+  const std::string agreed = Json{
+      {"profile", json_of(schema)},
+      {"round", round_},
+      {"sums", text_of(total)},
+      {"census",
+       text_of(census)}}.dump();
   if (std::exchange(agreement_, agreed) != agreed) local_.reset();
   return true;
 }
@@ -274,10 +308,12 @@ bool OwnRows::agree(std::span<const NodeId> members, std::vector<Statement>& all
 void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statement> all,
                        const data::Profile& schema, const std::string& profiles) {
   std::vector<ColumnSums> sums;
+  Words census;
   if (needs_statistics(config_.shared.objective)) {
     Dataset rows = raw_;
     data::conform(rows, schema);
     sums = data::sums_of(rows, encoded_exponents(schema));
+    if (has_portrait(config_.shared, rows)) census = census_of(rows).words();
   }
   for (std::size_t rank = 0; keys_ && !sums.empty() && rank < members.size(); ++rank) {
     if (members[rank] == self_) continue;
@@ -288,7 +324,7 @@ void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statemen
       throw ConfigError("the address book has another public_key for node " +
                         std::to_string(members[rank]) + " than the one it uses");
     try {
-      mask(sums, keys_->own, key, self_ > members[rank], profiles);
+      mask(sums, census, keys_->own, key, self_ > members[rank], profiles);
     } catch (const std::runtime_error&) {  // no key, or one that would give a known mask
       round_ = 0;
       throw UnreadableStatement{members[rank]};
@@ -297,8 +333,46 @@ void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statemen
   Json statement = Json::parse(statement_);
   statement["round"] = round_;
   statement["sums"] = text_of(sums);
+  statement["census"] = text_of(census);
+  statement.erase("facts");
   ++revision_;
   statement_ = statement.dump(-1, ' ', true, Json::error_handler_t::replace);
+}
+
+// The third part of the statement: what this node has found when it compared itself with the totals.
+// Returns whether all members have given theirs.
+bool OwnRows::share_facts(std::span<const NodeId> members, std::vector<Statement>& all) {
+  const auto rank = static_cast<std::size_t>(std::ranges::find(members, self_) - members.begin());
+  Study& study = experiment_.study;
+  if (!begun_ && (!all[rank].facts || examined_ != agreement_id())) {
+    const Statement agreed = parse(agreement_, self_);
+    Dataset rows = raw_;
+    data::conform(rows, agreed.profile);
+    if (has_portrait(config_.shared, rows)) {
+      Census census = (study.own[self_] = portrait_of(rows)).census;
+      study.all = {agreed.profile.rows, statistics_in(agreed),
+                   census.read(agreed.census) ? census : Census()};
+    }
+    std::vector<data::Profile> each;
+    for (const Statement& statement : all) each.push_back(statement.profile);
+    differences_.clear();
+    all[rank].facts =
+        examine_site(config_, study, rows, agreed.profile, each, rank, self_, differences_);
+    Json statement = Json::parse(statement_);
+    statement["facts"] = all[rank].facts->json();
+    statement_ = statement.dump(-1, ' ', true, Json::error_handler_t::replace);
+    examined_ = agreement_id();
+    ++revision_;
+  }
+  for (std::size_t k = 0; k < members.size(); ++k) {
+    if (!all[k].facts) return false;
+    study.facts[members[k]] = *all[k].facts;
+  }
+  return true;
+}
+
+Statistics OwnRows::statistics_in(const Statement& agreed) {
+  return statistics_of(agreed.sums, encoded_exponents(agreed.profile), agreed.profile.rows);
 }
 
 // A node that joins a run uses its agreement. Returns false if there is no usable one.
@@ -324,6 +398,7 @@ std::uint64_t OwnRows::agreement_id() const { return hash_of(agreement_) | std::
 void OwnRows::begin() {
   if (std::exchange(begun_, true)) return;
   objective();
+  if (warn_) std::ranges::for_each(differences_, warn_);
   if (warn_) std::ranges::for_each(experiment_.data.notes, warn_);
   raw_.forget_rows();
   experiment_.data.forget_rows();
@@ -334,11 +409,9 @@ LocalObjective& OwnRows::local() {
     const Statement agreed = parse(agreement_, self_);
     Dataset rows = raw_;
     data::conform(rows, agreed.profile);
-    const Statistics pooled =
-        statistics_of(agreed.sums, encoded_exponents(agreed.profile), agreed.profile.rows);
-    rows.notes = unit_notes(rows, self_, pooled, agreed.profile.rows);
+    rows.notes.clear();  // the log has them
     experiment_.data = std::move(rows);
-    scale_columns(config_, experiment_, pooled);
+    scale_columns(config_, experiment_, statistics_in(agreed));
     local_ = make_objective(config_, experiment_, self_);
   }
   return *local_;

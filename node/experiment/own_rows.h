@@ -27,7 +27,9 @@ struct UnreadableStatement {
 // derives the same scaling from the same statements. With keys, random masks hide the sums of a
 // single host, and cancel in the total.
 //
-//   headings -> profiles: classes, levels, exponents -> sums -> mean and deviation -> f_i
+//   headings -> profiles: classes, levels, exponents -> sums -> mean and deviation -> facts -> f_i
+//
+// The facts are what every reader of the result should know about a site (study.h).
 //
 // Once a run has started, its agreement is fixed. A host that joins later uses it.
 class OwnRows {
@@ -70,6 +72,8 @@ class OwnRows {
   bool agree(std::span<const NodeId> members, std::vector<Statement>& all);
   void add_sums(std::span<const NodeId> members, std::span<const Statement> all,
                 const data::Profile& schema, const std::string& profiles);
+  bool share_facts(std::span<const NodeId> members, std::vector<Statement>& all);
+  static Statistics statistics_in(const Statement& agreed);
   bool adopt(const std::string& agreement);
 
   const Config& config_;
@@ -81,7 +85,9 @@ class OwnRows {
   Dataset raw_;          // until the run begins
   bool begun_ = false;
   std::string statement_, agreement_;
-  std::uint64_t round_ = 0;  // identifies the profiles behind the sums
+  std::uint64_t round_ = 0;               // identifies the profiles behind the sums
+  std::uint64_t examined_ = 0;            // the agreement behind the own facts
+  std::vector<std::string> differences_;  // notes about this site against the others
   std::uint64_t scaling_ = 0, revision_ = 1;
   std::unique_ptr<LocalObjective> local_;
   std::unique_ptr<const ClassPresence> classes_;

@@ -90,7 +90,7 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
     model.tensors.push_back(read_tensor(place, all));
   if (model.tensors.empty()) return model;
 
-  const InputScaling scaling{data.mean, data.deviation};
+  InputScaling scaling{data.mean, data.deviation};
   if (linear(model.objective)) {
     const std::uint64_t outputs = model.objective == "softmax" ? data.classes : 1;
     if (model.tensors.size() == 1)
@@ -98,10 +98,13 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
     change_scaling(model.tensors[0], model.tensors[1], scaling, {});
     if (model.objective == "softmax")
       subtract_mean(model.tensors[1].values, std::vector<bool>(outputs, false));
+    if (experiment.objective->survival) model.tensors[1].values = {0};
+    scaling.mean.clear();  // those of two models, one row apart, would give that row
   }
-  for (const auto& [name, values] : {std::pair("training.mean", &scaling.mean),
-                                     std::pair("training.deviation", &scaling.deviation),
-                                     std::pair("training.fill", &data.fill)})
+  std::vector<double> fill = data.fill;
+  for (const auto& [name, values] :
+       {std::pair("training.mean", &scaling.mean),
+        std::pair("training.deviation", &scaling.deviation), std::pair("training.fill", &fill)})
     if (!values->empty()) model.tensors.push_back({name, {values->size()}, *values});
   return model;
 }
@@ -124,8 +127,7 @@ void write_trained_model(const std::string& path, const Config& config,
       model.rows += static_cast<std::uint64_t>(experiment.samples[node]);
     }
   if (linear(model.objective))
-    model.fit = fit_statistics(config.shared, experiment.data, {x.begin(), x.end()}, progress,
-                               model.rows, members.size());
+    add_fit(model, config.shared, experiment, {x.begin(), x.end()}, progress, members);
   model.steps = progress.step;
   model.objective_value = progress.objective;
   model.gradient_bound = progress.gradient_bound;
@@ -147,7 +149,8 @@ Model load_model(const std::string& path) {
   };
   std::uint64_t values = 0;
   for (const ModelTensor& tensor : model.tensors)
-    if (!tensor.name.starts_with("training.")) values += tensor.values.size();
+    if (!tensor.name.starts_with("training.") && !tensor.name.starts_with("fit."))
+      values += tensor.values.size();
   require(model.inputs > 0 && values > 0,
           "a model of " + printable(model.objective) + " cannot be applied");
   require(model.columns.empty() || model.columns.size() == model.inputs,

@@ -11,7 +11,8 @@
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/experiment/cpu_affinity.h"
-#include "node/experiment/inference.h"
+#include "node/experiment/description.h"
+#include "node/experiment/faulty_terms.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/checkpoints.h"
 #include "node/files/earlier_model.h"
@@ -148,11 +149,12 @@ void close_ledger(PrivacyLedger& ledger, ParticipantResult& result, const NodeFo
 template <class Real>
 void save_model(std::span<const Real> x, const Config& config, const Experiment& experiment,
                 const LocalObjective& local, const ParticipantResult& result,
-                const std::optional<std::string>& failure, bool has_resumed,
+                const std::optional<std::string>& failure, bool has_resumed, NodeId id,
                 const NodeFolder& folder, spdlog::logger& log) {
   const std::string fresh = folder.file("next-model.safetensors");
   write_trained_model<Real>(fresh, config, experiment, local, x, result.progress,
                             result.views.back().members, failure.value_or(""));
+  write_description(folder, experiment.data, experiment.study, id);
   // A run that converges leaves no checkpoint, and a program saves its model at every departure.
   const bool continues =
       result.views.front().step > 0 && (has_resumed || config.shared.objective.kind == "program");
@@ -214,7 +216,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
                          local ? *local : run.own_rows->local(), now,
                          unfinished ? std::optional(now.reason) : std::nullopt, run.has_resumed,
-                         folder, log);
+                         run.participation.self, folder, log);
         if (now.lost)
           return log.info("the last model, of step {}, is in {}", now.steps,
                           folder.file("model.safetensors"));
@@ -245,7 +247,7 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
     const auto write = [&]<class Real>(const Real* values) {
       save_model<Real>({values, x.size() / sizeof(Real)}, config, experiment, rows, result,
                        failure.empty() ? std::nullopt : std::optional(failure), run.has_resumed,
-                       folder, log);
+                       run.participation.self, folder, log);
     };
     if (config.shared.precision == Precision::float32)
       write(reinterpret_cast<const float*>(x.data()));

@@ -15,8 +15,8 @@ struct SampleRows {
   std::vector<std::uint64_t> row_begin{0};
   std::vector<std::uint32_t> column;
   std::vector<double> value, label;
-  std::vector<double> penalty = {};              // of each column; empty: 1
-  std::vector<double> offset = {}, weight = {};  // of each row, or empty
+  std::vector<double> penalty = {};                                     // of each column; empty: 1
+  std::vector<double> offset = {}, weight = {}, time = {}, entry = {};  // of each row, or empty
 
   starling_data view() const {
     return {rows,
@@ -28,7 +28,14 @@ struct SampleRows {
             label.data(),
             penalty.empty() ? nullptr : penalty.data(),
             offset.empty() ? nullptr : offset.data(),
-            weight.empty() ? nullptr : weight.data()};
+            weight.empty() ? nullptr : weight.data(),
+            1,
+            time.empty() ? nullptr : time.data(),
+            entry.empty() ? nullptr : entry.data(),
+            nullptr,
+            nullptr,
+            nullptr,
+            nullptr};
   }
 };
 
@@ -89,6 +96,16 @@ inline void make_counts(SampleRows& data) {
   for (double& value : data.value) value /= 4;
 }
 
+// With ties, and with rows that enter late.
+inline void make_times(SampleRows& data) {
+  RandomStream random(8, Purpose::test);
+  for (double& label : data.label) {
+    label = label > -0.5;
+    data.time.push_back(static_cast<double>(1 + random.below(12)));
+    data.entry.push_back(data.time.back() - static_cast<double>(1 + random.below(12)));
+  }
+}
+
 // An objective with its configuration and data. rows = 0 stands for no data.
 struct ObjectiveCase {
   std::string name;
@@ -146,8 +163,10 @@ inline std::vector<ObjectiveCase> objective_cases() {
         {"mlp_tanh", &entry, R"({"hidden":"4","activation":"tanh","loss":"mse"})", rows});
     cases.push_back({"mlp_linear", &entry, R"({"hidden":"","l2":0.01})", rows});
   }
-  for (ObjectiveCase& one : cases)
+  for (ObjectiveCase& one : cases) {
     if (one.entry->counts) make_counts(one.data);
+    if (one.entry->survival) make_times(one.data);
+  }
   return cases;
 }
 

@@ -13,8 +13,10 @@ class OneColumnPerRow : public ::testing::Test {
   Eigen::VectorXd gradient(const PrivacySettings& settings, std::uint64_t batch,
                            std::uint64_t draw) {
     const Eigen::VectorXd labels = Eigen::VectorXd::Ones(40), x = 0 * labels;
-    const starling_data data{
-        40, 40, 0, nullptr, nullptr, values_.data(), labels.data(), nullptr, nullptr, nullptr};
+    starling_data data{};
+    data.rows = data.columns = 40;
+    data.value = values_.data();
+    data.label = labels.data();
     Objective objective(*find_objective("least_squares")->vtable,
                         {STARLING_OBJECTIVE_ABI, 0, 1, STARLING_FLOAT64, "{}", &data, nullptr});
     const PrivateGradients noisy(settings, [](std::uint64_t seed, std::span<std::uint64_t> words) {

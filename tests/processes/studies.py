@@ -54,7 +54,7 @@ class Study(unittest.TestCase):
         for i, site in enumerate(sites if isinstance(sites, list) else thirds(sites)):
             site.to_csv(self.folder / f"{i}.csv", index=False, **(csv or {}))
         config = {f"shared.objective.{key}": value for key, value in {"kind": kind, **keys}.items()}
-        config |= {"shared.topology.nodes": 3, "local.data": "{id}.csv", "local.grace": 30}
+        config |= {"shared.topology.nodes": i + 1, "local.data": "{id}.csv", "local.grace": 30}
         self.config, self.out = self.folder / "run.toml", self.folder / "out"
         self.config.write_text(toml(config | (more or {})), "utf-8")
         self.model = self.out / "node-0/model.safetensors"
@@ -65,6 +65,9 @@ class Study(unittest.TestCase):
         done = run("starling", *words)
         self.assertEqual(done.returncode, code, done.stderr)
         return done
+
+    def warnings(self):
+        return "\n".join(self.summary()["warnings"])
 
     def summary(self):
         return json.loads(self.call("summary", self.model, "--json").stdout)

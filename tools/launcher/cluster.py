@@ -106,10 +106,10 @@ def report(
     print(json.dumps(merged, indent=2) if given.json else results.as_text(table))
     estimates = Estimates()
     try:
-        model = given.out / f"node-{(merged.get('members') or [0])[0]}" / "model.safetensors"
+        folders = {i: given.out / f"node-{i}" for i in merged.get("members") or [0]}
         kind = config["shared"].get("objective", {}).get("kind", "")
         if merged.get("status") != "failed":
-            estimates = read_estimates(given.bin, model, kind)
+            estimates = read_estimates(given.bin, folders, kind)
     except (RunError, UsageError) as error:
         complain(NAME, f"no estimates: {error}")
     if estimates.text and not given.json:

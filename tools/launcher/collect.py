@@ -9,24 +9,30 @@ import re
 import shutil
 import sys
 from collections.abc import Collection
+from typing import BinaryIO
 
 from launcher import cluster, results, run_folder
 from launcher.nodes import EXIT_CODES
 from launcher.project import (
     PROGRAMS, ArgumentParser, RunError, UsageError, command_name, exit_code_of, find_program
 )
+from launcher.site_report import write_site_report
 
 NAME = command_name("tools/collect")
 MOST_VALUES = 10_000_000  # of all models together, for the consensus error
+NOT_COLLECTED = "not collected"
 WORST_LAST = ("converged", "stopped", "left", "budget", "failed")  # as starling-sim sorts them
+
+
+def read_header(file: BinaryIO) -> dict:
+    return dict(json.loads(file.read(int.from_bytes(file.read(8), "little"))))
 
 
 def read_x(path: pathlib.Path) -> array.array | None:
     """The vector `x` of a model file, or None if it does not exist or is very large."""
     try:
         with open(path, "rb") as file:
-            header = json.loads(file.read(int.from_bytes(file.read(8), "little")))
-            tensor, start = header["x"], file.tell()
+            tensor, start = read_header(file)["x"], file.tell()
             begin, end = tensor["data_offsets"]
             if end - begin > 8 * MOST_VALUES:
                 return None
@@ -61,7 +67,10 @@ def figures_of_nodes(out: pathlib.Path, config: dict) -> dict:
     last = max(found.values(), key=lambda node: node.get("steps", 0))
     views = last.get("views") or [{"members": list(found)}]
     members = views[-1]["members"]
-    states = [found[i].get("status", "failed") if i in found else "failed" for i in members]
+    # The members of a view converge together, so one of them can speak for those that are not here.
+    absent = "converged" if last.get("status") == "converged" else "failed"
+    states = [found[i].get("status", "failed") if i in found else absent for i in members]
+    elsewhere = [i for i in members if absent == "converged" and not (out / f"node-{i}").exists()]
     models = [read_x(out / f"node-{i}/model.safetensors") for i in members]
     sums = {
         key: sum(node.get(key) or 0 for node in found.values())
@@ -95,21 +104,39 @@ def figures_of_nodes(out: pathlib.Path, config: dict) -> dict:
         "mixing": mixing,
         **{key: last[key] for key in ("warning", "reason") if last.get(key)},
         "views": views,
-        "nodes_detail": [found.get(i, {"id": i, "status": "missing"}) for i in range(nodes)],
+        "nodes_detail": [
+            found.get(i, {"id": i, "status": NOT_COLLECTED if i in elsewhere else "missing"})
+            for i in range(nodes)
+        ],
     }
+
+
+def regression_figures(out: pathlib.Path, members: list[int]) -> dict:
+    """R2 and RMSE of least squares, which the nodes have summed up for their model."""
+    for i in members:
+        try:
+            with open(out / f"node-{i}/model.safetensors", "rb") as file:
+                fit = json.loads(read_header(file)["__metadata__"]["fit"])
+            return {key: fit[key] for key in ("r2", "rmse")}
+        except (OSError, ValueError, KeyError):
+            continue
+    return {}
 
 
 def summarize(program: pathlib.Path, out: pathlib.Path) -> dict:
     """As results.summarize, or from the figures of the nodes if the rows are on their hosts."""
     config = run_folder.parse_config((out / "config.toml").read_text(encoding="utf-8"))
     rows = config.get("local", {}).get("data", "{id}")
-    files = [rows.replace("{id}", str(i)) for i in range(run_folder.nodes_of(config))]
+    nodes = range(run_folder.nodes_of(config))
+    files = [rows.replace("{id}", str(i)) for i in nodes]
     own = "data" in config.get("local", {})
     # Without "{id}", the file of this name is different on each host.
-    if not own or ("{id}" in rows and all(pathlib.Path(file).is_file() for file in files)):
+    readable = "{id}" in rows and all(pathlib.Path(file).is_file() for file in files)
+    if not own or (readable and all((out / f"node-{i}").exists() for i in nodes)):
         return results.summarize(program, out)
     print(f"{NAME}: the rows are on the hosts, so the nodes' own figures follow", file=sys.stderr)
     merged = figures_of_nodes(out, config)
+    merged |= regression_figures(out, merged["members"])
     (out / "summary.json").write_text(json.dumps(merged, indent=2) + "\n", encoding="utf-8")
     return merged
 
@@ -119,7 +146,7 @@ def failures(merged: list[dict], removed: Collection[int] = ()) -> list[str]:
     lines = []
     for i, node in enumerate(merged):
         code = node.get("exit_code")
-        if i in removed:
+        if i in removed or node.get("status") == NOT_COLLECTED:
             continue
         if node.get("status") == "missing" or code is None:
             lines.append(f"node {i}: no results")
@@ -141,10 +168,13 @@ def parse(argv: list[str]) -> argparse.Namespace:
     add("--out", metavar="DIR", type=pathlib.Path, help="the merged folder (default: FOLDER)")
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS,
         help="folder of the programs (default: build/release/bin)")
+    add("--site", action="store_true", help="only write the report of one site into FOLDER, its node-<i>")
     add("--json", action="store_true", help="print the merged summary as JSON")
     given = parser.parse_args(argv)
     if not given.folders:
         raise UsageError("no FOLDER is given; see --help")
+    if given.site and (given.out or given.json or len(given.folders) > 1):
+        raise UsageError("--site takes one FOLDER, and no other option")
     if given.out is None and len(given.folders) > 1:
         raise UsageError("--out DIR is missing: the folder for the merged results")
     given.out = given.out or given.folders[0]
@@ -182,6 +212,8 @@ def age_of_book(text: str) -> int:
 
 
 def run(given: argparse.Namespace) -> int:
+    if given.site:
+        return write_site_report(given.bin, given.folders[0])
     program = find_program(given.bin, "starling-sim")
     found = node_folders(given.folders)
     texts = [entry / "config.toml" for entry in found.values()]

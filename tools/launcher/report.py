@@ -111,8 +111,8 @@ def write_report(
     except OSError:
         config = ""
     body = (
-        f'{failed}<div class="beside"><table>\n{figures}</table>\n{_graph(out)}</div>\n'
-        f"{estimates}\n"
+        f"{failed}{estimates}{'<h2>Run</h2>' if estimates else ''}\n"
+        f'<div class="beside"><table>\n{figures}</table>\n{_graph(out)}</div>\n'
         f"{_charts(out, nodes)}\n{_details(summary)}\n{charts.code('Configuration', config)}"
     )
     path = out / "report.html"

@@ -20,7 +20,8 @@ FILES = (
 )
 NODE_FILES = (
     "config.toml", "log.txt", "metrics.jsonl", "samples", "summary.json", "model.safetensors",
-    "contraction.safetensors", "events", "log.1.txt", "metrics.jsonl.tmp",
+    "contraction.safetensors", "events", "log.1.txt", "metrics.jsonl.tmp", "description.json",
+    "report.html",
 )
 # The first line of config.toml in a run folder; node/files/run_folder.cc writes the same.
 HEADER = "# Written by Starling: the configuration of this run."

@@ -5,6 +5,7 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "consensus/objectives/concordance.h"
 #include "node/cli/error.h"
 
 namespace starling::tools {
@@ -34,17 +35,21 @@ Json evaluate_numbers(Predictor& predictor, const Dataset& rows, bool counts) {
   return result;
 }
 
-// The share of all pairs of an event and another row in which the event has the higher score. A tie
-// counts half.
-Json area_under_curve(const std::vector<double>& events, std::vector<double> others) {
-  if (events.empty() || others.empty()) return nullptr;
-  std::ranges::sort(others);
-  double wins = 0;
-  for (const double score : events) {
-    const auto [first, last] = std::equal_range(others.begin(), others.end(), score);
-    wins += static_cast<double>(first - others.begin()) + static_cast<double>(last - first) / 2;
+Json finite_or_nothing(double value) { return std::isfinite(value) ? Json(value) : Json(nullptr); }
+
+// The file is one site.
+Json evaluate_times(Predictor& predictor, const Dataset& rows) {
+  std::vector<double> scores;
+  std::uint64_t events = 0;
+  for (std::uint64_t row = 0; row < rows.rows(); ++row) {
+    scores.push_back(predictor.predict(rows, row)[0]);
+    events += rows.label[row] == 1;
   }
-  return wins / static_cast<double>(events.size()) / static_cast<double>(others.size());
+  const starling_data view = rows.view();
+  const DataRows times(&view, "cox");
+  return {{"rows", rows.rows()},
+          {"events", events},
+          {"concordance", finite_or_nothing(concordance(times, RiskSets(times), scores).share())}};
 }
 
 // log loss = mean of -log(probability of the true class). A network with loss = "mse" has no
@@ -54,23 +59,33 @@ Json evaluate_classes(Predictor& predictor, const Dataset& rows, const Model& mo
   const bool squared = Json::parse(model.settings).value("loss", "") == "mse";
   std::vector<std::vector<std::uint64_t>> counts;
   if (classes <= kMostCounted) counts.assign(classes, std::vector<std::uint64_t>(classes, 0));
-  std::uint64_t correct = 0;
+  std::uint64_t correct = 0, cases = 0;
   double loss = 0;
-  std::vector<double> events, others;  // odds, which still differ where probabilities round to 1
+  std::vector<double> odds;  // they still differ where probabilities round to 1
   for (std::uint64_t row = 0; row < rows.rows(); ++row) {
-    const auto label = static_cast<std::size_t>(rows.label[row]);
     const auto& chances = predictor.predict(rows, row);
     const std::size_t predicted = most_probable(chances);
-    if (classes == 2) (label == 1 ? events : others).push_back(chances[1] / chances[0]);
-    correct += predicted == label;
-    if (!counts.empty()) ++counts[label][predicted];
-    loss -= std::log(std::max(chances[label], 1e-300));
+    const auto count = [&](std::size_t label, double times) {
+      const auto whole = static_cast<std::uint64_t>(std::llround(times));
+      cases += whole;
+      if (predicted == label) correct += whole;
+      if (!counts.empty()) counts[label][predicted] += whole;
+      loss -= times * std::log(std::max(chances[label], 1e-300));
+    };
+    if (classes == 2) odds.push_back(chances[1] / chances[0]);
+    if (rows.trials.empty()) {
+      count(static_cast<std::size_t>(rows.label[row]), 1);
+    } else {
+      count(0, (1 - rows.label[row]) * rows.trials[row]);
+      count(1, rows.label[row] * rows.trials[row]);
+    }
   }
-  const auto m = static_cast<double>(rows.rows());
+  const auto m = static_cast<double>(cases);
   return {{"rows", rows.rows()},
           {"accuracy", static_cast<double>(correct) / m},
           {"log_loss", squared ? Json(nullptr) : Json(loss / m)},
-          {"auc", area_under_curve(events, std::move(others))},
+          {"auc", finite_or_nothing(
+                      area_under_curve(odds, rows.label.data(), rows.view().trials).share())},
           {"classes", model.classes},
           {"confusion", counts.empty() ? Json(nullptr) : Json(counts)}};
 }
@@ -101,7 +116,8 @@ void print_confusion(const Json& result) {
 }  // namespace
 
 void print_evaluation(Predictor& predictor, const Dataset& rows, const Model& model, bool json) {
-  const Json result = predictor.classifies()
+  const Json result = model.objective == "cox" ? evaluate_times(predictor, rows)
+                      : predictor.classifies()
                           ? evaluate_classes(predictor, rows, model)
                           : evaluate_numbers(predictor, rows, model.objective == "poisson");
   if (json) {
@@ -109,6 +125,11 @@ void print_evaluation(Predictor& predictor, const Dataset& rows, const Model& mo
     return;
   }
   std::printf("rows               %s\n", result["rows"].dump().c_str());
+  if (result.contains("concordance")) {
+    std::printf("events             %s\n", result["events"].dump().c_str());
+    std::printf("concordance        %s\n", result["concordance"].dump().c_str());
+    return;
+  }
   if (!predictor.classifies()) {
     std::printf("R2                 %s\n", result["r2"].dump().c_str());
     std::printf("RMSE               %s\n", result["rmse"].dump().c_str());

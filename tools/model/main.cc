@@ -24,7 +24,8 @@ CliProgram describe() {
       "[--probabilities]\nstarling evaluate MODEL DATA [--json]";
   program.summary =
       "Applies a trained model to the rows of a file. predict prints one class or number for each "
-      "row.\nevaluate compares the predictions with the labels of the file.\nsummary prints the "
+      "row;\nfor a Cox model, the risk score. evaluate compares the predictions with the labels of "
+      "the file.\nsummary prints the "
       "estimates of a linear model, with standard errors and intervals.";
   program.options = {
       {"labels", "FILE", "labels of an IDX or NPY file; label=COLUMN of a table"},

@@ -59,6 +59,8 @@ Dataset Predictor::load(const std::string& file, bool labels, const std::string&
       std::ranges::count(table.data.form.variables, Variable::Role::site, &Variable::role) == 0)
     throw ConfigError("--site: this model has no site effects");
   table.options.labels = labels;
+  table.options.sparse_levels = coefficients_ != nullptr;
+  if (!labels) table.options.trials.clear();
   table.options.site = site;
   return load_test_set(file, from, table.data, model_.scale == "unit_rows" ? "unit_rows" : "none",
                        table.options);

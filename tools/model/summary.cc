@@ -7,8 +7,8 @@
 
 #include "node/cli/error.h"
 #include "node/data/event.h"
-#include "node/experiment/inference.h"
 #include "node/experiment/model_table.h"
+#include "node/experiment/terms.h"
 
 namespace starling::tools {
 
@@ -50,13 +50,42 @@ class WaldTest {
   double quantile_ = 1.959963984540054;
 };
 
+bool shows_intercept(const Model& model) {
+  return model.objective != "cox" &&
+         (Summary::parse(model.settings).value("intercept", true) || model.scale == "standardize");
+}
+
+// In the order of the terms. An entry is null if one of its two terms has no standard error.
+Summary covariance_of(const Model& model, const Summary& errors) {
+  const ModelTensor* const matrix = model.find("fit.covariance");
+  if (!matrix || errors.is_null()) return nullptr;
+  if (matrix->values.size() != errors.size() * errors.size())
+    throw RunError("the tensor \"fit.covariance\" of the model does not fit its terms");
+  std::vector<std::size_t> shown;
+  for (std::size_t k = 0; k < errors.size(); ++k)
+    if (k % (model.inputs + 1) > 0 || shows_intercept(model)) shown.push_back(k);
+  Summary rows = Summary::array();
+  for (const std::size_t i : shown) {
+    Summary& row = rows.emplace_back(Summary::array());
+    for (const std::size_t k : shown)
+      row.push_back(errors.at(i).is_null() || errors.at(k).is_null()
+                        ? Summary()
+                        : Summary(matrix->values[i * errors.size() + k]));
+  }
+  return rows;
+}
+
+std::string ratio_of(const std::string& objective) {
+  if (objective == "least_squares") return "";
+  return objective == "poisson" ? "rate_ratio" : objective == "cox" ? "hazard_ratio" : "odds_ratio";
+}
+
 Summary terms_of(const Model& model, const Dataset& data, const Summary& errors,
                  const WaldTest& test) {
   const auto &coefficients = model.tensor("coefficients").values,
              &intercepts = model.tensor("intercept").values;
   const bool contrasts = model.objective == "softmax";
-  const bool intercept =
-      Summary::parse(model.settings).value("intercept", true) || model.scale == "standardize";
+  const bool intercept = shows_intercept(model);
   const std::string constant =
       std::ranges::count(model.columns, "intercept") > 0 ? "(intercept)" : "intercept";
   const auto value = [&](std::size_t c, std::size_t j) {
@@ -76,18 +105,22 @@ Summary terms_of(const Model& model, const Dataset& data, const Summary& errors,
   return terms;
 }
 
-void add_variables(Summary& summary, const TableForm& form) {
+void add_variables(Summary& summary, const TableForm& form, const Summary& settings) {
+  for (const char* key : {"time", "entry", "strata", "trials", "cluster"})
+    if (settings.contains(key)) summary[key] = settings[key];
   for (const Variable& variable : form.variables) {
     if (variable.has_levels() && !variable.levels[0].empty())
       summary["reference"][variable.name] = variable.levels[0];
     if (variable.role == Variable::Role::offset) summary["offset"] = variable.name;
     if (variable.role == Variable::Role::exposure) summary["exposure"] = variable.name;
-    if (variable.role == Variable::Role::weight) summary["weights"] = variable.name;
+    if (variable.role == Variable::Role::weight &&
+        (!settings.contains("trials") || !settings.value("weights", "").empty()))
+      summary["weights"] = variable.name;
   }
 }
 
 // Copying JSON is recursive, so deeper values are dropped.
-bool is_shallow(int depth, Summary::parse_event_t, Summary&) { return depth < 4; }
+bool is_shallow(int depth, Summary::parse_event_t, Summary&) { return depth < 7; }
 
 }  // namespace
 
@@ -101,18 +134,27 @@ Summary summary_of(const Model& model) try {
           ? Summary{{"no_standard_errors", "an earlier version wrote this model; fit it again"}}
           : Summary::parse(model.fit, is_shallow);
   const bool squares = model.objective == "least_squares";
-  const std::string label = label_of(data), ratio = squares                        ? ""
-                                                    : model.objective == "poisson" ? "rate_ratio"
-                                                                                   : "odds_ratio";
-  const WaldTest test(squares ? fit.value("residual_df", 0.0) : 0, ratio);
+  const std::string label = label_of(data), ratio = ratio_of(model.objective);
+  const WaldTest test(squares || fit["errors"] == "quasi" ? fit.value("residual_df", 0.0) : 0,
+                      ratio);
   Summary summary{{"model", model.objective},
                   {"label", label.empty() ? Summary() : Summary(label)},
                   {"event", model.objective == "logistic" ? Summary(model.classes[1]) : Summary()}};
+  const Summary settings = Summary::parse(model.settings);
+  if (model.objective == "cox" && !settings.value("event", "").empty())
+    summary["event"] = settings["event"];
   if (model.objective == "softmax") summary["base_class"] = model.classes.at(0);
-  add_variables(summary, data.form);
+  add_variables(summary, data.form, settings);
   summary["rows"] = model.rows;
-  for (const char* key : {"sites", "deviance", "residual_df", "no_standard_errors"})
+  for (const char* key : {"dropped_rows", "events", "sites", "deviance", "null_deviance",
+                          "residual_df", "log_likelihood", "aic", "errors", "no_standard_errors"})
     summary[key] = fit[key];
+  if (const Summary& events = summary["events"]; events.is_number_float() &&
+                                                 events == std::round(events.get<double>()) &&
+                                                 std::abs(events.get<double>()) < 1e18)
+    summary["events"] = events.get<std::int64_t>();
+  for (const char* key : {"clusters", "dispersion", "r2", "rmse", "concordance", "by_site"})
+    if (fit.contains(key)) summary[key] = fit[key];
   summary["warnings"] = fit.value("warnings", std::vector<std::string>());
   for (const std::string& warning : model.warnings()) summary["warnings"].push_back(warning);
   if (model.scale == "unit_rows")
@@ -122,6 +164,7 @@ Summary summary_of(const Model& model) try {
         "missing = \"mean\": the standard errors treat filled values as observed");
   summary["ratio"] = squares ? Summary() : Summary(ratio);
   summary["terms"] = terms_of(model, data, fit["standard_errors"], test);
+  summary["covariance"] = covariance_of(model, fit["standard_errors"]);
   return summary;
 } catch (const Summary::exception&) {
   throw RunError("the metadata \"fit\" of the model are damaged");

@@ -62,15 +62,49 @@ std::string as_words(std::string key) {
 }
 
 void print_facts(const Summary& summary) {
-  for (const char* key : {"model", "label", "event", "base_class", "offset", "exposure", "weights",
-                          "rows", "sites", "deviance", "residual_df"})
-    if (summary.contains(key) && !summary[key].is_null())
-      std::printf("%-12s %s\n", as_words(key).c_str(), cell_of(summary[key], 7).c_str());
+  const bool cox = summary["model"] == "cox";  // its deviance is no sum over rows
+  for (const std::string key :
+       {"model",       "label",          "event",   "base_class", "time",     "entry",
+        "strata",      "trials",         "offset",  "exposure",   "weights",  "cluster",
+        "rows",        "dropped_rows",   "events",  "sites",      "deviance", "null_deviance",
+        "residual_df", "log_likelihood", "aic",     "dispersion", "r2",       "rmse",
+        "concordance", "errors",         "clusters"}) {
+    if (!summary.contains(key) || summary[key].is_null() ||
+        (key == "dropped_rows" && summary[key] == 0) ||
+        (key == "errors" && summary[key] == "model") ||
+        (cox ? key.ends_with("deviance") : key == "log_likelihood"))
+      continue;
+    std::printf("%-14s %s\n", as_words(key).c_str(), cell_of(summary[key], 7).c_str());
+  }
   if (!summary.contains("reference")) return;
   std::string list;
   for (const auto& [name, level] : summary["reference"].items())
     list += (list.empty() ? "" : ", ") + printable(name) + "[" + cell_of(level) + "]";
-  std::printf("%-12s %s\n", "reference", list.c_str());
+  std::printf("%-14s %s\n", "reference", list.c_str());
+}
+
+void print_validation(const Summary& summary) {
+  const std::string model = summary["model"];
+  const char* const score = model == "logistic"  ? "AUC"
+                            : model == "cox"     ? "concordance"
+                            : model == "softmax" ? "accuracy"
+                                                 : "RMSE";
+  std::vector<Cells> lines{{"left out", "rows", score, "calibration slope", "std. error"}};
+  Cells missing;
+  for (const Summary& site : summary.value("by_site", Summary::array())) {
+    if (!site.contains("validation")) return;
+    const Summary& found = site["validation"];
+    const std::string name =
+        site.contains("name") ? cell_of(site["name"]) : "node " + cell_of(site.at("node"));
+    if (found.contains("not_measured"))
+      missing.push_back(name + ": " + cell_of(found["not_measured"]));
+    else
+      lines.push_back({name, cell_of(found.at("rows")), cell_of(found.at("score"), 4),
+                       cell_of(found.at("slope"), 3), cell_of(found.at("slope_error"), 2)});
+  }
+  if (lines.size() > 1 || !missing.empty()) std::puts("");
+  if (lines.size() > 1) print_aligned(lines);
+  for (const std::string& line : missing) std::printf("not validated: %s\n", line.c_str());
 }
 
 }  // namespace
@@ -93,7 +127,7 @@ void print_summary_table(const Summary& summary) {
   add("estimate", "estimate", 6);
   if (tested) {
     add("std. error", "standard_error", 6);
-    add(ratios ? "z" : "t", "statistic", 3);
+    add(ratios && summary["errors"] != "quasi" ? "z" : "t", "statistic", 3);
     add("p-value", "p_value", 3);
   }
   if (ratios) add(as_words(summary["ratio"]), summary["ratio"], 4);
@@ -103,6 +137,7 @@ void print_summary_table(const Summary& summary) {
   }
   std::puts("");
   print_aligned(lines);
+  print_validation(summary);
   if (!tested || !summary["warnings"].empty()) std::puts("");
   print_caveats(summary, stdout);
 }

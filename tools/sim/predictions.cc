@@ -35,11 +35,12 @@ void add_regression(Json& summary, Cluster& cluster, const Members& members, con
       for (std::uint64_t row = 0; row < data.count(); ++row) visit(data, row);
     }
   };
+  Values scores;
   each([&](const DataRows& data, std::uint64_t row) {
+    if (row == 0) scores = data.scores(x.data());
     rows += data.weight(row);
     mean += data.weight(row) * (data.label(row) - mean) / rows;
-    errors += data.weight(row) *
-              std::pow(data.dot(row, x.data()) + data.offset(row) - data.label(row), 2);
+    errors += data.weight(row) * std::pow(scores[row] + data.offset(row) - data.label(row), 2);
   });
   each([&](const DataRows& data, std::uint64_t row) {
     spread += data.weight(row) * std::pow(data.label(row) - mean, 2);
@@ -63,7 +64,8 @@ void add_predictions(Json& summary, Cluster& cluster, const Members& members, co
   const bool known = !members.empty();
   summary["accuracy"] = {{"train", train_accuracy(cluster, members, x)},
                          {"test", known ? test_accuracy(cluster, x) : Json(nullptr)}};
-  if (objective.loss_curvature > 0 && !objective.classifies && !objective.counts)
+  if (objective.loss_curvature > 0 && !objective.classifies && !objective.counts &&
+      !objective.survival)
     add_regression(summary, cluster, members, x);
 }
 

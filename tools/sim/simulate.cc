@@ -13,7 +13,8 @@
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 #include "node/config/in_place.h"
-#include "node/experiment/inference.h"
+#include "node/experiment/description.h"
+#include "node/experiment/faulty_terms.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
@@ -222,6 +223,7 @@ class Simulation {
                                 cluster_.experiment, *cluster_.objectives[i],
                                 {x.data(), static_cast<std::size_t>(x.size())},
                                 executor_.runner(i).progress(), members);
+      write_description(folder, cluster_.experiment.data, cluster_.experiment.study, i);
       write_contraction(folder.file("contraction.safetensors"),
                         executor_.context(i).recorder().records());
       folder.write_summary(summary.dump(2) + "\n");

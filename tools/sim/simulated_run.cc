@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "node/experiment/inference.h"
+#include "node/experiment/faulty_terms.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/file.h"
 

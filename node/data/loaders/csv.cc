@@ -6,6 +6,7 @@
 #include "node/cli/error.h"
 #include "node/data/classes.h"
 #include "node/data/loaders/column_reader.h"
+#include "node/data/loaders/row_fields.h"
 #include "node/data/loaders/table_notes.h"
 #include "node/data/loaders/trained_layout.h"
 
@@ -51,6 +52,7 @@ class TableReader {
       columns_.emplace_back(table_, layout_.form.variables[j], first.variables[j].field);
     label_codes_.emplace(options, trained ? trained->label_name : layout_.name(first.label_field),
                          first.label_field);
+    row_fields_.emplace(table_);
   }
 
   Dataset read();
@@ -74,6 +76,7 @@ class TableReader {
   ColumnReader::Table table_;
   std::vector<ColumnReader> columns_;
   std::optional<MissingCodes> label_codes_;
+  std::optional<RowFieldReader> row_fields_;
   Dataset data_;
   std::vector<double> row_;
 
@@ -96,6 +99,7 @@ bool TableReader::lacks_label(std::string_view field) const {
 }
 
 double TableReader::label(std::string_view field) {
+  if (options_.survival) return row_fields_->event(field, data_.label_codes);
   if (kind_ == LabelKind::values) {
     const auto refuse = [&](const char* why) {
       records_.fail(layout_.title(*layout_.label) + ": the label " + in_quotes(to_utf8(field)) +
@@ -108,6 +112,8 @@ double TableReader::label(std::string_view field) {
                                     : " is not a number, but `event` is a threshold: correct it, "
                                       "or list the classes in `classes`");
     if (options_.counts && number < 0) refuse(" is negative, but must be a count");
+    if (!options_.trials.empty()) return row_fields_->share_of_trials(field, number);
+    if (!options_.counts) data_.label_codes.add(number);
     return number;
   }
   const auto [found, added] =
@@ -158,18 +164,26 @@ void TableReader::add_row(const Fields& fields, std::uint64_t line) {
     count_missing(variables[j].field, line);
     usable &= fill_ && variables[j].is_term();
   }
+  for (const std::size_t field : row_fields_->read(fields)) {
+    if (std::ranges::count(variables, field, &Variable::field) == 0) count_missing(field, line);
+    usable = false;
+  }
   if (layout_.label && lacks_label(fields[*layout_.label])) {
     count_missing(*layout_.label, line);
     usable = false;
     const std::string_view field = fields[*layout_.label];
     none_labels_ |=
         kind_ == LabelKind::classes && folded(field) == "none" && !label_codes_->contains(field);
-  } else if (layout_.label && !usable && options_.keeps_dropped_classes) {
+  } else if (layout_.label && !usable && options_.keeps_dropped_classes &&
+             kind_ == LabelKind::classes) {
     label(fields[*layout_.label]);
   }
   if (data_.value.size() + data_.gaps.size() + row_.size() > data_.store().max_values())
     records_.fail(too_many(data_.store()));
-  if (!usable || (variables.back().role == Variable::Role::weight && row_.back() == 0)) {
+  const bool weighted = variables.back().role == Variable::Role::weight;
+  if (weighted && !options_.weights.empty()) row_.back() *= row_fields_->trials();
+  if (usable && layout_.label && row_fields_->trials() == 0) label(fields[*layout_.label]);
+  if (!usable || (weighted && row_.back() == 0) || row_fields_->trials() == 0) {
     ++(usable ? weightless_ : dropped_);
     if (!options_.labels) data_.gaps.push_back(data_.value.size() / row_.size());
     return;
@@ -177,6 +191,7 @@ void TableReader::add_row(const Fields& fields, std::uint64_t line) {
   for (std::size_t j = 0; levels && j < columns_.size(); ++j)
     if (variables[j].has_levels() && !std::isnan(row_[j])) row_[j] = columns_[j].level(fields);
   data_.value.append(row_.data(), row_.size());
+  row_fields_->append_to(data_);
   filled_ += missing_ - missing;
   if (layout_.label) data_.label.push_back(label(fields[*layout_.label]));
   if (total_line_ == 0 && names_a_total(fields[0])) total_line_ = line;
@@ -213,6 +228,9 @@ Dataset TableReader::read() {
                                  : "has no row without a missing value");
   Dataset result = dense_rows(std::move(data_.value), columns_.size());
   result.label = std::move(data_.label);
+  for (const auto term : Dataset::kRowTerms) result.*term = std::move(data_.*term);
+  result.label_codes = data_.label_codes;
+  result.dropped = dropped_;
   result.gaps = std::move(data_.gaps);
   result.fills_missing = fill_;
   result.form = layout_.form;
@@ -242,19 +260,27 @@ void TableReader::describe() {
     data_.notes.push_back((options_.labels ? "left out " : "no prediction for ") +
                           counted(dropped_, "row") + " with missing values, the first in " +
                           first_missing_);
+  constexpr std::uint64_t kRowsPerLoss = 3;  // fewer, and a quarter of the file is missing
+  if (dropped_ * kRowsPerLoss > data_.rows())
+    data_.remarks.push_back({"left out more than a quarter of its rows for missing values"});
   if (none_labels_) data_.notes.emplace_back(kNoneIsMissing);
   if (weightless_ > 0)
     data_.notes.push_back("left out " + counted(weightless_, "row") + " with weight 0");
-  if (total_line_ > 0)
+  if (total_line_ > 0) {
     data_.notes.push_back("line " + std::to_string(total_line_) +
                           " looks like a total of other rows, but was read as data");
+    data_.remarks.push_back({kTotalRemark});
+  }
   if (filled_ > 0 && !table_.trained)
     data_.notes.push_back(counted(filled_, "missing value") +
                           " replaced by the mean of the column");
   if (const auto example = table_.marks.maybe_thousands();
-      !example.empty() && records_.separator() == ';')
+      !example.empty() && records_.separator() == ';') {
     data_.notes.push_back("numbers such as " + in_quotes(example) +
                           " were read with a decimal point, not in thousands");
+    data_.remarks.push_back(
+        {"has numbers whose point may separate thousands; it was read as a decimal point"});
+  }
   data_.notes.insert(data_.notes.end(), layout_.notes.begin(), layout_.notes.end());
 }
 

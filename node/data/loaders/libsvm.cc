@@ -47,9 +47,13 @@ Dataset parse_libsvm(Source& source, const DataStore& store) {
   data.row_begin.push_back(0);
   std::string_view line;
   while (source.line(line)) {
+    const std::size_t bytes = line.size();
     line = line.substr(0, line.find('#'));
     const auto first = word(line);
-    if (first.empty()) continue;
+    if (first.empty()) {
+      source.skip_line(bytes);
+      continue;
+    }
     double label = 0;
     if (!parse_number(first, label))
       source.fail_line(in_quotes(first) +

@@ -34,6 +34,8 @@ class Source {
   void read_exactly(void* target, std::size_t size, std::string_view what);
   bool line(std::string_view& line);  // the next line without its end; false at the end
   void expect_end();
+  // Counts a line without a row. A small gzip file could otherwise keep a reader busy for days.
+  void skip_line(std::size_t bytes);
 
   [[noreturn]] void fail(const std::string& why) const;
   [[noreturn]] void fail_line(const std::string& why) const;  // with the number of the line
@@ -48,7 +50,7 @@ class Source {
   std::string name_, long_line_;
   std::vector<char> buffer_;
   std::size_t begin_ = 0, end_ = 0;
-  std::uint64_t offset_ = 0, line_ = 0;
+  std::uint64_t offset_ = 0, line_ = 0, skipped_ = 0;
   char line_end_ = '\n';
 };
 

@@ -13,6 +13,7 @@ namespace {
 
 constexpr std::size_t kSampleLines = 40, kSampleBytes = 1 << 20;
 constexpr std::size_t kMaxRecordBytes = 64 * 1024 * 1024;
+constexpr std::size_t kMaxFields = 1 << 21;
 constexpr char kNoSeparator = '\0';
 constexpr std::string_view kBlanks = " \t";
 
@@ -175,8 +176,10 @@ void Records::read_first_lines() {
   while (first_lines_.size() < kSampleLines && bytes < kSampleBytes && source_.line(line)) {
     if (first_lines_.empty() && trimmed(line).empty()) {
       ++reached_;
+      source_.skip_line(line.size());
       continue;
     }
+    refuse_too_wide(line);
     first_lines_.emplace_back(line);
     bytes += line.size();
   }
@@ -210,7 +213,19 @@ bool Records::next_line(std::string_view& line) {
     line = first_lines_[next_++];
     return true;
   }
-  return source_.line(line);
+  if (!source_.line(line)) return false;
+  refuse_too_wide(line);
+  return true;
+}
+
+// A field needs far more memory than its two bytes in the file. Any separator may become the one.
+void Records::refuse_too_wide(std::string_view line) const {
+  if (line.size() < kMaxFields) return;
+  for (const char separator : {',', ';', '\t', '|', ' '})
+    if ((!splitter_ || separator == separator_) &&
+        static_cast<std::size_t>(std::ranges::count(line, separator)) >= kMaxFields)
+      source_.fail_line("has more than " + std::to_string(kMaxFields) +
+                        " fields, the limit of a table: check its line ends, or use NPY or LIBSVM");
 }
 
 bool Records::next(Fields& fields, bool also_blank) {
@@ -223,9 +238,11 @@ bool Records::next(Fields& fields, bool also_blank) {
     if (state == Splitter::State::wrong)
       fail("a quote (\") inside a field: write \"\" for it, and put quotes around the field");
     open = state == Splitter::State::open;
-    if (open && (bytes += line.size()) > kMaxRecordBytes) break;
+    if (open && (bytes += line.size() + 1) > kMaxRecordBytes) break;
     if (open) continue;
-    if (also_blank || !is_blank(fields)) return true;
+    if (!is_blank(fields)) return true;
+    source_.skip_line(line.size());
+    if (also_blank) return true;
   }
   if (open) fail("a field begins with a quote (\") that is never closed");
   return false;

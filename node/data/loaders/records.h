@@ -75,6 +75,7 @@ class Records {
   void choose_separator();
   bool is_single_column(const TableForm& form) const;
   bool next_line(std::string_view& line);
+  void refuse_too_wide(std::string_view line) const;
 
   Source& source_;
   std::vector<std::string> first_lines_;

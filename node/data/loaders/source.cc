@@ -171,6 +171,15 @@ bool Source::line(std::string_view& line) {
   }
 }
 
+// A spreadsheet pads a table to 2^20 lines, and some programs write a blank line after each row.
+void Source::skip_line(std::size_t bytes) {
+  constexpr std::uint64_t kMostSkipped = 1 << 23, kBytesPerLine = 256;
+  skipped_ += 1 + bytes / kBytesPerLine;
+  if (skipped_ > kMostSkipped + 3 * (line_ - std::min(line_, skipped_)))
+    fail_line("is mostly blank: remove the lines without data; the limit is " +
+              std::to_string(kMostSkipped) + " of them, and three for each other line");
+}
+
 void Source::expect_end() {
   if (!peek().empty())
     fail("has more bytes than expected: it should end at byte " + std::to_string(offset_));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 #include <set>
 
 #include "node/cli/error.h"
@@ -37,10 +38,12 @@ class Planner {
           !is_number(options_.label))
         find("label", options_.label);
       match_training(plan_, *trained_, options_, file_);
+      if (options_.labels) find_row_fields();
     } else {
       plan_.form.label_field = options_.label.empty() ? used_ - 1 : find("label", options_.label);
       plan_.label = plan_.form.label_field;
       if (options_.own_rows) refuse_row_as_names(plan_.form.label_field);
+      find_row_fields();
       choose_variables();
     }
     if (!options_.labels) plan_.label.reset();
@@ -217,6 +220,36 @@ class Planner {
                                  std::to_string(width_)));
   }
 
+  void find_row_fields() {
+    std::map<std::size_t, std::string> taken;
+    if (plan_.label) taken[*plan_.label] = "the label; set the key `label`";
+    const auto field_of = [&](const std::string& key, const std::string& name) {
+      if (name.empty()) return std::optional<std::size_t>();
+      const auto [use, added] = taken.emplace(find(key, name), "the " + key);
+      if (!added)
+        fail(key + " = " + double_quoted(name) + ": this column is already " + use->second);
+      return std::optional(use->first);
+    };
+    RowFields& fields = plan_.row_fields;
+    fields.time = field_of("time", options_.time);
+    fields.entry = field_of("entry", options_.entry);
+    fields.trials = field_of("trials", options_.trials);
+    if (!trained_) fields.cluster = field_of("cluster", options_.cluster);
+    if (fields.cluster) taken.erase(*fields.cluster);  // it may be a stratum, too
+    for (const std::string& name : options_.strata)
+      fields.strata.push_back(*field_of("strata", name));
+  }
+
+  // With rows of their own, only some hosts may have such a column.
+  void find_ignored(const std::string& name, std::set<std::size_t>& ignored) {
+    const std::vector<std::string_view> names(plan_.names.begin(), plan_.names.end());
+    if (options_.own_rows && plan_.form.named && !is_number(name) && !plan_.find(name, file_) &&
+        nearest_name(name, names).empty())
+      plan_.notes.push_back("has no column " + double_quoted(name) + " to ignore");
+    else
+      ignored.insert(find("ignore", name));
+  }
+
   std::vector<Variable> row_terms() const {
     using Role = Variable::Role;
     std::vector<Variable> terms;
@@ -231,6 +264,7 @@ class Planner {
     add("offset", options_.offset, Role::offset);
     add("exposure", options_.exposure, Role::exposure);
     add("weights", options_.weights, Role::weight);
+    if (options_.weights.empty()) add("trials", options_.trials, Role::weight);
     return terms;
   }
 
@@ -240,7 +274,12 @@ class Planner {
     const std::vector<Variable> last = row_terms();
     std::set<std::size_t> ignored{*plan_.label}, categorical;
     for (const Variable& variable : last) ignored.insert(variable.field);
-    for (const std::string& name : options_.ignore) ignored.insert(find("ignore", name));
+    const RowFields& fields = plan_.row_fields;
+    ignored.insert(fields.strata.begin(), fields.strata.end());
+    for (const auto& field : {fields.time, fields.entry, fields.trials})
+      if (field) ignored.insert(*field);
+    if (fields.cluster && options_.columns.empty()) ignored.insert(*fields.cluster);
+    for (const std::string& name : options_.ignore) find_ignored(name, ignored);
     for (const std::string& name : options_.categorical)
       categorical.insert(find("categorical", name));
     for (const std::string& code : options_.missing_codes)

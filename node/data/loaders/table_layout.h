@@ -8,11 +8,18 @@
 
 namespace starling::data {
 
+// The fields that say something about a row, but are no variables.
+struct RowFields {
+  std::optional<std::size_t> time, entry, cluster, trials;
+  std::vector<std::size_t> strata;
+};
+
 // Which fields of a table are used, and what for.
 struct TableLayout {
   TableForm form;
   std::vector<std::string> names;  // of all fields; empty: they have none
   std::optional<std::size_t> label;
+  RowFields row_fields;
   std::size_t width = 0;  // form.fields, and blank columns at the end
   std::vector<std::string> notes;
 

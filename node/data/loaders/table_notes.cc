@@ -19,10 +19,11 @@ void note_row_numbers(Dataset& data) {
     if (variable.role != Variable::Role::number || step == 0) continue;
     std::uint64_t row = 1;
     while (row < data.rows() && at(row) - at(row - 1) == step) ++row;
-    if (row == data.rows())
-      data.notes.push_back(
-          data.form.title(variable) + " grows by " + class_name(step) +
-          " in every row: if it only numbers the rows, set ignore = " + toml_quoted(variable.name));
+    if (row < data.rows()) continue;
+    data.notes.push_back(
+        data.form.title(variable) + " grows by " + class_name(step) +
+        " in every row: if it only numbers the rows, set ignore = " + toml_quoted(variable.name));
+    data.remarks.push_back({data.form.title(variable) + " may only number the rows"});
   }
 }
 
@@ -47,9 +48,10 @@ void note_totals(Dataset& data) {
       ++tested;
       matching += std::abs(2 * at(row, j) - sums[j]) < 1e-3 * std::abs(sums[j]);
     }
-    if (matching > 0 && 2 * matching >= tested)
-      data.notes.push_back(std::string(row == 0 ? "the first" : "the last") +
-                           " row has the sums of the other rows: remove it if it is a total");
+    if (matching == 0 || 2 * matching < tested) continue;
+    data.notes.push_back(std::string(row == 0 ? "the first" : "the last") +
+                         " row has the sums of the other rows: remove it if it is a total");
+    data.remarks.push_back({kTotalRemark});
   }
 }
 

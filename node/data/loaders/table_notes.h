@@ -6,6 +6,9 @@
 
 namespace starling::data {
 
+inline constexpr const char* kTotalRemark =
+    "has a row that looks like a total, and was read as data";
+
 // Warns of parts of a table that are probably no data: a column that numbers the rows, and a first
 // or last row with the sums of the others.
 //

@@ -1,0 +1,21 @@
+#pragma once
+
+#include "consensus/descent/global_objective.h"
+
+namespace starling::descent {
+
+// Checks the end of L-BFGS on a linear model without a target of the user.
+//
+// L-BFGS knows the curvature only along its steps. Where columns almost depend on each other, the
+// gradient is tiny although the optimum is far away, and no step ever goes there. So its own test
+// proves nothing, and the first of these decides:
+//
+//   1. A penalty bounds the distance to the optimal value by the gradient.
+//   2. Newton's method continues from `here`, if a Hessian is affordable. Its verdict counts.
+//   3. The findings say that the optimum is not confirmed.
+//
+// Returns whether there was an end to check.
+template <class Real>
+Task<bool> confirm_optimum(Context<Real>& self, const Problem& problem, Iterate& here);
+
+}  // namespace starling::descent

@@ -1,0 +1,302 @@
+// Nobody sees the pooled rows, so nobody sees that one site writes 1/2 for 0/1, or pounds. But each
+// site can subtract its own figures from the totals, and gets those of the others.
+//
+// Sites differ for good reasons, too: in age, in case mix, in risk. A warning that often cries wolf
+// is soon ignored. So each rule looks for the trace that a mistake leaves and a case mix does not:
+//
+//   a unit     changes mean and deviation by the same factor
+//   a code     replaces a value, so each side lacks one that the other has often
+//
+// If one site is wrong, each right one sees a mixture as "the others". Its remark is then vague.
+
+#include "node/data/site_checks.h"
+
+#include <algorithm>
+#include <cmath>
+#include <cstdio>
+#include <numeric>
+
+#include "node/data/classes.h"
+#include "node/data/event.h"
+#include "node/data/loaders/loaders.h"
+
+namespace starling::data {
+
+namespace {
+
+constexpr std::size_t kMostDifferences = 10;
+constexpr double kLeastRows = 5;  // on each side of a comparison of moments
+// A value is lacking, and not just absent by chance, if this many rows should have it.
+constexpr double kLacking = 8;
+
+std::string four_digits(double value) {
+  char text[32];
+  std::snprintf(text, sizeof text, "%.4g", value);
+  return text;
+}
+
+std::string text_of(const Moments& m) {
+  return "mean " + four_digits(m.mean) + " and deviation " + four_digits(m.deviation);
+}
+
+double size_of(const Moments& m) { return std::hypot(m.mean, m.deviation); }
+
+// A column that is mostly 0 can easily be much smaller on a small host.
+bool dwarfs(const Moments& large, const Moments& small) {
+  constexpr double kFactor = 8, kFactorAroundZero = 30;
+  if (std::abs(large.mean) > large.deviation) return size_of(large) > kFactor * size_of(small);
+  return size_of(small) > 0 && size_of(large) > kFactorAroundZero * size_of(small);
+}
+
+// Pounds against kilograms, the closest common pair, differ by 2.2.
+bool is_multiple(const Moments& large, const Moments& small) {
+  constexpr double kLeastFactor = 1.95, kLeastPower = 0.7, kLeastDistance = 2, kEnoughRows = 15;
+  const double factor = large.mean / small.mean;
+  return std::min(large.rows, small.rows) >= kEnoughRows && small.deviation > 0 &&
+         factor >= kLeastFactor &&
+         large.deviation >= std::pow(factor, kLeastPower) * small.deviation &&
+         std::abs(large.mean - small.mean) >=
+             kLeastDistance * std::midpoint(large.deviation, small.deviation);
+}
+
+bool far_apart(const Moments& here, const Moments& others) {
+  constexpr double kDeviations = 8;
+  const double spread = std::max(here.deviation, others.deviation);
+  return dwarfs(here, others) ||
+         (dwarfs(others, here) && (size_of(here) > 0 || size_of(others) > 1)) ||
+         (here.deviation > 0 && std::abs(here.mean - others.mean) > kDeviations * spread);
+}
+
+bool is_standardized(const Moments& m) {
+  constexpr double kRounding = 1e-4, kEnoughRows = 20;
+  const double of_sample = m.deviation * std::sqrt(m.rows / (m.rows - 1));
+  return m.rows >= kEnoughRows && std::abs(m.mean) < kRounding &&
+         std::min(std::abs(m.deviation - 1), std::abs(of_sample - 1)) < kRounding;
+}
+
+// Whether `side` lacks a value that `other` has often.
+bool lacks_a_digit(const Codes& side, const Codes& other) {
+  for (std::size_t k = 0; k < Codes::kDigits; ++k)
+    if (side.digit[k] == 0 && static_cast<double>(other.digit[k] * side.rows()) >=
+                                  kLacking * static_cast<double>(other.rows()))
+      return true;
+  return false;
+}
+
+std::string digits_of(const Codes& codes) {
+  std::string text;
+  for (std::size_t k = 0; k < Codes::kDigits; ++k)
+    if (codes.digit[k] > 0) text += (text.empty() ? "" : ", ") + std::to_string(k);
+  return text + (codes.other == 0 ? "" : text.empty() ? "other numbers" : " and other numbers");
+}
+
+bool has(const std::vector<std::string>& names, const std::string& name) {
+  return std::ranges::count(names, name) > 0;
+}
+
+class Comparison {
+ public:
+  explicit Comparison(const SiteView& site)
+      : site_(site), here_(" on node " + std::to_string(site.node)) {}
+
+  std::vector<Difference> run() {
+    const TableForm& form = site_.data.form;
+    const std::string name = label_of(site_.data);
+    const std::string label = "the label" + (name.empty() ? "" : " " + double_quoted(name));
+    check_class_names();
+    std::size_t column = 0;
+    for (std::size_t j = 0; j < form.variables.size();
+         column += form.variables[j++].encoded_columns()) {
+      const Variable& variable = form.variables[j];
+      if (variable.role == Variable::Role::category) check_levels(j, column);
+      if (!has_others()) continue;
+      if (variable.role == Variable::Role::exposure) check_exposure(form.title(variable), column);
+      if (variable.role != Variable::Role::number) continue;
+      const bool counted = has_census() && j + 1 < site_.all->census.codes.size();
+      if (!counted || !check_codes(form.title(variable), j))
+        check_scale(form.title(variable), site_.own->moments(column), site_.all->moments(column),
+                    !counted || site_.all->census.codes[j].other > 0);
+    }
+    if (has_others() && has_census()) check_label(label);
+    found_.resize(std::min(found_.size(), kMostDifferences));
+    return std::move(found_);
+  }
+
+ private:
+  bool has_others() const { return site_.all && site_.all->rows > site_.own->rows; }
+  bool has_census() const { return !site_.all->census.codes.empty(); }
+
+  void add(const std::string& title, const std::string& figures, const std::string& remark,
+           bool vague = false) {
+    found_.push_back({title + " " + figures, {title + " " + remark, vague}});
+  }
+  void add_codes(const std::string& title, const std::string& figures, bool vague = false) {
+    add(title, figures + ": check that all sites use the same codes",
+        "may have other codes than at the other sites", vague);
+  }
+
+  // Returns whether it has reported that no other site has any of these names.
+  template <class NamesOf>
+  bool shares_no_name(const std::string& title, const std::vector<std::string>& names,
+                      NamesOf names_of) {
+    const auto shares = [&](const Profile& other) {
+      return std::ranges::find_first_of(names, names_of(other)) != names.end();
+    };
+    if (names.size() < 2 || site_.others.empty() || std::ranges::any_of(site_.others, shares))
+      return false;
+    add_codes(title, "has " + double_quoted(names) + here_ + ", and none of these on the others");
+    return true;
+  }
+
+  void check_class_names() {
+    const std::vector<std::string>& names = site_.profile.classes;
+    if (double number = 0; !names.empty() && !parse_number(names[0], number))
+      shares_no_name("the label", names, [](const Profile& other) { return other.classes; });
+  }
+
+  // Two levels are probably one if every site has exactly one of them, and has it often.
+  void check_levels(std::size_t j, std::size_t column) {
+    constexpr std::size_t kMostLevels = 20;
+    constexpr double kLeastShare = 0.1;
+    const Variable& variable = site_.data.form.variables[j];
+    const std::string title = site_.data.form.title(variable);
+    const auto levels_of = [&](const Profile& site) { return levels_at(site, site_.schema, j); };
+    if (shares_no_name(title, levels_of(site_.profile), levels_of) || !has_others() ||
+        variable.levels.size() > kMostLevels || levels_of(site_.profile).size() < 2)
+      return;
+    const auto own = site_.own->level_rows(variable, column),
+               all = site_.all->level_rows(variable, column);
+    for (std::size_t mine = 0; mine < own.size(); ++mine)
+      for (std::size_t theirs = 0; theirs < own.size(); ++theirs) {
+        if (own[mine] == 0 || own[theirs] > 0) continue;
+        double with_mine = static_cast<double>(site_.own->rows), with_theirs = 0;
+        std::size_t either = 0, allies = 0;
+        for (const Profile& other : site_.others) {
+          const std::vector<std::string> levels = levels_of(other);
+          const bool ally = has(levels, variable.levels[mine]);
+          if (ally && has(levels, variable.levels[theirs])) with_theirs = NAN;
+          if (!ally && !has(levels, variable.levels[theirs])) continue;
+          (ally ? with_mine : with_theirs) += static_cast<double>(other.rows);
+          ++either;
+          allies += ally;
+        }
+        const double my_share = static_cast<double>(all[mine]) / with_mine,
+                     their_share = static_cast<double>(all[theirs]) / with_theirs;
+        if (my_share >= kLeastShare && their_share >= kLeastShare &&
+            my_share * with_theirs >= kLacking && their_share * with_mine >= kLacking)
+          return add_codes(title,
+                           "has " + double_quoted(variable.levels[mine]) + here_ +
+                               ", where others have " + double_quoted(variable.levels[theirs]),
+                           2 * (allies + 1) > either + 1);
+      }
+  }
+
+  // Returns whether it has reported a difference.
+  bool check_codes(const std::string& title, std::size_t j) {
+    const Codes &own = site_.own->census.codes[j], &all = site_.all->census.codes[j];
+    Codes others{{}, all.other - std::min(all.other, own.other)};
+    for (std::size_t k = 0; k < Codes::kDigits; ++k)
+      others.digit[k] = all.digit[k] - std::min(all.digit[k], own.digit[k]);
+    if (own.rows() == 0 || others.rows() == 0 || own.other > 0 || others.other > 0 ||
+        all.values() < 3)
+      return false;
+    const bool lacks = lacks_a_digit(own, others), adds = lacks_a_digit(others, own);
+    const bool all_binary =
+        site_.all->census.varied[j] == 0 && own.values() == 2 && others.values() > 1;
+    const bool others_binary = others.values() == 2 && others.digit[0] > 0 && others.digit[1] > 0;
+    const bool sure = adds && (others_binary || (lacks && own.values() > 1 && others.values() > 1));
+    if (!sure && !(lacks && all_binary)) return false;
+    add_codes(title,
+              "has the values " + digits_of(own) + here_ + ", but " + digits_of(others) +
+                  " on the others",
+              !sure);
+    return true;
+  }
+
+  // measured  the values are not only digits, whose means differ freely
+  void check_scale(const std::string& title, const Moments& here, const Moments& all,
+                   bool measured) {
+    if (here.rows < kLeastRows || all.rows < here.rows + kLeastRows) return;
+    const Moments others = all.without(here);
+    const bool mixed = others.deviation * size_of(here) > 2 * here.deviation * size_of(others);
+    if (far_apart(here, others) ||
+        (measured && (is_multiple(here, others) || is_multiple(others, here))))
+      add(title,
+          "has " + text_of(here) + here_ + ", but " + text_of(others) +
+              " on the others: check its unit, and codes for missing values",
+          "may have another unit than at the other sites, or a code for missing values", mixed);
+    else if (is_standardized(here))
+      add(title,
+          "has mean 0 and deviation 1" + here_ + ": scale it with the same numbers at all sites",
+          "was standardized by the site alone, so its unit differs between sites");
+  }
+
+  // Rows of a rate table may differ much in exposure. But then they do so in events, too.
+  void check_exposure(const std::string& title, std::size_t column) {
+    constexpr double kRateFactor = 5, kExposureFactor = 3;
+    if (!has_census()) return;
+    const Census &own = site_.own->census, &all = site_.all->census;
+    const Moments here = site_.own->moments(column),
+                  others = site_.all->moments(column).without(here);
+    const double events = all.label.sum - own.label.sum, exposure = all.exposure - own.exposure;
+    const double longer = own.exposure / here.rows / (exposure / others.rows);
+    const double expected = own.exposure * events / exposure, found = own.label.sum;
+    const auto fewer = [](double few, double many) { return many >= kRateFactor * (few + 2); };
+    const bool too_long = longer > kExposureFactor && fewer(found, expected);
+    const bool too_short =
+        longer < 1 / kExposureFactor && fewer(events, exposure * found / own.exposure);
+    if (too_long || too_short)
+      add(title,
+          "has the mean " + four_digits(own.exposure / here.rows) + here_ + ", but " +
+              four_digits(exposure / others.rows) +
+              " on the others, and the events do not follow it: check its unit",
+          "may have another unit than at the other sites", others.deviation > 2 * here.deviation);
+  }
+
+  void check_label(const std::string& title) {
+    const Census &own = site_.own->census, &all = site_.all->census;
+    const bool binary = own.classes.size() == 2,
+               counts = site_.data.label_kind == Dataset::Label::count,
+               survival = site_.data.label_kind == Dataset::Label::event;
+    if (!counts && check_codes(title, own.codes.size() - 1)) return;
+    if (binary)
+      check_events(title, static_cast<double>(own.classes[1]), static_cast<double>(own.classes[0]),
+                   static_cast<double>(all.classes[1]), static_cast<double>(all.classes[0]));
+    else if (survival)
+      check_events(title, own.label.sum, static_cast<double>(site_.own->rows) - own.label.sum,
+                   all.label.sum, static_cast<double>(site_.all->rows) - all.label.sum);
+    else if (site_.data.class_names.empty() && !counts)
+      check_scale(title, own.label.moments(site_.own->rows), all.label.moments(site_.all->rows),
+                  all.codes.back().other > 0);
+  }
+
+  // A site with only one outcome, or with the two exchanged.
+  void check_events(const std::string& title, double events, double rest, double all_events,
+                    double all_rest) {
+    constexpr double kLackingOutcome = 20, kLeastOdds = 4, kEnoughRows = 30;
+    const double rows = events + rest, other_events = all_events - events,
+                 other_rest = all_rest - rest;
+    if (other_events <= 0 || other_rest <= 0) return;
+    const double share = other_events / (other_events + other_rest);
+    const bool lacks = (events == 0 && share * rows >= kLackingOutcome) ||
+                       (rest == 0 && (1 - share) * rows >= kLackingOutcome);
+    const bool exchanged =
+        !site_.data.class_names.empty() &&
+        std::min(rows, other_events + other_rest) >= kEnoughRows &&
+        ((events >= kLeastOdds * rest && other_rest >= kLeastOdds * other_events) ||
+         (rest >= kLeastOdds * events && other_events >= kLeastOdds * other_rest));
+    if (lacks || exchanged)
+      add_codes(title, "is the event in " + four_digits(100 * events / rows) + " % of the rows" +
+                           here_ + ", but in " + four_digits(100 * share) + " % on the others");
+  }
+
+  const SiteView& site_;
+  const std::string here_;
+  std::vector<Difference> found_;
+};
+
+}  // namespace
+
+std::vector<Difference> compare_with_others(const SiteView& site) { return Comparison(site).run(); }
+
+}  // namespace starling::data

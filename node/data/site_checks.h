@@ -1,0 +1,30 @@
+#pragma once
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "node/data/portrait.h"
+#include "node/data/schema.h"
+
+namespace starling::data {
+
+// A difference between one site and the others that looks like a mistake.
+struct Difference {
+  std::string note;  // with the figures, for the site itself
+  Remark remark;
+};
+
+// Everything that one site knows before the fit.
+struct SiteView {
+  std::uint32_t node;
+  const Dataset& data;              // it conforms to the schema; only its description is read
+  const Profile &profile, &schema;  // of this site, and of all
+  std::span<const Profile> others;
+  const Portrait *own, *all;  // null: the run has no totals
+};
+
+// Compares codes, levels, scale, label and exposure. Returns at most a few differences.
+std::vector<Difference> compare_with_others(const SiteView& site);
+
+}  // namespace starling::data

@@ -1,0 +1,37 @@
+"""report.html in the folder of one node: what a site can say about a study on its own."""
+
+import json
+import pathlib
+import re
+import sys
+
+from launcher import charts, run_folder
+from launcher.estimates import read_estimates
+from launcher.project import RunError, UsageError
+from launcher.results import count, size
+
+
+def write_site_report(programs: pathlib.Path, folder: pathlib.Path) -> int:
+    """Errors: UsageError for another folder, RunError if it has no linear model."""
+    name = re.fullmatch(r"node-(\d+)", folder.resolve().name)
+    if not name or not (folder / "config.toml").is_file() or not (folder / "summary.json").is_file():
+        raise UsageError(f"--site: '{folder}' is no folder node-<i> of a run that has ended")
+    text = run_folder.without_address_book((folder / "config.toml").read_text(encoding="utf-8"))
+    shared = run_folder.parse_config(text)["shared"]
+    estimates = read_estimates(programs, {int(name[1]): folder}, shared["objective"]["kind"])
+    try:
+        summary = json.loads((folder / "summary.json").read_text(encoding="utf-8"))
+    except ValueError:
+        raise RunError(f"'{folder / 'summary.json'}' is damaged") from None
+    run = [str(summary.get("status")), str(summary.get("algorithm")), count(summary.get("steps")),
+           size(summary.get("bytes_sent"))]
+    body = "\n".join([
+        estimates.section or "<p>This node has no table of estimates.</p>",
+        "<h2>Run</h2>",
+        charts.table(["status", "algorithm", "steps", "sent by this site"], [run], 2),
+        charts.code("Configuration", text),
+    ])
+    path = folder / "report.html"
+    path.write_text(charts.page(shared.get("name", "run"), body), encoding="utf-8")
+    print(f"report: {path}", file=sys.stderr)
+    return 0
