@@ -117,8 +117,8 @@ void add_risk_sets(const DataRows& rows, const Column& x, Totals& t) {
   t[kPairs] = pairs.all;
 }
 
-// The intercept at which the null model is evaluated first. The columns are centered, so that of the
-// whole model is near its optimum.
+// The intercept at which the null model is evaluated first. The columns are centered, so that of
+// the whole model is near its optimum.
 double first_intercept(const Problem& problem, const Column& x) {
   return problem.intercept && !problem.classifies ? x[x.size() - 1] : 0;
 }

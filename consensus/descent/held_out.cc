@@ -16,7 +16,8 @@ namespace {
 
 using RowValues = std::vector<double>;
 
-// Returns whether a flat direction moves the usual row. Removes the rows that one moves differently.
+// Returns whether a flat direction moves the usual row. Removes the rows that one moves
+// differently.
 bool keep_determined(const DataRows& rows, std::size_t outputs, const std::vector<Column>& flat,
                      std::vector<std::uint64_t>& kept) {
   constexpr double kRounding = 1e-6;
@@ -247,7 +248,10 @@ HeldOut measure_held_out(const Problem& problem, const starling_data& data, cons
                   : predict_labels(problem, ScoredRows(data, scores, kept), result);
   nothing.outcome = HeldOut::few_events;
   const bool has_events = !problem.quadratic() && outputs == 1;
-  return fill_groups(all, has_events, has_events && problem.classifies, result) ? result : nothing;
+  if (fill_groups(all, has_events, has_events && !problem.counts, result)) return result;
+  // Few censored rows do not spoil the figures of a Cox model, but its groups would show them.
+  HeldOut unused;
+  return problem.survival && fill_groups(all, true, false, unused) ? result : nothing;
 }
 
 }  // namespace starling::descent

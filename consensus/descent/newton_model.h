@@ -19,8 +19,8 @@ class NewtonModel {
   NewtonModel& operator=(const NewtonModel&) = delete;
 
   // A Hessian squares the condition number of the data. If this one has lost more than half of its
-  // digits, its inverse root becomes the basis of all later ones; of a wide one, only the weak columns of
-  // that root. Returns whether it has.
+  // digits, its inverse root becomes the basis of all later ones; of a wide one, only the weak
+  // columns of that root. Returns whether it has.
   bool choose_basis(const Iterate& here);
   const Column& basis() const { return basis_; }  // columns x columns, row by row; empty: none
 

@@ -5,9 +5,9 @@
 
 namespace starling::descent {
 
-// The middle of the sandwich H^-1 M H^-1, the covariance of x that holds even if the model does not.
-// With u the gradient that the rows of one cluster contribute to f, M is the sum of u u^T over all
-// clusters. Without clusters, each row is one: HC0. There is no factor for small samples.
+// The middle of the sandwich H^-1 M H^-1, the covariance of x that holds even if the model does
+// not. With u the gradient that the rows of one cluster contribute to f, M is the sum of u u^T over
+// all clusters. Without clusters, each row is one: HC0. There is no factor for small samples.
 //
 // basis     of the Hessian of `here`; empty: none
 // Requires  each cluster is on one node.

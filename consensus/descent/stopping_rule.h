@@ -7,7 +7,8 @@
 
 namespace starling::descent {
 
-// A classifier with this loss separates all rows. A step that promises no more ends a fit that escapes.
+// A classifier with this loss separates all rows. A step that promises no more ends a fit that
+// escapes.
 inline constexpr double kSeparatedLoss = 1e-10;
 
 // Decides when a fit is right, from values that all nodes share. It writes the verdict to the Fit.

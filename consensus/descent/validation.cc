@@ -27,8 +27,8 @@ Task<std::vector<HeldOut>> gather(Context<Real>& self, HeldOut own) {
   co_return std::move(all);
 }
 
-// The directions that the other nodes do not determine. Along them, x still has what the node itself
-// has taught it. A penalty leaves none.
+// The directions that the other nodes do not determine. Along them, x still has what the node
+// itself has taught it. A penalty leaves none.
 template <class Real>
 std::vector<Column> undetermined(const NewtonFit<Real>& newton) {
   Findings found;

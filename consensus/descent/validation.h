@@ -4,8 +4,8 @@
 
 namespace starling::descent {
 
-// Fits the model again without each node in turn, starting from the optimum x of all. That node then
-// measures the result on its own rows (held_out.h), and all nodes learn its figures, by rank.
+// Fits the model again without each node in turn, starting from the optimum x of all. That node
+// then measures the result on its own rows (held_out.h), and all nodes learn its figures, by rank.
 //
 // The sums with and without a node differ by its part, so all nodes learn that part, too. A node
 // with fewer than kLeastHeldOutRows rows is therefore never left out.

@@ -48,8 +48,9 @@ class RiskMean {
   std::vector<double> mean_, distance_;
 };
 
-// The score residuals. Each row collects r (A a - V) when it joins and gives it back when it leaves,
-// where A is the hazard of the later times in the period, and V that hazard times their means.
+// The score residuals. Each row collects r (A a - V) when it joins and gives it back when it
+// leaves, where A is the hazard of the later times in the period, and V that hazard times their
+// means.
 class Residuals {
  public:
   Residuals(const DataRows& rows, const double* basis, const std::vector<std::uint64_t>& clusters)

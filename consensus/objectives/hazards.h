@@ -9,16 +9,16 @@ namespace starling::objectives {
 
 // The scalar part of Cox's partial likelihood with Efron's rule for ties.
 //
-// A row has the risk r = weight exp(score). At a time with d events of weight W, the events have the
-// risk D together, and the other rows at risk N. Efron lets the events leave bit by bit:
+// A row has the risk r = weight exp(score). At a time with d events of weight W, the events have
+// the risk D together, and the other rows at risk N. Efron lets the events leave bit by bit:
 //
 //   g_k = 1 - k / d,    S_k = N + g_k D,    h_k = (W / d) / S_k,    k = 0 .. d - 1
 //   loss = (W / d) sum_k log S_k - sum over the events of weight score
 //
 // One running sum would give all N, but it fails in two ways. Scores can differ by more than exp()
-// can hold. And when a row with a large risk leaves, subtracting it destroys the digits of the rest.
-// So the times form periods. Each begins with a fresh sum over its risk set, in a unit of its own,
-// and ends before either can happen. Ordinary data need one period for each stratum.
+// can hold. And when a row with a large risk leaves, subtracting it destroys the digits of the
+// rest. So the times form periods. Each begins with a fresh sum over its risk set, in a unit of its
+// own, and ends before either can happen. Ordinary data need one period for each stratum.
 //
 // Source    [Efron1977]; with weights [TherneauGrambsch2000].
 struct Hazards {

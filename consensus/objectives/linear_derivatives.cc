@@ -123,7 +123,8 @@ class RowPass {
     return {entry_columns_.data(), in_basis_.data(), entry_columns_.size()};
   }
 
-  // A row is its entries minus s times its last column, so the sums of that column correct the rest.
+  // A row is its entries minus s times its last column, so the sums of that column correct the
+  // rest.
   void subtract_shift() {
     const std::size_t last = columns_ - 1, stride = gram_stride(columns_);
     std::vector<double> s(rows_.data().shift, rows_.data().shift + columns_);

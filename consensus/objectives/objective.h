@@ -111,8 +111,8 @@ struct ObjectiveEntry {
   bool has_hessian = false;
   bool smooth = false;  // a fixed function with a continuous gradient, as a line search needs it
   bool counts = false;  // labels are counts; loss_curvature is then a typical value, not a bound
-  // Rows have a time, and labels say whether it ends with an event. The loss compares rows, so it is
-  // no mean over them, and an intercept has no effect.
+  // Rows have a time, and labels say whether it ends with an event. The loss compares rows, so it
+  // is no mean over them, and an intercept has no effect.
   bool survival = false;
 };
 // The built-in objectives (registry.cc).

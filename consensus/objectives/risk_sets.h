@@ -8,8 +8,8 @@
 
 namespace starling::objectives {
 
-// Who is at risk at each time of an event. A row is at risk in its stratum from just after its entry
-// up to its time, and its label says whether an event ends it.
+// Who is at risk at each time of an event. A row is at risk in its stratum from just after its
+// entry up to its time, and its label says whether an event ends it.
 //
 // The times of a stratum come in descending order, so that a risk set follows from the one before:
 // some rows join it, and only rows with a late entry ever leave it.

@@ -9,8 +9,8 @@
 
 namespace starling::program {
 
-// A double of any size as whole numbers that nodes can mask and add modulo 2^64. Nobody has to agree
-// on an exponent first, or to reveal one, at the price of kWideWords words for one value.
+// A double of any size as whole numbers that nodes can mask and add modulo 2^64. Nobody has to
+// agree on an exponent first, or to reveal one, at the price of kWideWords words for one value.
 //
 // Word k is digit k of a number in fixed point. It has room for the carries of 2^19 nodes. The last
 // word counts the values that are not finite.

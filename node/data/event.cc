@@ -31,7 +31,7 @@ void Threshold::classify(Dataset& data) const {
 }
 
 void put_event_last(std::vector<std::string>& classes, const TableOptions& options) {
-  if (options.event.empty()) return;
+  if (options.event.empty() || options.survival) return;
   const auto threshold = Threshold::of(options);
   const auto found = find_name(classes, threshold ? threshold->event() : class_name(options.event));
   if (!found)

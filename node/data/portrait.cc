@@ -80,6 +80,12 @@ bool Census::read(std::span<const std::uint64_t> all) {
   return true;
 }
 
+void Census::add(const Census& other) {
+  std::vector<std::uint64_t> sum = words();
+  std::ranges::transform(sum, other.words(), sum.begin(), std::plus());
+  read(sum);
+}
+
 Census census_of(const Dataset& data) {
   const auto& variables = data.form.variables;
   Census census;
@@ -124,6 +130,23 @@ std::vector<std::uint64_t> Portrait::level_rows(const Variable& category,
 
 Portrait portrait_of(const Dataset& data) {
   return {data.rows(), statistics_of(data), census_of(data)};
+}
+
+Portrait joined(const Portrait& a, const Portrait& b) {
+  Portrait both = a;
+  both.rows += b.rows;
+  if (!a.census.codes.empty()) both.census.add(b.census);
+  for (std::size_t j = 0; j < a.statistics.mean.size(); ++j) {
+    if (b.statistics.present[j] == 0) continue;
+    const Moments x = a.moments(j), y = b.moments(j);
+    const double share = y.rows / (x.rows + y.rows), apart = y.mean - x.mean;
+    const double squares = x.rows * (x.deviation * x.deviation + share * apart * apart) +
+                           y.rows * y.deviation * y.deviation;
+    both.statistics.present[j] += b.statistics.present[j];
+    both.statistics.mean[j] += share * apart;
+    both.statistics.deviation[j] = std::sqrt(squares / static_cast<double>(both.rows));
+  }
+  return both;
 }
 
 }  // namespace starling::data

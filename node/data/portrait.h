@@ -16,8 +16,8 @@ struct Moments {
   Moments without(const Moments& part) const;
 };
 
-// What a table has beyond the sums of its columns. These figures add up over sites as words, so they
-// travel behind the same masks.
+// What a table has beyond the sums of its columns. These figures add up over sites as words, so
+// they travel behind the same masks.
 struct Census {
   static constexpr std::size_t kMostVariables = 1000, kMostClasses = 100;  // that it counts
   struct Sums {
@@ -35,6 +35,7 @@ struct Census {
   std::vector<std::uint64_t> words() const;
   // The census with these words. Returns false unless it has the shape of this one.
   bool read(std::span<const std::uint64_t> words);
+  void add(const Census& other);  // of the same shape
 };
 
 // Requires  a table that is encoded, but not scaled.
@@ -51,5 +52,7 @@ struct Portrait {
   std::vector<std::uint64_t> level_rows(const Variable& category, std::size_t column) const;
 };
 Portrait portrait_of(const Dataset& data);
+// Of the rows of both. It has a census only if `a` has one.
+Portrait joined(const Portrait& a, const Portrait& b);
 
 }  // namespace starling::data

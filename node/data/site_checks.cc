@@ -218,7 +218,9 @@ class Comparison {
                    bool measured) {
     if (here.rows < kLeastRows || all.rows < here.rows + kLeastRows) return;
     const Moments others = all.without(here);
-    const bool mixed = others.deviation * size_of(here) > 2 * here.deviation * size_of(others);
+    constexpr double kMixture = 1.35;  // times the own deviation, both relative to the mean
+    const bool mixed =
+        others.deviation * std::abs(here.mean) > kMixture * here.deviation * std::abs(others.mean);
     if (far_apart(here, others) ||
         (measured && (is_multiple(here, others) || is_multiple(others, here))))
       add(title,

@@ -63,7 +63,8 @@ class Escape {
     if (std::ranges::count(names_, name) == 0) names_.push_back(name);
   }
 
-  // With an intercept, the usual rows do not move. In a Cox model, levels without events fall behind.
+  // With an intercept, the usual rows do not move. In a Cox model, levels without events fall
+  // behind.
   double usual_move(const Column& levels, double intercept) const {
     if (data_.label_kind == Dataset::Label::event) return std::max(levels.maxCoeff(), 0.0);
     double usual = 0;

@@ -161,7 +161,8 @@ struct OwnRows::Statement {
   bool withholds = false;  // its classes, which look like identifiers
   std::uint64_t round = 0;
   std::vector<ColumnSums> sums;
-  Words census;  // the agreement of an earlier release has none
+  Words census;               // the agreement of an earlier release has none
+  std::vector<NodeId> nodes;  // whose sums an agreement has; empty: unknown
   std::optional<SiteFacts> facts;
 };
 
@@ -180,6 +181,7 @@ OwnRows::Statement OwnRows::parse(const std::string& text, std::uint32_t node) {
       result.round = json.at("round").get<std::uint64_t>();
       result.sums = sums_of_text(json.at("sums").get<std::string>());
       result.census = words_of_text(json.value("census", ""));
+      result.nodes = json.value("nodes", result.nodes);
     }
     if (json.contains("facts")) result.facts = SiteFacts::of_json(json.at("facts"));
     return result;
@@ -294,12 +296,12 @@ bool OwnRows::agree(std::span<const NodeId> members, std::vector<Statement>& all
     for (std::size_t k = 0; k < census.size(); ++k) census[k] += statement.census[k];
     for (std::size_t j = 0; j < total.size(); ++j) total[j].add(statement.sums[j]);
   }
-  const std::string agreed = Json{
-      {"profile", json_of(schema)},
-      {"round", round_},
-      {"sums", text_of(total)},
-      {"census",
-       text_of(census)}}.dump();
+  const std::string agreed = Json{{"profile", json_of(schema)},
+                                  {"round", round_},
+                                  {"sums", text_of(total)},
+                                  {"census", text_of(census)},
+                                  {"nodes", std::vector(members.begin(), members.end())}}
+                                 .dump();
   if (std::exchange(agreement_, agreed) != agreed) local_.reset();
   return true;
 }
@@ -313,7 +315,10 @@ void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statemen
     Dataset rows = raw_;
     data::conform(rows, schema);
     sums = data::sums_of(rows, encoded_exponents(schema));
-    if (has_portrait(config_.shared, rows)) census = census_of(rows).words();
+    if (has_portrait(config_.shared, rows)) {
+      const Statistics own = statistics_of(sums, encoded_exponents(schema), rows.rows());
+      census = (experiment_.study.own[self_] = {rows.rows(), own, census_of(rows)}).census.words();
+    }
   }
   for (std::size_t rank = 0; keys_ && !sums.empty() && rank < members.size(); ++rank) {
     if (members[rank] == self_) continue;
@@ -339,25 +344,33 @@ void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statemen
   statement_ = statement.dump(-1, ' ', true, Json::error_handler_t::replace);
 }
 
-// The third part of the statement: what this node has found when it compared itself with the totals.
-// Returns whether all members have given theirs.
+// The third part of the statement: what this node has found when it compared itself with the
+// totals. Returns whether all members have given theirs.
 bool OwnRows::share_facts(std::span<const NodeId> members, std::vector<Statement>& all) {
   const auto rank = static_cast<std::size_t>(std::ranges::find(members, self_) - members.begin());
   Study& study = experiment_.study;
   if (!begun_ && (!all[rank].facts || examined_ != agreement_id())) {
     const Statement agreed = parse(agreement_, self_);
+    const bool has_totals = has_portrait(config_.shared, raw_);
+    const bool is_known = has_totals && agreed.round == round_;  // add_sums() has seen the rows
     Dataset rows = raw_;
+    if (is_known) rows.forget_rows();
     data::conform(rows, agreed.profile);
-    if (has_portrait(config_.shared, rows)) {
-      Census census = (study.own[self_] = portrait_of(rows)).census;
+    if (has_totals) {
+      if (!is_known) study.own[self_] = portrait_of(rows);
+      Census census = study.own.at(self_).census;
       study.all = {agreed.profile.rows, statistics_in(agreed),
                    census.read(agreed.census) ? census : Census()};
     }
+    Study seen = study;
+    if (has_totals && !agreed.nodes.empty() && std::ranges::count(agreed.nodes, self_) == 0)
+      seen.all = joined(*study.all, study.own.at(self_));
     std::vector<data::Profile> each;
+    each.reserve(all.size());
     for (const Statement& statement : all) each.push_back(statement.profile);
     differences_.clear();
     all[rank].facts =
-        examine_site(config_, study, rows, agreed.profile, each, rank, self_, differences_);
+        examine_site(config_, seen, rows, agreed.profile, each, rank, self_, differences_);
     Json statement = Json::parse(statement_);
     statement["facts"] = all[rank].facts->json();
     statement_ = statement.dump(-1, ' ', true, Json::error_handler_t::replace);

@@ -40,10 +40,7 @@ bool has_portrait(const Settings& settings, const Dataset& rows) {
 
 Census total_census(std::span<const Portrait> sites) {
   Census total = sites[0].census;
-  std::vector<std::uint64_t> words = total.words();
-  for (const Portrait& site : sites.subspan(1))
-    std::ranges::transform(site.census.words(), words, words.begin(), std::plus());
-  total.read(words);
+  for (const Portrait& site : sites.subspan(1)) total.add(site.census);
   return total;
 }
 

@@ -66,6 +66,9 @@ class Study(unittest.TestCase):
         self.assertEqual(done.returncode, code, done.stderr)
         return done
 
+    def run_summary(self):
+        return json.loads((self.out / "summary.json").read_text("utf-8"))
+
     def warnings(self):
         return "\n".join(self.summary()["warnings"])
 
@@ -105,3 +108,28 @@ class Study(unittest.TestCase):
             self.close([term[key] for key in keys], table.loc[name])
         self.assertEqual((summary["rows"], summary["sites"]), (result.nobs, 3))
         self.close(summary["deviance"], result.ssr if hasattr(result, "ssr") else result.deviance)
+
+
+def follow_up(rows: int = 150, seed: int = 2) -> pd.DataFrame:
+    """Three sites with tied times, late entries, two wards, and two rows for each patient."""
+    random = np.random.default_rng(seed)
+    table = pd.DataFrame({
+        "age": random.integers(30, 80, rows), "dose": random.uniform(0, 5, rows).round(1),
+        "arm": random.choice(["a", "b", "c"], rows), "ward": random.choice(["x", "y"], rows),
+        "patient": np.arange(rows) // 2, "w": random.integers(1, 4, rows) * 0.75,
+    })
+    risk = np.exp(0.03 * (table.age - 55) + 0.2 * table.dose - 0.5 * (table.arm == "b"))
+    table["time"] = np.ceil(random.exponential(15 / risk))
+    table["entry"] = np.floor(table.time * random.uniform(0, 0.9, rows)) + 0.5
+    table["died"] = 1 * (random.uniform(size=rows) < 0.7)
+    return table.assign(site=np.arange(rows) * 3 // rows)
+
+
+def harrell(table: pd.DataFrame, scores, groups) -> float:
+    """The concordance, from all pairs of rows."""
+    time, died, z, group = (np.asarray(v)[:, None]
+                            for v in (table.time, table.died, scores, groups))
+    pairs = (died == 1) & (group == group.T) & ((time.T > time) | (time.T == time) & (died.T == 0))
+    if "entry" in table:
+        pairs &= table.entry.values < time
+    return (pairs * ((z > z.T) + (z == z.T) / 2)).sum() / pairs.sum()

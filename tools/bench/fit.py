@@ -54,11 +54,11 @@ def peak_bytes(process: Process) -> int:
     return 1024 * int(words[words.index("VmHWM:") + 1]) if "VmHWM:" in words else 0
 
 
-def starling(programs: pathlib.Path, folder: pathlib.Path, data: str, l2: float = L2) -> dict[str, Any]:
+def starling(programs: pathlib.Path, folder: pathlib.Path, data: str) -> dict[str, Any]:
     """The summary of the node that finished loading last, and the peak memory of a node."""
     book, keys = TcpAddresses(2), Keys(programs / "starling-topology", 2)
     book.release()
-    config = f'[shared]\ntopology = {{ kind = "path", nodes = 2 }}\nobjective.l2 = {l2}\n{data}'
+    config = f'[shared]\ntopology = {{ kind = "path", nodes = 2 }}\nobjective.l2 = {L2}\n{data}'
     (folder / "run.toml").write_text(config + address_book(book.addresses, keys.public), "utf-8")
     nodes: list[Process] = []
     peak = 0

@@ -168,7 +168,8 @@ def parse(argv: list[str]) -> argparse.Namespace:
     add("--out", metavar="DIR", type=pathlib.Path, help="the merged folder (default: FOLDER)")
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS,
         help="folder of the programs (default: build/release/bin)")
-    add("--site", action="store_true", help="only write the report of one site into FOLDER, its node-<i>")
+    add("--site", action="store_true",
+        help="only write the report of one site into FOLDER, its node-<i>")
     add("--json", action="store_true", help="print the merged summary as JSON")
     given = parser.parse_args(argv)
     if not given.folders:

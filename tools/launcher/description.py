@@ -65,7 +65,8 @@ def section(descriptions: Mapping[str, Mapping[str, Any]]) -> str:
         rows.append([name, total, *cells.values()])
     notes = ["Counts are rows, without weights. Means are rounded."]
     if any(HIDDEN in row[1:] for row in rows):
-        notes.append("Hidden: cells below 3 rows, sites below 10, and cells that would reveal them.")
+        notes.append(
+            "Hidden: cells below 3 rows, sites below 10, and cells that would reveal them.")
     if len(pooled) > MOST_LINES:
         notes.append(f"These are the first {MOST_LINES} lines of description.json.")
     head = ["", "all sites" if sites else "all rows", *sites]

@@ -62,7 +62,8 @@ def _name(term: Term) -> str:
 
 
 def _sites(sites: Mapping[str, Mapping[str, Any]]) -> str:
-    rows = [[name, f"{site['rows']:,}", f"{site['dropped_rows']:,}"] for name, site in sites.items()]
+    rows = [[name, f"{site['rows']:,}", f"{site['dropped_rows']:,}"]
+            for name, site in sites.items()]
     head = ["site", "rows used", "left out for missing values"]
     return f"<h2>Sites</h2>{charts.table(head, rows, 2)}" if rows else ""
 

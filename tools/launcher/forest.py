@@ -59,7 +59,9 @@ def plot(points: list[Point], title: str, mark: float = 0, ratios: bool = False)
     def x(value: float) -> str:
         return f"{left + (value - low) / (high - low) * (charts.WIDTH - 40 - left):.1f}"
 
-    parts = [f'<path d="M{x(mark)} {charts.TOP}V{bottom}" stroke="#8a93a5" stroke-dasharray="4 4"/>']
+    parts = [
+        f'<path d="M{x(mark)} {charts.TOP}V{bottom}" stroke="#8a93a5" stroke-dasharray="4 4"/>'
+    ]
     for place, text in ticks(low, high, ratios):
         parts.append(f'<path class="grid" d="M{x(place)} {charts.TOP}V{bottom}"/>'
                      f'<text x="{x(place)}" y="{bottom + 20}" text-anchor="middle">{text}</text>')

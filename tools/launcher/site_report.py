@@ -14,7 +14,8 @@ from launcher.results import count, size
 def write_site_report(programs: pathlib.Path, folder: pathlib.Path) -> int:
     """Errors: UsageError for another folder, RunError if it has no linear model."""
     name = re.fullmatch(r"node-(\d+)", folder.resolve().name)
-    if not name or not (folder / "config.toml").is_file() or not (folder / "summary.json").is_file():
+    if not name or not (folder / "config.toml").is_file() or not (folder /
+                                                                  "summary.json").is_file():
         raise UsageError(f"--site: '{folder}' is no folder node-<i> of a run that has ended")
     text = run_folder.without_address_book((folder / "config.toml").read_text(encoding="utf-8"))
     shared = run_folder.parse_config(text)["shared"]

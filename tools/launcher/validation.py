@@ -30,7 +30,8 @@ def _calibration_plot(name: str, found: Found, left: int, top: int) -> str:
 
     parts = [
         f'<text class="name" x="{first}" y="{top + 18}">{html.escape(forest.cut(name, 22))}</text>',
-        f'<path d="M{x(low)} {y(low)}L{x(high)} {y(high)}" stroke="#8a93a5" stroke-dasharray="4 4"/>',
+        f'<path d="M{x(low)} {y(low)}L{x(high)} {y(high)}" stroke="#8a93a5" '
+        'stroke-dasharray="4 4"/>',
     ]
     for place, text in forest.ticks(low, high, ratios=False, most=4):
         parts.append(
@@ -45,14 +46,15 @@ def _calibration_plot(name: str, found: Found, left: int, top: int) -> str:
     return "".join(parts)
 
 
-def _calibration_plots(sites: Mapping[str, Found]) -> str:
+def _calibration_plots(measured: Mapping[str, Found]) -> str:
+    sites = {name: found for name, found in measured.items() if found["groups"]}
     parts = [
         _calibration_plot(name, found, SIDE * (k % PER_LINE), charts.TOP + SIDE * (k // PER_LINE))
         for k, (name, found) in enumerate(sites.items())
     ]
     height = charts.TOP + SIDE * math.ceil(len(sites) / PER_LINE)
     title = "Calibration: observed (up) against predicted (right), in groups of rows"
-    return forest.figure("calibration", title, height, parts)
+    return forest.figure("calibration", title, height, parts) if sites else ""
 
 
 def section(model: str, sites: Mapping[str, Found]) -> str:

@@ -1,0 +1,197 @@
+#!/usr/bin/env python3
+"""A site that codes its table differently is named to every reader, and clean sites are not."""
+
+import json
+import unittest
+
+import numpy as np
+import pandas as pd
+
+from harness import Cluster
+from studies import Study
+
+LOGISTIC = {"kind": "logistic", "label": "died", "ignore": ["years", "visits"]}
+
+
+def cohort(random, rows=200, age=60.0, mix=0.0) -> pd.DataFrame:
+    """`mix` makes the patients sicker, heavier and more often male."""
+    def chance(odds):
+        return 1 * (random.logistic(size=rows) < odds)
+
+    ages = random.normal(age, random.uniform(7, 16), rows).clip(18, 100).round()
+    diabetes, years = chance(-1 + mix), random.uniform(0.5, 4 + mix, rows).round(2)
+    risk = -1.2 + 0.04 * (ages - 60) + 0.8 * diabetes + mix / 2
+    return pd.DataFrame({
+        "age": ages, "sex": np.array(["F", "M"])[chance(mix / 2)], "diabetes": diabetes,
+        "weight": random.normal(78 + 4 * mix, 14, rows).round(1),
+        "stage": random.binomial(3, 1 / (1 + np.exp(0.5 - mix)), rows),
+        "marker": random.lognormal(2 + mix / 2, 1, rows).round(1),
+        "ward": np.array(list("abcd"))[random.binomial(3, 1 / (1 + np.exp(mix)), rows)],
+        "years": years, "visits": random.poisson(years * np.exp(risk)), "died": chance(risk),
+    })
+
+
+def sites(count=3, rows=200):
+    random = np.random.default_rng(4)
+    return [cohort(random, rows) for _ in range(count)]
+
+
+def changed(column, change, wrong=(2,), count=3):
+    return [site.assign(**{column: change(site[column])}) if i in wrong else site
+            for i, site in enumerate(sites(count))]
+
+
+class Coding(Study):
+    def expect(self, column, tables, keys=None, nodes="node 2"):
+        told = self.fit(tables, **(keys or LOGISTIC))
+        self.assertRegex(told, f'"{column}" .* on node')
+        lines = [line for line in self.summary()["warnings"] if "node" in line]
+        self.assertEqual(len(lines), 1, lines)
+        self.assertRegex(lines[0], f'^{nodes}: (column|the label) "{column}" [a-z ,]*$')
+
+    def test_codes_levels_and_units_of_columns(self):
+        for column, change in (
+            ("diabetes", lambda v: v + 1),
+            ("diabetes", lambda v: v.where(v.index % 9 > 0, 9)),
+            ("stage", lambda v: v + 1),
+            ("sex", lambda v: v.replace("F", "W")),
+            ("sex", lambda v: v.map({"F": "female", "M": "male"})),
+            ("weight", lambda v: v * 2.2046),
+            ("weight", lambda v: v * 1000),
+            ("age", lambda v: v * 12),
+            ("marker", lambda v: v * 88.4),
+        ):
+            with self.subTest(column=column):
+                self.expect(column, changed(column, change))
+
+    def test_two_sites_of_four(self):
+        self.expect("diabetes", changed("diabetes", lambda v: v + 1, (0, 1), 4),
+                    nodes="each of the nodes 0, 1, 2, 3")
+        self.expect("sex", changed("sex", lambda v: v.replace("F", "W"), (0, 1), 4),
+                    nodes="each of the nodes 0, 1, 2, 3")
+
+    def test_a_column_that_each_site_has_standardized(self):
+        self.expect("age", changed("age", lambda v: (v - v.mean()) / v.std(), (0, 1, 2)),
+                    nodes="each of the nodes 0, 1, 2")
+
+    def test_labels_and_exposures(self):
+        shifted = changed("died", lambda v: v + 1)
+        self.expect("died", shifted, LOGISTIC | {"event": "> 0"})
+        self.expect("died", shifted,
+                    {"kind": "cox", "label": "died", "time": "years", "event": "1"})
+        refusal = self.fit(shifted, code=2, **LOGISTIC)
+        self.assertIn('"0", "1" on nodes 0, 1 and "1", "2" on node 2', refusal)
+        self.assertNotIn("> 0", refusal)
+        self.expect("weight", changed("weight", lambda v: v * 1000), {"label": "weight"})
+        rates = {"kind": "poisson", "label": "visits", "exposure": "years"}
+        for factor in (365.25, 12):
+            self.expect("years", changed("years", lambda v, by=factor: v * by), rates)
+        larger = sites()
+        larger[2][["years", "visits"]] *= 50
+        self.fit(larger, **rates, errors="robust")
+        self.assertEqual(self.warnings(), "")
+
+    def test_with_keys_all_models_are_equal_and_only_the_site_sees_its_figures(self):
+        tables = changed("weight", lambda v: v * 2.2046)
+        tables[1].loc[:59, "age"] = None
+        self.fit(tables, live=True, **LOGISTIC, missing="drop", more={"local.site": "s{id}"})
+        models = [(self.out / f"node-{i}/model.safetensors").read_bytes() for i in range(3)]
+        self.assertEqual(len(set(models)), 1)
+        summary = self.summary()
+        self.assertEqual([(site["name"], site["rows"], site["dropped_rows"])
+                          for site in summary["by_site"]], [("s0", 200, 0), ("s1", 140, 60),
+                                                            ("s2", 200, 0)])
+        self.assertEqual((summary["dropped_rows"], summary["events"]),
+                         (60, pd.concat(tables).dropna().died.sum()))
+        self.assertRegex(self.warnings(),
+                         r'node 1 \(s1\): left out more.*\nnode 2 \(s2\): column "weight"')
+        mean = f"mean {tables[2].weight.mean():.4g}"
+        logs = [(self.out / f"node-{i}/log.txt").read_text("utf-8") for i in range(3)]
+        self.assertEqual([mean in text for text in (*logs, json.dumps(summary))],
+                         [False, False, True, False])
+        self.fit(tables, **LOGISTIC, missing="drop", more={"local.site": "s{id}"})
+        self.assertEqual(self.model.read_bytes(), models[0])
+
+    def test_a_site_that_comes_late_compares_itself_with_the_totals_of_the_start(self):
+        for wrong in ((), (2,)):
+            self.fit(changed("diabetes", lambda v: v + 1, wrong), **LOGISTIC)
+            cluster = Cluster(
+                self, {
+                    **{f"shared.objective.{key}": value
+                       for key, value in LOGISTIC.items()}, "shared.topology.nodes": 3,
+                    "shared.stop.steps": 20, "shared.algorithm.kind": "extra", "local.data":
+                    f"{self.folder}/{{id}}.csv", "local.start_limit": 1
+                })
+            cluster.start([0, 1], {i: ("--await", "2@5") for i in (0, 1)})
+            cluster.until_logged("running with 2 of 3")
+            cluster.start([2])
+            self.model = cluster.finish().node_folder(0) / "model.safetensors"
+            self.assertEqual(
+                self.summary()["warnings"],
+                ['node 2: column "diabetes" may have other codes than at the other sites'] *
+                len(wrong))
+
+    def test_clean_sites_that_differ_in_age_and_case_mix_stay_quiet(self):
+        random, alarms = np.random.default_rng(5), []
+        models = (LOGISTIC, {"kind": "poisson", "label": "visits", "exposure": "years"},
+                  {"kind": "cox", "label": "died", "time": "years"}, {"label": "weight"})
+        for study in range(200):
+            tables = [
+                cohort(random, random.integers(30, 400), random.uniform(40, 76),
+                       random.uniform(-1.2, 1.2)) for _ in range(random.integers(2, 7))
+            ]
+            told = self.fit(tables, **models[study % 4], more={"local.min_level_rows": 1})
+            if " on node" in told:
+                alarms.append(told)
+        self.assertLessEqual(len(alarms), 4, alarms)
+
+
+class Files(Study):
+    def test_names_may_differ_in_case_and_a_site_may_have_more_columns(self):
+        tables = sites()
+        self.fit(tables, **LOGISTIC, reference="sex=M")
+        expected = self.summary()
+        tables[1].columns = tables[1].columns.str.upper()
+        tables[2]["Remarks"] = tables[2].sex
+        self.assertIn("shared.objective.ignore", self.fit(tables, code=2, **LOGISTIC))
+        for live in (False, True):
+            self.fit(tables, live=live, **LOGISTIC | {"ignore": "years,visits,Remarks"},
+                     reference="sex=M")
+            self.assertEqual(self.summary(), expected)
+        self.assertIn("did you mean", self.fit(sites(), code=2, **LOGISTIC | {"ignore": "yaers"}))
+
+    def test_small_sites_and_cells_get_a_warning_or_the_limit_of_the_site(self):
+        tables = sites()
+        tables[0] = tables[0][:9].assign(ward="a")
+        tables[1]["diabetes"] = 1 * (tables[1].index == 7)
+        tables[2].loc[:1, "ward"] = "zebra"
+        told = self.fit(tables, **LOGISTIC)
+        for text in ("0.csv: has only 9 rows", '"diabetes": "1" has 1 row', '"zebra" has 2 rows'):
+            self.assertIn(text, told)
+        for text in ("node 0: has fewer than 10 rows",
+                     'node 1: column "diabetes" has a value with fewer',
+                     'node 2: column "ward" has a value with fewer'):
+            self.assertIn(text, self.warnings())
+        self.fit(tables, **LOGISTIC, more={"local.min_rows": 1, "local.min_level_rows": 1})
+        self.assertNotIn("reveal", self.warnings())
+        self.assertIn('"diabetes": "1" has 1 row, but local.min_level_rows = 5',
+                      self.fit(tables[1:], code=2, **LOGISTIC, more={"local.min_level_rows": 5}))
+
+    def test_a_row_of_totals_reaches_the_summary(self):
+        tables = [site[["age", "marker", "weight"]].copy() for site in sites()]
+        tables[1].loc[200] = tables[1].sum()
+        self.fit(tables)
+        self.assertIn("node 1: has a row that looks like a total", self.warnings())
+
+    def test_the_first_advice_for_a_table_of_rates_is_enough(self):
+        table = pd.DataFrame(
+            {"age": ["50-59", "60-69", "70-79"], "years": 1000, "deaths": [9, 30, 81]})
+        rates = {"kind": "poisson", "exposure": "years"}
+        self.assertRegex(self.fit([table] * 3, code=2, **rates),
+                         "`categorical`.*, and set local.min_level_rows = 1")
+        self.fit([table] * 3, **rates, categorical="age", more={"local.min_level_rows": 1})
+        self.close(self.figures("rate_ratio"), [0.009, 30 / 9, 9])
+
+
+if __name__ == "__main__":
+    unittest.main()
