@@ -67,6 +67,21 @@ bool far_apart(const Moments& here, const Moments& others) {
          (here.deviation > 0 && std::abs(here.mean - others.mean) > kDeviations * spread);
 }
 
+// A few codes such as 999 among ages. A skewed column has wild values of its own.
+bool has_wild_values(const Moments& here, const Moments& others) {
+  constexpr double kFactor = 5, kEnoughRows = 30;
+  return others.rows >= kEnoughRows && others.deviation > 0 &&
+         std::abs(others.mean) > 2 * others.deviation &&
+         here.deviation > kFactor * others.deviation;
+}
+
+// Rows in two units vary much, and more than those of one site, both relative to their mean.
+bool is_mixture(const Moments& others, const Moments& here) {
+  constexpr double kLeastVariation = 0.5, kFactor = 1.35;
+  return others.deviation > kLeastVariation * std::abs(others.mean) &&
+         others.deviation * std::abs(here.mean) > kFactor * here.deviation * std::abs(others.mean);
+}
+
 bool is_standardized(const Moments& m) {
   constexpr double kRounding = 1e-4, kEnoughRows = 20;
   const double of_sample = m.deviation * std::sqrt(m.rows / (m.rows - 1));
@@ -218,15 +233,14 @@ class Comparison {
                    bool measured) {
     if (here.rows < kLeastRows || all.rows < here.rows + kLeastRows) return;
     const Moments others = all.without(here);
-    constexpr double kMixture = 1.35;  // times the own deviation, both relative to the mean
-    const bool mixed =
-        others.deviation * std::abs(here.mean) > kMixture * here.deviation * std::abs(others.mean);
     if (far_apart(here, others) ||
-        (measured && (is_multiple(here, others) || is_multiple(others, here))))
+        (measured &&
+         (is_multiple(here, others) || is_multiple(others, here) || has_wild_values(here, others))))
       add(title,
           "has " + text_of(here) + here_ + ", but " + text_of(others) +
               " on the others: check its unit, and codes for missing values",
-          "may have another unit than at the other sites, or a code for missing values", mixed);
+          "may have another unit than at the other sites, or a code for missing values",
+          is_mixture(others, here));
     else if (is_standardized(here))
       add(title,
           "has mean 0 and deviation 1" + here_ + ": scale it with the same numbers at all sites",
@@ -275,7 +289,7 @@ class Comparison {
   // A site with only one outcome, or with the two exchanged.
   void check_events(const std::string& title, double events, double rest, double all_events,
                     double all_rest) {
-    constexpr double kLackingOutcome = 20, kLeastOdds = 4, kEnoughRows = 30;
+    constexpr double kLackingOutcome = 20, kLeastOdds = 2.5, kEnoughRows = 30;
     const double rows = events + rest, other_events = all_events - events,
                  other_rest = all_rest - rest;
     if (other_events <= 0 || other_rest <= 0) return;

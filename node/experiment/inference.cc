@@ -76,8 +76,9 @@ std::string kind_of_errors(const ObjectiveSettings& objective) {
 }
 
 // Whether the errors fit the data. Pearson's statistic must be both large and far beyond chance.
-void check_errors(const ObjectiveSettings& objective, const FitTotals& totals, double freedom,
-                  Json& warnings) {
+// With labels of only 0 and 1 it says nothing: one early event can make it as large as it likes.
+void check_errors(const ObjectiveSettings& objective, const Study& study, const FitTotals& totals,
+                  double freedom, Json& warnings) {
   constexpr double kDispersion = 1.25, kDeviations = 3.5;
   constexpr double kSurveyWeight = 50, kSurveyRows = 100, kFewClusters = 30;
   if (!objective.cluster.empty() && totals.clusters < kFewClusters)
@@ -91,6 +92,9 @@ void check_errors(const ObjectiveSettings& objective, const FitTotals& totals, d
     warnings.push_back("the weights are " + std::string(fractions ? "no whole numbers" : "large") +
                        ", as survey weights are; these standard errors then do not hold, so set "
                        "shared.objective.errors = \"robust\"");
+  if (objective.kind == "poisson" && study.all && !study.all->census.codes.empty() &&
+      study.all->census.label.squares == study.all->census.label.sum)
+    return;
   const double pearson = totals.pearson / mean_weight;
   if (objective.errors == "quasi" || (objective.kind != "poisson" && objective.trials.empty()) ||
       freedom < 1 || pearson < kDispersion * freedom ||
@@ -229,7 +233,7 @@ void add_fit(Model& model, const Settings& settings, const Experiment& experimen
       add_errors(model, fit, data, *found, objective.sandwich() ? 1 : variance);
     if (fit.contains("standard_errors")) {
       fit["errors"] = kind_of_errors(objective);
-      check_errors(objective, totals, freedom, fit["warnings"]);
+      check_errors(objective, experiment.study, totals, freedom, fit["warnings"]);
     }
   }
   if (!why.empty()) fit["no_standard_errors"] = why;

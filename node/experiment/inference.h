@@ -15,7 +15,8 @@ namespace starling::experiment {
 // A model with more terms stores no covariance matrix, which would be most of its file.
 inline constexpr Index kMostCovarianceTerms = 512;
 
-// Adds the metadata `fit` and the tensor `fit.covariance` to a linear model (docs/studies.md).
+// Adds the metadata `fit` and the tensor `fit.covariance` to a linear model
+// (docs/reference/studies.md).
 //
 // model    has its rows
 // members  of the last view

@@ -50,7 +50,7 @@ TEST(Registry, IsTheTableOfTheDocumentation) {
       "1 "
       "| optimizers | needs mu > 0 |\n|---|---|---|---:|---:|---|---|---|---|\n";
   for (const AlgorithmEntry& entry : all_algorithms()) table += documented(entry);
-  expect_in_page("algorithms.md", table);
+  expect_in_page("reference/algorithms.md", table);
 }
 
 TEST(Registry, OfTheWaysOfMixingIsTheTableOfTheDocumentation) {

@@ -55,7 +55,7 @@ TEST(ABatchSampler, ReturnsAllRowsInOrderForLargeBatches) {
 std::vector<ObjectiveCase> objectives_of_rows() {
   std::vector<ObjectiveCase> cases;
   for (const ObjectiveCase& one : objective_cases())
-    if (one.entry->data == DataUse::rows) cases.push_back(one);
+    if (one.entry->data == DataUse::rows && !one.entry->survival) cases.push_back(one);
   return cases;
 }
 class EveryObjectiveOfRows : public ::testing::TestWithParam<ObjectiveCase> {};

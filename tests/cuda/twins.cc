@@ -285,7 +285,9 @@ const starling_cuda_module& load(const char* path) {
 int compare_cases(const starling_cuda_module& module, const std::string& only, bool brief) {
   int compared = 0;
   const auto selected = [&](const ObjectiveCase& one) {
-    const bool on_device = module.objective(std::string(one.entry->name).c_str()) != nullptr;
+    // The configuration refuses weights for softmax on a device.
+    const bool on_device = module.objective(std::string(one.entry->name).c_str()) != nullptr &&
+                           !(one.entry->name == "softmax" && !one.data.weight.empty());
     const bool wanted = on_device && (only.empty() || only == one.name);
     compared += wanted;
     return wanted;

@@ -86,7 +86,8 @@ TEST(Schema, AMismatchNamesTheColumnOrTheClassAndTheHosts) {
   const auto good = profile({"age", "weight"}, {"no", "yes"});
   EXPECT_EQ(complaint({good, good, profile({"age", "weight"}, {"maybe"})}), "");
   EXPECT_EQ(complaint({good, good, profile({"age", "weight_kg"}, {"no", "yes"})}),
-            "columns differ: column 2 is \"weight\" on nodes 0, 1 and \"weight_kg\" on node 2");
+            "columns differ: column 2 is \"weight\" on nodes 0, 1 and \"weight_kg\" on node 2; "
+            "give it one name, or leave it out with shared.objective.ignore");
   EXPECT_EQ(complaint({good, profile({"weight", "age"}, {"no"})}), "");
   EXPECT_EQ(complaint({good, profile({"age", "weight"}, {"0", "1"})}),
             "classes differ in kind: node 0 has \"no\", \"yes\", node 1 has \"0\", \"1\"");
@@ -146,6 +147,7 @@ TEST(OwnRows, GiveTheScalingOfOneSharedFile) {
     Hosts three(with_keys);
     EXPECT_FALSE(three.exchange({0, 1, 2})) << "there are only headings";
     EXPECT_FALSE(three.exchange({0, 1, 2})) << "the sums are missing";
+    EXPECT_FALSE(three.exchange({0, 1, 2})) << "the facts are missing";
     EXPECT_TRUE(three.exchange({0, 1, 2}));
     const Experiment together = make_experiment(three.config);
     for (NodeId i = 0; i < 3; ++i) {
@@ -168,11 +170,10 @@ TEST(OwnRows, KeysHideTheSumsOfAHost) {
 
 TEST(OwnRows, AHostThatJoinsLaterUsesTheScalingOfTheRun) {
   Hosts three(true);
-  three.exchange({0, 1});
-  three.exchange({0, 1});
+  for (int round = 0; round < 3; ++round) three.exchange({0, 1});
   ASSERT_TRUE(three.exchange({0, 1}));
   for (const NodeId i : {0u, 1u}) three.hosts[i]->begin();
-  three.exchange({0, 1, 2}, three.hosts[0]->agreement());
+  for (int round = 0; round < 2; ++round) three.exchange({0, 1, 2}, three.hosts[0]->agreement());
   ASSERT_TRUE(three.exchange({0, 1, 2}, three.hosts[0]->agreement()));
   three.hosts[2]->objective();
   EXPECT_EQ(three.experiments[2].data.mean, three.experiments[0].data.mean);
@@ -199,8 +200,7 @@ TEST(OwnRows, RefuseAStatementWithAnUnusableKeyOrADeepValue) {
 
 TEST(OwnRows, IgnoreAnAgreementWithMoreSumsThanColumns) {
   Hosts three(false);
-  three.exchange({0, 1});
-  three.exchange({0, 1});
+  for (int round = 0; round < 3; ++round) three.exchange({0, 1});
   ASSERT_TRUE(three.exchange({0, 1}));
   std::string agreement = three.hosts[0]->agreement();
   agreement.insert(agreement.rfind('"'), 96, '0');

@@ -78,6 +78,19 @@ class Errors(Study):
         self.assertEqual((self.warnings(), self.summary()["aic"]), ("", None))
         self.assertIn('use "robust"', self.fit(table, code=2, errors="quasi"))
 
+    def test_labels_of_0_and_1_are_never_overdispersed(self):
+        table = patients("years age died")
+        table.loc[table.died.idxmax(), "years"] = 1e-4
+        self.fit(table, "poisson", exposure="years")
+        self.assertGreater(self.summary()["dispersion"], 10)
+        self.assertEqual(self.warnings(), "")
+
+    def test_codes_with_the_same_value_are_different_clusters(self):
+        table = patients("age score")
+        table["ward"] = [f"1.{k % 20 + 1}" for k in range(120)]
+        self.fit(table, label="score", cluster="ward")
+        self.assertEqual(self.summary()["clusters"], 60)
+
     def test_survey_weights_are_named_and_their_unit_does_not_matter_to_robust_errors(self):
         table, errors = patients("years age died"), []
         for unit, warns in ((1, False), (0.3, True), (1000, True)):

@@ -149,7 +149,7 @@ class Digits(Fits):
             rows = points[:, None] ** np.arange(1, degree + 1)
             expected = exact_least_squares(rows, labels)
             np.testing.assert_allclose(self.fit(rows, labels), expected, rtol=tolerance)
-        self.fit(rows, labels, "lbfgs", warns="too ill-conditioned")
+        np.testing.assert_allclose(self.fit(rows, labels, "lbfgs"), expected, rtol=tolerance)
         self.fit(points[:, None] ** np.arange(1, 17), labels, warns="too ill-conditioned")
 
     def test_the_certified_values_of_nist(self):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Trained models can be used: by starling-model, by the Python code of docs/data.md, as a start.
+"""Trained models can be used: by starling-model, by the Python code of docs/reference/data.md, as a start.
 
 The rows have raw columns of different scale. The accuracy in summary.json comes from the scaled
 rows of the run, so it checks the conversion to raw rows independently.
@@ -108,7 +108,7 @@ class Models(unittest.TestCase):
     def test_the_python_code_of_the_page_predicts_the_same(self):
         if subprocess.run([PYTHON, "-c", "import numpy"], capture_output=True).returncode:
             skip(f"no numpy for {PYTHON} (Debian: python3-numpy)")
-        page = (ROOT / "docs/data.md").read_text("utf-8")
+        page = (ROOT / "docs/reference/data.md").read_text("utf-8")
         (code,) = re.findall(r"^```python\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
         features, labels = table(2, 200, 2)
         names = [("healthy", "ill")[label] for label in labels]

@@ -59,7 +59,7 @@ class Coding(Study):
             ("weight", lambda v: v * 2.2046),
             ("weight", lambda v: v * 1000),
             ("age", lambda v: v * 12),
-            ("marker", lambda v: v * 88.4),
+            ("marker", lambda v: v * 88.4), ("age", lambda v: v.where(v.index % 100 > 0, 999)),
         ):
             with self.subTest(column=column):
                 self.expect(column, changed(column, change))
@@ -82,6 +82,9 @@ class Coding(Study):
         refusal = self.fit(shifted, code=2, **LOGISTIC)
         self.assertIn('"0", "1" on nodes 0, 1 and "1", "2" on node 2', refusal)
         self.assertNotIn("> 0", refusal)
+        rare = [site.assign(died=1 * (site.index % 4 == 0)) for site in sites()]
+        rare[2]["died"] = 1 - rare[2].died
+        self.expect("died", rare)
         self.expect("weight", changed("weight", lambda v: v * 1000), {"label": "weight"})
         rates = {"kind": "poisson", "label": "visits", "exposure": "years"}
         for factor in (365.25, 12):
@@ -120,7 +123,8 @@ class Coding(Study):
                     **{f"shared.objective.{key}": value
                        for key, value in LOGISTIC.items()}, "shared.topology.nodes": 3,
                     "shared.stop.steps": 20, "shared.algorithm.kind": "extra", "local.data":
-                    f"{self.folder}/{{id}}.csv", "local.start_limit": 1
+                    f"{self.folder}/{{id}}.csv", "local.start_limit": 1,
+                    "shared.membership.min_nodes": 2
                 })
             cluster.start([0, 1], {i: ("--await", "2@5") for i in (0, 1)})
             cluster.until_logged("running with 2 of 3")
@@ -158,7 +162,7 @@ class Files(Study):
             self.fit(tables, live=live, **LOGISTIC | {"ignore": "years,visits,Remarks"},
                      reference="sex=M")
             self.assertEqual(self.summary(), expected)
-        self.assertIn("did you mean", self.fit(sites(), code=2, **LOGISTIC | {"ignore": "yaers"}))
+        self.assertIn("did you mean", self.fit(sites(), code=2, **LOGISTIC | {"ignore": "yearz"}))
 
     def test_small_sites_and_cells_get_a_warning_or_the_limit_of_the_site(self):
         tables = sites()
@@ -182,6 +186,10 @@ class Files(Study):
         tables[1].loc[200] = tables[1].sum()
         self.fit(tables)
         self.assertIn("node 1: has a row that looks like a total", self.warnings())
+
+    def test_a_column_that_one_site_has_not_recorded_reaches_the_summary(self):
+        self.fit(changed("weight", lambda v: None), **LOGISTIC, missing="mean")
+        self.assertIn('node 2: column "weight" is missing in more than', self.warnings())
 
     def test_the_first_advice_for_a_table_of_rates_is_enough(self):
         table = pd.DataFrame(

@@ -73,6 +73,16 @@ class Report(Study):
         own = json.loads((self.out / "node-2/description.json").read_text("utf-8"))["own"]
         self.assertIn({"name": "smoker", "level": "current"}, own["lines"])
 
+    def test_a_report_does_not_show_the_small_cell_of_another_site_by_subtraction(self):
+        sites = thirds(patients("age died", 300))[:2]
+        sites = [site.assign(rare=1 * (site.index % 100 < count))
+                 for site, count in zip(sites, (20, 1))]
+        self.fit(sites, "logistic", live=True, label="died")
+        self.call("collect", "--site", self.out / "node-0")
+        lines = data_table((self.out / "node-0/report.html").read_text("utf-8"))
+        self.assertEqual([lines["rare: 0"], lines["rare: 1"]],
+                         [["179 (89.5 %)", "hidden"], ["21 (10.5 %)", "hidden"]])
+
     def test_a_linear_model_has_no_means(self):
         self.fit(patients("age dose died"), "logistic", scale="standardize")
         self.assertNotIn("training.mean", read_safetensors(self.model))

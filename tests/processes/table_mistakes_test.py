@@ -118,7 +118,10 @@ class Columns(Study):
                 message = self.fit(table, kind, live=live, more=stop)
                 message += (self.out / "node-0/log.txt").read_text("utf-8") if live else ""
                 self.assertRegex(message, 'no finite optimum.*l2.*columns are "sign"\n')
-                self.assertEqual(set(self.figures("standard_error")), {None})
+                *errors, separated = self.figures("standard_error")
+                self.assertIsNone(separated)
+                self.close(errors,
+                           oracle(f"{label} ~ age + dose", table[table.sign == 0], kind).bse)
 
     def test_collinear_columns(self):
         for kind, label in (("least_squares", "score"), ("logistic", "died")):

@@ -10,6 +10,7 @@ from launcher.project import RunError
 
 VERSION = 1
 MOST_LINES = 200
+LEAST_CELL = 3
 HIDDEN = "hidden"
 Line = dict[str, Any]
 
@@ -38,12 +39,23 @@ def _cell(line: Line) -> str:
     return f"{line['total']:,.12g}" if "total" in line else HIDDEN
 
 
+def _title(line: Line) -> str:
+    return f"{line['name']}: {line['level']}" if "level" in line else f"{line['name']}, mean (SD)"
+
+
 def _column(table: Mapping[str, Any]) -> dict[str, str]:
-    cells = {"rows": f"{table['rows']:,}"}
-    for line in table["lines"]:
-        level = f": {line['level']}" if "level" in line else ", mean (SD)"
-        cells[line["name"] + level] = _cell(line)
-    return cells
+    return {"rows": f"{table['rows']:,}"} | {_title(line): _cell(line) for line in table["lines"]}
+
+
+def _small_remainders(pooled: Mapping[str, Any], tables: list[Mapping[str, Any]]) -> set[str]:
+    """The lines of each column in which the total minus these sites leaves a small cell."""
+    shown = [{_title(line): line.get("count") for line in table["lines"]} for table in tables]
+    names = set()
+    for line in pooled["lines"]:
+        counts = [line.get("count"), *(site.get(_title(line)) for site in shown)]
+        if None not in counts and 0 < counts[0] - sum(counts[1:]) < LEAST_CELL:
+            names.add(line["name"])
+    return {_title(line) for line in pooled["lines"] if line["name"] in names}
 
 
 def section(descriptions: Mapping[str, Mapping[str, Any]]) -> str:
@@ -51,16 +63,18 @@ def section(descriptions: Mapping[str, Mapping[str, Any]]) -> str:
     known = {site: found for site, found in descriptions.items() if found}
     if not known:
         return ""
-    pooled = _column(next(iter(known.values()))["all"])
+    whole = next(iter(known.values()))["all"]
+    pooled = _column(whole)
     by_size = sorted((site for site in known if "own" in known[site]),
                      key=lambda site: known[site]["own"]["rows"])
     sites = {site: _column(found["own"]) for site, found in known.items() if "own" in found}
+    telling = _small_remainders(whole, [known[site]["own"] for site in by_size])
     rows = []
     for name, total in list(pooled.items())[:MOST_LINES]:
         cells = {site: column.get(name, "-") for site, column in sites.items()}
         shown = [site for site in by_size if cells[site] != HIDDEN]
         # The others would give a single hidden cell away, by subtraction.
-        if shown and (len(shown) == len(sites) - 1 or total == HIDDEN and len(sites) > 1):
+        if shown and (len(shown) == len(sites) - 1 or total == HIDDEN or name in telling):
             cells[shown[0]] = HIDDEN
         rows.append([name, total, *cells.values()])
     notes = ["Counts are rows, without weights. Means are rounded."]

@@ -9,8 +9,8 @@ namespace starling::tools {
 using Summary = nlohmann::ordered_json;
 
 // The estimates of a linear model with Wald tests and 95 % intervals: the JSON of
-// docs/studies.md. Least squares and quasi-likelihood use Student's t, the others the normal
-// distribution.
+// docs/reference/studies.md. Least squares and quasi-likelihood use Student's t, the others the
+// normal distribution.
 //
 // Errors  ConfigError for another kind of model; RunError for damaged metadata.
 Summary summary_of(const Model& model);

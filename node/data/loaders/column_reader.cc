@@ -17,14 +17,13 @@ constexpr double kMissingValue = std::numeric_limits<double>::quiet_NaN();
 // Among numbers this word is a missing value. Next to "mild" and "severe" it is a level.
 bool is_none(std::string_view field) { return field.size() == 4 && folded(field) == "none"; }
 
-// 2, 2.0 and 02 are one level, whichever program wrote them. 250.1 and 250.10 may be two codes.
+}  // namespace
+
 bool is_plain_whole(std::string_view field) {
   const std::size_t mark = std::min(field.find_first_of(".,"), field.size());
   return field.find_first_not_of("+-0123456789") >= mark &&
          field.find_first_not_of(".,0", mark) == field.npos;
 }
-
-}  // namespace
 
 MissingCodes::MissingCodes(const TableOptions& options, const std::string& column,
                            std::uint64_t field) {

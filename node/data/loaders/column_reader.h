@@ -8,6 +8,9 @@
 
 namespace starling::data {
 
+// 2, 2.0 and 02 are one level, whichever program wrote them. 250.1 and 250.10 may be two codes.
+bool is_plain_whole(std::string_view field);
+
 // The values that the key `missing_codes` declares for one column. -9 also matches -9.0.
 class MissingCodes {
  public:

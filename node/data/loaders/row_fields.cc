@@ -32,11 +32,13 @@ double RowFieldReader::number(const Fields& fields, std::size_t field) {
   return value;
 }
 
-// As among levels, None is a value here.
+// As among levels, None is a value here. 2 and 2.0 are one value, but 1.1 and 1.10 may be two.
 void RowFieldReader::add_to_key(const Fields& fields, std::size_t field, std::string& key) {
   const std::string_view text = fields[field];
-  if ((text.size() == 4 && folded(text) == "none") || has_value(fields, field))
-    key.append(class_name(text, table_.records.decimal_comma())).push_back('\0');
+  if (!(text.size() == 4 && folded(text) == "none") && !has_value(fields, field)) return;
+  key.append(is_plain_whole(text) ? class_name(text, table_.records.decimal_comma())
+                                  : std::string(text));
+  key.push_back('\0');
 }
 
 const std::vector<std::size_t>& RowFieldReader::read(const Fields& fields) {

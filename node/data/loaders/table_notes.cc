@@ -55,9 +55,19 @@ void note_totals(Dataset& data) {
   }
 }
 
+void remark_filled_columns(Dataset& data) {
+  std::vector<std::uint64_t> missing(data.columns);
+  data.for_each_value([&](std::uint64_t j, double value) { missing[j] += std::isnan(value); });
+  for (std::uint64_t j = 0; j < data.columns; ++j)
+    if (4 * missing[j] > data.rows())
+      data.remarks.push_back({data.form.title(data.form.variables[j]) +
+                              " is missing in more than a quarter of the rows, and was filled in"});
+}
+
 }  // namespace
 
 void note_suspicious_parts(Dataset& data) {
+  if (data.fills_missing) remark_filled_columns(data);
   if (data.rows() < 5) return;
   note_row_numbers(data);
   note_totals(data);
