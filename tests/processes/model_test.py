@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Trained models can be used: by starling-model, by the Python code of docs/reference/data.md, as a start.
+"""Trained models can be used: by starling-model, by the Python code of the manual, as a start.
 
 The rows have raw columns of different scale. The accuracy in summary.json comes from the scaled
 rows of the run, so it checks the conversion to raw rows independently.
