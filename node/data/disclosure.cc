@@ -132,13 +132,13 @@ void refuse_identifiers(const Dataset& data, const std::string& file, bool trust
     if (!tally.mostly_single() &&
         (variable.declared || !(tally.all_single() || tally.many() || tally.like_codes())))
       continue;
-    std::string remedy =
-        variable.declared ? "" : ", or list it in `categorical` if these are levels";
+    std::string remedy = ": leave it out with ignore = " + toml_quoted(variable.name);
+    if (!variable.declared) remedy += ", or list it in `categorical` if these are levels";
     if (tally.mostly_single() && !trusts_declared)
       remedy += std::string(variable.declared ? ", or" : ", and") +
                 " set local.min_level_rows = 1 if the other hosts may see these values";
-    throw ConfigError(file + ": " + data.form.title(variable) + tally.complaint() +
-                      ": leave it out with ignore = " + toml_quoted(variable.name) + remedy);
+    throw ConfigError(
+        (file + ": ").append(data.form.title(variable)).append(tally.complaint()).append(remedy));
   }
 }
 

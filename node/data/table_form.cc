@@ -29,6 +29,7 @@ bool TableForm::only_numbers() const {
 
 std::vector<std::string> names_in(const std::vector<Variable>& variables) {
   std::vector<std::string> names;
+  names.reserve(variables.size());
   for (const Variable& variable : variables) names.push_back(variable.name);
   return names;
 }

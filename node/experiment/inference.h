@@ -13,7 +13,7 @@ namespace starling::experiment {
 // squares and quasi-likelihood: Pearson's statistic / (N - rank). A sandwich needs no factor.
 
 // A model with more terms stores no covariance matrix, which would be most of its file.
-inline constexpr Index kMostCovarianceTerms = 512;
+inline constexpr Eigen::Index kMostCovarianceTerms = 512;
 
 // Adds the metadata `fit` and the tensor `fit.covariance` to a linear model
 // (docs/reference/studies.md).

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <numbers>
 
+#include "consensus/objectives/objective.h"
 #include "node/cli/error.h"
 #include "node/data/event.h"
 #include "node/experiment/model_table.h"
