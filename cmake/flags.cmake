@@ -1,5 +1,6 @@
 # starling::flags carries what every target of ours is compiled with.
-# Equal bits: no contraction into fused multiply-adds, on any target (docs/architecture.md).
+# Equal bits: no contraction into fused multiply-adds, on any target
+# (docs/internals/architecture.md).
 add_library(starling_flags INTERFACE)
 add_library(starling::flags ALIAS starling_flags)
 target_compile_features(starling_flags INTERFACE cxx_std_20)

@@ -33,6 +33,6 @@ done
 # A terminal is too narrow for the table of keys, and it cannot follow links.
 "$starling" help keys | sed 's/^/    /' >"$scratch/keys"
 sed -e "/^<!-- keys -->/r $scratch/keys" -e '/^<!-- keys -->/,/^<!-- \/keys -->/d' \
-  "$docs/configuration.md" | sed -Ez 's/\[([^][]+)\]\([^()]*\)/\1/g' |
+  "$docs/reference/configuration.md" | sed -Ez 's/\[([^][]+)\]\([^()]*\)/\1/g' |
   lowdown -s -tman -M title=starling.toml -M section=5 -M "source=Starling $version" \
     >"$out/man/man5/starling.toml.5"

@@ -42,7 +42,7 @@ struct Spectrum {
 //
 // The error of gap_2 is at most 1e-7 of gap_2: the certificate proves an eigenvalue that close.
 // That it is the second one relies on the random start, as in every such iteration.
-// Cost      10^6 nodes: seconds to about a minute, below 4 GiB (docs/benchmarks.md).
+// Cost      10^6 nodes: seconds to about a minute, below 4 GiB (docs/internals/benchmarks.md).
 // Errors    GraphError for a disconnected graph, for a W that does not contract, and when no method
 //           reaches its tolerance: a value that may be wrong is never returned.
 Spectrum spectrum(const MixingMatrix& matrix);

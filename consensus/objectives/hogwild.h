@@ -47,7 +47,7 @@ Sharing find_sharing(std::string_view name);
 // Errors    ObjectiveError if the rows are dense or if threads = 0.
 // Source    [RechtEtAl2011]. Departures: the L2 term is implicit, and `hogwild` may lose updates.
 //           The paper adds atomically, as `atomic` does; that costs more time than the lost updates
-//           (docs/benchmarks.md).
+//           (docs/internals/benchmarks.md).
 class Hogwild {
  public:
   Hogwild(const DataRows& rows, RowLoss loss, double l2, Sharing sharing, std::uint32_t threads);

@@ -19,7 +19,7 @@ namespace starling::program {
 // Each section lists its configuration keys below its members. To add a key, add a member and a
 // line to this list. The initializer of the member is the default. The module node/experiment
 // derives the rest from the lists: the parser, the environment variables, --print-config, the
-// comparison between nodes, `starling help keys` and the table in docs/configuration.md.
+// comparison between nodes, `starling help keys` and the table in docs/reference/configuration.md.
 //
 //   key("steps", steps, "budget in steps")  the type of the member decides what is accepted;
 //                                           numbers are at least 0

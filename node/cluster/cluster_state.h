@@ -124,7 +124,7 @@ struct Proposal {
 // Everything a node knows about the cluster. Two states merge by taking the maximum of each entry,
 // so the order of messages does not matter, and no coordinator is necessary.
 //
-// Source    State-based CRDT [ShapiroEtAl2011]; docs/protocol.md.
+// Source    State-based CRDT [ShapiroEtAl2011]; docs/internals/protocol.md.
 class ClusterState {
  public:
   // removed: ascending; these nodes have no edge.

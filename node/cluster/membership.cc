@@ -176,7 +176,8 @@ void Membership::on_switched(const Proposal& made, const RunParameters& paramete
 
 // If a neighbor restarts, its edge counts as up until this node meets the new instance. A view must
 // not start with such an edge: other members would still see the edge change. And a restarted node
-// could prepare the same view as its earlier instance, but with another record (docs/protocol.md).
+// could prepare the same view as its earlier instance, but with another record
+// (docs/internals/protocol.md).
 bool Membership::all_in_session(const View& view) const {
   const auto neighbors = view.graph.neighbors(view.rank(options_.self));
   return std::all_of(neighbors.begin(), neighbors.end(),

@@ -160,7 +160,7 @@ struct LocalState {
 // mixing steps, step sizes and first steps.
 //
 // Threads   One. agree() takes the lock of the driver; call the other functions with this lock.
-// Source    docs/protocol.md
+// Source    docs/internals/protocol.md
 class Membership {
  public:
   Membership(const ParticipantOptions& options, ClusterState& state, Network& network,

@@ -109,7 +109,7 @@ struct NeighborReport {
 //   network_timing.cc     heartbeats, silence and the speed of links
 //
 // Threads   One at a time, under the lock of NetworkDriver. Only poll() waits.
-// Source    docs/protocol.md
+// Source    docs/internals/protocol.md
 class Network final : public TransportEvents {
  public:
   Network(NetworkOptions options, ClusterState& state, Transport& transport);

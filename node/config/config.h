@@ -200,7 +200,7 @@ bool print_asked(const Arguments& arguments, const std::function<Config()>& conf
 // Every configuration key.
 //
 // format  text      a page for the terminal, with default, expected values and meaning
-//         markdown  the table in docs/configuration.md
+//         markdown  the table in docs/reference/configuration.md
 //         names     one key per line, for shell completion
 // Errors  ConfigError for another format.
 std::string keys_page(std::string_view format);

@@ -30,7 +30,7 @@ std::string in_quotes(std::string_view text) {
   for (const char c : text) {
     const bool begins = (c & 0xC0) != 0x80;  // a character, so none is cut
     if (result.size() > kMost && begins) return result + "...'";
-    result += (c >= ' ' && c <= '~') || (utf8 && c < 0) ? c : '?';
+    result += (c >= ' ' && c <= '~') || (utf8 && (c & 0x80) != 0) ? c : '?';
   }
   return result + "'";
 }

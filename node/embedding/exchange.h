@@ -19,7 +19,7 @@ namespace starling::embedding {
 //
 // Threads   with the lock of the NetworkDriver, also the constructor and the destructor.
 // Errors    BadFrame
-// Source    docs/protocol.md
+// Source    docs/internals/protocol.md
 class Exchange {
  public:
   struct Rules {

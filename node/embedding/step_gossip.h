@@ -26,7 +26,7 @@ namespace starling::embedding {
 //
 // Threads   with the lock of the NetworkDriver, also the constructor and the destructor.
 // Errors    BadFrame
-// Source    docs/protocol.md
+// Source    docs/internals/protocol.md
 class StepGossip {
  public:
   // first_mix: by rank, the number of the first mix that each member makes in this view. A link

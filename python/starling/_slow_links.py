@@ -1,4 +1,4 @@
-"""What `attach(..., slow_links=True)` selects. docs/benchmarks.md measures it."""
+"""What `attach(..., slow_links=True)` selects. docs/internals/benchmarks.md measures it."""
 
 EVERY: int = 4
 FRAGMENTS: int = 2

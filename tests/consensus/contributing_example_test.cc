@@ -1,4 +1,5 @@
-// docs/contributing.md shows how to add an algorithm. CMake extracts its code into lazy_dgd.cc.
+// docs/internals/contributing.md shows how to add an algorithm. CMake extracts its code into
+// lazy_dgd.cc.
 #include <gtest/gtest.h>
 
 #include "tests/consensus/scenario.h"

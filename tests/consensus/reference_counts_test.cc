@@ -26,7 +26,7 @@ void PrintTo(const Count& c, std::ostream* out) {
        << " " << c.weights << " " << c.optimizer << " to " << c.target;
 }
 
-// Compares, and prints a row of a table (docs/benchmarks.md).
+// Compares, and prints a row of a table (docs/internals/benchmarks.md).
 void expect_steps(const std::string& what, Lockstep<double>& executor, int reference) {
   EXPECT_EQ(executor.run(), RunStatus::converged) << what;
   const auto steps = static_cast<int>(executor.runner(0).progress().step);

@@ -43,7 +43,7 @@ inline count_on(node, peer) {
   set_counter(node, peer, value)
 }
 
-/* i reads the current STATE of j. An older STATE would contain less (docs/protocol.md). */
+/* i reads the current STATE of j. An older STATE would contain less (docs/internals/protocol.md). */
 inline merge(node, peer) {
   counters[node] = MERGED(counters[node], counters[peer]);
   p = 0;

@@ -1,5 +1,5 @@
-/* The address book of OLD nodes gives way to a later one (docs/protocol.md, "A later book"). That has
- * N ids, and removes the set GONE.
+/* The address book of OLD nodes gives way to a later one (docs/internals/protocol.md, "A later
+ * book"). That has N ids, and removes the set GONE.
  *
  * views.pml shows that any two views of one cluster share a member. This model shows that the two
  * clusters never both run. News arrive at any time or never, and any set of nodes may be connected.

@@ -1,4 +1,5 @@
-/* Pairwise gossip among PAIRS nodes on a complete graph (docs/protocol.md, "Pairwise gossip").
+/* Pairwise gossip among PAIRS nodes on a complete graph
+ * (docs/internals/protocol.md, "Pairwise gossip").
  *
  * A model has two chunks. A link keeps each frame until the end of the search, and its receiver
  * reads them in order. A cut makes the sender repeat frames, which their position reveals.

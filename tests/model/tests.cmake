@@ -1,4 +1,5 @@
-# Spin checks the model of the protocol (docs/protocol.md). Without Spin, these tests are skipped.
+# Spin checks the model of the protocol (docs/internals/protocol.md). Without Spin, these tests are
+# skipped.
 add_test(NAME model.views COMMAND ${Python3_EXECUTABLE} ${CMAKE_CURRENT_LIST_DIR}/views_test.py)
 set_tests_properties(model.views PROPERTIES LABELS model SKIP_RETURN_CODE 77 TIMEOUT 600)
 add_test(NAME model.views_slow

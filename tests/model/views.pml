@@ -1,4 +1,4 @@
-/* The protocol of rounds and views (docs/protocol.md) for the model checker Spin.
+/* The protocol of rounds and views (docs/internals/protocol.md) for the model checker Spin.
  *
  * There are N nodes, a configured graph (PATH, RING, STAR, or all pairs), and repair edges between
  * the other pairs. Steps are atomic: a node reads a frame, merges the state of a neighbor, mixes,

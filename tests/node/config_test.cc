@@ -414,7 +414,8 @@ TEST(Keys, ArePrintedForTheTerminalAndForCompletion) {
 
 // STARLING_UPDATE_DOCS=1 writes the table instead of comparing it.
 TEST(Keys, TheDocumentationHasTheTableOfKeys) {
-  const std::string path = STARLING_SOURCE_DIR "/docs/configuration.md", begin = "<!-- keys -->\n";
+  const std::string path = STARLING_SOURCE_DIR "/docs/reference/configuration.md",
+                    begin = "<!-- keys -->\n";
   std::ifstream in(path);
   std::string page{std::istreambuf_iterator<char>(in), {}};
   const auto from = page.find(begin) + begin.size(), to = page.find("<!-- /keys -->");

@@ -140,7 +140,7 @@ class Mixes(Job):
 
     def test_every_codec_learns_the_classes_of_the_others_at_its_defaults(self):
         key = "shared.compression.codec"
-        reference = (ROOT / "docs/configuration.md").read_text("utf-8")
+        reference = (ROOT / "docs/reference/configuration.md").read_text("utf-8")
         codecs = re.findall(r"`(\w+)`", re.search(rf"`{key}` \| `none` \|(.*?)\|", reference)[1])
         self.assertIn("top_k", codecs)
         never = self.run_all(4, learn_divided_classes, {}, 150, {"every": 1000})

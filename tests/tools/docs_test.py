@@ -102,7 +102,7 @@ class Documents(unittest.TestCase):
     def test_the_table_of_exit_codes_is_that_of_the_program(self):
         header = (ROOT / "node/cli/error.h").read_text("utf-8")
         codes = {int(code) for code in re.findall(r"^  \w+ = (\d),", header, re.MULTILINE)}
-        page = (ROOT / "docs/configuration.md").read_text("utf-8")
+        page = (ROOT / "docs/reference/configuration.md").read_text("utf-8")
         table = re.findall(r"^\| (\d) \|", page, re.MULTILINE)
         self.assertEqual({int(code) for code in table}, codes)
 

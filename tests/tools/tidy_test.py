@@ -78,13 +78,13 @@ class TheTree(unittest.TestCase):
         self.assert_accepted_by("clang-format-14", "--dry-run", "-Werror", *names)
 
     def test_every_citation_has_an_entry_in_the_references(self):
-        listed = text_of("docs/references.md")
+        listed = text_of("docs/internals/references.md")
         entries = set(re.findall(r"^- \*\*\[(\w+)\]\*\*", listed, re.MULTILINE))
         self.assertGreater(len(entries), 30)
         key = re.compile(r"\[([A-Z][A-Za-z]+[12]\d{3}[a-z]?)\b[^\]\n]*\]")
         self.assert_clean(
             [
-                f"{name}: [{cited}] is not in docs/references.md"
+                f"{name}: [{cited}] is not in docs/internals/references.md"
                 for name in files()
                 if kind_of(name)
                 for cited in sorted(set(key.findall(text_of(name))) - entries)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares bounds of the literature with measured values: old gradients, and drift by local steps.
 
-Run as `starling-bench bounds`. docs/benchmarks.md explains the tables.
+Run as `starling-bench bounds`. docs/internals/benchmarks.md explains the tables.
 Old gradients: one node minimizes the logistic loss of data/heart_scale.libsvm plus 0.0005 |x|^2,
 and all gradients that it uses are tau steps old.
 Drift: simulated nodes take local steps on the reference quadratic.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Times a gossip round of Starling on this host beside raw TCP, OpenMPI over TCP and Gloo.
 
-Run as `starling-bench exchange`. docs/benchmarks.md says what is measured and how.
+Run as `starling-bench exchange`. docs/internals/benchmarks.md says what is measured and how.
 Writes  Markdown tables (or --json) to stdout, progress to stderr.
 Exits   with 0 if every installed peer ran and was right, with 1 if one failed, with 2 on a bad
         option.

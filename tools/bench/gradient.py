@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Times full gradients on one thread, beside scikit-learn and PyTorch on the same data.
 
-Run as `starling-bench gradient`. docs/benchmarks.md says what is measured and how.
+Run as `starling-bench gradient`. docs/internals/benchmarks.md says what is measured and how.
 Writes  Markdown tables to stdout.
 Exits   with 0 if all gradients agree, with 1 if not or if a library is missing, with 2 on a bad
         option.

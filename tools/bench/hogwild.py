@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Times gradient steps on single rows by several threads, with and without locks, and LIBLINEAR.
 
-Run as `starling-bench hogwild`. docs/benchmarks.md says what is measured and how.
+Run as `starling-bench hogwild`. docs/internals/benchmarks.md says what is measured and how.
 Writes  Markdown tables to stdout, progress to stderr.
 Exits   with 0 if all results are right, with 1 if not, with 2 on a bad option.
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Trains a small transformer in several processes with slow_links=True, beside PyTorch's DDP.
 
-Run as `starling-bench language`. docs/benchmarks.md says what is measured and how.
+Run as `starling-bench language`. docs/internals/benchmarks.md says what is measured and how.
 Writes  a Markdown table to stdout, progress to stderr.
 Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """

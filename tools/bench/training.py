@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Trains a PyTorch network in 8 processes with Starling, beside an all-reduce over Gloo.
 
-Run as `starling-bench training`. docs/benchmarks.md says what is measured and how.
+Run as `starling-bench training`. docs/internals/benchmarks.md says what is measured and how.
 Writes  Markdown tables to stdout, progress to stderr.
 Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """

@@ -1,6 +1,6 @@
 """Trains on unequal, distant and unreliable hosts: Gloo, the exact mean, and two ways of gossip.
 
-Run as `starling-bench troubles`, as root. docs/benchmarks.md says what is measured and how.
+Run as `starling-bench troubles`, as root. docs/internals/benchmarks.md gives the method.
 Writes  a Markdown table to stdout, progress to stderr.
 Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """How long clusters wait for slow nodes and links, in virtual time, next to reference values.
 
-Run as `starling-bench waiting`. docs/benchmarks.md explains the tables.
+Run as `starling-bench waiting`. docs/internals/benchmarks.md explains the tables.
 Writes  Markdown tables to stdout. A time is a number of gradients on a normal node.
 Exits   with 0 if all times are as close to the reference as promised, with 1 if not, with 2 on a
         bad option.

@@ -85,7 +85,7 @@ def _parser(name: str) -> ArgumentParser:
     )
     add = parser.add_argument
     add("--config", metavar="FILE", type=pathlib.Path,
-        help="the experiment (docs/configuration.md)")
+        help="the experiment (docs/reference/configuration.md)")
     add("file", nargs="?", type=pathlib.Path, help=argparse.SUPPRESS)  # as in launch and compare
     add("--nodes", metavar="N", type=_count, help="number of nodes")
     add("--out", metavar="DIR", type=pathlib.Path,

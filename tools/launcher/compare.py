@@ -89,7 +89,8 @@ def parse(argv: list[str]) -> argparse.Namespace:
         " --graphs ring,torus",
     )
     add = parser.add_argument
-    add("config", metavar="FILE", type=pathlib.Path, help="the experiment (docs/configuration.md)")
+    add("config", metavar="FILE", type=pathlib.Path,
+        help="the experiment (docs/reference/configuration.md)")
     add("--algorithms", metavar="A,B", type=_words, default=[], help="kinds of shared.algorithm")
     add("--graphs", metavar="A,B", type=_words, default=[], help="kinds of shared.topology")
     add("--ways", metavar="A,B", type=_ways, default=[],

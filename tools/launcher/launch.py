@@ -70,7 +70,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
     )
     add = parser.add_argument
     add("config", metavar="CONFIG", type=pathlib.Path, nargs="?",
-        help="the experiment (docs/configuration.md)")
+        help="the experiment (docs/reference/configuration.md)")
     add("--hosts", metavar="FILE", type=pathlib.Path, help="one destination of ssh per line")
     add("--out", metavar="DIR", type=pathlib.Path,
         help="run folder on this machine (default: runs/<config>-<time>)")
