@@ -36,7 +36,13 @@ elseif(STARLING_CUDA)
   elseif(CMAKE_CUDA_COMPILER)
     # "native" fails on a machine without a device.
     if(NOT DEFINED CMAKE_CUDA_ARCHITECTURES)
-      set(CMAKE_CUDA_ARCHITECTURES "75-real;80-real;90")
+      # Code for 80 also runs on 86 and 89, but not on 87 (Jetson Orin). 90 also gets PTX, which the
+      # driver compiles for each later GPU that has no code here.
+      if(nvcc_release VERSION_LESS 12.8)
+        set(CMAKE_CUDA_ARCHITECTURES "75-real;80-real;87-real;90")
+      else()
+        set(CMAKE_CUDA_ARCHITECTURES "75-real;80-real;87-real;90;100-real;120-real")
+      endif()
     endif()
     enable_language(CUDA)
     find_package(CUDAToolkit)

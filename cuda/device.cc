@@ -241,6 +241,14 @@ void Device::multiply(Transpose transposed, std::size_t rows, std::size_t column
   check_product(gemv(state_->blas, transposed, signed_size(rows), signed_size(columns), a, x, y));
 }
 
+void Device::add_symmetric_product(std::size_t size, std::size_t inner, const double* a,
+                                   const double* b, double* c, std::size_t ldc) {
+  const double one = 1;
+  const std::int64_t n = signed_size(size);
+  check_product(cublasDsyrkx_64(state_->blas, CUBLAS_FILL_MODE_UPPER, CUBLAS_OP_N, n,
+                                signed_size(inner), &one, a, n, b, n, &one, c, signed_size(ldc)));
+}
+
 template void Device::multiply(Transpose, Transpose, std::size_t, std::size_t, std::size_t,
                                const float*, std::size_t, const float*, std::size_t, float, float*,
                                std::size_t);

@@ -70,6 +70,12 @@ class Device {
   template <class Real>
   void multiply(Transpose transposed, std::size_t rows, std::size_t columns, const Real* a,
                 const Real* x, Real* y);
+  // C += A B^T on and above the diagonal of C, which takes half of the products. A and B are
+  // size x inner and column-major, without gaps.
+  //
+  // Requires  A B^T is symmetric, as for B = A D with a diagonal D.
+  void add_symmetric_product(std::size_t size, std::size_t inner, const double* a, const double* b,
+                             double* c, std::size_t ldc);
 
  private:
   // Between begin and end, the stream records work instead of doing it. The new recording replaces

@@ -6,7 +6,8 @@
 
 namespace starling::cuda {
 
-// BLAS reads a matrix that is stored row by row as its transpose.
+// BLAS reads a matrix that is stored row by row as its transpose. So its upper triangle of a block
+// is the lower one, which is all that finish_derivatives() reads.
 template <class Real>
 RowSums sums_on_device(Device& device, const RowsView<Real>& rows, RowLoss loss,
                        std::size_t outputs, const starling_derivatives& wanted) {
@@ -46,8 +47,8 @@ RowSums sums_on_device(Device& device, const RowsView<Real>& rows, RowLoss loss,
                     gradient.data(), outputs);
     for (std::size_t pair = 0; wanted.hessian && pair < pairs; ++pair) {
       weigh_rows(stream, a, m, d, second.data() + pair * m, weighted.reserve(m * d));
-      device.multiply(kAsIs, kTransposed, d, d, m, weighted.data(), d, a, d, 1.0,
-                      blocks.data() + pair * d * stride, stride);
+      device.add_symmetric_product(d, m, weighted.data(), a, blocks.data() + pair * d * stride,
+                                   stride);
     }
   }
 

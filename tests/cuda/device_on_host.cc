@@ -146,6 +146,18 @@ void Device::multiply(Transpose transposed, std::size_t rows, std::size_t column
            flip ? rows : columns, Real(0), y, flip ? columns : rows);
 }
 
+void Device::add_symmetric_product(std::size_t size, std::size_t inner, const double* a,
+                                   const double* b, double* c, std::size_t ldc) {
+  state_->stream.queue([=] {
+    for (std::size_t j = 0; j < size; ++j)
+      for (std::size_t i = 0; i <= j; ++i) {
+        double sum = 0;
+        for (std::size_t k = 0; k < inner; ++k) sum += a[k * size + i] * b[k * size + j];
+        c[j * ldc + i] += sum;
+      }
+  });
+}
+
 template void Device::multiply(Transpose, Transpose, std::size_t, std::size_t, std::size_t,
                                const float*, std::size_t, const float*, std::size_t, float, float*,
                                std::size_t);

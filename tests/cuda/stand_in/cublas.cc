@@ -7,6 +7,7 @@
 
 #include <Eigen/Core>
 #include <algorithm>
+#include <cmath>
 
 #include "tests/cuda/stand_in/gpu.h"
 
@@ -134,6 +135,35 @@ cublasStatus_t cublasDgemm_64(cublasHandle_t handle, cublasOperation_t op_a, cub
                               double* c, int64_t ldc) {
   return gemm<double>(handle, *alpha, {a, m, k, lda, op_a}, {b, k, n, ldb, op_b}, *beta,
                       {c, m, n, ldc});
+}
+
+// One triangle of C = alpha A B^T + beta C. The caller guarantees that the product is symmetric, so
+// cuBLAS is free to compute either half of it.
+cublasStatus_t cublasDsyrkx_64(cublasHandle_t handle, cublasFillMode_t fill,
+                               cublasOperation_t operation, int64_t n, int64_t k,
+                               const double* alpha, const double* a, int64_t lda, const double* b,
+                               int64_t ldb, const double* beta, double* c, int64_t ldc) {
+  constexpr double kAsymmetry = 1e-12;  // of the sum of absolute products: only rounding
+  const DeviceMatrix<double> left{a, n, k, lda, operation}, right{b, n, k, ldb, operation},
+      result{c, n, n, ldc};
+  if (!left.valid() || !right.valid() || !result.valid() ||
+      (fill != CUBLAS_FILL_MODE_UPPER && fill != CUBLAS_FILL_MODE_LOWER))
+    return CUBLAS_STATUS_INVALID_VALUE;
+  const std::lock_guard lock(gpu().mutex);
+  ++counter("products");
+  gpu().stream(handle->stream).queue([=, factor = *alpha, kept = *beta] {
+    const Matrix<double> x = left.read(), y = right.read().transpose();
+    const Matrix<double> product = x * y, size = Matrix<double>(x.cwiseAbs()) * y.cwiseAbs().eval();
+    auto stored = result.stored();
+    for (int64_t j = 0; j < n; ++j)
+      for (int64_t i = 0; i <= j; ++i) {
+        const bool asymmetric = std::abs(product(i, j) - product(j, i)) > kAsymmetry * size(i, j);
+        require(!asymmetric, "syrkx of a product that is not symmetric");
+        double& entry = fill == CUBLAS_FILL_MODE_UPPER ? stored(i, j) : stored(j, i);
+        entry = factor * product(i, j) + (kept == 0 ? 0 : kept * entry);
+      }
+  });
+  return CUBLAS_STATUS_SUCCESS;
 }
 
 cublasStatus_t cublasSgemv_64(cublasHandle_t handle, cublasOperation_t operation, int64_t m,
