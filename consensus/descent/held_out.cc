@@ -240,7 +240,6 @@ HeldOut measure_held_out(const Problem& problem, const starling_data& data, cons
   result.rows = static_cast<double>(kept.size());
   nothing.outcome = HeldOut::no_fit;
   if (outputs > 1 && result.own_intercept > 0) return nothing;
-  nothing.outcome = HeldOut::few_rows;
   if (kept.size() < kLeastHeldOutRows) return nothing;
   const RowValues scores = rows.scores(x.data(), outputs);
   const std::vector<Prediction> all =

@@ -17,6 +17,15 @@ NewtonFit<Real>::NewtonFit(Context<Real>& self, Fit& shared, std::optional<NodeI
 template <class Real>
 Task<bool> NewtonFit<Real>::begin(Column x) {
   here = co_await f.start(x, Order::hessian);
+  if (f.problem().survival && !here.x.isZero(0)) {
+    // Far from the optimum, one row dominates each risk set. The Hessian is then almost 0, and
+    // looks like that of collinear columns. So a start must be better than x = 0.
+    auto& problem = f.problem();
+    const Column zero = problem.feasible(Column::Zero(problem.dimension));
+    const Iterate origin = co_await f.at(zero, Order::gradient);
+    if (!(here.value + problem.penalty(here.x) <= origin.value + problem.penalty(zero)))
+      here = co_await f.start(zero, Order::hessian);
+  }
   if (match_mean_count(f.problem(), here)) here = co_await f.at_accepted(here.x, Order::hessian);
   if (model.choose_basis(here)) here = co_await f.at_accepted(here.x, Order::hessian);
   next = model.direction(here);

@@ -101,6 +101,19 @@ class Cox(Study):
         self.assertGreater(np.ptp(self.predict(table)), 750)
         self.expect_formulas(table, design(table), table.index)
 
+    def test_a_distant_start_gives_the_same_fit(self):
+        table = follow_up()
+        self.fit(table.assign(age=table.age / 1e4), **COX, entry="entry")
+        self.fit(table, **COX, entry="entry", start=str(self.model))
+        self.expect_phreg(phreg(table, table.site, entry=table.entry))
+        self.assertEqual(self.warnings(), "")
+
+    def test_a_stratum_among_the_columns_is_named(self):
+        log = self.fit(follow_up(), "cox", label="died", time="time", strata=["ward"],
+                       columns=["age", "ward"])
+        self.assertIn('"ward" is a time or a stratum', log)
+        self.assertEqual(self.figures("name"), ["age"])
+
     def test_other_labels_of_the_event(self):
         table = follow_up()
         expected = phreg(table, table.site)

@@ -93,6 +93,13 @@ class Validation(Study):
         self.close(found["score"], roc_auc_score(own.died, chances.round(12)))
         self.expect_groups(found, own.died, own.died)
 
+    def test_a_large_site_beside_a_tiny_one_is_not_called_small(self):
+        table = patients("age dose score", 200)
+        self.fit([table[:198], table[198:]], "least_squares", validate=True)
+        self.assertEqual(
+            [site["validation"].get("not_measured") for site in self.summary()["by_site"]],
+            ["the other sites give no fit", "too few rows"])
+
     def test_small_sites_are_not_measured_and_gossip_is_refused(self):
         sites = thirds(patients("age dose died", 300))
         sites[0] = sites[0][:9]

@@ -291,7 +291,14 @@ class Planner {
         variables.push_back(
             {plan_.name(column), declared ? Role::category : Role::number, column, {}, declared});
     };
-    for (const std::string& name : options_.columns) add(find("columns", name));
+    for (const std::string& name : options_.columns) {
+      const std::size_t column = find("columns", name);
+      if (column == fields.time || column == fields.entry ||
+          std::ranges::count(fields.strata, column) > 0)
+        plan_.notes.push_back("the column " + double_quoted(name) +
+                              " is a time or a stratum, so it is no term and has no estimate");
+      add(column);
+    }
     if (options_.columns.empty())
       for (std::size_t column = 0; column < used_; ++column)
         if (!ignored.contains(column) && !leave_out(column)) add(column);
