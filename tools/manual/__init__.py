@@ -1,0 +1,1 @@
+"""The site of the manual, and its generated pages."""
