@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The example of docs/security.md, with processes and in the simulator."""
+"""The example of docs/reference/security.md, with processes and in the simulator."""
 
 import json
 import signal

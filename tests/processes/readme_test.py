@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands and settings of the README work as printed, and give the printed results.
+"""The commands and settings of the README and of docs/examples.md give the printed results.
 
 examples_test.py runs the table of examples.
 """
@@ -16,9 +16,11 @@ from harness import ROOT, patience, programs, scratch
 from launcher import quickstart, results
 
 README = (ROOT / "README.md").read_text("utf-8")
+EXAMPLES = (ROOT / "docs/examples.md").read_text("utf-8")
 QUICKSTART = "configs/quickstart.toml"
 # These install, build or start all tests. The last one is a part of examples_test.py.
 NOT_RUN = ("tools/quickstart", "tools/test", "tools/install-deps", "pip install", "cmake ")
+FIRST_STEPS = ("starling demo ", "starling init study ")  # first_projects_test.py runs these
 SITES, EXPERIMENTS = "Train on private data", "Run your own experiment"
 
 
@@ -27,7 +29,7 @@ def blocks(language: str, text: str) -> list[str]:
 
 
 def section(title: str) -> str:
-    return README.split(f"\n## {title}\n")[1].split("\n## ")[0]
+    return EXAMPLES.split(f"\n## {title}\n")[1].split("\n## ")[0]
 
 
 def printed_settings(text: str) -> list[tuple[str, list[str]]]:
@@ -49,7 +51,7 @@ def rows(table: str) -> dict[str, str]:
 
 
 class Readme(unittest.TestCase):
-    """Each test has a new folder with the files that the README names."""
+    """Each test has a new folder with the files that the examples name."""
 
     def setUp(self):
         self.folder = scratch(self)
@@ -72,9 +74,9 @@ class Readme(unittest.TestCase):
     def test_no_command_is_left_out(self):
         tested = blocks("sh", section(SITES) + section(EXPERIMENTS))
         self.assertEqual(len(tested), 2)
-        for block in blocks("sh", README):
+        for block in blocks("sh", README + EXAMPLES):
             for line in [] if block in tested else block.splitlines():
-                self.assertTrue(line.startswith(NOT_RUN), f"no test runs: {line}")
+                self.assertTrue(line.startswith(NOT_RUN + FIRST_STEPS), f"no test runs: {line}")
 
     def test_the_first_result_is_that_of_the_quickstart(self):
         """The simulator returns the bits of the cluster, for a fraction of its time."""
@@ -110,7 +112,7 @@ class Readme(unittest.TestCase):
         self.assertRegex(rows(killed.stdout)["nodes"], "^4 of 4")
 
     def test_every_setting_runs_on_its_configuration(self):
-        found = printed_settings(README)
+        found = printed_settings(README + EXAMPLES)
         self.assertGreaterEqual(len(found), 5)
         for config, settings in found:
             with self.subTest(config=config, settings=settings):

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The two sites of the README. Whichever is killed and started again, both get the full model.
+"""The two sites of the examples. Whichever is killed and started again, both get the full model.
 
 --twenty  twenty rounds instead of two
 """

@@ -66,7 +66,7 @@ class Language(unittest.TestCase):
             fault_rules.check_nodes(fault_rules.parse("node 8 reset"), 8)
 
     def test_every_example_in_the_documents_and_in_help_is_valid(self):
-        page = (ROOT / "docs/failures.md").read_text("utf-8")
+        page = (ROOT / "docs/reference/failures.md").read_text("utf-8")
         shown = re.findall(r"^```faults\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
         self.assertTrue(shown)
         help_text = subprocess.run(
