@@ -11,7 +11,7 @@
 set(CMAKE_SKIP_INSTALL_ALL_DEPENDENCY ON)  # do not build the tests first
 
 set(programs starling starling_node_program starling-model starling-sim starling-topology
-  starling-control)
+  starling-control starling-columns)
 add_custom_target(starling_install DEPENDS ${programs} starling_library)  # all that is installed
 set_target_properties(${programs} PROPERTIES INSTALL_RPATH "$ORIGIN/../lib/starling")
 set_target_properties(starling_library PROPERTIES
@@ -35,12 +35,23 @@ install(CODE "
   COMPONENT libraries EXCLUDE_FROM_ALL)
 
 function(starling_install_common)  # the arguments name the component
-  install(PROGRAMS tools/cluster tools/collect tools/compare tools/fault-proxy tools/launch
-    DESTINATION share/starling/tools ${ARGN})
+  install(PROGRAMS tools/cluster tools/collect tools/compare tools/demo tools/fault-proxy
+    tools/init tools/launch DESTINATION share/starling/tools ${ARGN})
   install(DIRECTORY tools/launcher DESTINATION share/starling/tools ${ARGN}
     PATTERN __pycache__ EXCLUDE)
   install(DIRECTORY configs data DESTINATION share/starling ${ARGN})
-  install(DIRECTORY examples DESTINATION share/doc/starling ${ARGN} PATTERN __pycache__ EXCLUDE)
+  # What starling init copies. Small container images leave out share/doc.
+  install(DIRECTORY examples/experiment examples/sites examples/training
+    DESTINATION share/starling/examples ${ARGN} PATTERN __pycache__ EXCLUDE)
+  install(DIRECTORY docs examples DESTINATION share/doc/starling ${ARGN}
+    PATTERN __pycache__ EXCLUDE)
+  install(FILES README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md
+    DESTINATION share/doc/starling ${ARGN})
+  install(CODE "
+    if(EXISTS \"${PROJECT_BINARY_DIR}/html/index.html\")  # tools/package builds it, with Sphinx
+      file(INSTALL \"${PROJECT_BINARY_DIR}/html\"
+        DESTINATION \"\${CMAKE_INSTALL_PREFIX}/share/doc/starling\" PATTERN .* EXCLUDE)
+    endif()" ${ARGN})
 endfunction()
 starling_install_common(COMPONENT runtime)
 install(FILES LICENSE DESTINATION share/doc/starling COMPONENT runtime RENAME copyright)

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The commands in the README's table of examples do what the table says."""
+"""The commands in the table of docs/examples.md do what the table says."""
 
 import collections
 import math
@@ -14,7 +14,7 @@ from embedding_test import PYTHON, require
 from harness import ROOT, label, programs, scratch
 from torch_environment import torch_python
 
-README = (ROOT / "README.md").read_text("utf-8")
+EXAMPLES = (ROOT / "docs/examples.md").read_text("utf-8")
 SCIKIT_LEARN = """
 import numpy as np
 from sklearn.datasets import load_breast_cancer
@@ -54,7 +54,7 @@ class Examples(unittest.TestCase):
         return sorted(done.stdout.splitlines())
 
     def run_example(self, name: str, processes: int) -> list[str]:
-        command, = re.findall(rf"^\| \[{name}\].*`(for .*)` \|$", README, re.MULTILINE)
+        command, = re.findall(rf"^\| \[{name}\].*`(for .*)` \|$", EXAMPLES, re.MULTILINE)
         lines = self.run_shell(command)
         self.assertEqual(len(lines), processes, lines)
         return lines
@@ -98,10 +98,10 @@ class Examples(unittest.TestCase):
     def test_language_learns_a_text_with_a_small_share_of_its_model(self):
         """A short run. starling-bench language measures a whole one."""
         self.python = torch_python()
-        pages = sorted((ROOT / "docs").glob("*.md"))
+        pages = sorted((ROOT / "docs").rglob("*.md"))
         text = b"".join(page.read_bytes() for page in pages)
         (self.folder / "text.txt").write_bytes(text)
-        command, = re.findall(r"^\| \[language\].*`(for .*)` \|$", README, re.MULTILINE)
+        command, = re.findall(r"^\| \[language\].*`(for .*)` \|$", EXAMPLES, re.MULTILINE)
         lines = self.run_shell(command.replace("text.txt", "text.txt 120"))
         self.assertEqual(len(lines), 4, lines)
         shares = [count / len(text) for count in collections.Counter(text).values()]
@@ -118,7 +118,8 @@ class Examples(unittest.TestCase):
 
     def test_robots_find_the_least_squares_solution_for_all_measurements(self):
         require("numpy", "python3-numpy")
-        build, = re.findall("^cmake -S examples/robots .*\ncmake --build .*$", README, re.MULTILINE)
+        build, = re.findall("^cmake -S examples/robots .*\ncmake --build .*$", EXAMPLES,
+                            re.MULTILINE)
         self.run_shell(build.replace("$PWD/build/release", str(programs().parent)))
         lines = self.run_example("robots", 6)
         x = self.printed_by(LEAST_SQUARES)

@@ -42,6 +42,12 @@ def output_of(*command, folder=None, **environment) -> str:
     return done.stdout
 
 
+def run_project(starling, kind: str, folder, **environment) -> str:
+    """Writes a first project, and returns the output of the command that it recommends."""
+    command = output_of(starling, "init", kind, folder=folder, **environment).splitlines()[-1]
+    return output_of("sh", "-c", command, folder=folder, **environment)
+
+
 class Packages(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -66,6 +72,19 @@ class Packages(unittest.TestCase):
 
     def test_the_package_runs_a_cluster_from_any_folder(self):
         self.run_cluster(self.root / "usr")
+
+    def test_the_demo_and_a_first_study_run_from_both_packages(self):
+        for prefix in (self.root / "usr", self.unpacked):
+            folder = scratch(self)
+            self.assertIn("converged", output_of(prefix / "bin/starling", "demo", folder=folder))
+            self.assertIn("smoker[never]", run_project(prefix / "bin/starling", "study", folder))
+
+    def test_the_package_has_the_manual_and_says_where(self):
+        places = output_of(self.root / "usr/bin/starling", "help", "manual")
+        docs = self.root.resolve() / "usr/share/doc/starling/docs"
+        self.assertIn(f" {docs}\n", places)
+        for page in (ROOT / "docs").rglob("*.md"):
+            self.assertTrue((docs / page.relative_to(ROOT / "docs")).is_file(), page)
 
     def test_launch_copies_the_installed_program_to_hosts(self):
         folder = scratch(self)

@@ -52,6 +52,8 @@ class Subcommands(Commands):
         self.write("hosts.txt", "a\nb\n")
         alone = "--config run.toml --id 0 --set shared.topology.nodes=1"
         expected = {
+            "demo --help": "--out DIR",  # tests/processes/first_projects_test.py runs it
+            "init study": "Wrote study/run.toml",
             "run --config run.toml --out run --json": r'"steps": 2\b',
             "status run": "node 1: ended at step 2",
             "stop run --id 0": "node 0: ended at step 2",

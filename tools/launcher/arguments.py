@@ -100,10 +100,10 @@ def _parser(name: str) -> ArgumentParser:
         help="separate nodes A from nodes B from step S to step T")
     add("--transport", metavar="tcp|ipc", type=_transport, default="tcp",
         help="sockets between the nodes (default: tcp)")
-    add("--faults", metavar="FAULTS", help="disturb the connections (docs/failures.md)")
+    add("--faults", metavar="FAULTS", help="disturb the connections (docs/reference/failures.md)")
     add("--keys", action="store_true", help="encrypt the connections")
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS,
-        help="folder of the programs (default: build/release/bin)")
+        help="folder of the programs (default: those of this Starling)")
     add("--json", action="store_true", help="print the merged summary as JSON")
     add("--check", action="store_true", help="check the configuration and exit")
     add("--print-config", action="store_true", help="print the effective configuration and exit")

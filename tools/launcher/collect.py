@@ -167,7 +167,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
         help="the --out folder of one or more nodes")
     add("--out", metavar="DIR", type=pathlib.Path, help="the merged folder (default: FOLDER)")
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS,
-        help="folder of the programs (default: build/release/bin)")
+        help="folder of the programs (default: those of this Starling)")
     add("--site", action="store_true",
         help="only write the report of one site into FOLDER, its node-<i>")
     add("--json", action="store_true", help="print the merged summary as JSON")

@@ -19,7 +19,7 @@ from launcher.project import ROOT, ArgumentParser, RunError, UsageError, exit_co
 
 NAME = "tools/fault-proxy"
 FAULTS = """
-faults, one per line of a file or separated by ';' (docs/failures.md):
+faults, one per line of a file or separated by ';' (docs/reference/failures.md):
   every 1s all cut 0..0.3          cut each edge once per second on average, for up to 0.3 s
   every 50kB all reset             reset an edge after it has carried about 50 kB
   at 2 edge 0-3 cut 0.3 fin        2 s after the first connection; close with FIN, not RST

@@ -1,4 +1,4 @@
-"""The language of faults (docs/failures.md).
+"""The language of faults (docs/reference/failures.md).
 
     [WHEN] WHERE WHAT        one fault per line, or separated by ';'; '#' starts a comment
 

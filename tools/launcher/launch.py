@@ -80,7 +80,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
         help="show and collect a run that was launched into DIR")
     add("--ssh", metavar="COMMAND", default=SSH, help="ssh with other options")
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS,
-        help="folder of the programs (default: build/release/bin)")
+        help="folder of the programs (default: those of this Starling)")
     add("--json", action="store_true", help="print the merged summary as JSON")
     given = parser.parse_args(argv)
     if given.attach is not None:

@@ -28,6 +28,11 @@ class ArgumentParser(argparse.ArgumentParser):
 
         super().__init__(prog=prog, allow_abbrev=False, formatter_class=formatter, **options)
 
+    def format_help(self):
+        text = super().format_help()
+        cites = "docs/" in text or "configs/" in text
+        return text + "starling help manual says where docs/ and configs/ are.\n" * cites
+
     def error(self, message):
         unknown = re.match(r"unrecognized arguments: (\S+)", message)
         if unknown:

@@ -1,13 +1,19 @@
-"""tools/quickstart: a first run on real data, and its cost by three methods."""
+"""starling demo and tools/quickstart: a first run on real data, and its cost by three methods."""
 
 import argparse
 import json
+import os
+import pathlib
 import sys
+import tempfile
 
 from launcher import arguments
 from launcher.cluster import NAME, run
+from launcher.commands import starling_command
 from launcher.processes import output_of
-from launcher.project import ROOT, RunError, UsageError, exit_code_of, find_program
+from launcher.project import (
+    PROGRAMS, ROOT, ArgumentParser, RunError, UsageError, exit_code_of, find_program
+)
 from launcher.results import count, size
 
 INTRODUCTION = """\
@@ -50,11 +56,31 @@ def more_rows(given, summary: dict) -> list[tuple[str, str]]:
     return table
 
 
-def main() -> int:
+def default_folder() -> pathlib.Path:
+    """The first command of a new user must also work in a folder such as / or /usr/share."""
+    runs = pathlib.Path("runs")
+    nearest = runs if os.path.lexists(runs) else runs.parent
+    if nearest.is_dir() and os.access(nearest, os.W_OK):
+        return runs / "quickstart"
+    print("The folder runs cannot be written here, so the results go to a temporary one.",
+          file=sys.stderr)
+    return pathlib.Path(tempfile.mkdtemp(prefix="starling-demo-"))
+
+
+def demo(argv: list[str]) -> int:
+    parser = ArgumentParser(prog=NAME, usage=f"{NAME} [--out DIR]", description=INTRODUCTION)
+    parser.add_argument("--out", metavar="DIR", help="run folder (default: runs/quickstart)")
+    parser.add_argument("--bin", default=PROGRAMS, help=argparse.SUPPRESS)
+    given = parser.parse_args(argv)
     print(INTRODUCTION, file=sys.stderr)
-    options = ["--config", str(ROOT / "configs/quickstart.toml"), "--out", "runs/quickstart"]
-    return exit_code_of(NAME, lambda: run(arguments.parse(options), more_rows))
+    options = [f"--config={ROOT / 'configs/quickstart.toml'}", f"--bin={given.bin}",
+               f"--out={given.out or default_folder()}"]
+    code = run(arguments.parse(options), more_rows)
+    if code == 0:
+        print(f"\nFor a project of your own: {starling_command(pathlib.Path(given.bin))} init",
+              file=sys.stderr)
+    return code
 
 
-if __name__ == "__main__":
-    sys.exit(main())
+def main(argv: list[str]) -> int:
+    return exit_code_of(NAME, lambda: demo(argv))

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
@@ -24,6 +25,8 @@ struct Subcommand {
   std::string_view help;
 };
 constexpr Subcommand kSubcommands[] = {
+    {"demo", STARLING_SCRIPTS "demo", "", "watch eight nodes fit one model to real data"},
+    {"init", STARLING_SCRIPTS "init", "", "write a first project: study, pytorch or experiment"},
     {"run", STARLING_SCRIPTS "cluster", "", "run a whole cluster on this machine"},
     {"launch", STARLING_SCRIPTS "launch", "", "run a cluster on several hosts, over ssh"},
     {"compare", STARLING_SCRIPTS "compare", "", "draw the curves of several algorithms and graphs"},
@@ -43,6 +46,16 @@ constexpr Subcommand kSubcommands[] = {
     {"sim", "starling-sim", "", "simulate a cluster in one process"},
 };
 
+constexpr const char* kHelpUsage =
+    "usage: starling help [SUBCOMMAND | keys | manual]\n\n"
+    "Lists the subcommands, or the options of one.\n\n"
+    "  keys    list the configuration keys\n"
+    "  manual  print where the manual and the examples are\n";
+constexpr const char* kCompletionUsage =
+    "usage: starling completion bash|zsh|fish\n\n"
+    "Prints a script that completes subcommands, options and keys.\n\n"
+    "example: source <(starling completion bash)\n";
+
 void print_help(std::FILE* out) {
   std::fputs(
       "Trains models on many machines without a central server.\n\nusage: starling SUBCOMMAND "
@@ -52,8 +65,8 @@ void print_help(std::FILE* out) {
     std::fprintf(out, "  %-11s %s\n", command.name.data(), command.help.data());
   std::fputs(
       "  completion  print a script for bash, zsh or fish that completes subcommands and options\n"
-      "  help        print this text; help SUBCOMMAND, or help keys for the configuration keys\n\n"
-      "example: starling run --config configs/quickstart.toml --nodes 5\n",
+      "  help        print this text; also help SUBCOMMAND, help keys and help manual\n\n"
+      "example: starling demo\n",
       out);
 }
 
@@ -61,6 +74,20 @@ std::filesystem::path own_folder() {
   std::error_code error;
   const auto self = std::filesystem::read_symlink("/proc/self/exe", error);
   return error ? std::filesystem::path(".") : self.parent_path();
+}
+
+// Help texts and errors name files as in the source code, such as docs/hosts.md.
+int print_places_of_the_manual() {
+  const auto print = [](const char* name, const char* place, const char* otherwise) {
+    std::error_code error;
+    const auto path = std::filesystem::canonical(own_folder() / "../share" / place, error);
+    std::printf("%-13s %s\n", name, error ? otherwise : path.c_str());
+  };
+  print("in a browser", "doc/starling/html/index.html", "not here; docs/ has the same pages");
+  print("docs/", "doc/starling/docs", "not installed");
+  print("examples/", "doc/starling/examples", "not installed");
+  print("configs/", "starling/configs", "not installed");
+  return 0;
 }
 
 // Replaces this process. Returns only when the program cannot be started.
@@ -106,7 +133,31 @@ int refuse(std::string_view name) {
   return 2;
 }
 
+bool asks_for_help(const std::vector<std::string>& words) {
+  return std::ranges::any_of(words,
+                             [](const auto& word) { return word == "--help" || word == "-h"; });
+}
+
+int print_text(const char* text) {
+  std::fputs(text, stdout);
+  return 0;
+}
+
+int help(const std::vector<std::string>& words) {
+  if (words.empty()) {
+    print_help(stdout);
+    return 0;
+  }
+  if (words[0] == "help" || asks_for_help({words[0]})) return print_text(kHelpUsage);
+  if (words[0] == "completion") return print_text(kCompletionUsage);
+  if (words[0] == "keys") return start(*find("node"), {"--keys", "text"});
+  if (words[0] == "manual") return print_places_of_the_manual();
+  const Subcommand* command = find(words[0]);
+  return command ? start(*command, {"--help"}) : refuse(words[0]);
+}
+
 int print_completion_script(const std::vector<std::string>& words) {
+  if (asks_for_help(words)) return print_text(kCompletionUsage);
   const auto script = starling::tools::completion_script(words.size() == 1 ? words[0] : "");
   if (script.empty()) std::fputs("usage: starling completion bash|zsh|fish\n", stderr);
   std::fputs(script.data(), stdout);
@@ -128,15 +179,7 @@ int main(int argc, char** argv) try {
   }
   const std::string name = words[0];
   words.erase(words.begin());
-  if (name == "help") {
-    if (words.empty()) {
-      print_help(stdout);
-      return 0;
-    }
-    if (words[0] == "keys") return start(*find("node"), {"--keys", "text"});
-    const Subcommand* command = find(words[0]);
-    return command ? start(*command, {"--help"}) : refuse(words[0]);
-  }
+  if (name == "help") return help(words);
   if (name == "completion") return print_completion_script(words);
   if (name == "complete") {  // for the scripts that `completion` prints
     for (const auto& word : starling::tools::completions(own_folder() / "starling", words, names()))
