@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # licenses.sh BUILD DIR: writes the license texts of the libraries that the programs in BUILD load
-# or contain. The wheel and the archive pass these libraries on. The texts come from Debian.
+# or contain. The wheel and the archive pass these libraries on. The texts come from Debian,
+# and for the libraries of cmake/manylinux.cmake from their conda packages.
 set -euo pipefail
 build=$1 out=$2
 headers=(boost/version.hpp eigen3/Eigen/Core nlohmann/json.hpp Random123/philox.h spdlog/spdlog.h
@@ -9,8 +10,22 @@ mapfile -t libraries < <(ldd "$build/bin/starling-node" "$build/lib/libstarling_
   awk '$2 == "=>" && $1 !~ /^lib(c|m|dl|rt|pthread|resolv)\.so/ {print $1}' | sort -u)
 
 mkdir -p "$out"
-if ! owners=$(dpkg-query --search "${libraries[@]/#/*-linux-gnu*/}" "${headers[@]/#//usr/include/}")
-then
+files=("${libraries[@]/#/*-linux-gnu*/}")
+environment=$(sed -n 's/^STARLING_MANYLINUX:[A-Z]*=//p' "$build/CMakeCache.txt")
+if [ -n "$environment" ]; then
+  files=(/usr/include/csv.h /usr/include/fmt/format.h)  # the programs contain these, too
+  for package in zeromq libsodium boost-cpp libexpat libzlib; do
+    # A package keeps its licenses in the cache of micromamba, not in the environment.
+    unpacked=$(python3 -c 'import json, sys; print(json.load(sys.stdin)["link"]["source"])' \
+      <"$environment/conda-meta/$package"-[0-9]*.json)
+    cp -rT "$unpacked/info/licenses" "$out/$package" || {
+      echo "no license of $package: remove $environment, and run tools/package again" >&2
+      exit 1
+    }
+  done
+  cp -r "$environment/share/licenses/libstdc++" "$out"
+fi
+if ! owners=$(dpkg-query --search "${files[@]}" "${headers[@]/#//usr/include/}"); then
   echo "some libraries are not from Debian: add their licenses before you pass the package on" >&2
 fi
 for package in $(cut -d: -f1 <<<"$owners" | sort -u); do

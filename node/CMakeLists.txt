@@ -11,7 +11,7 @@ starling_module(config SMALL USES files transport
 starling_module(discovery SMALL USES config
   LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
 starling_module(experiment SMALL USES config data
-  LIBRARIES nlohmann_json::nlohmann_json starling::xxhash ${CMAKE_DL_LIBS})
+  LIBRARIES nlohmann_json::nlohmann_json starling::xxhash starling::csv ${CMAKE_DL_LIBS})
 starling_module(cluster USES experiment discovery
   LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
 starling_module(participant USES cluster status

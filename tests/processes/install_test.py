@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Each way of docs/install.md gives a Starling that works after source and build folder are gone.
 
-This compiles a copy of the project twice, for tools/package and for pip; ccache shortens that.
+This compiles a copy of the project for the .deb, the wheel and pip; ccache shortens that.
 STARLING_TEST_WHEEL_PYTHON names a Python with the tools for wheels. Otherwise it is the one of
 tools/install-deps --slow-tests.
 """
@@ -9,6 +9,7 @@ tools/install-deps --slow-tests.
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
@@ -16,7 +17,7 @@ import tempfile
 import unittest
 
 from harness import CACHE, ROOT, scratch, skip
-from package_test import output_of
+from package_test import output_of, run_project
 
 sys.path.insert(0, str(ROOT / "tests/tools"))
 
@@ -42,6 +43,8 @@ class Installations(unittest.TestCase):
         cls.python = os.environ.get("STARLING_TEST_WHEEL_PYTHON") or str(CACHE / "wheel/bin/python")
         if not shutil.which(cls.python):
             skip(f"there is no {cls.python} (conda-forge: scikit-build-core auditwheel)")
+        if not (CACHE / "manylinux/packages").is_file():
+            skip("there is no compiler for the wheel (conda-forge: sysroot_linux-64)")
         cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory())).resolve()
         source, cls.packages = cls.folder / "source", cls.folder / "packages"
         for name in project_files(ROOT):
@@ -56,7 +59,7 @@ class Installations(unittest.TestCase):
             raise AssertionError(done.stderr[-4000:])
         cls.has_cuda = (source / "build/release/bin/libstarling_cuda.so").exists()
         shutil.rmtree(source)
-        cls.wheel, = cls.packages.glob("starling-*-py3-none-manylinux*.whl")
+        cls.wheel, = cls.packages.glob("starling_gossip-*-py3-none-manylinux*.whl")
         cls.deb, = cls.packages.glob("starling_*.deb")
 
     @classmethod
@@ -81,6 +84,10 @@ class Installations(unittest.TestCase):
         text = output_of(starling, "run", "--config", f"{prefix}/{QUICKSTART}", "--json",
                          folder=folder, **environment)
         self.check_quickstart(text)
+        self.assertIn("converged", output_of(starling, "demo", folder=folder, **environment))
+        self.assertIn("smoker[never]", run_project(starling, "study", folder, **environment))
+        places = output_of(starling, "help", "manual", **environment)
+        self.assertIn(f"{prefix}/share/doc/starling/docs\n", places)
         (folder / "node.py").write_text(NODE, "utf-8")
         self.assertEqual(output_of("sh", "-c", TWO_NODES, python, folder=folder, **environment),
                          MEANS)
@@ -129,13 +136,20 @@ class Installations(unittest.TestCase):
         self.assertNotEqual(done.returncode, 0)
         self.assertIn("apt-get install libspdlog-dev\n", done.stderr)
 
+    def test_the_wheel_needs_no_later_glibc_than_that_of_rhel_8(self):
+        report = output_of(self.python, "-m", "auditwheel", "show", self.wheel)
+        needed = re.search(r'platform\s+tag:\s+"manylinux_2_(\d+)_', report)
+        self.assertLessEqual(int(needed[1]), 28, report)
+        self.assertIn("manylinux_2_28_", self.wheel.name)
+
     def test_the_wheel_runs_launches_and_takes_the_cuda_archive(self):
         venv, done = self.pip_install(self.wheel)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.check_environment(venv)
         prefix = output_of(venv / "bin/python", "-m", "starling", "--prefix").strip()
         self.assertTrue(pathlib.Path(prefix, "py.typed").is_file())
-        self.assertTrue(pathlib.Path(prefix, "share/doc/starling/licenses/libzmq5.txt").is_file())
+        self.assertTrue(pathlib.Path(prefix, "share/doc/starling/licenses/zeromq").is_dir())
+        self.assertTrue(pathlib.Path(prefix, "share/doc/starling/html/index.html").is_file())
 
         folder = scratch(self)
         ssh = folder / "ssh"  # launch_test.py uses the real one

@@ -19,6 +19,7 @@ def versions_in(name: str, pattern: str) -> list[str]:
 class Version(unittest.TestCase):
     def test_pip_reads_the_version_of_cmake(self):
         project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))
+        self.assertEqual(project["project"]["name"], "starling-gossip")
         source = project["tool"]["scikit-build"]["metadata"]["version"]
         self.assertEqual(versions_in(source["input"], source["regex"]), [VERSION])
 
@@ -28,8 +29,8 @@ class Version(unittest.TestCase):
             self.assertEqual(set(versions_in(name, pattern)), {VERSION}, name)
 
     def test_the_manual_names_the_packages_of_this_version(self):
-        pages = ["README.md", *(f"docs/{page.name}" for page in ROOT.glob("docs/*.md"))]
-        package = rf"starling(?:-cuda)?[-_]{NUMBER}"
+        pages = ["README.md", *(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/**/*.md"))]
+        package = rf"starling(?:-cuda|_gossip)?[-_]{NUMBER}"
         found = {(page, number) for page in pages for number in versions_in(page, package)}
         self.assertIn(("docs/install.md", VERSION), found)
         self.assertEqual([entry for entry in found if entry[1] != VERSION], [])

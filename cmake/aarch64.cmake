@@ -1,0 +1,24 @@
+# The toolchain file for 64-bit Arm, with the cross compiler of Debian (docs/install.md).
+# `tools/install-deps --aarch64` unpacks the libraries; -DCMAKE_SYSROOT=DIR names another root.
+set(CMAKE_SYSTEM_NAME Linux)
+set(CMAKE_SYSTEM_PROCESSOR aarch64)
+set(CMAKE_CXX_COMPILER aarch64-linux-gnu-g++)
+if(NOT CMAKE_SYSROOT AND NOT "$ENV{XDG_CACHE_HOME}" STREQUAL "")
+  set(CMAKE_SYSROOT $ENV{XDG_CACHE_HOME}/starling/aarch64)
+elseif(NOT CMAKE_SYSROOT)
+  set(CMAKE_SYSROOT $ENV{HOME}/.cache/starling/aarch64)
+endif()
+if(NOT IS_DIRECTORY ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu)
+  message(FATAL_ERROR "${CMAKE_SYSROOT} has no libraries for arm64; "
+    "run tools/install-deps --aarch64")
+endif()
+set(CMAKE_CROSSCOMPILING_EMULATOR qemu-aarch64 -L ${CMAKE_SYSROOT})
+set(STARLING_CUDA OFF CACHE STRING "The cuBLAS of this machine is for another processor")
+
+# Programs are those of this machine, and all else is that of the root.
+set(CMAKE_FIND_ROOT_PATH_MODE_PROGRAM NEVER)
+foreach(kind LIBRARY INCLUDE PACKAGE)
+  set(CMAKE_FIND_ROOT_PATH_MODE_${kind} ONLY)
+endforeach()
+set(ENV{PKG_CONFIG_SYSROOT_DIR} ${CMAKE_SYSROOT})
+set(ENV{PKG_CONFIG_LIBDIR} ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu/pkgconfig)
