@@ -113,8 +113,8 @@ class Site(unittest.TestCase):
 
     def test_a_broken_manual_is_refused(self):
         for files, named in (({"docs/index.md": "# A\n[b](../gone.py)"}, "gone.py"),
-                             ({"docs/index.md": "# A\n[b](#gone)", "docs/lost.md": "# B"},
-                              r"(?s)(?=.*#gone)(?=.*lost\.md)")):
+                             ({"docs/index.md": "# A\n[b](#gone)", "docs/data.md": "# Unlisted"},
+                              r"(?s)(?=.*#gone)(?=.*data\.md)")):
             done = self.build(files)
             self.assertEqual(done.returncode, 1)
             self.assertRegex(done.stderr, named)
@@ -161,6 +161,7 @@ class Generated(unittest.TestCase):
     def test_the_c_api_is_current_and_complete(self):
         text = c_api.page(ROOT)
         self.expect("c.md", text)
+        self.assertRegex(text, r"### BasicNode\n\n[^#]*```text\nstarling::Node.*\nwhile")
         header = (ROOT / "include/starling/starling.h").read_text("utf-8")
         for name in re.findall(r"^STARLING_API .*?(\w+)\(", header, re.MULTILINE):
             self.assertRegex(text, rf"(?m)^### .*\b{name}\b")
@@ -171,10 +172,10 @@ class Generated(unittest.TestCase):
                          "struct A {\n  A(int n = {});\n  int g() const;\n};")
 
     def test_a_comment_keeps_its_signs_code_and_fields(self):
-        text = "In <a> and `<b>`, x*y.\n\n  f(x)\n\nsize    of x,\n        or 0\nErrors  Lost"
+        text = "In <a> and `<b>`, x*y.\n\n  f(x)\n\nn       of x,\n        or 0\nErrors  Lost"
         self.assertEqual(comments.markdown(text, "c"),
                          "In \\<a> and `<b>`, x\\*y.\n\n```c\nf(x)\n```\n\n"
-                         "- `size`: of x, or 0\n- *Errors*: Lost")
+                         "- `n`: of x, or 0\n- *Errors*: Lost")
 
 
 @label("browser")

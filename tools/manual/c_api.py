@@ -56,9 +56,9 @@ def comment_text(comment: str) -> str:
 
 def sections(header: str, language: str) -> Iterator[str]:
     text = PRIVATE.sub("", without_bodies(FRAME.sub("", header))).replace("STARLING_API ", "")
+    text = re.sub(r"^([^/\n].*;\n)(?=/[/*])", r"\1\n", text, flags=re.MULTILINE)
     # A line that is indented continues the declaration above it.
-    blocks = re.split(r"\n\n+(?=\S)|(?<=;)\n(?=/[/*])", text)
-    for block in filter(None, map(str.strip, blocks)):
+    for block in filter(None, map(str.strip, re.split(r"\n\n+(?=\S)", text))):
         lead = re.match(r"(//[^\n]*\n?)+|/\*.*?\*/\n?", block, re.DOTALL)
         code = block[lead.end():] if lead else block
         found = NAME.findall(re.sub(COMMENT, "", code, flags=re.DOTALL))

@@ -8,7 +8,7 @@ import re
 import textwrap
 
 COLUMNS = 120
-FIELD = re.compile(r"([\w*, ]{1,24}?\w) {2,}(?=\S)")
+FIELD = re.compile(r"([\w*, ]{0,24}?\w) {2,}(?=\S)")
 
 
 def escaped(text: str) -> str:
