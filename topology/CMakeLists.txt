@@ -4,18 +4,20 @@ add_library(starling_topology STATIC
   spectrum.cc spectrum/block_iteration.cc spectrum/directed.cc spectrum/ends.cc spectrum/lanczos.cc
   spectrum/multigrid.cc spectrum/multigrid_ends.cc spectrum/shift_invert.cc
   spectrum/distinct_eigenvalues.cc schedules/laplacian_factors.cc schedules/rate.cc
+  schedules/one_way.cc
   weights/barrier.cc weights/edge_flows.cc weights/extreme_pairs.cc weights/fastest.cc
   weights/surrogate.cc
   # These do not.
   diameter.cc digraph.cc generators.cc gossip_time.cc graph.cc mixing_matrix.cc random.cc
   schedule.cc text.cc
   drawing/layout.cc drawing/svg.cc
+  files/dense_matrix.cc files/matrix_entries.cc
   files/edge_columns.cc files/edge_list.cc files/file_text.cc files/gml.cc files/graph_reader.cc
   files/graphml.cc files/link_list.cc files/matrix_market.cc files/schedule_file.cc files/writers.cc
   graphs/elementary.cc graphs/expanders.cc graphs/parameters.cc graphs/random_degrees.cc
   graphs/random_graphs.cc
   schedules/base_graph.cc schedules/finite_time.cc schedules/link_matchings.cc schedules/listed.cc
-  schedules/random_rounds.cc schedules/restricted.cc schedules/weighted_arcs.cc
+  schedules/random_rounds.cc schedules/reach.cc schedules/restricted.cc schedules/weighted_arcs.cc
   spectrum/closed_form.cc spectrum/contraction.cc
   weights/directed_rules.cc weights/rules.cc
 )

@@ -6,7 +6,6 @@
 #include <Eigen/Eigenvalues>
 #include <Eigen/LU>
 #include <Eigen/QR>
-#include <Eigen/SVD>
 #include <cmath>
 #include <utility>
 
@@ -44,12 +43,6 @@ double largest_singular_value(const DenseMatrix& a) {
   // The square loses no accuracy at this end, and Eigen's BDCSVD doubles the compile time.
   const DenseMatrix square = a.transpose() * a;
   return std::sqrt(symmetric_eigenvalues(square)(a.cols() - 1));
-}
-
-SingularPair largest_singular_pair(const DenseMatrix& a) {
-  // Square matrices need no QR decomposition first.
-  const Eigen::JacobiSVD<DenseMatrix, Eigen::NoQRPreconditioner> svd(a, Eigen::ComputeThinU);
-  return {svd.singularValues()[0], svd.matrixU()(a.rows() - 1, 0)};
 }
 
 Column solve(const DenseMatrix& a, const Column& b) { return a.partialPivLu().solve(b); }

@@ -32,12 +32,8 @@ struct ComplexPair {
 };
 ComplexPair largest_eigenpair(const DenseMatrix& a);
 
-// |A|_2. The second form also returns the last entry of the left singular vector.
+// |A|_2.
 double largest_singular_value(const DenseMatrix& a);
-struct SingularPair {
-  double value, u_last;
-};
-SingularPair largest_singular_pair(const DenseMatrix& a);
 
 // x with A x = b.
 Column solve(const DenseMatrix& a, const Column& b);

@@ -34,6 +34,9 @@ DirectedMatrix make_directed_matrix(std::string_view rule, const Digraph& graph)
 //           keeps nothing.
 DirectedMatrix directed_matrix_from_weights(const Digraph& graph, std::span<const double> weights);
 
+// Errors    GraphError that names two nodes without a path from one to the other.
+void require_strongly_connected(const Digraph& graph);
+
 // The lowest node whose numbers of sources and targets differ; none in a balanced graph.
 std::optional<NodeId> unbalanced_node(const Digraph& graph);
 
@@ -73,6 +76,7 @@ struct DirectedSpectrum {
 DirectedSpectrum directed_spectrum(const DirectedMatrix& matrix);
 
 // The least k with slem^k <= target: the number of rounds, once single rounds no longer matter.
+// It is no promise; rounds_to_agree() in schedules/one_way.h is one.
 long long rounds_to(const DirectedSpectrum& spectrum, double target);
 
 }  // namespace starling::topology

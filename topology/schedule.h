@@ -25,6 +25,8 @@ struct ScheduleRate {
   double per_round = 0;
 };
 
+class ScheduleMemo;
+
 // A graph that changes: one mixing matrix W_t per gossip round. Every node computes W_t from
 // (seed, t) without a message. Rows and columns sum to one; weights are positive, except for
 // laplacian_factors and for files.
@@ -33,6 +35,7 @@ struct ScheduleRate {
 // Threads   several threads may call const members.
 class Schedule {
  public:
+  Schedule();
   virtual ~Schedule() = default;
   virtual NodeId nodes() const = 0;
   // W_t.
@@ -47,6 +50,12 @@ class Schedule {
   virtual bool symmetric() const = 0;
   // The rate by theory, without a product of matrices; a schedule without a period must have one.
   virtual std::optional<ScheduleRate> known_rate() const { return std::nullopt; }
+
+  // What has been measured of these rounds so far (schedules/memo.h).
+  ScheduleMemo& memo() const { return *memo_; }
+
+ private:
+  std::shared_ptr<ScheduleMemo> memo_;
 };
 
 // The known rate of the schedule, else the measured rate of one period.
@@ -58,9 +67,9 @@ ScheduleRate schedule_rate(const Schedule& schedule);
 double window_contraction(const Schedule& schedule, std::uint64_t t, std::uint64_t rounds);
 
 // The fewest rounds from round t after which the value of every node has reached all nodes; none
-// when `most` rounds are too few.
-// Cost      n^2 / 64 words per arc and round.
-// Errors    GraphError above 10^5 nodes.
+// when `most` rounds are too few. Above 512 nodes, a count that suffices: the rounds of an exact
+// sequence, or those for all values to reach node 0 and to spread from there.
+// Cost      up to 8 words per arc and round.
 std::optional<std::uint64_t> reach(const Schedule& schedule, std::uint64_t t, std::uint64_t most);
 
 // The rounds of `whole` among some of its nodes, numbered by rank, on the links of `graph`. They
@@ -97,7 +106,8 @@ class StaticSchedule final : public Schedule {
   std::optional<std::uint64_t> period() const override { return 1; }
   Graph links() const override { return matrix_.graph.links(); }
   bool symmetric() const override { return symmetric_; }
-  // The slem of a W that is not doubly stochastic: push-sum's rate after many rounds.
+  // For a W that is not doubly stochastic: the slem, which is push-sum's rate after many rounds.
+  // Above 400 nodes, the measured rate (schedules/one_way.h).
   std::optional<ScheduleRate> known_rate() const override;
 
   const DirectedMatrix& matrix() const { return matrix_; }

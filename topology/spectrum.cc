@@ -10,6 +10,7 @@
 
 #include "topology/spectrum/closed_form.h"
 #include "topology/spectrum/ends.h"
+#include "topology/text.h"
 #include "topology/weights/rules.h"
 
 namespace starling::topology {
@@ -154,10 +155,9 @@ Spectrum spectrum(const MixingMatrix& matrix) {
   // Dense eigenvalues have an error of a few 1e-16 times n. lambda_n = -1 is valid: bipartite
   // graphs.
   if (!(result.gap_2 > 0) || result.lambda_n < -1 - 1e-9)
-    throw GraphError(
-        "these weights do not average: lambda_2 = " + std::to_string(result.lambda_2()) +
-        ", lambda_n = " + std::to_string(result.lambda_n) +
-        "; allowed: -1 <= lambda_n, lambda_2 < 1");
+    throw GraphError("these weights do not average: lambda_2 = " + shortest(result.lambda_2()) +
+                     ", lambda_n = " + shortest(result.lambda_n) +
+                     "; allowed: -1 <= lambda_n, lambda_2 < 1");
   return result;
 }
 

@@ -5,6 +5,7 @@
 #include <limits>
 
 #include "consensus/optimizers/optimizer.h"
+#include "topology/schedules/one_way.h"
 
 namespace starling::algorithms {
 
@@ -50,11 +51,33 @@ void proximal_step(const Context<Real>& self, Vector<Real>& x) {
 template void proximal_step(const Context<float>&, Vector<float>&);
 template void proximal_step(const Context<double>&, Vector<double>&);
 
+namespace {
+
+// The eigenvalues w of a directed mix are complex. A step eta moves those of gradient tracking by
+// sqrt(eta L |w| |1 - w|), which must stay below 1 - |w|. If each node keeps at least a share s of
+// its value, one round has |1 - w|^2 <= (1 - s) / s (1 - |w|^2).
+double one_way_limit(const RunParameters& a) {
+  const double high = a.mix.high, steps = a.mix.steps();
+  const double kept = std::ranges::min(a.schedule->round(0).diagonal);
+  double turn = 1 + high;
+  if (kept > 0 && kept < 1)
+    turn = std::min(turn, steps * std::sqrt((1 - kept) / kept * (1 - std::pow(high, 2 / steps))));
+  return (1 - high) * (1 - high) / (high * turn);
+}
+
+}  // namespace
+
+PushGains gains_of(const RunParameters& a) {
+  if (!needs_all_links(a.schedule.get())) return {};
+  return push_gains(*a.schedule, static_cast<std::uint64_t>(a.mix.steps()));
+}
+
 // min(1, 5 (1 - high)) / L is stable while low >= -1/3. Below that, the sharp limit
 // (1 - low^2) / (|low| L) takes over.
 double tracking_step_size(const RunParameters& a) {
   double step = std::min(1.0, 5 * (1 - a.mix.high));
   if (a.mix.low < 0) step = std::min(step, 0.9 * (1 - a.mix.low * a.mix.low) / -a.mix.low);
+  if (needs_all_links(a.schedule.get()) && a.mix.high > 0) step = std::min(step, one_way_limit(a));
   // Coarse vectors mix as if the spectral gap were gamma times smaller, and their copies lag.
   if (a.codec && !a.codec.entry->precise)
     step = std::min(step, a.codec.gamma * std::min(0.5, 1 - a.mix.high));

@@ -3,6 +3,7 @@
 // What several algorithms share.
 
 #include "consensus/algorithms/registry.h"
+#include "topology/schedules/one_way.h"
 
 namespace starling::algorithms {
 
@@ -49,5 +50,7 @@ void track(Context<Real>& self, Vector<Real>& y, const Vector<Real>& mixed, cons
 // The automatic step size of gradient tracking, on undirected and on directed graphs.
 double tracking_step_size(const RunParameters& parameters);
 double push_step_size(const RunParameters& parameters);
+// By how much the weights of push-sum magnify a step; 1 unless the graph is directed.
+PushGains gains_of(const RunParameters& parameters);
 
 }  // namespace starling::algorithms

@@ -1,3 +1,5 @@
+#include <algorithm>
+
 #include "consensus/algorithms/building_blocks.h"
 
 namespace starling::algorithms {
@@ -39,7 +41,9 @@ extern const AlgorithmEntry gradient_push_entry = {
     .make_float = gradient_push,
     .make_double = gradient_push,
     .step_size =
-        [](const RunParameters& a) { return 0.5 / a.local_steps / a.constants.smoothness; },
+        [](const RunParameters& a) {
+          return std::min(0.5, 1 / gains_of(a).push) / a.local_steps / a.constants.smoothness;
+        },
     .needs = GraphNeed::column_stochastic,
     .exact = false,
     .local_steps = true,

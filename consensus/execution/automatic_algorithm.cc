@@ -5,6 +5,7 @@
 #include "consensus/execution/demands.h"
 #include "consensus/mixing/sum_planner.h"
 #include "consensus/objectives/objective.h"
+#include "topology/schedules/one_way.h"
 
 namespace starling::execution {
 
@@ -86,6 +87,17 @@ bool sums_can_run(Settings settings, const Mixing& mixing) {
          (!mixing.schedule || plan_sum(mixing, SumRoute::Kind::schedule));
 }
 
+// Whether push_pull may take much longer steps than push_diging.
+bool has_small_push_weights(const Settings& settings, const Mixing& mixing) {
+  constexpr double kMuch = 4;
+  if (settings.mixing.steps == 0 || !needs_all_links(mixing.schedule.get()) ||
+      !strongly_connected(mixing.schedule->round(0).graph))
+    return false;
+  const PushGains gains =
+      push_gains(*mixing.schedule, static_cast<std::uint64_t>(settings.mixing.steps));
+  return gains.push > kMuch * gains.pull;
+}
+
 const AlgorithmChoice* first_able(const std::vector<AlgorithmChoice>& list,
                                   const Demands& demands) {
   for (const AlgorithmChoice& choice : list)
@@ -108,7 +120,11 @@ AlgorithmChoice automatic_gossip_algorithm(const Settings& settings, const Mixin
   const GraphNature nature = nature_of(mixing);
   auto list = candidates(settings, nature);
   std::erase_if(list, [](const AlgorithmChoice& c) { return find_algorithm(c.kind)->uses_sums(); });
-  const AlgorithmChoice* able = first_able(list, demands_of(settings, nature));
+  const Demands demands = demands_of(settings, nature);
+  const AlgorithmChoice* able = first_able(list, demands);
+  if (able && able->kind == "push_diging" && has_small_push_weights(settings, mixing) &&
+      !unmet(demands, *find_algorithm("push_pull")))
+    return {"push_pull", "push-sum would divide by small weights on this graph"};
   return able ? *able : list.front();
 }
 

@@ -9,14 +9,19 @@
 #include "consensus/objectives/objective.h"
 #include "consensus/optimizers/optimizer.h"
 #include "consensus/program/step_schedule.h"
+#include "topology/schedules/one_way.h"
+#include "topology/text.h"
 
 namespace starling::execution {
 
 namespace {
 
-// The contraction of a mix with steps = "auto". Between gradient steps, more does not pay off.
-constexpr double kAutoContraction = 0.05;
 constexpr long long kMaxSteps = 10'000;
+// Visited edges. An agreement round needs only an upper bound of the diameter, and the exact one
+// may cost n^2.
+constexpr double kDiameterWork = 1e7;
+constexpr double kRoundingGap = 1e-12;    // a smaller spectral gap cannot be told from 0
+constexpr double kSingleRounding = 1e-6;  // the same for weights that were float32
 
 [[noreturn]] void refuse_unweighted(const std::string& name) {
   throw SettingsError(
@@ -26,9 +31,30 @@ constexpr long long kMaxSteps = 10'000;
       "\"auto\", or weighting = \"nodes\"");
 }
 
+// With lambda_n = -1, two groups of nodes swap their values forever. A Chebyshev polynomial maps
+// that eigenvalue away, and relays and pairs do not use W. The best weights of a long ring are near
+// both ends, which is slow but not periodic.
+void refuse_periodic(const Settings& settings, const MixingMatrix& matrix) {
+  const WayEntry& way = way_of(settings);
+  if (way.mixer != "none" || way.way == MixingWay::exact_sums || way.way == MixingWay::pairwise)
+    return;
+  if (std::ranges::min(matrix.diagonal) > kSingleRounding &&
+      std::ranges::none_of(matrix.weights, [](double w) { return w < 0; }))
+    return;  // by Gershgorin's discs
+  const Spectrum found = spectrum(matrix);
+  if (1 + found.lambda_n > std::clamp(found.gap_2 / 100, kRoundingGap, kSingleRounding)) return;
+  throw SettingsError(
+      "shared.topology.weights = \"file\": the nodes do not agree under these weights: they are "
+      "periodic (lambda_n = " +
+      shortest(found.lambda_n) +
+      "), so two groups of nodes swap their values forever; let each node keep a share of its "
+      "value, as in (I + W) / 2");
+}
+
 // The weights of the file. On another graph, for example after a change of members, they might not
 // average at all.
-MixingMatrix matrix_from_file(const TopologySettings& topology, const Graph& graph, bool weigh) {
+MixingMatrix matrix_from_file(const Settings& settings, const Graph& graph, bool weigh) {
+  const TopologySettings& topology = settings.topology;
   if (weigh) refuse_unweighted("file");
   if (graph.edge_list() != topology.weighted_edges)
     throw SettingsError(
@@ -36,6 +62,8 @@ MixingMatrix matrix_from_file(const TopologySettings& topology, const Graph& gra
         "members form another graph; use a weight rule");
   MixingMatrix matrix = mixing_matrix_from_weights(graph, topology.edge_weights);
   matrix.note.rule = "file";
+  matrix.note.why = use_of_weights(settings).value_or("used as given");
+  refuse_periodic(settings, matrix);
   return matrix;
 }
 
@@ -71,7 +99,7 @@ bool knows_no_samples(const std::string& weights) {
 
 // K for steps = "auto".
 int chosen_steps(const Settings& settings, const Mixing& mixing, const Spectrum& found,
-                 double target = kAutoContraction) {
+                 double target = kMixContraction) {
   const WayEntry& way = way_of(settings);
   const bool one_step = way.allows(Feature::fixed_steps) && !way.allows(Feature::several_steps);
   if (mixing.matrix.graph.nodes() == 1 || one_step) return 1;
@@ -80,12 +108,13 @@ int chosen_steps(const Settings& settings, const Mixing& mixing, const Spectrum&
       mixing.schedule
           ? schedule_steps(*mixing.schedule, target)
           : mixer_of(settings, nature_of(mixing)).steps_for(mixing.matrix, found, target);
-  if (steps > kMaxSteps)
+  // One-way links have no acceleration. A weaker mix still converges, with a shorter step.
+  if (steps > kMaxSteps && !needs_all_links(mixing.schedule.get()))
     throw SettingsError("shared.mixing.steps = \"auto\": this graph needs " +
                         std::to_string(steps) + " gossip steps per mix; the limit is " +
                         std::to_string(kMaxSteps) +
                         "; use a better connected graph, or set a number of steps");
-  return static_cast<int>(std::max(steps, 1LL));
+  return static_cast<int>(std::clamp(steps, 1LL, kMaxSteps));
 }
 
 // n pi_i, if the run averages nodes but the objective weighs samples. Empty: 1 for all nodes.
@@ -159,7 +188,7 @@ MixingMatrix make_matrix(const Settings& settings, const Graph& graph,
   const bool weigh =
       settings.objective.weighting == "samples" &&
       !std::all_of(samples.begin(), samples.end(), [&](double m) { return m == samples[0]; });
-  if (name == "file") return matrix_from_file(settings.topology, graph, weigh);
+  if (name == "file") return matrix_from_file(settings, graph, weigh);
   if (const char* why = why_local(settings); why && name == "auto")
     return local_weights(graph, weigh ? samples : std::span<const double>(), why);
   for (const WeightRule& rule : weight_rules()) {
@@ -167,7 +196,10 @@ MixingMatrix make_matrix(const Settings& settings, const Graph& graph,
     if (weigh && rule.averages == Averages::nodes) refuse_unweighted(name);
     if (!weigh && rule.averages == Averages::samples)
       return rule.make(graph, std::vector<double>(graph.nodes(), 1.0));
-    return make_mixing_matrix(name, graph, weigh ? samples : std::span<const double>());
+    MixingMatrix matrix =
+        make_mixing_matrix(name, graph, weigh ? samples : std::span<const double>());
+    if (matrix.note.why.empty()) matrix.note.why = use_of_weights(settings).value_or("");
+    return matrix;
   }
   throw SettingsError("shared.topology.weights = \"" + name + "\": no such weight rule");
 }
@@ -185,10 +217,10 @@ Mixing make_mixing(const Settings& settings, const Graph& graph,
     return mixing;
   }
   if (const ScheduleRate rate = schedule_rate(*schedule);
-      graph.nodes() > 1 && !rate.exact_after && !(rate.per_round < 1))
+      graph.nodes() > 1 && !rate.exact_after && !(rate.per_round < 1 - kRoundingGap))
     throw SettingsError(
         "shared.topology: the nodes do not agree under this schedule: its rate is " +
-        std::to_string(rate.per_round) + " per round, and must be below 1");
+        shortest(rate.per_round) + " per round, and must be below 1 by more than rounding");
   const auto n = static_cast<double>(graph.nodes());
   Mixing mixing;
   mixing.matrix.graph = graph;
@@ -247,6 +279,15 @@ double step_size(const Settings& settings, const AlgorithmEntry& algorithm,
   if (settings.synchrony.parcels() && !algorithm.tracks_gradient.empty())
     rule = tracking_step_size(parameters) / 4;  // with half of it, some faults diverge
   if (settings.algorithm.step_size > 0) return settings.algorithm.step_size;
+  constexpr double kLeastStep = 1e-9;  // times L; no budget of steps makes up for less
+  const double smoothness = parameters.constants.smoothness;
+  if (needs_all_links(parameters.schedule.get()) && !algorithm.needs_inputs &&
+      std::isfinite(smoothness) && smoothness > 0 && rule * smoothness < kLeastStep)
+    throw SettingsError(
+        "shared.algorithm.step_size = \"auto\": with " + std::to_string(parameters.mix.steps()) +
+        " gossip steps per mix on this directed graph, " + in_quotes(algorithm.name) +
+        " is only known to be stable with steps too short to move; use more "
+        "shared.mixing.steps, or set a step size");
   return find_optimizer(settings.optimizer.kind)->step_size(settings.optimizer, rule);
 }
 
@@ -283,7 +324,7 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
   }
   const AlgorithmEntry& algorithm = require_runnable(settings, parameters);
   parameters.algorithm = {settings.algorithm.kind, settings.algorithm.why};
-  parameters.diameter = diameter(parameters.matrix.graph);
+  parameters.diameter = diameter_bounds(parameters.matrix.graph, kDiameterWork).upper;
   static_cast<LocalWork&>(parameters) = local_work(settings, parameters.matrix.graph.nodes());
   if (algorithm.uses_sums()) {
     plan_sums(settings, parameters);

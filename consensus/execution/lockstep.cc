@@ -4,6 +4,7 @@
 
 #include "consensus/descent/exact_sum.h"
 #include "consensus/execution/late_gradients.h"
+#include "consensus/execution/packed_mix.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/execution/robust_lockstep.h"
 #include "consensus/kernels/mix.h"
@@ -58,6 +59,7 @@ class LockstepExecutor final : public Executor<Real> {
     }
     return true;
   }
+  bool repeats_rounds() const override { return false; }
   bool objective_takes_steps() const override { return objective_.has_local_steps(); }
   starling_data data() const override { return objective_.data(); }
 
@@ -81,16 +83,14 @@ template <class Real>
 struct Lockstep<Real>::Node {
   Node(const Settings& settings, const RunParameters& parameters, NodeId self, Objective& objective,
        Pool& pool, std::function<void(std::uint64_t)> before_step, const AlgorithmEntry* algorithm,
-       std::uint64_t first_step)
+       std::uint64_t first_step, const std::vector<double>& optimum, SharedDistances& distances)
       : executor(objective,
                  parameters.objective_scale.empty() ? 1 : parameters.objective_scale[self]),
         context(parameters, objective.dimension(),
                 Chunks::of(objective.dimension(), settings.chunk, sizeof(Real)).length, pool,
                 executor),
-        runner(settings, parameters, self, context,
-               settings.stop.relative_error > 0 && objective.has_optimum() ? objective.optimum()
-                                                                           : std::vector<double>{},
-               std::move(before_step), algorithm, first_step) {
+        runner(settings, parameters, self, context, optimum, std::move(before_step), algorithm,
+               first_step, &distances) {
     executor.bind(context);
     objective.initial(context.state("x").data());
   }
@@ -108,14 +108,26 @@ Lockstep<Real>::Lockstep(const Settings& settings, RunParameters parameters,
     : settings_(settings),
       parameters_(std::move(parameters)),
       gossip_(parameters_),
+      packed_(std::make_unique<PackedMix<Real>>()),
       piggybacks_before_(objectives.size()) {
+  // The records of all nodes together, 35 MB; up to 128 nodes, each keeps as many as a real one.
+  constexpr std::size_t kAllRecords = 1 << 16, kLeastRecords = 4;
+  const std::size_t records =
+      std::clamp(kAllRecords / objectives.size(), kLeastRecords, ContractionRecorder::kRecords);
+  std::vector<double> optimum;  // of the global objective, so all nodes have the same
+  if (settings.stop.relative_error > 0 && objectives[0]->has_optimum()) {
+    optimum = objectives[0]->optimum();
+    distances_.squares.resize(objectives.size());
+  }
   for (NodeId i = 0; i < objectives.size(); ++i) {
     const auto before_step = [this, i](std::uint64_t step) {
       if (kept_step_ == step) nodes_[i]->kept_model = context(i).state("x");
       if (observe_) observe_(i, step);
     };
     nodes_.push_back(std::make_unique<Node>(settings_, parameters_, i, *objectives[i], pool_,
-                                            before_step, algorithm, first_step));
+                                            before_step, algorithm, first_step, optimum,
+                                            distances_));
+    context(i).recorder().keep_at_most(records);
   }
   if (mixes_whole_vectors(settings_))
     robust_ = std::make_unique<RobustLockstep<Real>>(settings_, objectives);
@@ -181,7 +193,10 @@ RunStatus Lockstep<Real>::run() {
       all_ended = all_ended && node->runner.ended();
       all_begun = all_begun && !node->executor.begun().empty();
     }
-    if (all_ended) return nodes_[0]->runner.status();
+    if (all_ended) {
+      const auto failed = [](auto& node) { return node->runner.status() == RunStatus::failed; };
+      return std::ranges::any_of(nodes_, failed) ? RunStatus::failed : nodes_[0]->runner.status();
+    }
     if (!all_begun) throw_stalled();
     mix(next_stream_++);
   }
@@ -203,7 +218,9 @@ void Lockstep<Real>::mix(std::uint32_t stream) {
       throw std::logic_error("the nodes begin different mixes with number " +
                              std::to_string(stream));
   const bool robust = robust_ && size > 0;
-  for (std::uint32_t k = 0; k < static_cast<std::uint32_t>(first.steps); ++k) {
+  const bool packs = !robust && PackedMix<Real>::suits(mixes_);
+  if (packs) count_frames([frames = packed_->run(gossip_, mixes_)](NodeId i) { return frames[i]; });
+  for (std::uint32_t k = 0; !packs && k < static_cast<std::uint32_t>(first.steps); ++k) {
     if (robust)
       robust_->step(gossip_, k, mixes_);
     else if (first.sum())
@@ -211,7 +228,8 @@ void Lockstep<Real>::mix(std::uint32_t stream) {
     else
       gossip_step(k);
     if (first.piggyback) merge_piggybacks(k);
-    count_frames(k);
+    count_frames(
+        [&](NodeId i) { return gossip_.row(first.round, k, first.plan, i).targets.size(); });
   }
   for (NodeId i = 0; i < nodes_.size(); ++i) {
     Node& node = *nodes_[i];
@@ -269,16 +287,21 @@ void Lockstep<Real>::merge_piggybacks(std::uint32_t k) {
 
 // A node sends each chunk to all its targets. The first chunk carries the piggyback.
 template <class Real>
-void Lockstep<Real>::count_frames(std::uint32_t k) {
+template <class Targets>
+void Lockstep<Real>::count_frames(Targets targets_of) {
   const MixOperation<Real>& first = *mixes_[0];
   const auto size = static_cast<std::size_t>(first.y[0].size());
   const std::uint64_t chunks = Chunks::of(size, settings_.chunk, sizeof(Real)).count();
-  if (first.piggyback && piggyback_bytes_ == 0) piggyback_bytes_ = encode(*first.piggyback).size();
+  if (first.piggyback && piggyback_bytes_ == 0) {
+    Piggyback sent = *first.piggyback;
+    if (!distances_.squares.empty() && !parameters_.mix.sum) sent.table = distances_.squares;
+    piggyback_bytes_ = encode(sent).size();
+  }
   const std::uint64_t vector =
       first.compressed ? first.compressed.encoded().bytes.size() : size * sizeof(Real);
   const std::uint64_t bytes = vector + (first.piggyback ? piggyback_bytes_ : 0);
   for (NodeId i = 0; i < nodes_.size(); ++i) {
-    const std::uint64_t targets = gossip_.row(first.round, k, first.plan, i).targets.size();
+    const std::uint64_t targets = targets_of(i);
     Node& node = *nodes_[i];
     (first.monitors ? node.frames.monitor : node.frames.algorithm) += targets * chunks;
     (first.monitors ? node.frame_bytes.monitor : node.frame_bytes.algorithm) += targets * bytes;

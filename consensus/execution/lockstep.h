@@ -32,6 +32,8 @@ template <class Real>
 class RobustLockstep;
 template <class Real>
 class ParcelReplay;
+template <class Real>
+class PackedMix;
 
 // Runs all nodes in one thread and makes every mix for all of them at once. This is the reference
 // for the other executors. It allocates nothing after the first steps.
@@ -47,7 +49,7 @@ class Lockstep {
            std::uint64_t first_step = 0);
   ~Lockstep();
 
-  // Runs until all programs have ended.
+  // Runs until all programs have ended. The run has failed if any node has.
   //
   // Errors    StalledError; whatever a program throws.
   RunStatus run();
@@ -90,18 +92,21 @@ class Lockstep {
   void gossip_step(std::uint32_t k);
   void sum_step(std::uint32_t k);
   void merge_piggybacks(std::uint32_t k);
-  void count_frames(std::uint32_t k);
+  template <class Targets>
+  void count_frames(Targets targets_of);
   [[noreturn]] void throw_stalled() const;
 
   const Settings& settings_;
   const RunParameters parameters_;
   Gossip gossip_;
   Pool pool_;
+  SharedDistances distances_;
   std::function<void(NodeId, std::uint64_t)> observe_;
   std::vector<std::unique_ptr<Node>> nodes_;
   std::uint32_t next_stream_ = 0;
   std::unique_ptr<RobustLockstep<Real>> robust_;  // null: plain gossip
   std::unique_ptr<ParcelReplay<Real>> parcels_;
+  std::unique_ptr<PackedMix<Real>> packed_;
   std::optional<std::uint64_t> kept_step_;
   std::vector<MixOperation<Real>*> mixes_;
   std::vector<const Real*> values_;  // of one node's sources, with their weights

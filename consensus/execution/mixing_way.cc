@@ -243,9 +243,37 @@ std::span<const FeatureEntry> all_features() { return kFeatures; }
 const WayEntry& way_of(const Settings& settings, GraphNature nature) {
   for (const WayEntry& way : all_ways())
     if (way.selected_by(settings)) return way;
-  const MixingWay best =
-      nature == GraphNature::static_symmetric ? MixingWay::chebyshev : MixingWay::plain;
+  // The polynomial of degree 1 would only replace the user's weights by a multiple of them.
+  const bool as_given = settings.topology.weights == "file" && settings.mixing.steps == 1;
+  const MixingWay best = nature == GraphNature::static_symmetric && !as_given ? MixingWay::chebyshev
+                                                                              : MixingWay::plain;
   return *std::ranges::find(all_ways(), best, &WayEntry::way);
+}
+
+std::optional<std::string> use_of_weights(const Settings& settings) {
+  const std::string plain = "; shared.mixing.acceleration = \"none\" multiplies by W as it is";
+  switch (way_of(settings).way) {
+    case MixingWay::chebyshev:
+      if (settings.mixing.steps != 1)
+        return "a mix applies a Chebyshev polynomial in W, not a power of W" + plain;
+      return "Chebyshev acceleration rescales each weight by 2 / (2 - lambda_2 - lambda_n)" + plain;
+    case MixingWay::relay:
+      return "a relay computes the exact mean, and does not use the weights";
+    case MixingWay::exact_sums:
+      return settings.algorithm.kind + " computes exact sums, and does not use the weights";
+    case MixingWay::pairwise:
+      return "pairwise gossip averages two nodes, and does not use the weights";
+    case MixingWay::robust:
+      if (!settings.mixing.robust()) break;
+      return "the robust rule " + in_quotes(settings.mixing.aggregator) +
+             " changes or ignores the weights";
+    case MixingWay::compressed:
+      return "with a codec, a mix applies the weights to compressed copies, and may damp them";
+    case MixingWay::parcels:
+    case MixingWay::plain:
+      break;
+  }
+  return std::nullopt;
 }
 
 std::optional<std::string> way_refusal(const Settings& settings, GraphNature nature) {

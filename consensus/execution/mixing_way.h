@@ -77,12 +77,16 @@ struct WayEntry {
 std::span<const WayEntry> all_ways();
 std::span<const FeatureEntry> all_features();
 
-// The first way that a key selects. Without such a key, Chebyshev where the graph allows it.
+// The first way that a key selects. Without such a key, Chebyshev where the graph allows it,
+// except for a single gossip step with the weights of a file.
 const WayEntry& way_of(const Settings& settings,
                        GraphNature nature = GraphNature::static_symmetric);
 inline bool uses_sums(const Settings& settings) {
   return way_of(settings).way == MixingWay::exact_sums;
 }
+
+// What a mix on a static graph does instead of multiplying by W; nothing if it does just that.
+std::optional<std::string> use_of_weights(const Settings& settings);
 
 // One line if the settings select a second way, or ask for a feature that their way lacks.
 std::optional<std::string> way_refusal(const Settings& settings, GraphNature nature);

@@ -30,12 +30,14 @@ template <class Real>
 Runner<Real>::Runner(const Settings& settings, const RunParameters& parameters, NodeId self,
                      Context<Real>& context, std::vector<double> optimum,
                      std::function<void(std::uint64_t)> before_step,
-                     const AlgorithmEntry* algorithm, std::uint64_t first_step)
+                     const AlgorithmEntry* algorithm, std::uint64_t first_step,
+                     SharedDistances* distances)
     : settings_(settings),
       parameters_(&parameters),
       self_(self),
       context_(context),
       optimum_(std::move(optimum)),
+      distances_(distances),
       before_step_(std::move(before_step)),
       algorithm_(algorithm ? algorithm
                            : find_algorithm(settings.algorithm.by_size ? parameters.algorithm.kind
@@ -62,7 +64,8 @@ Runner<Real>::Runner(const Settings& settings, const RunParameters& parameters, 
       throw SettingsError("shared.stop.relative_error: the optimum of objective \"" +
                           settings.objective.kind +
                           "\" is not known; use shared.stop.gradient_norm");
-    if (!algorithm_->uses_sums()) piggyback_.table.assign(parameters.matrix.graph.nodes(), -1);
+    if (!algorithm_->uses_sums() && !distances_)
+      piggyback_.table.assign(parameters.matrix.graph.nodes(), -1);
   }
   context_.state("x");
   context_.set_rank(self);
@@ -290,7 +293,11 @@ void Runner<Real>::begin_agreement_round() {
   piggyback_.bound = report_.gradient_bound;
   if (diverged()) requests_ |= Piggyback::kDiverged;
   std::fill(piggyback_.table.begin(), piggyback_.table.end(), -1.0);
-  if (relative()) piggyback_.table[self_] = squared_distance();
+  if (relative()) {
+    const double square = squared_distance();  // the maximum that spreads it would drop a NaN
+    (distances_ ? distances_->squares : piggyback_.table)[self_] =
+        std::isnan(square) ? HUGE_VAL : square;
+  }
   const double disagreement = report_.change * report_.change;
   if (monitors_) monitor_.begin_round(piggyback_, relative() ? 1 : agreement_round_steps_);
   entered_streams_ = context_.streams();
@@ -319,7 +326,15 @@ void Runner<Real>::enter_requests() {
 template <class Real>
 bool Runner<Real>::diverged() const {
   if (settings_.mixing.robust()) return context_.outnumbered();
-  return !std::isfinite(context_.last_value()) || std::isnan(report_.gradient_bound);
+  return !has_finite_result() || std::isnan(report_.gradient_bound);
+}
+
+// Averaging computes no value after its start, so x itself counts. A robust rule may bring a node
+// with an infinite value to a sound x, and exact sums judge their values themselves.
+template <class Real>
+bool Runner<Real>::has_finite_result() const {
+  return context_.state("x").allFinite() && (std::isfinite(context_.last_value()) ||
+                                             settings_.mixing.robust() || algorithm_->uses_sums());
 }
 
 // At the end of an agreement round. The switch waits unless all nodes are ready for the same one.
@@ -384,7 +399,9 @@ void Runner<Real>::end_on_request() {
 
 template <class Real>
 void Runner<Real>::end(RunStatus status) {
-  status_ = status;
+  // The last steps come after the last agreement, so the other nodes may not know of this failure.
+  const bool has_result = status != RunStatus::left && !settings_.attack.by(self_);
+  status_ = has_result && !has_finite_result() ? RunStatus::failed : status;
   context_.unpark(false);
 }
 
@@ -402,9 +419,15 @@ double Runner<Real>::squared_distance() const {
 // |X - 1 x*^T|_F / |X_0 - 1 x*^T|_F, with the rows weighted by pi.
 template <class Real>
 double Runner<Real>::relative_error() {
-  double sum = 0;
-  for (std::size_t i = 0; i < piggyback_.table.size(); ++i)
-    sum += parameters_->matrix.stationary[i] * piggyback_.table[i];
+  const auto mean_of = [&](const std::vector<double>& squares) {
+    double sum = 0;
+    for (std::size_t i = 0; i < squares.size(); ++i)
+      sum += parameters_->matrix.stationary[i] * squares[i];
+    return sum;
+  };
+  if (distances_ && std::exchange(distances_->step, step_) != step_)
+    distances_->sum = mean_of(distances_->squares);
+  const double sum = distances_ ? distances_->sum : mean_of(piggyback_.table);
   if (start_distance_ < 0) start_distance_ = sum;
   return start_distance_ > 0 ? std::sqrt(sum / start_distance_) : 0;
 }

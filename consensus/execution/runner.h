@@ -56,6 +56,15 @@ struct MixingReport {
   bool masked = false;
 };
 
+// The squared distances of all nodes from the optimum, for stop.relative_error. Over a network,
+// each node collects them in its piggyback. Nodes of one process share this table instead of n
+// copies.
+struct SharedDistances {
+  std::vector<double> squares;        // by node
+  std::optional<std::uint64_t> step;  // at which a node has added them up
+  double sum = 0;
+};
+
 // Takes one node's program from step to step, in the same way under every executor.
 //
 //   agreement round   The steps whose first mixes have at least `diameter` gossip steps together.
@@ -83,7 +92,8 @@ class Runner {
   Runner(const Settings& settings, const RunParameters& parameters, NodeId self,
          Context<Real>& context, std::vector<double> optimum,
          std::function<void(std::uint64_t)> before_step = {},
-         const AlgorithmEntry* algorithm = nullptr, std::uint64_t first_step = 0);
+         const AlgorithmEntry* algorithm = nullptr, std::uint64_t first_step = 0,
+         SharedDistances* distances = nullptr);
 
   // Returns the switch for which this node is ready, or null; called at the start of each agreement
   // round. It is called with `taken` after all nodes have made the latest switch that it returned.
@@ -157,6 +167,7 @@ class Runner {
   void end(RunStatus status);
   double promised() const { return promises_nothing_ ? -1 : context_.plan().contraction; }
   bool diverged() const;
+  bool has_finite_result() const;
   double squared_distance() const;
   double relative_error();
 
@@ -165,6 +176,7 @@ class Runner {
   const NodeId self_;
   Context<Real>& context_;
   const std::vector<double> optimum_;
+  SharedDistances* const distances_;  // null: they travel in the piggyback
   const std::function<void(std::uint64_t)> before_step_;
   const AlgorithmEntry* algorithm_;
   AlgorithmChoice choice_;

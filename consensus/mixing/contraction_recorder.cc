@@ -45,7 +45,7 @@ bool ContractionRecorder::before(std::uint32_t stream, std::span<const Real> val
   if (values.empty()) return false;
   const std::uint64_t index = seen_++;
   if (index % stride_ != 0) return false;
-  if (records_.size() == kRecords) {
+  if (records_.size() == most_) {
     stride_ *= 3;
     // This may drop a mix in flight; after() then finds no record.
     std::size_t kept = 0;
@@ -53,7 +53,7 @@ bool ContractionRecorder::before(std::uint32_t stream, std::span<const Real> val
     records_.resize(kept);
     if (index % stride_ != 0) return false;
   }
-  records_.reserve(kRecords);
+  records_.reserve(most_);
   Record& record = records_.emplace_back();
   record.stream = stream;
   record.coordinates = static_cast<std::uint32_t>(sample(values, record.before));

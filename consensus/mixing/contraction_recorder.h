@@ -29,6 +29,9 @@ class ContractionRecorder {
     std::array<double, kCoordinates> before, after;
   };
 
+  // For a process with many nodes. Requires  at least 4, and before the first mix.
+  void keep_at_most(std::size_t records) { most_ = records; }
+
   // Returns whether it records this stream.
   template <class Real>
   bool before(std::uint32_t stream, std::span<const Real> values);
@@ -47,6 +50,7 @@ class ContractionRecorder {
 
  private:
   std::vector<Record> records_;
+  std::size_t most_ = kRecords;
   std::uint64_t seen_ = 0, stride_ = 1;  // nonempty mixes; one in stride_ is recorded
 };
 

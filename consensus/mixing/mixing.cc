@@ -4,6 +4,7 @@
 #include <cmath>
 
 #include "consensus/mixing/relay.h"
+#include "topology/schedules/one_way.h"
 #include "topology/spectrum.h"
 
 namespace starling::mixing {
@@ -46,7 +47,7 @@ const Gossip::Round& Gossip::at(std::uint64_t t) {
     kept_.assign(period && *period <= kMaxKeptRounds ? *period : 1, {});
     kept_of_ = &schedule;
   }
-  const std::uint64_t phase = kept_.size() > 1 ? t % kept_.size() : t;
+  const std::uint64_t phase = kept_.size() > 1 ? t % kept_.size() : schedule.period() == 1 ? 0 : t;
   Round& round = kept_[phase % kept_.size()];
   if (round.t == phase) return round;
   round.t = phase;
@@ -91,11 +92,17 @@ MixPlan schedule_mix(const Schedule& schedule, int steps) {
       rate.exact_after
           ? std::max(0.0, 1 - static_cast<double>(k) / static_cast<double>(*rate.exact_after))
           : std::pow(rate.per_round, steps);
+  const bool keeps_only_sums = period == 1 && row_defect(schedule.round(0)) > kDefectRounding;
+  // The slem promises too much for the first rounds, and the norm of one round too little for many.
+  if (keeps_only_sums)
+    plan.high = std::max(plan.high, std::pow(measured_rate(schedule), steps));
+  else if (needs_all_links(&schedule))
+    plan.high = std::min(plan.high, window_contraction(schedule, 0, k));
   plan.low = -plan.high;
   plan.contraction = 1;
   if (!period || *period > kMaxMeasuredStarts) return plan;
   // If only the columns sum to one, the mixes do not converge to an average.
-  if (*period == 1 && row_defect(schedule.round(0)) > kDefectRounding) return plan;
+  if (keeps_only_sums) return plan;
   plan.contraction = 0;
   for (std::uint64_t begin = 0; begin < *period; ++begin)
     plan.contraction = std::max(plan.contraction, window_contraction(schedule, begin, k));
@@ -105,7 +112,9 @@ MixPlan schedule_mix(const Schedule& schedule, int steps) {
 long long schedule_steps(const Schedule& schedule, double target) {
   if (const auto exact = schedule_rate(schedule).exact_after)  // two random nodes have no period
     return static_cast<long long>(schedule.period().value_or(*exact));
-  return plain_steps(rate_of(schedule), target);
+  if (!needs_all_links(&schedule)) return plain_steps(rate_of(schedule), target);
+  constexpr double kLargestCount = 1e18;
+  return static_cast<long long>(std::min(rounds_to_agree(schedule, target).rounds, kLargestCount));
 }
 
 }  // namespace starling::mixing

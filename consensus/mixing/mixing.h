@@ -86,6 +86,7 @@ Spectrum rate_of(const Schedule& schedule);
 MixPlan schedule_mix(const Schedule& schedule, int steps);
 
 // K for steps = "auto": the period of an exact sequence, else the least K with rate^K <= target.
+// For one directed W, the measured rounds (topology/schedules/one_way.h).
 long long schedule_steps(const Schedule& schedule, double target);
 
 // How a vector is cut into pieces for the wire. Vectors up to twice the chunk size stay whole. All

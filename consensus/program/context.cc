@@ -71,7 +71,8 @@ MixOperation<Real>& Context<Real>::begin_mix(Eigen::Index size, int steps) {
   operation.piggyback = nullptr;
   operation.monitors = monitors_;
   operation.compressed.end();
-  operation.y.resize(parameters_->schedule ? static_cast<std::size_t>(steps) + 1 : 2);
+  const bool keeps_all = parameters_->schedule && executor_.repeats_rounds();
+  operation.y.resize(keeps_all ? static_cast<std::size_t>(steps) + 1 : 2);
   for (auto& y : operation.y)
     if (y.size() != size) y = Vector<Real>(pool_, size);
   operation.result = Vector<Real>();

@@ -32,7 +32,7 @@ struct Operation {
 // size].
 //
 // On a static graph two buffers suffice: a neighbor's y_k shows that it has used our y_{k-1}. On a
-// changing graph every y_k has its own buffer.
+// changing graph every y_k has its own buffer, if the executor repeats rounds.
 template <class Real>
 struct MixOperation : Operation<Real> {
   std::uint32_t stream = 0;       // index of this mix within the view, the same on all nodes
@@ -111,6 +111,8 @@ class Executor {
   virtual void filled(MixOperation<Real>& operation, std::size_t count) = 0;
   // Computes operation.value and operation.result; may finish the operation before it returns.
   virtual void start_gradient(GradientOperation<Real>& operation) = 0;
+  // Whether a neighbor may ask again for any y_k of a mix on a changing graph.
+  virtual bool repeats_rounds() const { return true; }
   // Whether this node's objective takes the local steps itself.
   virtual bool objective_takes_steps() const { return false; }
   virtual starling_data data() const { return {}; }  // of this objective

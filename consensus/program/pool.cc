@@ -2,6 +2,7 @@
 
 #include <sys/mman.h>
 
+#include <bit>
 #include <cassert>
 #include <new>
 
@@ -46,11 +47,10 @@ Pool::~Pool() {
 
 Buffer Pool::take(std::size_t bytes) {
   const std::lock_guard lock(mutex_);
-  for (std::size_t i = free_.size(); i-- > 0;) {
-    if (free_[i]->bytes != bytes) continue;
-    Buffer::Block* block = free_[i];
-    free_[i] = free_.back();
-    free_.pop_back();
+  Shelf& shelf = shelves_[bytes];
+  if (!shelf.free.empty()) {
+    Buffer::Block* block = shelf.free.back();
+    shelf.free.pop_back();
     ASAN_UNPOISON_MEMORY_REGION(block->data, block->bytes);
     block->references.store(1, std::memory_order_relaxed);
     return Buffer(block);
@@ -61,14 +61,14 @@ Buffer Pool::take(std::size_t bytes) {
   block->pool = this;
   block->references.store(1, std::memory_order_relaxed);
   blocks_.push_back(std::move(block));
-  free_.reserve(blocks_.size());
+  shelf.free.reserve(std::bit_ceil(++shelf.blocks));  // give_back() must not allocate
   return Buffer(blocks_.back().get());
 }
 
 void Pool::give_back(Buffer::Block* block) {
   const std::lock_guard lock(mutex_);
   ASAN_POISON_MEMORY_REGION(block->data, block->bytes);
-  free_.push_back(block);
+  shelves_[block->bytes].free.push_back(block);
 }
 
 std::size_t Pool::allocated_bytes() const {

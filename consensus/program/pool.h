@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstddef>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <utility>
@@ -67,7 +68,12 @@ class Pool {
 
   mutable std::mutex mutex_;
   std::vector<std::unique_ptr<Buffer::Block>> blocks_;
-  std::vector<Buffer::Block*> free_;  // few blocks: a linear search is enough
+  // By size, because all nodes of a simulation share one pool.
+  struct Shelf {
+    std::size_t blocks = 0;  // in use or free
+    std::vector<Buffer::Block*> free;
+  };
+  std::map<std::size_t, Shelf> shelves_;
 };
 
 }  // namespace starling::program

@@ -66,7 +66,7 @@ void complete_steps(Config& config) {
 void choose_algorithm(Config& config) {
   AlgorithmSettings& algorithm = config.shared.algorithm;
   if (algorithm.kind != "auto") return;
-  ConfiguredTopology topology = configured_topology(config.shared.topology);
+  ConfiguredTopology topology = topology_without_connections(config.shared.topology);
   Mixing mixing;
   mixing.matrix.graph = std::move(topology.graph);
   mixing.schedule = std::move(topology.schedule);
@@ -129,6 +129,14 @@ void leave_synchrony_to_program(Config& config) {
   if (!why_not_in_place(config.shared)) config.shared.synchrony.mode = "bsp";
 }
 
+// The owner of a matrix expects its powers.
+void note_use_of_weights(Config& config) {
+  const Settings& s = config.shared;
+  if (s.topology.edge_weights.empty()) return;
+  if (const auto use = use_of_weights(s))
+    config.warnings.push_back("shared.topology.weights = \"file\": " + *use);
+}
+
 }  // namespace
 
 void resolve_automatic_values(Config& config) {
@@ -138,6 +146,7 @@ void resolve_automatic_values(Config& config) {
   choose_algorithm(config);
   complete_steps(config);
   choose_synchrony(config);
+  note_use_of_weights(config);
 }
 
 }  // namespace starling::config

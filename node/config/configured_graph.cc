@@ -1,6 +1,7 @@
 #include "node/config/configured_graph.h"
 
 #include <algorithm>
+#include <limits>
 
 #include "node/cli/error.h"
 #include "node/config/options.h"
@@ -51,7 +52,7 @@ GraphParameters parameters_of(const TopologySettings& t, std::string_view reads)
 }
 
 ConfiguredTopology changing(std::unique_ptr<Schedule> schedule) {
-  return {schedule->links(), std::move(schedule)};
+  return {Graph(), std::move(schedule)};
 }
 
 // A directed graph is a schedule with one round. "auto" preserves the mean when every node has the
@@ -107,9 +108,17 @@ ConfiguredTopology from_kind(const TopologySettings& t, std::vector<std::string>
   return {make_graph(t.kind, parameters_of(t, kind ? kind->parameters : "nodes")), nullptr};
 }
 
-}  // namespace
+Graph links_of(const Schedule& schedule, NodeId most_paired) {
+  const std::uint64_t n = schedule.nodes();
+  if (n <= most_paired || schedule.period() || schedule.link_count() < n * (n - 1) / 2)
+    return schedule.links();
+  GraphParameters ring;
+  ring.nodes = n;
+  return make_graph("ring", ring);
+}
 
-ConfiguredTopology configured_topology(const TopologySettings& t) {
+// most_paired: the most nodes for which the graph lists all pairs of a random schedule.
+ConfiguredTopology topology_of(const TopologySettings& t, NodeId most_paired) {
   ConfiguredTopology topology;
   const std::string where = t.file.empty()
                                 ? "shared.topology"
@@ -118,10 +127,13 @@ ConfiguredTopology configured_topology(const TopologySettings& t) {
     std::vector<std::string> notes;
     topology = t.file.empty() ? from_kind(t, notes) : from_file(t, notes);
     topology.notes = std::move(notes);
+    if (topology.schedule) topology.graph = links_of(*topology.schedule, most_paired);
     require_connected(topology.graph);
   } catch (const GraphError& error) {
+    std::string changes;  // a link of weight 0 may explain the error
+    for (const std::string& note : topology.notes) changes += "; " + note;
     const bool no_size = std::string_view(error.what()).find("needs nodes") != std::string::npos;
-    throw ConfigError(where + ": " + error.what() +
+    throw ConfigError(where + ": " + error.what() + changes +
                       (no_size ? "; set shared.topology.nodes, or start the nodes with a launcher "
                                  "such as torchrun or srun"
                                : ""));
@@ -131,6 +143,17 @@ ConfiguredTopology configured_topology(const TopologySettings& t) {
     throw ConfigError("shared.topology.nodes = " + std::to_string(t.nodes) + ": the graph has " +
                       std::to_string(nodes) + " nodes");
   return topology;
+}
+
+}  // namespace
+
+ConfiguredTopology configured_topology(const TopologySettings& t) {
+  return topology_of(t, std::numeric_limits<NodeId>::max());
+}
+
+ConfiguredTopology topology_without_connections(const TopologySettings& t) {
+  constexpr NodeId kMostSimulatedSockets = 1000;  // nodes on the simulated network
+  return topology_of(t, kMostSimulatedSockets);
 }
 
 ConfiguredTopology configured_topology(const TopologySettings& t, std::span<const NodeId> listed) {

@@ -295,13 +295,13 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   const Settings& settings = config.shared;
   const DataStore store(config.local.data_store);  // refuses a wrong folder, also without data
   Experiment experiment;
+  experiment.simulated = !self;
   // One process for all nodes treats the removed ones like any other that is missing.
   use_book(experiment, settings, self ? book_of(config) : Book{settings.topology.nodes, {}});
   experiment.objective = find_objective(settings.objective.kind);
   const bool in_program = program.table || settings.objective.kind == "program";
   experiment.table = in_program ? program.table : &table_of(config, *experiment.objective);
   experiment.program = program.program;
-  experiment.simulated = !self;
   const DataUse use = experiment.objective->data;
   const bool own = !config.local.data.empty();
   experiment.by_rows = use == DataUse::rows ||
@@ -405,7 +405,10 @@ Experiment make_experiment(const Config& config, std::optional<std::uint32_t> se
 
 void use_book(Experiment& experiment, const Settings& settings, const Book& book) {
   const std::vector<NodeId> listed = book.listed();
-  ConfiguredTopology topology = configured_topology(settings.topology, listed);
+  ConfiguredTopology topology =
+      experiment.simulated && book.ids == settings.topology.nodes && book.removed.empty()
+          ? topology_without_connections(settings.topology)
+          : configured_topology(settings.topology, listed);
   Mixing mixing;
   mixing.schedule = experiment.schedule = std::move(topology.schedule);
   mixing.matrix.graph = std::move(topology.graph);

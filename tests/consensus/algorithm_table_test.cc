@@ -67,7 +67,7 @@ TEST(Registry, OfTheWaysOfMixingIsTheTableOfTheDocumentation) {
   for (const FeatureEntry& entry : all_features())
     add_row(entry.title,
             [&](const WayEntry& way) { return way.allows(entry.feature) ? "yes" : "no"; });
-  expect_in_page("mixing.md", table);
+  expect_in_page("reference/mixing.md", table);
 }
 
 }  // namespace

@@ -84,7 +84,8 @@ class Compare(unittest.TestCase):
             self.assertLess(one["gap"], 1e-9)
 
     def test_the_table_marks_diverged_runs_and_exhausted_budgets(self):
-        text = self.compare("--sweep", "algorithm.step_size=0.001,3", "--seeds", "1..2").stdout
+        text = self.compare("--sweep", "algorithm.step_size=0.001,3", "--seeds", "1..2",
+                            code=1).stdout
         self.assertRegex(text, r"0.001 +out of budget +20,000")
         self.assertRegex(text, r"3 +diverged +-")
 
@@ -97,7 +98,7 @@ class Compare(unittest.TestCase):
         page = (self.out / "compare.html").read_text("utf-8")
         outside = r"""(src|href)\s*=\s*(?!["']?data:)|@import|<script|url\("""
         self.assertIsNone(re.search(outside, page))
-        self.assertEqual(page.count("save as SVG"), 5)
+        self.assertEqual(page.count("save as SVG"), 10)  # two figures over five axes
         self.assertIn('id="over-bytes" checked', page)
         self.assertIn("bytes sent by all nodes", (self.out / "compare.svg").read_text("utf-8"))
 

@@ -72,7 +72,8 @@ TEST(MatrixMarketFile, TakesPatternsIntegersCapitalsAndLineEndsOfTwoBytes) {
 
 TEST(MatrixMarketFile, RefusesWithTheLine) {
   const std::string real = "%%MatrixMarket matrix coordinate real ";
-  expect_refused("%%MatrixMarket matrix array real general\n", "line 1: format 'array'");
+  expect_refused("%%MatrixMarket matrix table real general\n", "line 1: format 'table'");
+  expect_refused("%%MatrixMarket matrix array real general\n2 2\n1\n", "line 3: the file ends");
   expect_refused("%%MatrixMarket matrix coordinate complex general\n", "line 1: field 'complex'");
   expect_refused(real + "skew-symmetric\n", "line 1: symmetry 'skew-symmetric'");
   expect_refused(real + "general\n", "line 1: no line 'rows columns entries'");

@@ -77,6 +77,32 @@ TEST(GraphReader, MergesParallelLinksAndRemovesLoopsInEveryFormat) {
   }
 }
 
+TEST(GraphReader, TakesAStoredZeroForNoLinkInEveryFormat) {
+  for (const std::string& text :
+       Texts{"\n0 1 0.5\n\n1 2 0\n", "source,target,weight\n0,1,1\n\n1,2,0\n",
+             "%%MatrixMarket matrix coordinate real symmetric\n3 3 2\n2 1 1\n3 2 0\n",
+             "graph [\n" + kGmlNodes +
+                 "edge [ source 0 target 1 weight 1 ]\nedge [ source 1 target 2 weight -0.0 ]]"}) {
+    const AnyGraphFile file = read_any_graph(text);
+    EXPECT_EQ(file.graph.value().graph.edge_list(), (Edges{{0, 1}})) << text;
+    EXPECT_EQ(file.graph.value().graph.nodes(), 3u) << text;
+    EXPECT_EQ(file.notes, Texts{"removed 1 zero-weight link in line 4"}) << text;
+  }
+}
+
+TEST(GraphReader, TellsASmallMatrixFromAnEdgeListOfTheSameShape) {
+  const auto weights = [](const char* text) { return read_any_graph(text).undirected().weights; };
+  EXPECT_EQ(weights("0 1 0.1\n0 2 0.2\n1 2 0.3\n"), (std::vector{0.1, 0.2, 0.3}));
+  EXPECT_EQ(weights("0.7 0.1 0.2\n0.1 0.6 0.3\n0.2 0.3 0.5\n"), (std::vector{0.1, 0.2, 0.3}));
+  EXPECT_EQ(weights("0 1 0,1\n0 2 0,2\n1 2 0,3\n2 3 0,4\n"), (std::vector{0.1, 0.2, 0.3, 0.4}));
+  EXPECT_EQ(weights("0;1;0,1\n0;2;0,2\n1;2;0,3\n2;3;0,4\n"), (std::vector{0.1, 0.2, 0.3, 0.4}));
+}
+
+TEST(GraphReader, SaysThatALoopDoesNotSetWhatANodeKeeps) {
+  EXPECT_EQ(read_any_graph("0 0 0.75\n0 1 0.25\n").notes, Texts{"removed 1 loop in line 1"});
+  EXPECT_TRUE(read_any_graph("0 0 0.5\n0 1 0.25\n").notes.back().ends_with("the rest, 0.75"));
+}
+
 TEST(GraphReader, ReadsDirectionsAndWeights) {
   for (const std::string& text :
        Texts{"# directed: true\n2 0 0.5\n", "# directed True\n2 0 0,5\n",

@@ -2,7 +2,9 @@
 #include <gtest/gtest.h>
 
 #include <Eigen/SVD>
+#include <algorithm>
 #include <bit>
+#include <bitset>
 #include <cmath>
 #include <set>
 #include <string>
@@ -155,18 +157,58 @@ TEST(EverySchedule, ReachesAllNodesExactlyWhenTheProductOfThePatternsIsFull) {
 }
 
 TEST(Reach, CrossesARingInHalfItsLengthAndSaysWhenTheLimitIsTooLow) {
-  GraphParameters parameters = of_nodes(9001);  // more than one block of sources
+  GraphParameters parameters = of_nodes(501);
   parameters.graphs = "exponential";
   const auto exponential = make_schedule("alternating", parameters);
   const auto rounds = reach(*exponential, 0, 40);
   ASSERT_TRUE(rounds);
-  EXPECT_EQ(*rounds, diameter(make_graph("exponential", of_nodes(9001))));
+  EXPECT_EQ(*rounds, diameter(make_graph("exponential", of_nodes(501))));
   EXPECT_EQ(reach(*exponential, 0, *rounds - 1), std::nullopt);
   parameters.nodes = 60;
   parameters.graphs = "ring";
   const auto ring = make_schedule("alternating", parameters);
   EXPECT_EQ(reach(*ring, 3, 100), 30u);
   EXPECT_EQ(reach(*ring, 3, 29), std::nullopt);
+}
+
+// The oracle follows every value by itself.
+TEST(Reach, OfALargeScheduleSufficesAndIsNotMuchTooLong) {
+  constexpr NodeId n = 700;
+  for (const char* kind :
+       {"one_peer_exponential", "base_graph", "random_matching", "alternating"}) {
+    GraphParameters parameters = of_nodes(n);
+    if (kind == std::string("alternating")) parameters.graphs = "grid";
+    const auto schedule = make_schedule(kind, parameters);
+    for (const std::uint64_t start : {0, 3}) {
+      std::vector<std::bitset<n>> holds(n);
+      for (NodeId i = 0; i < n; ++i) holds[i][i] = true;
+      std::uint64_t needed = 0;
+      for (; !std::ranges::all_of(holds, &std::bitset<n>::all); ++needed) {
+        const auto before = holds;
+        for (const Arc& arc : schedule->round(start + needed).graph.arc_list())
+          holds[arc.to] |= before[arc.from];
+      }
+      const std::uint64_t rounds = reach(*schedule, start, 1000).value();
+      EXPECT_GE(rounds, needed) << kind;
+      EXPECT_LE(rounds, 4 * needed) << kind;
+    }
+  }
+}
+
+// Beyond the size up to which the iteration keeps its vectors, and for the closed forms.
+TEST(WindowContraction, OfALargeScheduleIsTheNormOfTheDenseProduct) {
+  for (const char* kind :
+       {"one_peer_exponential", "base_graph", "random_matching", "alternating"}) {
+    GraphParameters parameters = of_nodes(150);
+    if (kind == std::string("alternating")) parameters.graphs = "path,grid";
+    const auto schedule = make_schedule(kind, parameters);
+    for (const std::uint64_t rounds : {1, 9}) {
+      const Matrix m = product(*schedule, 0, rounds) - averaging(150);
+      EXPECT_NEAR(window_contraction(*schedule, 0, rounds),
+                  Eigen::JacobiSVD<Matrix>(m).singularValues()[0], 1e-10)
+          << kind << " " << rounds;
+    }
+  }
 }
 
 TEST(EverySchedule, IsExactAfterTheRoundsItSaysAndNoSooner) {

@@ -35,6 +35,7 @@ WAYS = {  # of --ways. No way has a target, because pairwise gossip cannot test 
                                            ("step", "bsp", "none", "1"),
                                            ("pairwise", "pairwise", "none", "1"))
 }
+NO_AGREEMENT = "the nodes do not agree under"  # in refusals of starling-sim
 RATES = {"kbit": 1e3 / 8, "Mbit": 1e6 / 8, "Gbit": 1e9 / 8, "kB": 1e3, "MB": 1e6, "GB": 1e9}
 UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, **RATES}
 
@@ -117,7 +118,7 @@ def parse(argv: list[str]) -> argparse.Namespace:
         help="runs at the same time (default: one per core)")
     add("--json", action="store_true", help="print the results as JSON")
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS,
-        help="folder of the programs (default: build/release/bin)")
+        help="folder of the programs (default: those of this Starling)")
     given = parser.parse_args(argv)
     if given.jobs < 1:
         raise UsageError(f"--jobs {given.jobs}: allowed are whole numbers from 1")
@@ -231,7 +232,7 @@ def _finished(job: Job, output: str, errors: str, speeds: Speeds) -> Run:
         return Run(job.seed, "refused", last_line(errors).removeprefix("starling-sim: ")
                    or summary.get("reason", "no node has made a step"))
     mean = cost(COLLECTIVES[job.collective], summary["nodes"]) if job.collective else None
-    return comparison.read_run(job.seed, summary, speeds, mean)
+    return comparison.read_run(job.seed, summary, speeds, mean, job.variant.averages())
 
 
 class Progress:
@@ -317,7 +318,12 @@ def compare(argv: list[str]) -> int:
     if not any(run.points for _, run in runs):
         return code or 2
     report(given, Comparison(variants, speeds, is_virtual), argv)
-    return code
+    # The table shows all runs, but a script reads only the exit code.
+    if broken := sum(run.is_broken for _, run in runs):
+        complain(NAME, f"{broken} of {len(runs)} runs failed")
+        return code or 1
+    # An algorithm that does not fit a graph is a result of a comparison. Bad weights are a mistake.
+    return code or (2 if any(NO_AGREEMENT in run.reason for _, run in runs) else 0)
 
 
 def main(argv: list[str]) -> int:

@@ -32,6 +32,7 @@ FIGURES = {
     "gap": "Gap to the optimum, f(mean) − f*",
     "objective": "Objective f(mean)",
     "accuracy": "Accuracy on test data",
+    "consensus_error": "Consensus error, root mean square of |xᵢ − mean|",
 }
 ROUNDING = 1e-15  # of f: a smaller gap is noise
 # How starling-sim ends -> what users read, the worst first.
@@ -64,6 +65,7 @@ class Run:
     reason: str = ""  # why starling-sim refused the configuration
     points: list[dict] = field(default_factory=list)
     optimum: float | None = None
+    is_broken: bool = False  # starling-sim itself has failed, as for models that are not finite
 
 
 @dataclass
@@ -73,6 +75,9 @@ class Variant:
     names: dict[str, str]  # "algorithm" -> "extra", "graph" -> "ring", ...
     config: dict
     runs: list[Run] = field(default_factory=list)
+
+    def averages(self) -> bool:
+        return self.config["shared"]["objective"]["kind"] == "vectors"
 
     def status(self) -> str:
         """The worst one, and how many runs have it unless all do."""
@@ -90,11 +95,13 @@ class Variant:
         return statistics.median(values) if values else None
 
 
-def read_run(seed: int, summary: dict, speeds: Speeds, collective: Cost | None) -> Run:
+def read_run(seed: int, summary: dict, speeds: Speeds, collective: Cost | None,
+             averages: bool = False) -> Run:
     """The run that `starling-sim --json --curve` describes.
 
     collective  what computes the mean. The run itself used a complete graph, where every node sends
                 its vector to all others
+    averages    whether the run only averages given vectors
     """
     curve, n = summary["curve"], summary["nodes"]
     optimum = curve.pop("optimum")
@@ -108,8 +115,12 @@ def read_run(seed: int, summary: dict, speeds: Speeds, collective: Cost | None) 
         if "seconds" not in point:
             point["seconds"] = speeds.seconds(point)
     first, last = points[0]["objective"], points[-1]["objective"]
-    diverged = last is None or (first is not None and last > first)
-    return Run(seed, "failed" if diverged else summary["status"], "", points, optimum)
+    if averages:  # the mean is the optimum from the first step on, so f moves only by rounding
+        diverged = points[-1]["consensus_error"] is None
+    else:
+        diverged = last is None or (first is not None and last > first)
+    return Run(seed, "failed" if diverged else summary["status"], "", points, optimum,
+               summary["status"] == "failed")
 
 
 def _problem(variant: Variant, run: Run) -> str:
@@ -168,7 +179,8 @@ def _curve(run: Run, over: str, key: str) -> charts.Points:
         value = point.get(key)
         if value is None or (key == "gap" and value < ROUNDING * abs(point["objective"])):
             break
-        if key != "accuracy" and curve and value > 10 * abs(curve[0][1]):
+        # Nodes that start from one model begin with a consensus error of 0.
+        if key in ("gap", "objective") and curve and value > 10 * abs(curve[0][1]):
             return [*curve, (point[over], 10 * abs(curve[0][1]))]
         curve.append((point[over], value))
     return curve
@@ -192,6 +204,10 @@ class Comparison:
         self._reached = {"gap": "f − f*"} if _add_gaps(variants) else {"objective": "objective"}
         if any("accuracy" in point for _, run in self._runs for point in run.points):
             self._reached = {"accuracy": "accuracy", **self._reached}
+        agreement = {"consensus_error": "consensus error"}
+        self._only_averages = all(variant.averages() for variant in variants)
+        self._reached = ({**agreement, **self._reached} if self._only_averages
+                         else {**self._reached, **agreement})
 
     def axis(self, wanted: str | None) -> str:
         """The x axis that shows first."""
@@ -232,7 +248,7 @@ class Comparison:
 
     def write_csv(self, path: pathlib.Path) -> None:
         """One line for each point of each run."""
-        keys = [*self._costs, "objective", "gap", "accuracy"]
+        keys = [*self._costs, "objective", "gap", "accuracy", "consensus_error"]
         with open(path, "w", encoding="utf-8", newline="") as file:
             writer = csv.writer(file)
             writer.writerow([*self._variants[0].names, "seed", "status", *keys])
@@ -249,8 +265,9 @@ class Comparison:
                     charts.spread(label(one), [_curve(run, over, key) for run in one.runs], **style)
                     for one, style in zip(self._variants, styles, strict=True)
                 ]
+                # Over a linear axis, a constant contraction is a straight line.
                 drawn.setdefault(key, {})[over] = charts.chart(
-                    FIGURES[key], series, name, text, log_x=True
+                    FIGURES[key], series, name, text, log_x=not self._only_averages
                 )
         return drawn
 

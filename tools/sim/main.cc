@@ -45,7 +45,8 @@ CliProgram describe() {
   std::ranges::copy(Conditions::options(), std::back_inserter(program.options));
   program.footer =
       "example: starling-sim --config configs/quickstart.toml --executor network --faults mixed\n"
-      "The language of faults: docs/failures.md";
+      "The language of faults: docs/reference/failures.md\n"
+      "starling help manual says where docs/ and configs/ are.";
   return program;
 }
 

@@ -128,6 +128,7 @@ void Curve<Real>::visit(NodeId i, std::uint64_t step) {
   if (i == 0) {
     mean_.assign(cluster_.objective(0).dimension(), 0.0);
     mass_ = 0;
+    spread_ = {};
     gossip_steps_ = gradients_ = messages_ = bytes_ = busiest_bytes_ = 0;
   }
   if (!cluster_.config.shared.attack.by(i)) {
@@ -135,6 +136,7 @@ void Curve<Real>::visit(NodeId i, std::uint64_t step) {
     for (std::size_t k = 0; k < mean_.size(); ++k)
       mean_[k] += cluster_.pi(i) * static_cast<double>(x[static_cast<Eigen::Index>(k)]);
     mass_ += cluster_.pi(i);
+    spread_.add(x.data(), mean_.size(), cluster_.pi(i));
   }
   const NodeCosts costs = executor_.costs(i);
   gossip_steps_ = std::max(gossip_steps_, executor_.context(i).gossip_steps().algorithm);
@@ -156,6 +158,7 @@ void Curve<Real>::add_point(std::uint64_t step) {
              {"bytes", bytes_},
              {"busiest_bytes", busiest_bytes_}};
   quality_.add_figures<Real>(point, mean_, mass_);
+  point["consensus_error"] = spread_.consensus_error();
   points_.push_back(std::move(point));
 }
 

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <cmath>
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <vector>
@@ -26,6 +28,28 @@ void add_predictions(Json& summary, Cluster& cluster, const Members& members, co
 // The bytes that a node would send over a network, with the headers of its frames.
 CostShares sent_bytes(const NodeCosts& costs);
 
+// The consensus error of weighted models, by Welford's update. Sums of squares would
+// lose an error below 1e-8 of the mean.
+class ModelSpread {
+ public:
+  template <class Real>
+  void add(const Real* x, std::size_t size, double weight) {
+    mean_.resize(size);
+    mass_ += weight;
+    for (std::size_t k = 0; k < size; ++k) {
+      const double apart = static_cast<double>(x[k]) - mean_[k];
+      mean_[k] += weight / mass_ * apart;
+      squares_ += weight * (1 - weight / mass_) * apart * apart;
+    }
+  }
+  // sqrt(sum_i pi_i |x_i - mean|^2), as in summarize().
+  double consensus_error() const { return std::sqrt(squares_ / mass_); }
+
+ private:
+  Values mean_;
+  double mass_ = 0, squares_ = 0;
+};
+
 // Objective and accuracy of a model, for the points of a curve.
 class ModelQuality {
  public:
@@ -51,6 +75,7 @@ class ModelQuality {
 // How far a run in lockstep has come after some of its steps, and what that has cost.
 //
 //   objective   f(mean), as in summarize(), but in the precision of the run
+//   consensus_error   as in summarize()
 //   accuracy    of the mean on local.test_data, if there is such a file
 //   gossip_steps, gradients      of the node with the most
 //   messages, bytes              of all nodes
@@ -77,6 +102,7 @@ class Curve {
   std::uint64_t next_ = 0;  // the next step that is a point
   Values mean_;
   double mass_ = 0;  // of the nodes in mean_
+  ModelSpread spread_;
   std::uint64_t gossip_steps_ = 0, gradients_ = 0, messages_ = 0, bytes_ = 0, busiest_bytes_ = 0;
   std::vector<Json> points_;
 };

@@ -230,9 +230,13 @@ class Seeds {
     if (stopped()) return false;
     std::ranges::copy(outcome.deaths, std::back_inserter(plan.faults));
     std::ranges::stable_sort(plan.faults, {}, &Fault::at_s);
-    const SimVerdict verdict = judge_run(setup, outcome, plan);
+    SimVerdict verdict = judge_run(setup, outcome, plan);
     judged_ = {plan.faults, verdict};
     if (quiet_) return true;
+    // The nodes have rightly failed as lockstep does, but that is no success for the user.
+    if (!run && setup.reference.code == exit_code(ExitCode::failed))
+      verdict.violations.emplace_back(
+          "the run fails without any fault, too; run it without --executor network for the reason");
     if (run) {
       summary_ = run->finish(outcome);
       if (curve) summary_["curve"] = curve->finish(outcome);

@@ -115,7 +115,7 @@ class Simulation {
     folder_.emplace(RunFolder::claim(*options.out));
     const RunFolder& folder = *folder_;
     folder.write_config(print_config(cluster.config));
-    folder.write_topology(cluster.experiment.graph, cluster.experiment.schedule.get());
+    write_topology(folder, cluster.experiment);
     for (std::uint32_t i = 0; i < std::min(cluster.nodes(), kMostMetrics); ++i)
       metrics_.push_back(std::make_unique<NodeFolder>(*options.out, i));
     if (cluster.nodes() > kMostMetrics)
@@ -133,7 +133,10 @@ class Simulation {
     if (options_.progress) std::fputs("\r\033[K", stderr);
     metrics_.clear();
     std::vector<NodeResult> results;
-    for (std::uint32_t i = 0; i < cluster_.nodes(); ++i) results.push_back(collect(i));
+    Members members(cluster_.nodes());
+    std::iota(members.begin(), members.end(), 0u);
+    results.reserve(members.size());
+    for (const std::uint32_t i : members) results.push_back(collect(i, members));
     return results;
   }
   Json curve() { return curve_ ? curve_->finish() : Json(nullptr); }
@@ -192,7 +195,7 @@ class Simulation {
                          {"contraction", made->parameters.mix.contraction}}});
   }
 
-  NodeResult collect(std::uint32_t i) {
+  NodeResult collect(std::uint32_t i, const Members& members) {
     const Vector<Real>& x = executor_.model(i);
     Json summary = figures(i, elapsed_);
     summary.erase("elapsed");
@@ -211,9 +214,9 @@ class Simulation {
     summary["status"] = std::string(to_string(status_));
     summary["steps"] = summary["step"];
     summary["wall_seconds"] = elapsed_;
-    std::vector<std::uint32_t> members(cluster_.nodes());
-    std::iota(members.begin(), members.end(), 0u);
-    summary["views"] = {{{"members", members}, {"step", 0}}};
+    summary["views"] = Json::array();
+    if (i == 0 || cluster_.nodes() <= kMostComparedNodes)
+      summary["views"].push_back({{"members", members}, {"step", 0}});
     summary["exit_code"] = exit_code(exit_code_of_status(to_string(status_)));
     NodeResult result;
     if (options_.out) {
@@ -229,7 +232,7 @@ class Simulation {
       folder.write_summary(summary.dump(2) + "\n");
     }
     result.model.emplace(x.data(), x.data() + x.size());
-    result.contraction = executor_.context(i).recorder().records();
+    result.contraction = std::move(executor_.context(i).recorder().records());
     result.samples = cluster_.experiment.rows[i].size();
     result.summary = std::move(summary);
     return result;
@@ -271,14 +274,23 @@ Json simulate(const Config& config, const SimulateOptions& options) {
   return summary;
 }
 
+void write_topology(const RunFolder& folder, const Experiment& experiment) {
+  const Schedule* schedule = experiment.schedule.get();
+  // A large random schedule has no list of its links (topology_without_connections).
+  if (schedule && !schedule->period() && schedule->link_count() > experiment.graph.edges()) return;
+  folder.write_topology(experiment.graph, schedule);
+}
+
 void add_outcome(Json& summary, const Cluster& cluster, std::span<const std::uint32_t> owners) {
   const std::string status = summary.at("status");
   summary["outcome"] =
       describe_end(status == "left" ? RunStatus::left : status_of(status), summary.at("steps"),
                    summary.at("wall_seconds"), cluster.config.shared.stop);
   summary["missing_nodes"] = Json::array();
+  std::vector<bool> is_owner(cluster.nodes(), false);
+  for (const std::uint32_t i : owners) is_owner[i] = true;
   for (std::uint32_t i = 0; i < cluster.nodes(); ++i)
-    if (std::ranges::find(owners, i) == owners.end()) summary["missing_nodes"].push_back(i);
+    if (!is_owner[i]) summary["missing_nodes"].push_back(i);
   summary["samples_used"] = summary["samples_configured"] = nullptr;
   if (!cluster.experiment.by_rows) return;
   double used = 0, configured = 0;

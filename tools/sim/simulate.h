@@ -13,6 +13,7 @@
 #include "consensus/program/run_parameters.h"
 #include "node/config/config.h"
 #include "node/experiment/experiment.h"
+#include "node/files/run_folder.h"
 
 namespace starling::tools {
 
@@ -67,6 +68,10 @@ struct NodeResult {
   std::optional<std::uint64_t> samples;  // how many the node had
 };
 
+// Above this number of nodes, a summary leaves out what costs n^2: only node 0 lists the members of
+// its view, and objective_worst covers only the models that are farthest from the mean.
+inline constexpr std::uint32_t kMostComparedNodes = 256;
+
 // The exact figures of a finished run, computed from the models of its nodes.
 //
 //   mean = sum_i pi_i x_i                 over the nodes with a model; their pi_i scaled to sum 1
@@ -82,6 +87,9 @@ struct NodeResult {
 // Requires  a cluster with precision float64 (exact_cluster).
 Json summarize(Cluster& cluster, std::span<const NodeResult> nodes);
 std::unique_ptr<Cluster> exact_cluster(Config config);
+
+// Writes topology.edges, unless it would list all pairs of a large random schedule.
+void write_topology(const RunFolder& folder, const Experiment& experiment);
 
 // Adds to a summary how the run ended, in words, and how many of the configured samples its last
 // members used. owners: the nodes whose rows these are.

@@ -2,6 +2,7 @@
 #include <cmath>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <iterator>
 #include <numeric>
 #include <utility>
@@ -25,6 +26,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
+constexpr std::size_t kFarthestModels = 16;
 constexpr std::uint32_t kMostDrawnNodes = 500;  // larger pictures take seconds
 
 std::optional<std::string> content(const fs::path& path) {
@@ -140,16 +142,34 @@ void add_models(Json& summary, Cluster& cluster, std::span<const NodeResult> nod
   const Members data = owners_of_data(cluster, honest);
   const double value = objective_at(cluster, data, mean, &gradient);
   double worst = value, spread = 0;
+  std::vector<std::pair<double, std::uint32_t>> distances;  // squared, with the node
   for (const std::uint32_t i : honest) {
     if (!nodes[i].model) continue;
     const Values& x = *nodes[i].model;
-    const double own = objective_at(cluster, data, x);
-    if (!(own <= worst)) worst = own;
     for (std::size_t k = 0; k < d; ++k) difference[k] = x[k] - mean[k];
-    spread += weights[i] / mass * dot(difference.data(), difference.data(), d);
+    const double square = dot(difference.data(), difference.data(), d);
+    spread += weights[i] / mass * square;
+    distances.emplace_back(std::isnan(square) ? HUGE_VAL : square, i);
+  }
+  const bool compares_all = distances.size() <= kMostComparedNodes;
+  if (!compares_all) {
+    std::ranges::sort(distances, std::greater());
+    distances.resize(kFarthestModels);
+  }
+  for (const auto& [square, i] : distances) {
+    const double own = objective_at(cluster, data, *nodes[i].model);
+    if (!(own <= worst)) worst = own;
+  }
+  if (!std::isfinite(spread)) {
+    summary["status"] = "failed";
+    if (!summary.contains("reason"))
+      summary["reason"] =
+          "the run diverged: its models are no longer finite; try a smaller "
+          "shared.algorithm.step_size";
   }
   summary["objective"] = value;
   summary["objective_worst"] = worst;
+  if (!compares_all) summary["objective_worst_among"] = kFarthestModels;
   summary["gradient_norm"] = norm(gradient);
   summary["consensus_error"] = std::sqrt(spread);
   add_predictions(summary, cluster, owners_of_data(cluster, members), mean);
@@ -406,7 +426,7 @@ Json summarize_folder(const std::string& folder) {
                           draw(cluster->parameters.matrix, usual_layout(topology.kind),
                                cluster->config.shared.name, cluster->parameters.matrix.note.rule));
   const RunFolder run_folder(folder);
-  run_folder.write_topology(cluster->experiment.graph, cluster->experiment.schedule.get());
+  write_topology(run_folder, cluster->experiment);
   run_folder.write_summary(summary.dump(2) + "\n");
   return summary;
 }

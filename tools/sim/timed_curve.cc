@@ -30,6 +30,7 @@ template <class Real>
 void TimedCurve::add_point(double seconds) {
   Values sum(cluster_.objective(0).dimension());
   double mass = 0;
+  ModelSpread spread;
   std::uint64_t step = 0;
   for (const auto& [i, node] : live_) {
     step = std::max(step, node.step);
@@ -37,11 +38,13 @@ void TimedCurve::add_point(double seconds) {
     const auto* const x = reinterpret_cast<const Real*>(node.model.data());
     for (std::size_t k = 0; k < sum.size(); ++k) sum[k] += cluster_.pi(i) * x[k];
     mass += cluster_.pi(i);
+    spread.add(x, sum.size(), cluster_.pi(i));
   }
   if (mass == 0) return;
   Json point{
       {"seconds", seconds}, {"step", step}, {"gossip_steps", gossip_steps_}, {"bytes", bytes_}};
   quality_.add_figures<Real>(point, sum, mass);
+  point["consensus_error"] = spread.consensus_error();
   points_.push_back(std::move(point));
   next_s_ = std::max(seconds * kGrowth, seconds + kLeastGap_s);
 }

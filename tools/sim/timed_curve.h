@@ -15,7 +15,7 @@ namespace starling::tools {
 //   seconds               since the first step
 //   step, gossip_steps    of the node with the most
 //   bytes                 of all nodes, also of those that have died
-//   objective, accuracy   as in Curve
+//   objective, accuracy, consensus_error   as in Curve
 class TimedCurve {
  public:
   explicit TimedCurve(Cluster& cluster) : cluster_(cluster), quality_(cluster) {}

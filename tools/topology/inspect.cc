@@ -5,6 +5,7 @@
 #include "tools/plan/sums.h"
 #include "tools/topology/commands.h"
 #include "topology/directed_matrix.h"
+#include "topology/schedules/one_way.h"
 #include "topology/spectrum.h"
 #include "topology/spectrum/closed_form.h"
 #include "topology/weights/rules.h"
@@ -15,8 +16,8 @@ namespace {
 using Json = nlohmann::ordered_json;
 
 constexpr double kDiameterWork = 3e7;  // visited edges: a second or two
+constexpr double kRoundingGap = 1e-12;
 constexpr NodeId kLaplacianNodes = 10'000;
-constexpr double kAutoContraction = 0.05;   // what `mixing.steps = "auto"` wants of one mix
 constexpr std::uint64_t kRandomRounds = 8;  // that are examined in a random schedule
 constexpr std::uint64_t kArcsMax = 400'000'000;
 constexpr const char* kNoChebyshev =
@@ -56,6 +57,11 @@ Json schedule_sums(const Schedule& schedule) {
   mixing.matrix.graph = schedule.links();
   mixing.schedule = {std::shared_ptr<void>(), &schedule};
   return sum_routes_json(mixing);
+}
+
+Json checked_rounds(const Schedule& schedule, double target) {
+  const Agreement found = rounds_to_agree(schedule, target);
+  return found.checked ? Json(static_cast<std::uint64_t>(found.rounds)) : Json(nullptr);
 }
 
 // The largest number of sources or targets of a node in one round.
@@ -104,7 +110,7 @@ Json inspect(const MixingMatrix& matrix, const std::string& weights) {
   report["effective_neighbors"] = effective_neighbors(matrix);
   // A single node needs no mixing.
   const auto steps = [n](auto count) { return n == 1 ? Json(0) : steps_or_null(count); };
-  report["mixing_steps"] = steps([&] { return chebyshev_steps(found, kAutoContraction); });
+  report["mixing_steps"] = steps([&] { return chebyshev_steps(found, kMixContraction); });
   report["steps_to_1e-6"] = {{"plain", steps([&] { return plain_steps(found, 1e-6); })},
                              {"chebyshev", steps([&] { return chebyshev_steps(found, 1e-6); })}};
   report["exact_sum"] = sum_routes_json(matrix);
@@ -142,8 +148,10 @@ Json inspect(const DirectedMatrix& matrix, const std::string& weights) {
   report["spectral_gap"] = found.gap;
   report["norm"] = or_null(found.norm);
   report["perron"] = {{"min", *least}, {"max", *most}};
-  report["steps_to_1e-6"] = {{"plain", rounds_to(found, 1e-6)}};
-  report["exact_sum"] = schedule_sums(StaticSchedule(matrix));
+  const StaticSchedule schedule(matrix);
+  report["mixing_steps"] = checked_rounds(schedule, kMixContraction);
+  report["steps_to_1e-6"] = {{"plain", checked_rounds(schedule, 1e-6)}};
+  report["exact_sum"] = schedule_sums(schedule);
   report["method"] = found.method;
   report["residual"] = found.residual;
   return report;
@@ -158,9 +166,11 @@ Json inspect(const Schedule& schedule, const std::string& name) {
     converged = false;
   }
   Json steps = or_null(rate.exact_after);
-  if (converged && !rate.exact_after && rate.per_round < 1)
-    steps = static_cast<std::uint64_t>(
-        std::max(1.0, std::ceil(std::log(1e-6) / std::log(rate.per_round))));
+  if (converged && !rate.exact_after && rate.per_round < 1 - kRoundingGap) {
+    const std::uint64_t period = schedule.period().value_or(1);  // the rate holds for whole periods
+    const double periods = std::log(1e-6) / std::log(rate.per_round) / static_cast<double>(period);
+    steps = period * static_cast<std::uint64_t>(std::max(1.0, std::ceil(periods)));
+  }
   const std::uint64_t n = schedule.nodes(), links = schedule.link_count();
   Json report;
   report["schedule"] = name;

@@ -46,9 +46,10 @@ class EdgeListParser : private EdgeLines {
     read_lines([this](auto key, auto rest) { header(key, rest); }, [this](auto row) { data(row); });
     if (!nodes_ && list_.links.empty()) fail("no edge and no '# nodes' in this file", 1);
     names_.empty() ? count_nodes() : number_names();
-    const auto is_one = [](const LinkList::Link& link) { return link.weight == 1.0; };
-    if (!header_.empty() && std::ranges::all_of(list_.links, is_one))  // as Gephi writes them
-      for (LinkList::Link& link : list_.links) link.weight.reset();
+    const auto is_flag = [](const auto& link) { return link.weight == 1.0 || link.weight == 0.0; };
+    if (!header_.empty() && std::ranges::all_of(list_.links, is_flag))  // as Gephi writes them
+      for (LinkList::Link& link : list_.links)
+        if (link.weight == 1.0) link.weight.reset();
     list_.directed = direction_.value_or(false);
     if (list_.directed) list_.both_ends = false;
     if (mentions_direction_ && !direction_)

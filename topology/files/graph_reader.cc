@@ -82,6 +82,8 @@ EdgeListFile AnyGraphFile::undirected() && {
 }
 
 AnyGraphFile read_any_graph(std::string_view bytes, NodeId max_nodes) {
+  if (bytes.starts_with("\x93NUMPY"))
+    refuse_line(1, "this is a binary file of NumPy; write the matrix with numpy.savetxt");
   std::string storage;
   const std::string_view text = plain_text(bytes, storage);
   const std::string opening = opening_of(text);
@@ -91,7 +93,10 @@ AnyGraphFile read_any_graph(std::string_view bytes, NodeId max_nodes) {
     return file_of_links(parse_matrix_market(text, max_nodes));
   if (opens_gml(opening)) return file_of_links(parse_gml(text, max_nodes));
   refuse_other_formats(opening);
-  if (!is_schedule_text(text)) return file_of_links(parse_edge_list(text, max_nodes));
+  if (!is_schedule_text(text)) {
+    std::optional<LinkList> matrix = parse_dense_matrix(text, max_nodes);
+    return file_of_links(matrix ? std::move(*matrix) : parse_edge_list(text, max_nodes));
+  }
   AnyGraphFile file;
   file.schedule = read_schedule(text, max_nodes);
   return file;

@@ -23,7 +23,7 @@ struct AnyGraphFile {
   EdgeListFile undirected() &&;
 };
 
-// Reads a graph file of any format in docs/graphs.md. The content tells the format.
+// Reads a graph file of any format in docs/reference/graphs.md. The content tells the format.
 //
 // Errors    GraphError "line 7: ..."; also for more than `max_nodes` nodes.
 AnyGraphFile read_any_graph(std::string_view bytes, NodeId max_nodes = 10'000'000);

@@ -26,6 +26,23 @@ std::string link_name(const LinkList& list, const Edge& ends) {
   return (list.directed ? "arc " : "edge ") + name(ends.u) + " " + name(ends.v);
 }
 
+// A node keeps what it does not give away, whatever its loop says.
+void note_other_rest(LinkList& list, const std::vector<LinkList::Link>& loops) {
+  if (loops.empty() || list.links.empty() || !list.links.front().weight) return;
+  std::vector<double> rest(list.nodes, 1.0);
+  for (const LinkList::Link& link : list.links) {
+    rest[link.ends.u] -= *link.weight;
+    if (!list.directed) rest[link.ends.v] -= *link.weight;
+  }
+  for (const auto& [ends, line, weight] : loops) {
+    if (!weight || std::abs(*weight - rest[ends.u]) <= kWeightRounding) continue;
+    list.notes.push_back("the loop in line " + std::to_string(line) + " has the weight " +
+                         shortest(*weight) + ", but with these weights its node keeps the rest, " +
+                         shortest(rest[ends.u]));
+    return;
+  }
+}
+
 }  // namespace
 
 void refuse_line(std::size_t line, const std::string& what) {
@@ -44,12 +61,18 @@ double parse_weight(std::string_view word, std::size_t line, const std::string& 
 void simplify(LinkList& list) {
   using Link = LinkList::Link;
   std::vector<Link>& links = list.links;
-  std::vector<std::size_t> loops, parallel;
+  std::vector<std::size_t> loops, parallel, zeros;
+  std::vector<Link> own_weights;
   for (const Link& link : links)
-    if (link.ends.u == link.ends.v) loops.push_back(link.line);
+    if (link.ends.u == link.ends.v) {
+      loops.push_back(link.line);
+      own_weights.push_back(link);
+    }
   std::erase_if(links, [](const Link& link) { return link.ends.u == link.ends.v; });
+  std::optional<bool> weighted;  // a zero may also stand in an adjacency matrix
   for (Link& link : links) {
-    if (link.weight.has_value() != links.front().weight.has_value())
+    if (link.weight != 0.0 && !weighted) weighted = link.weight.has_value();
+    if (link.weight != 0.0 && link.weight.has_value() != weighted)
       refuse_line(link.line, link.weight ? "a weight, where earlier edges have none"
                                          : "no weight, where earlier edges have one");
     if (!list.directed && link.ends.u > link.ends.v) std::swap(link.ends.u, link.ends.v);
@@ -70,8 +93,13 @@ void simplify(LinkList& list) {
     }
   }
   links.resize(kept);
+  for (const Link& link : links)
+    if (link.weight == 0.0) zeros.push_back(link.line);
+  std::erase_if(links, [](const Link& link) { return link.weight == 0.0; });
+  note_lines(list, "removed", "zero-weight link", zeros);
   note_lines(list, "merged", "parallel link", parallel);
   note_lines(list, "removed", "loop", loops);
+  note_other_rest(list, own_weights);
 }
 
 void DeclaredNodes::add(const std::string& id, std::size_t line) {

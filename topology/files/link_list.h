@@ -25,19 +25,25 @@ struct LinkList {
   std::vector<std::string> names, notes;  // as in AnyGraphFile
 };
 
-// The parsers. docs/graphs.md says what each one accepts.
+// The parsers. docs/reference/graphs.md says what each one accepts.
 // Errors    GraphError with the line.
 LinkList parse_edge_list(std::string_view text, NodeId max_nodes);
 LinkList parse_gml(std::string_view text, NodeId max_nodes);
 LinkList parse_graphml(std::string_view text, NodeId max_nodes);
 LinkList parse_matrix_market(std::string_view text, NodeId max_nodes);
+// Nothing if the text does not have the shape of a square matrix.
+std::optional<LinkList> parse_dense_matrix(std::string_view text, NodeId max_nodes);
+
+// How far a sum of given weights may be off: they may be float32, or have six decimals.
+inline constexpr double kWeightRounding = 5e-6;
 
 [[noreturn]] void refuse_line(std::size_t line, const std::string& what);
 
 // Errors    GraphError unless the word is a finite number; its text begins with `context`.
 double parse_weight(std::string_view word, std::size_t line, const std::string& context = {});
 
-// Removes loops and parallel links with a note, and sorts the others. An edge gets u < v.
+// Removes loops, parallel links and links of weight 0 with a note, and sorts the others. An edge
+// gets u < v.
 // Errors    GraphError if only some links have weights, or parallel links have different ones.
 void simplify(LinkList& list);
 

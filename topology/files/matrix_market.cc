@@ -5,11 +5,11 @@
 #include <cstdint>
 #include <string>
 #include <system_error>
-#include <tuple>
 #include <utility>
 
 #include "topology/files/file_text.h"
 #include "topology/files/link_list.h"
+#include "topology/files/matrix_entries.h"
 #include "topology/text.h"
 
 namespace starling::topology {
@@ -23,18 +23,14 @@ class MatrixMarketParser {
   LinkList parse() {
     banner();
     sizes();
-    entries();
-    return finish();
+    dense_ ? columns() : entries();
+    matrix_.nodes = nodes_;
+    matrix_.one_triangle = symmetric_;
+    matrix_.last_line = number_;
+    return links_of_matrix(std::move(matrix_));
   }
 
  private:
-  struct Entry {
-    Edge edge;           // u < v
-    bool upper = false;  // from row u, column v
-    double value = 1;
-    std::size_t line = 0;
-  };
-
   [[noreturn]] static void fail(std::size_t line, const std::string& what) {
     refuse_line(line, what);
   }
@@ -65,8 +61,9 @@ class MatrixMarketParser {
       fail(1, std::string(what) + " " + excerpt(given) + "; allowed:" + list);
     };
     expect("object", "matrix");
-    expect("format", "coordinate");
-    pattern_ = expect("field", "real", "integer", "pattern") == "pattern";
+    dense_ = expect("format", "coordinate", "array") == "array";
+    pattern_ = expect("field", "real", "integer", "unsigned-integer", "pattern") == "pattern";
+    if (dense_ && pattern_) fail(1, "an array has values; allowed: real integer");
     symmetric_ = expect("symmetry", "general", "symmetric") == "symmetric";
   }
 
@@ -84,9 +81,10 @@ class MatrixMarketParser {
     if (!read_line(line)) fail(number_, "no line 'rows columns entries'");
     const std::uint64_t rows = whole(next_word(line), "number of rows");
     const std::uint64_t columns = whole(next_word(line), "number of columns");
-    announced_ = whole(next_word(line), "number of entries");
+    if (!dense_) announced_ = whole(next_word(line), "number of entries");
     if (!next_word(line).empty())
-      fail(number_, "more than three words; allowed: rows columns entries");
+      fail(number_, dense_ ? "more than two words; allowed: rows columns"
+                           : "more than three words; allowed: rows columns entries");
     if (rows != columns)
       fail(number_, std::to_string(rows) + " rows, " + std::to_string(columns) +
                         " columns; allowed: a square matrix");
@@ -126,93 +124,35 @@ class MatrixMarketParser {
       if (!next_word(line).empty()) fail(number_, "more words than row, column, value");
       if (symmetric_ && row < column)
         fail(number_, "above the diagonal; a symmetric file holds the lower triangle");
-      if (row == column)
-        diagonal_.push_back({row, entry, number_});
-      else
-        entries_.push_back(
-            {{std::min(row, column), std::max(row, column)}, row < column, entry, number_});
+      matrix_.entries.push_back({row, column, entry, number_});
     }
     if (count < announced_)
       fail(number_,
            std::to_string(count) + " entries; " + std::to_string(announced_) + " announced");
   }
 
-  // An edge has two entries in a general file, and one in a symmetric one. More are parallel.
-  void pair_up() {
-    std::sort(entries_.begin(), entries_.end(), [](const Entry& a, const Entry& b) {
-      return std::tuple(a.edge, a.upper, a.line) < std::tuple(b.edge, b.upper, b.line);
-    });
-    const auto name = [](const Entry& e) {
-      return std::to_string(e.edge.u + std::uint64_t{1}) + " " +
-             std::to_string(e.edge.v + std::uint64_t{1});
-    };
-    for (std::size_t k = 0; k < entries_.size();) {
-      const Entry& entry = entries_[k];
-      for (++k; k < entries_.size() && entries_[k].edge == entry.edge; ++k) {
-        if (entries_[k].value == entry.value) continue;
-        fail(entries_[k].line,
-             "entry " + name(entry) +
-                 (entries_[k].upper == entry.upper
-                      ? " repeats line " + std::to_string(entry.line) + " with another value"
-                      : " differs on the two sides of the diagonal; allowed: a symmetric matrix "
-                        "(w_ij = w_ji)"));
+  // The format `array`: one value per line, column by column; of a symmetric matrix, only those on
+  // and below the diagonal.
+  void columns() {
+    std::string_view line;
+    for (NodeId column = 0; column < nodes_; ++column)
+      for (NodeId row = symmetric_ ? column : 0; row < nodes_; ++row) {
+        if (!read_line(line))
+          fail(number_, "the file ends in column " + std::to_string(column + 1) + " of " +
+                            std::to_string(nodes_));
+        const double entry = value(next_word(line));
+        if (!next_word(line).empty()) fail(number_, "more than one value in a line of an array");
+        if (entry != 0) matrix_.entries.push_back({row, column, entry, number_});
       }
-      if (!symmetric_ && entries_[k - 1].upper == entry.upper)
-        fail(entry.line, "entry " + name(entry) +
-                             " is on one side of the diagonal only; allowed: a symmetric matrix");
-      edges_.push_back(entry.edge);
-      weights_.push_back(entry.value);
-    }
-  }
-
-  void require_unit_rows() const {
-    std::vector<double> sum(nodes_, 0);
-    std::vector<std::size_t> line(nodes_, 0);
-    for (const auto& [row, value, number] : diagonal_) {
-      if (line[row] != 0)
-        fail(number, "diagonal entry " + std::to_string(row + std::uint64_t{1}) + " repeats line " +
-                         std::to_string(line[row]));
-      sum[row] += value;
-      line[row] = number;
-    }
-    for (std::size_t k = 0; k < edges_.size(); ++k) {
-      sum[edges_[k].u] += weights_[k];
-      sum[edges_[k].v] += weights_[k];
-    }
-    for (NodeId i = 0; i < nodes_; ++i)
-      if (!(std::abs(sum[i] - 1) <= 1e-9))
-        fail(line[i] > 0 ? line[i] : number_,
-             "row " + std::to_string(i + std::uint64_t{1}) + " sums to " + std::to_string(sum[i]) +
-                 "; allowed: 1 (a mixing matrix), or no diagonal at all");
-  }
-
-  LinkList finish() {
-    pair_up();
-    const bool adjacency =
-        std::all_of(weights_.begin(), weights_.end(), [](double w) { return w == 1; }) &&
-        std::all_of(diagonal_.begin(), diagonal_.end(),
-                    [](const auto& entry) { return std::get<1>(entry) == 1; });
-    if (!adjacency && !diagonal_.empty()) require_unit_rows();
-    LinkList list;
-    list.nodes = nodes_;
-    for (const Entry& entry : entries_)
-      if (!entry.upper)
-        list.links.push_back(
-            {entry.edge, entry.line, adjacency ? std::nullopt : std::optional(entry.value)});
-    if (adjacency)
-      for (const auto& [row, value, line] : diagonal_) list.links.push_back({{row, row}, line, {}});
-    return list;
+    if (read_line(line)) fail(number_, "more values than the matrix has entries");
   }
 
   std::string_view text_;
   NodeId max_nodes_, nodes_ = 0;
   std::size_t number_ = 0;  // of the current line
-  bool pattern_ = false, symmetric_ = false;
+  bool dense_ = false, pattern_ = false, symmetric_ = false;
   std::uint64_t announced_ = 0;
-  std::vector<Entry> entries_;
-  std::vector<std::tuple<NodeId, double, std::size_t>> diagonal_;
-  std::vector<Edge> edges_;
-  std::vector<double> weights_;
+  MatrixEntries matrix_;
 };
 
 }  // namespace

@@ -8,6 +8,7 @@
 #include "topology/graphs/graphs.h"
 #include "topology/mixing_matrix.h"
 #include "topology/schedule.h"
+#include "topology/schedules/one_way.h"
 #include "topology/schedules/schedules.h"
 #include "topology/text.h"
 
@@ -170,9 +171,11 @@ StaticSchedule::StaticSchedule(DirectedMatrix matrix)
 }
 
 std::optional<ScheduleRate> StaticSchedule::known_rate() const {
+  constexpr NodeId kMostDenseNodes = 400;  // above, Arnoldi is slow and may not converge
   if (stochastic_sums(matrix_) == Stochastic::both) return std::nullopt;
   ScheduleRate rate;
-  rate.per_round = directed_spectrum(matrix_).slem();
+  rate.per_round =
+      nodes() <= kMostDenseNodes ? directed_spectrum(matrix_).slem() : measured_rate(*this);
   return rate;
 }
 

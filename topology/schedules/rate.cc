@@ -2,19 +2,24 @@
 #include <algorithm>
 #include <cmath>
 #include <numeric>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "topology/dense.h"
 #include "topology/random.h"
+#include "topology/schedules/memo.h"
 #include "topology/schedules/schedules.h"
+#include "topology/spectrum/closed_form.h"
 
 namespace starling::topology {
 namespace {
 
-constexpr double kSettled = 1e-10;  // of the largest singular value
-constexpr int kBidiagonalMax = 400;
+constexpr double kSettled = 1e-10;   // of the largest singular value
+constexpr double kStagnant = 1e-14;  // its growth from one check to the next
+constexpr std::size_t kBidiagonalMax = 100'000;
+constexpr NodeId kMostOrthogonalized = 128;  // nodes
 constexpr std::size_t kKeptBytes = std::size_t{1} << 30;
 
 double length(const std::vector<double>& x) {
@@ -44,6 +49,23 @@ class Window {
     }
   }
 
+  // |M|_2 where it needs no iteration, which would take longest just here.
+  std::optional<double> known_norm() const {
+    if (kept_.size() < distinct_) return std::nullopt;
+    if (is_split()) return 1;
+    std::vector<double> factors(schedule_.nodes() / 2, 1.0);  // circulant rounds commute
+    for (std::uint64_t k = 0; k < distinct_; ++k) {
+      const auto gaps = circulant_gaps(kept_[k]);
+      if (!gaps) return std::nullopt;
+      const auto times = static_cast<double>((rounds_ - k + distinct_ - 1) / distinct_);
+      for (std::size_t j = 0; j < factors.size(); ++j)
+        factors[j] *= std::pow(std::max(1 - (*gaps)[j], 0.0), times / 2);
+    }
+    // The square of a modulus near 0 has lost its digits, and there the iteration is fast.
+    const double norm = std::ranges::max(factors);
+    return norm > 0.5 ? std::optional(norm) : std::nullopt;
+  }
+
   Column times(Column x) const {
     remove_mean(x);
     Column y(x.size());
@@ -70,6 +92,25 @@ class Window {
   }
 
  private:
+  // Whether the rounds only average, and within groups that exchange nothing.
+  bool is_split() const {
+    const auto negative = [](double w) { return w < 0; };
+    for (const DirectedMatrix& w : kept_)
+      if (std::ranges::any_of(w.weights, negative) || std::ranges::any_of(w.diagonal, negative))
+        return false;
+    std::vector<NodeId> found{0};
+    std::vector<bool> is_found(schedule_.nodes(), false);
+    is_found[0] = true;
+    for (std::size_t k = 0; k < found.size(); ++k)
+      for (const DirectedMatrix& w : kept_)
+        for (const NodeId j : w.graph.sources(found[k]))
+          if (!is_found[j]) {
+            is_found[j] = true;
+            found.push_back(j);
+          }
+    return found.size() < schedule_.nodes();
+  }
+
   static void remove_mean(Column& x) { x.array() -= x.mean(); }
 
   template <class Use>
@@ -86,49 +127,87 @@ class Window {
   std::vector<DirectedMatrix> kept_;
 };
 
-// Makes x orthogonal to the first k columns. The second pass removes the rounding of the first.
-void orthogonalize(const DenseMatrix& columns, Eigen::Index k, Column& x) {
+// Makes x orthogonal to the earlier vectors. The second pass removes the rounding of the first.
+void orthogonalize(const std::vector<Column>& earlier, Column& x) {
   for (int pass = 0; pass < 2; ++pass)
-    x -= columns.leftCols(k) * (columns.leftCols(k).transpose() * x);
+    for (const Column& other : earlier) x -= other.dot(x) * other;
 }
 
-// The largest singular value of M by Golub-Kahan-Lanczos with full reorthogonalization:
+// The largest singular value of the upper bidiagonal B, and the last entry of its left vector.
+//
+// They belong to the tridiagonal T = B B^T. Bisection finds the least shift for which shift - T has
+// positive pivots, and inverse iteration with these pivots gives the vector. Each pass costs O(k).
+std::pair<double, double> top_of_bidiagonal(const std::vector<double>& alpha,
+                                            const std::vector<double>& beta) {
+  constexpr int kBisections = 60, kInverseIterations = 3;
+  const std::size_t k = alpha.size();
+  std::vector<double> diagonal(k), beside(k, 0.0), pivot(k), x(k, 1.0);
+  for (std::size_t i = 0; i < k; ++i) {
+    diagonal[i] = alpha[i] * alpha[i] + (i + 1 < k ? beta[i] * beta[i] : 0);
+    if (i > 0) beside[i] = alpha[i] * beta[i - 1];
+  }
+  const auto is_above = [&](double shift) {
+    for (std::size_t i = 0; i < k; ++i) {
+      pivot[i] = shift - diagonal[i] - (i > 0 ? beside[i] * beside[i] / pivot[i - 1] : 0);
+      if (!(pivot[i] > 0)) return false;
+    }
+    return true;
+  };
+  double low = std::ranges::max(diagonal), high = 4 * low;
+  for (int halving = 0; halving < kBisections; ++halving) {
+    const double middle = (low + high) / 2;
+    (is_above(middle) ? high : low) = middle;
+  }
+  is_above(high);
+  for (int iteration = 0; iteration < kInverseIterations; ++iteration) {
+    for (std::size_t i = 1; i < k; ++i) x[i] += beside[i] / pivot[i - 1] * x[i - 1];
+    for (std::size_t i = k; i-- > 0;)
+      x[i] = (x[i] + (i + 1 < k ? beside[i + 1] * x[i + 1] : 0)) * (1 / pivot[i]);
+    const double size = length(x);
+    for (double& entry : x) entry /= size;
+  }
+  return {std::sqrt(low), x.back()};
+}
+
+// The largest singular value of M by Golub-Kahan-Lanczos:
 //
 //   M v_k = beta_{k-1} u_{k-1} + alpha_k u_k,   M^T u_k = alpha_k v_k + beta_k v_{k+1}
 //
 // We avoid M^T M: its eigenvalues lose everything below 1e-8, but an exact window leaves 1e-16.
+// Small windows keep all vectors orthogonal, and so end after n - 1 steps. Large ones keep only the
+// last vector. They then find copies of the largest value, which do no harm.
 // Source    [GolubKahan1965].
 double window_norm(const Window& window, NodeId n) {
-  const Eigen::Index most = std::min<Eigen::Index>(n - 1, kBidiagonalMax);
-  DenseMatrix right(n, std::min<Eigen::Index>(most + 1, 16)), left(n, right.cols());
+  constexpr double kZero = 1e-15;
+  const bool keeps_all = n <= kMostOrthogonalized;
+  const auto keep = [&](std::vector<Column>& vectors, Column next) {
+    if (!keeps_all) vectors.clear();
+    vectors.push_back(std::move(next));
+  };
   const auto first = disagreement_probe(n).front();
-  right.col(0) = Eigen::Map<const Column>(first.data(), n);
-  DenseMatrix bidiagonal = DenseMatrix::Zero(most, most);
-  for (Eigen::Index k = 0; k < most; ++k) {
-    if (k + 1 >= right.cols()) {
-      right.conservativeResize(Eigen::NoChange, std::min(2 * right.cols(), most + 1));
-      left.conservativeResize(Eigen::NoChange, right.cols());
-    }
-    Column u = window.times(right.col(k));
+  std::vector<Column> left, right{Eigen::Map<const Column>(first.data(), n)};
+  std::vector<double> alpha, beta;
+  double before = 0;
+  for (std::size_t k = 1, check = 8; k <= kBidiagonalMax; ++k) {
+    Column u = window.times(right.back());
     const double scale = u.norm();
-    orthogonalize(left, k, u);
-    const double alpha = u.norm();
-    bidiagonal(k, k) = alpha;
-    if (k == 0 && alpha < 1e-15) return alpha;
-    const bool ended = alpha <= 1e-15 * scale;
-    if (!ended) left.col(k) = u / alpha;
-    Column v = ended ? Column::Zero(n) : window.transposed_times(left.col(k));
-    orthogonalize(right, k + 1, v);
-    const double beta = v.norm();
-    if (k % 8 == 7 || k + 1 == most || ended || beta < 1e-15) {
-      const auto [value, u_last] = largest_singular_pair(bidiagonal.topLeftCorner(k + 1, k + 1));
-      const double residual = beta * std::abs(u_last);
-      if (ended || beta < 1e-15 || residual <= kSettled * value || k + 1 == n - 1) return value;
+    orthogonalize(left, u);
+    alpha.push_back(u.norm());
+    if (k == 1 && !(alpha[0] >= kZero && std::isfinite(alpha[0]))) return alpha[0];
+    if (alpha.back() <= kZero * scale) return top_of_bidiagonal(alpha, beta).first;
+    keep(left, u / alpha.back());
+    Column v = window.transposed_times(left.back());
+    orthogonalize(right, v);
+    beta.push_back(v.norm());
+    const bool ended = beta.back() < kZero || (keeps_all && k == n - 1);
+    if (ended || k == check) {
+      const auto [value, u_last] = top_of_bidiagonal(alpha, beta);
+      if (ended || beta.back() * std::abs(u_last) <= kSettled * value) return value;
+      if (!keeps_all && value - before <= kStagnant * value) return value;
+      before = value;
+      check += std::max<std::size_t>(8, k / 8);
     }
-    if (k + 1 < most) {
-      bidiagonal(k, k + 1) = beta;
-      right.col(k + 1) = v / beta;
-    }
+    keep(right, v / beta.back());
   }
   throw GraphError("the contraction of this schedule did not converge in " +
                    std::to_string(kBidiagonalMax) + " steps of Golub-Kahan-Lanczos");
@@ -150,16 +229,7 @@ std::optional<std::uint64_t> exact_rounds(const Schedule& schedule, std::uint64_
   return std::nullopt;
 }
 
-}  // namespace
-
-double window_contraction(const Schedule& schedule, std::uint64_t t, std::uint64_t rounds) {
-  const NodeId n = schedule.nodes();
-  if (n == 1) return 0;
-  if (rounds == 0) return 1;
-  return window_norm(Window(schedule, t, rounds), n);
-}
-
-ScheduleRate schedule_rate(const Schedule& schedule) {
+ScheduleRate measure_rate(const Schedule& schedule) {
   if (const auto known = schedule.known_rate()) return *known;
   const auto period = schedule.period();
   if (!period) throw GraphError("this schedule has neither a period nor a known rate");
@@ -167,6 +237,23 @@ ScheduleRate schedule_rate(const Schedule& schedule) {
     return {rounds, std::max(*rounds, 2 * *period - 1), 0};
   const double contraction = window_contraction(schedule, 0, *period);
   return {{}, {}, std::pow(contraction, 1 / static_cast<double>(*period))};
+}
+
+}  // namespace
+
+double window_contraction(const Schedule& schedule, std::uint64_t t, std::uint64_t rounds) {
+  const NodeId n = schedule.nodes();
+  if (n == 1) return 0;
+  if (rounds == 0) return 1;
+  return schedule.memo().contraction.at({phase_of(schedule, t), rounds}, [&] {
+    const Window window(schedule, t, rounds);
+    const auto known = window.known_norm();
+    return known ? *known : window_norm(window, n);
+  });
+}
+
+ScheduleRate schedule_rate(const Schedule& schedule) {
+  return schedule.memo().rate.at({}, [&] { return measure_rate(schedule); });
 }
 
 Probe disagreement_probe(NodeId nodes) {

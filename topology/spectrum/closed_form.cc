@@ -201,7 +201,7 @@ std::vector<double> cayley_eigenvalues(const Graph& graph, const std::vector<Nod
   return values;
 }
 
-std::optional<double> circulant_gap(const DirectedMatrix& matrix) {
+std::optional<std::vector<double>> circulant_gaps(const DirectedMatrix& matrix) {
   const NodeId n = matrix.graph.nodes();
   std::vector<Shift> shifts, others;
   shifts_into(matrix, 0, shifts);
@@ -209,7 +209,7 @@ std::optional<double> circulant_gap(const DirectedMatrix& matrix) {
     shifts_into(matrix, i, others);
     if (others != shifts || matrix.diagonal[i] != matrix.diagonal[0]) return std::nullopt;
   }
-  double least = 1;                             // the least 1 - |lambda_k|^2
+  std::vector<double> gaps;
   for (std::uint64_t k = 1; k <= n / 2; ++k) {  // lambda_{n-k} is the conjugate of lambda_k
     double a = 0, b = 0;
     for (const Shift& shift : shifts) {
@@ -218,8 +218,16 @@ std::optional<double> circulant_gap(const DirectedMatrix& matrix) {
       a += shift.weight * 2 * sine * sine;
       b += shift.weight * 2 * sine * std::cos(angle);
     }
-    least = std::min(least, 2 * a - a * a - b * b);
+    gaps.push_back(2 * a - a * a - b * b);
   }
+  return gaps;
+}
+
+std::optional<double> circulant_gap(const DirectedMatrix& matrix) {
+  const auto gaps = circulant_gaps(matrix);
+  if (!gaps) return std::nullopt;
+  double least = 1;
+  for (const double gap : *gaps) least = std::min(least, gap);
   return least / (1 + std::sqrt(1 - least));
 }
 

@@ -50,5 +50,7 @@ std::vector<double> cayley_eigenvalues(const Graph& graph, const std::vector<Nod
 // W is normal, so the largest modulus also equals |W - J|_2.
 // Cost      O(n d).
 std::optional<double> circulant_gap(const DirectedMatrix& matrix);
+// 1 - |lambda_k|^2 of the same matrices, for k = 1 .. n / 2.
+std::optional<std::vector<double>> circulant_gaps(const DirectedMatrix& matrix);
 
 }  // namespace starling::topology

@@ -141,6 +141,8 @@ double norm_lanczos(const ColumnStochastic& c) {
                        .value);
 }
 
+}  // namespace
+
 void require_strongly_connected(const Digraph& graph) {
   if (strongly_connected(graph)) return;
   for (const bool forward : {true, false}) {
@@ -163,8 +165,6 @@ void require_strongly_connected(const Digraph& graph) {
                      (forward ? "0 to node " + other : other + " to node 0"));
   }
 }
-
-}  // namespace
 
 DirectedSpectrum directed_spectrum(const DirectedMatrix& matrix) {
   require_strongly_connected(matrix.graph);

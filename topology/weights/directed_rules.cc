@@ -84,14 +84,14 @@ DirectedMatrix directed_matrix_from_weights(const Digraph& graph, std::span<cons
       const double w = weights[arc++];
       if (!std::isfinite(w) || !(w > 0))
         throw GraphError("arc " + std::to_string(j) + " " + std::to_string(i) +
-                         ": weight = " + std::to_string(w) + "; allowed: above 0");
+                         ": weight = " + shortest(w) + "; allowed: above 0");
       matrix.weights[graph.row_begin(i) + filled[i]++] = w;
       sent += w;
     }
     matrix.diagonal[j] = 1 - sent;
     if (!(matrix.diagonal[j] > 0))
       throw GraphError("node " + std::to_string(j) + ": its outgoing weights sum to " +
-                       std::to_string(sent) + "; allowed: below 1, since it keeps the rest");
+                       shortest(sent) + "; allowed: below 1, since it keeps the rest");
   }
   return matrix;
 }
@@ -113,7 +113,7 @@ Stochastic stochastic_sums(const DirectedMatrix& matrix) {
   if (rows <= kSumTolerance) return Stochastic::rows;
   if (columns <= kSumTolerance) return Stochastic::columns;
   throw GraphError("neither rows nor columns of W sum to one: rows are off by up to " +
-                   std::to_string(rows) + ", columns by up to " + std::to_string(columns));
+                   shortest(rows) + ", columns by up to " + shortest(columns));
 }
 
 }  // namespace starling::topology

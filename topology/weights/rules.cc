@@ -71,16 +71,22 @@ MixingMatrix given_weights(const EdgeListFile& file) {
   matrix.note.rule = "file";
   require_connected(file.graph);
   try {
-    spectrum(matrix);
+    // Weights that cancel, or a link of almost no weight, leave a gap that is only rounding.
+    constexpr double kLeastGap = 1e-12;
+    if (const double gap = spectrum(matrix).gap_2; gap < kLeastGap)
+      throw GraphError("these weights do not average: 1 - lambda_2 = " + shortest(gap) +
+                       "; allowed: at least " + shortest(kLeastGap));
   } catch (const GraphError& error) {
     const auto [least, largest] = std::minmax_element(file.weights->begin(), file.weights->end());
-    const auto blamed = *least < 0 && -*least > *largest / 10 ? least : largest;
+    const bool negligible = *least >= 0 && *least < 1e-9 * *largest;
+    const auto blamed = negligible || (*least < 0 && -*least > *largest / 10) ? least : largest;
     const Edge edge =
         file.graph.edge_list()[static_cast<std::size_t>(blamed - file.weights->begin())];
     const NodeId node = matrix.diagonal[edge.u] < matrix.diagonal[edge.v] ? edge.u : edge.v;
     throw GraphError("weights = file: edge " + std::to_string(edge.u) + " " +
                      std::to_string(edge.v) + " has " + shortest(*blamed) +
-                     (blamed == least
+                     (negligible ? ", the smallest weight"
+                      : blamed == least
                           ? ", the most negative weight"
                           : ", the largest weight (w_ii of node " + std::to_string(node) + " is " +
                                 shortest(matrix.diagonal[node]) + ")") +
