@@ -86,9 +86,9 @@ class Tutorials(unittest.TestCase):
         self.assertGreater(float(results[0][1]), 90)
 
     def test_another_output_would_be_found(self):
-        self.assertTrue(shows("a 1...\n...\nd\n", "x\na 12\nb\nc\nd\n"))
-        for output in ("a 22\nd\n", "d\na 12\n", "a 12\nde\n", "ba 12\nd\n"):
-            self.assertFalse(shows("a 1...\n...\nd\n", output))
+        self.assertTrue(shows("a 1...\n...\nz\n", "x\na 12\nb\nc\nz\n"))
+        for output in ("a 22\nz\n", "z\na 12\n", "a 12\nzy\n", "ba 12\nz\n"):
+            self.assertFalse(shows("a 1...\n...\nz\n", output))
 
 
 VALUES = 50_000  # so that the headers of frames hardly count
