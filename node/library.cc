@@ -4,17 +4,24 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cmath>
 #include <cstddef>
 #include <cstring>
 #include <exception>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
 
 #include "node/config/in_place.h"
 #include "node/embedding/mixing_node.h"
+#include "node/embedding/weights_json.h"
 #include "node/participant/embedded_node.h"
 
 using starling::embedding::MixingNode;
+using starling::embedding::NeighborCall;
 using starling::embedding::ValueType;
 using starling::participant::ProgramNode;
 
@@ -62,8 +69,9 @@ size_t copy_text(const std::string& all, char* text, size_t size) {
 }
 
 // A program that was built with an older header has a shorter struct.
-starling_options completed(const starling_options& given) {
-  starling_options all{};
+template <class Struct>
+Struct completed(const Struct& given) {
+  Struct all{};
   std::memcpy(&all, &given, std::min<std::size_t>(given.struct_size, sizeof all));
   return all;
 }
@@ -73,6 +81,46 @@ ValueType type_of(starling_type type) {
          : type == STARLING_HALF     ? ValueType::float16
          : type == STARLING_BFLOAT16 ? ValueType::bfloat16
                                      : ValueType::float64;
+}
+
+size_t copy_ids(const std::vector<uint32_t>& all, uint32_t* ids, size_t capacity) {
+  std::copy_n(all.begin(), std::min(capacity, all.size()), ids);
+  return all.size();
+}
+
+// Returns what is wrong with the list; empty: nothing.
+std::string read_weights(const starling_weight* list, size_t count,
+                         std::optional<NeighborCall::Weights>& weights) {
+  if (!list) return "";
+  weights.emplace();
+  for (const auto& [id, weight] : std::span(list, count)) {
+    if (!std::isfinite(weight))
+      return "the weight of node " + std::to_string(id) + " is not finite";
+    if (!weights->emplace(id, weight).second)
+      return "node " + std::to_string(id) + " has two weights in one list";
+  }
+  return "";
+}
+
+int start_neighbor_call(starling_node* node, const starling_neighbor_call& given, bool mixes) {
+  return call_in_place(node, "neighbor calls", [&](MixingNode& n) {
+    const starling_neighbor_call all = completed(given);
+    if (type_of(all.type) == ValueType::float64 && all.type != STARLING_DOUBLE)
+      return n.refuse("type = " + std::to_string(all.type) + ": expected a starling_type");
+    NeighborCall made;
+    made.name = all.name ? all.name : mixes ? "neighbor_mix" : "neighbor_values";
+    made.type = type_of(all.type);
+    made.count = all.count;
+    made.mixes = mixes;
+    std::string mistake = read_weights(all.give, all.give_count, made.give);
+    if (mistake.empty()) mistake = read_weights(all.take, all.take_count, made.take);
+    return mistake.empty() ? n.start_neighbor_call(std::move(made), all.values) : n.refuse(mistake);
+  });
+}
+
+std::string error_json(const std::exception& error) {
+  return nlohmann::json{{"error", error.what()}}.dump(-1, ' ', false,
+                                                      nlohmann::json::error_handler_t::replace);
 }
 
 ProgramNode::Options options_of(const starling_options& all) {
@@ -167,6 +215,26 @@ int starling_start_finish(starling_node* node, const void* x, double weight) {
                        [=](MixingNode& n) { return n.start_finish(x, weight); });
 }
 
+size_t starling_neighbors(const starling_node* node, uint32_t* ids, size_t capacity) {
+  return node->in_place ? copy_ids(node->in_place->neighbors(), ids, capacity) : 0;
+}
+
+int starling_start_neighbor_values(starling_node* node, const starling_neighbor_call* call) {
+  return start_neighbor_call(node, *call, false);
+}
+
+int starling_start_neighbor_mix(starling_node* node, const starling_neighbor_call* call) {
+  return start_neighbor_call(node, *call, true);
+}
+
+size_t starling_senders(const starling_node* node, uint32_t* ids, size_t capacity) {
+  return node->in_place ? copy_ids(node->in_place->senders(), ids, capacity) : 0;
+}
+
+const void* starling_received(const starling_node* node, uint32_t sender) {
+  return node->in_place ? node->in_place->received_from(sender) : nullptr;
+}
+
 uint32_t starling_kept_vectors(const starling_node* node) {
   return node->in_place ? node->in_place->kept_vectors() : 0;
 }
@@ -243,9 +311,7 @@ uint32_t starling_size(const starling_node* node) { return node->node->figures()
 uint64_t starling_step(const starling_node* node) { return node->node->figures().step; }
 
 size_t starling_members(const starling_node* node, uint32_t* ids, size_t capacity) {
-  const auto members = node->node->figures().members;
-  std::copy_n(members.begin(), std::min(capacity, members.size()), ids);
-  return members.size();
+  return copy_ids(node->node->figures().members, ids, capacity);
 }
 
 size_t starling_stats(const starling_node* node, char* text, size_t size) {
@@ -259,9 +325,18 @@ size_t starling_settings(const starling_options* options, char* text, size_t siz
     for (const auto& [key, value] : config.values) json[key] = value.text;
     json["in_place"] = !starling::config::why_not_in_place(config.shared);
   } catch (const std::exception& error) {
-    json = {{"error", error.what()}};
+    return copy_text(error_json(error), text, size);
   }
   return copy_text(json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace), text, size);
+}
+
+size_t starling_weights(const starling_options* options, uint64_t round, char* text, size_t size) {
+  try {
+    const auto config = ProgramNode::load(options_of(completed(*options)));
+    return copy_text(starling::embedding::weights_json(config.shared.topology, round), text, size);
+  } catch (const std::exception& error) {
+    return copy_text(error_json(error), text, size);
+  }
 }
 
 void starling_reload(starling_node* node) { node->node->reload(); }

@@ -38,7 +38,7 @@ std::optional<Label> decode_label(std::span<const std::byte> bytes) {
                     static_cast<std::uint32_t>(words[1] >> 32),
                     {words[8], words[9], static_cast<std::uint32_t>(words[0] >> 32)}};
   const Collective& what = label.collective;
-  if (what.kind > Collective::Kind::goodbye || what.type > ValueType::float64 ||
+  if (what.kind > Collective::Kind::neighbors || what.type > ValueType::float64 ||
       label.role > Label::Role::decline || !std::isfinite(label.weight) || label.weight < 0 ||
       encode_label(label) != words)
     return std::nullopt;

@@ -4,6 +4,7 @@
 #include <array>
 #include <compare>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <span>
 #include <stdexcept>
@@ -17,37 +18,48 @@
 
 namespace starling::embedding {
 
+struct NeighborCall;
+
 // Something that all members do together. If they ask for different things, the smallest goes
 // first, and the others wait for a later turn.
 struct Collective {
   enum class Kind : std::uint8_t {
-    stop,     // ends the run
-    sync,     // at the start of a view
-    vote,     // on a switch, in pairwise gossip
-    mix,      // of the model, or of a part of it
-    mean,     // of other values
-    settle,   // before `finish` in pairwise gossip: no transfer is open
-    finish,   // the last mean of the model
-    goodbye,  // ends the run when nobody wants anything else
+    stop,       // ends the run
+    sync,       // at the start of a view
+    vote,       // on a switch, in pairwise gossip
+    mix,        // of the model, or of a part of it
+    mean,       // of other values
+    settle,     // before `finish` in pairwise gossip: no transfer is open
+    finish,     // the last mean of the model
+    goodbye,    // ends the run when nobody wants anything else
+    neighbors,  // values for the neighbors only; `begin` is the hash of the name of the call
   };
 
   // The channel of a mix whose program may be behind, and so may name another part than the others.
+  // Also that of a neighbor call which lets such mixes go first.
   static constexpr std::uint32_t kLate = 1;
 
   Kind kind = Kind::stop;
   std::uint32_t channel = 0;
   std::uint64_t begin = 0, count = 0;
   ValueType type = ValueType::bytes;
-  // Members that gossip in step have made different numbers of mixes. Then a mix or a stop names
-  // the number of mixes before it, and the earlier one goes first. Otherwise this is 0.
+  // Members that gossip in step have made different numbers of mixes. Then a collective that
+  // counts_mixes() names the number of mixes before it, and the earlier one goes first. Otherwise
+  // this is 0.
   std::uint64_t step = 0;
 
   bool operator==(const Collective&) const = default;
   std::strong_ordering operator<=>(const Collective& other) const {
     const auto order = [](const Collective& c) {
-      return std::tuple(c.kind > Kind::mix, c.step, c.kind, c.channel, c.begin, c.count, c.type);
+      // A neighbor call precedes a mix or a mean, so that it learns of those and does not wait.
+      const bool swaps = c.kind == Kind::neighbors;
+      return std::tuple(c.kind > Kind::mix && !c.counts_mixes(), c.step, swaps ? Kind::mix : c.kind,
+                        !swaps, c.channel, c.begin, c.count, c.type);
     };
     return order(*this) <=> order(other);
+  }
+  bool counts_mixes() const {
+    return kind == Kind::stop || kind == Kind::mix || (kind == Kind::neighbors && channel != kLate);
   }
   Collective at(std::uint64_t mixes) const { return {kind, channel, begin, count, type, mixes}; }
   // Members that ask for one kind and channel must name the same values. If they do not, they all
@@ -74,6 +86,7 @@ struct Label {
   Collective collective;
   Role role = Role::notice;
   // up: a node of this subtree keeps the result. request: its sender wants a copy of the model.
+  // gossip of a neighbor call: the weight is negative.
   bool wanted = false;
   double weight = 0;  // behind the values; 0: the frame has none
   SwitchVotes votes = {};
@@ -97,6 +110,7 @@ struct Transfer {
   Storage output = {};              // without an owner: this node needs no result
   bool gathers = false;             // the output has the input of each member, by rank, or zeros
   std::optional<NodeId> root = {};  // of all segments; nothing: the roots take turns
+  std::shared_ptr<NeighborCall> call = {};  // of a neighbor call that this node has asked for
 };
 
 // A neighbor has sent a frame that no correct node sends.

@@ -52,6 +52,9 @@ void Exchange::restart() {
     outbox_.withdraw_all(*smallest_);
     announced_.reset();
   }
+  swap_.reset();
+  if (smallest_->kind == Collective::Kind::neighbors)
+    swap_.emplace(*route_, outbox_, *smallest_, std::move(transfer.call));
   if (route_->one_tree && !transfer.gathers && !transfer.root) transfer.root = first_root_;
   tree_.emplace(*route_, outbox_, *smallest_, std::move(transfer), first_root_, vote_,
                 own_laggards_);
@@ -70,7 +73,9 @@ void Exchange::read_links() {
     Link& link = *route_->links[j];
     for (const Incoming* front; (front = link.front(stream_)) != nullptr; link.consume(stream_)) {
       const auto label = decode_label(front->piggyback);
-      if (!label || label->role > Label::Role::down || !rules_.allows(label->collective))
+      const bool swaps = label && label->collective.kind == Collective::Kind::neighbors;
+      if (!label || label->role > (swaps ? Label::Role::gossip : Label::Role::down) ||
+          !rules_.allows(label->collective))
         throw BadFrame(link.peer(), "it asks for a mix that does not fit this run");
       changed |= notice(label->collective);
       if (label->role == Label::Role::notice)
@@ -82,11 +87,23 @@ void Exchange::read_links() {
   if (changed && begun()) restart();
 }
 
+// Returns whether the tree may go on.
+bool Exchange::advance_swap() {
+  if (!swap_) return true;
+  const auto is_swapped = [this](const Arrival& arrival) {
+    return arrival.label.role == Label::Role::gossip && arrival.label.collective == *smallest_;
+  };
+  for (const Arrival& arrival : arrived_)
+    if (is_swapped(arrival)) swap_->receive(arrival);
+  std::erase_if(arrived_, is_swapped);
+  return !swap_->waiting_for();
+}
+
 void Exchange::advance() {
   if (finished_) return;
   read_links();
   announce();
-  if (!begun()) return;
+  if (!begun() || !advance_swap()) return;
   for (; !arrived_.empty(); arrived_.pop_front())
     if (arrived_.front().label.collective == *smallest_)
       tree_->receive(std::move(arrived_.front()));
@@ -96,11 +113,13 @@ void Exchange::advance() {
   finished_ = true;
   outcome_ = {*smallest_, tree_->weight(), tree_->votes(), tree_->laggards()};
   outbox_.release_input();
+  swap_.reset();
   tree_.reset();
 }
 
 const Link* Exchange::waiting_for() const {
-  const std::optional<std::size_t> neighbor = tree_ ? tree_->waiting_for() : std::nullopt;
+  std::optional<std::size_t> neighbor = swap_ ? swap_->waiting_for() : std::nullopt;
+  if (!neighbor && tree_) neighbor = tree_->waiting_for();
   return neighbor ? route_->links[*neighbor] : nullptr;
 }
 

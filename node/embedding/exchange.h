@@ -6,6 +6,7 @@
 #include <memory>
 #include <optional>
 
+#include "node/embedding/neighbor_swap.h"
 #include "node/embedding/tree_mean.h"
 
 namespace starling::embedding {
@@ -62,6 +63,7 @@ class Exchange {
   bool notice(const Collective& seen);
   void restart();
   void announce();
+  bool advance_swap();
 
   const std::shared_ptr<const Route> route_;
   const std::uint32_t stream_;
@@ -73,6 +75,7 @@ class Exchange {
   std::optional<Collective> smallest_, announced_;
   bool disagrees_ = false;  // some member has wished something else, or announces its wish
   std::deque<Arrival> arrived_;
+  std::optional<NeighborSwap> swap_;  // while it lasts, the tree waits
   std::optional<TreeMean> tree_;
   bool finished_ = false;
   Outcome outcome_;

@@ -1,11 +1,14 @@
 #include "node/embedding/mixing_node.h"
 
+#include <xxhash.h>
+
 #include <cmath>
 #include <csignal>
 #include <utility>
 
 #include "node/cli/error.h"
 #include "node/config/in_place.h"
+#include "node/embedding/call_mismatch.h"
 #include "node/embedding/program_run.h"
 #include "node/embedding/streaming_copy.h"
 #include "topology/text.h"
@@ -44,8 +47,10 @@ MixingNode::Status MixingNode::wait(void* x, std::chrono::milliseconds limit) {
   if (!x) return Status::ok;
   pending_ = false;
   const std::optional<Answer> answer = program_.slot.take_answer();
-  if (!answer) return end_status();
+  auto call = std::exchange(open_call_, nullptr);
+  if (!answer) return call ? name_closers(end_status()) : end_status();
   if (!answer->refusal.empty()) return refuse(answer->refusal);
+  if (call) return end_neighbor_call(std::move(call), x);
   const std::span<const std::byte> result = answer->values.bytes;
   copy_part_of_vector(result, {static_cast<std::byte*>(x), result.size()}, result.size());
   opened_ = true;
@@ -109,6 +114,70 @@ MixingNode::Status MixingNode::start_mean(const void* values, ValueType type, st
 
 MixingNode::Status MixingNode::start_finish(const void* x, double weight) {
   return submit({Collective::Kind::finish, 0, 0, options_.dimension, extras_.type}, x, weight);
+}
+
+MixingNode::Status MixingNode::start_neighbor_call(NeighborCall call, const void* values) {
+  if (const auto status = why_not_now()) return name_closers(*status);
+  if (const auto most = most_mean_values(options_.dimension); call.count == 0 || call.count > most)
+    return refuse("a neighbor call with " + std::to_string(call.count) +
+                  " values: expected from 1 to " + std::to_string(most));
+  const NodeId self = figures().id;
+  const std::vector<NodeId> near = neighbors();
+  if (const auto stranger = call.stranger(self, near))
+    return refuse("node " + std::to_string(*stranger) + " is no neighbor of node " +
+                  std::to_string(self) + ", which has links to " + name_nodes(near));
+  const std::span bytes(static_cast<const std::byte*>(values), call.count * size_of(call.type));
+  if (const auto at = find_not_finite(call.type, bytes))
+    return refuse("x[" + std::to_string(*at) + "] is not finite; it would spread to the neighbors");
+  last_call_.reset();
+  call.values = copy_of(bytes);
+  const Collective collective{Collective::Kind::neighbors, 0,
+                              XXH3_64bits(call.name.data(), call.name.size()), call.count,
+                              call.type};
+  auto shared = std::make_shared<NeighborCall>(std::move(call));
+  open_call_ = shared;
+  program_.slot.submit({.collective = collective, .call = std::move(shared)});
+  pending_ = true;
+  return Status::ok;
+}
+
+// Leaving out a value would change the weights of the program, so the program must decide.
+MixingNode::Status MixingNode::end_neighbor_call(std::shared_ptr<const NeighborCall> call,
+                                                 void* x) {
+  last_call_ = std::move(call);
+  const NodeId self = figures().id;
+  std::vector<NodeId> heard;
+  for (const auto& [id, from] : last_call_->received) heard.push_back(id);
+  if (const auto gone = last_call_->stranger(self, heard)) {
+    refuse("the link to node " + std::to_string(*gone) +
+           " is lost; the other nodes have completed this call without it");
+    return Status::lost;
+  }
+  if (const auto silent = last_call_->silent_source())
+    return refuse("node " + std::to_string(self) + " has a weight for node " +
+                  std::to_string(*silent) + ", which has sent it nothing in this call");
+  if (last_call_->mixes) last_call_->write_mix(self, static_cast<std::byte*>(x));
+  return Status::ok;
+}
+
+MixingNode::Status MixingNode::name_closers(Status status) {
+  if (status == Status::ended && !closing_ && !program_.closers.empty())
+    refuse(name_nodes(program_.closers) + " closed the run and did not make this neighbor call");
+  return status;
+}
+
+std::vector<NodeId> MixingNode::senders() const {
+  std::vector<NodeId> ids;
+  if (!last_call_) return ids;
+  for (const auto& [id, from] : last_call_->received)
+    if (from.share != 0) ids.push_back(id);
+  return ids;
+}
+
+const std::byte* MixingNode::received_from(NodeId id) const {
+  if (!last_call_) return nullptr;
+  const auto found = last_call_->received.find(id);
+  return found == last_call_->received.end() ? nullptr : found->second.values.bytes.data();
 }
 
 std::uint32_t MixingNode::kept_vectors() const { return opened_ ? kept_vectors_ : 0; }

@@ -2,10 +2,13 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
+#include "node/embedding/neighbor_call.h"
 #include "node/embedding/program_checkpoints.h"
 #include "node/embedding/program_state.h"
 #include "node/participant/program_node.h"
@@ -42,6 +45,11 @@ class MixingNode final : public ProgramNode {
   Status start_mean(const void* values, ValueType type, std::uint64_t count, double weight,
                     std::uint32_t channel, std::uint64_t mark = 0);
   Status start_finish(const void* x, double weight);
+  Status start_neighbor_call(NeighborCall call, const void* values);  // copies the values
+  std::vector<NodeId> neighbors() const { return program_.slot.neighbors(); }
+  // What this neighbor has sent in the latest neighbor call; null: nothing.
+  const std::byte* received_from(NodeId id) const;
+  std::vector<NodeId> senders() const;
   std::uint32_t kept_vectors() const;
   // on_done runs on the thread of the node, before wait() returns.
   Status start_export(std::byte* vectors, std::function<void(const KeptCounts&)> on_done);
@@ -57,6 +65,8 @@ class MixingNode final : public ProgramNode {
                 std::uint64_t mark = 0);
   Status submit(std::function<void(SharedModel&)> access);
   std::optional<Status> why_not_now();
+  Status end_neighbor_call(std::shared_ptr<const NeighborCall> call, void* x);
+  Status name_closers(Status status);
 
   // On the thread of the node.
   HostProgram host(const Config& config, std::uint32_t id) override;
@@ -69,6 +79,7 @@ class MixingNode final : public ProgramNode {
   bool pending_ = true;             // a request is submitted, and its answer not fetched yet
   bool opened_ = false;             // the first answer is fetched
   Instant waited_{0};               // in wait(), since the latest mix has begun
+  std::shared_ptr<const NeighborCall> open_call_, last_call_;  // in flight; and complete
 };
 
 }  // namespace starling::embedding

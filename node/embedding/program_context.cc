@@ -65,14 +65,14 @@ void ProgramContext::take_request(Lock& lock) {
     lock = cluster.driver.lock();
     return;
   }
-  const bool is_first_weight =
-      pairs && !program.model->knows_weight() && request->collective.kind != Collective::Kind::mean;
+  const bool is_first_weight = pairs && !program.model->knows_weight() && !request->call &&
+                               request->collective.kind != Collective::Kind::mean;
   const double correction = is_first_weight ? pairs->correction_for(request->weight) : 1;
   lock.unlock();
   if (correction != 1) program.model->scale_received(correction);
   program.model->accept(*request);
   lock = cluster.driver.lock();
-  if (request->mark > 0 && program.model->has_answer()) return answer(lock);
+  if ((request->mark > 0 || request->call) && program.model->has_answer()) return answer(lock);
   if (program.patience) program.patience->program_has_asked();
   if (request->collective.kind != Collective::Kind::mix) return;
   if (pairs)

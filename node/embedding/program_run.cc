@@ -245,6 +245,10 @@ ParticipantResult ProgramRun::run() {
     }
     send_done(RunStatus::stopped, true);
   }
+  if (!program_.mismatch.empty()) {
+    save(program_.mismatch);
+    throw ConfigError(program_.mismatch);
+  }
   save();
   return std::move(context_.result);
 }
@@ -274,6 +278,8 @@ void ProgramRun::announce_departure() {
 void ProgramRun::send_done(RunStatus status, bool abandon) {
   const auto lock = cluster_.driver.lock();
   Network& network = cluster_.network;
+  program_.closers = membership_.view().members;
+  std::erase_if(program_.closers, [this](NodeId i) { return !cluster_.state.wishes(i).stop; });
   ParticipantResult& result = context_.result;
   send_done_and_wait(network, cluster_.transport, options_,
                      {program_.model->mixes(), 0, std::string(to_string(status)), ""}, abandon,

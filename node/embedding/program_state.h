@@ -45,6 +45,8 @@ struct ProgramState {
   bool opened = false;       // the program has its first model
   // Some member has asked to end the run, at this Collective::step.
   std::optional<std::uint64_t> stop_at;
+  std::string mismatch;         // not empty: the run fails, because a neighbor call did not match
+  std::vector<NodeId> closers;  // who has ended the run; the program reads it after the end
 };
 
 }  // namespace starling::embedding

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "node/config/in_place.h"
+#include "node/embedding/call_mismatch.h"
 #include "node/embedding/inner_program.h"
 #include "node/embedding/view_sync.h"
 
@@ -60,6 +61,9 @@ void ProgramView::use_graph() {
   for (Link* link : network_.links())
     if (view.holds(link->peer()) && graph.adjacent(rank, view.rank(link->peer())))
       route.links.push_back(link);
+  std::vector<NodeId> neighbors;
+  for (const Link* link : route.links) neighbors.push_back(link->peer());
+  context_.program.slot.set_neighbors(std::move(neighbors));
   MixingReport& mixing = context_.result.mixing;
   mixing.steps = gossips_         ? parameters_->mix.steps()
                  : context_.pairs ? 1
@@ -101,18 +105,35 @@ bool ProgramView::run() {
   return true;
 }
 
+// A collective of the nodes themselves, which all members begin alike.
+Exchange::Outcome ProgramView::perform(const Collective& collective, const Transfer& transfer,
+                                       Lock& lock) {
+  Exchange& exchange = open({[&](const Collective& other) { return other == collective; },
+                             [&](const Collective&) { return transfer; }, false, true});
+  exchange.begin(collective);
+  return complete(exchange, lock);
+}
+
+// The programs have lost their common order of calls, so no later result could be trusted.
+void ProgramView::name_mismatch(Lock& lock) {
+  ProgramState& program = context_.program;
+  program.stop_at = 0;
+  program.mismatch = "the calls of the nodes do not match, so the run ends";
+  const std::string calls = compare_calls(
+      model_.describe_call(), context_.membership.view().members,
+      [&](const Collective& what, const Transfer& own) { return perform(what, own, lock); });
+  program.mismatch.append(": ").append(calls);
+}
+
 void ProgramView::begin(Lock& lock) {
   use_graph();
   const View& view = context_.membership.view();
   ProgramState& program = context_.program;
-  const auto perform = [&](const Collective& collective, const Transfer& transfer) {
-    Exchange& exchange = open({[&](const Collective& other) { return other == collective; },
-                               [&](const Collective&) { return transfer; }, false, true});
-    exchange.begin(collective);
-    return complete(exchange, lock);
+  const auto together = [&](const Collective& collective, const Transfer& transfer) {
+    return perform(collective, transfer, lock);
   };
   first_mix_ = synchronize(model_, view, route_->self, program.start_weight, program.is_outdated,
-                           perform, [this] {
+                           together, [this] {
                              if (context_.pairs) context_.pairs->forget_requests();
                            });
   // A process that joins learns only now that the run gossips.
@@ -138,6 +159,10 @@ bool ProgramView::serve(Lock& lock) {
   const Exchange::Outcome outcome = complete(exchange, lock);
   const Collective& what = outcome.collective;
   if (what.kind == Kind::stop || what.kind == Kind::goodbye) return false;
+  if (what.kind == Kind::neighbors && outcome.weight != members) {
+    name_mismatch(lock);
+    return false;
+  }
   const std::uint64_t before = model_.mixes();
   lock.unlock();
   model_.commit(outcome, context_.membership.view().id);
@@ -166,7 +191,7 @@ Exchange::Outcome ProgramView::complete(Exchange& exchange, Lock& lock) try {
     if (!exchange.finished() || !steps_ || !steps_->open()) return exchange.finished();
     const Collective& made = exchange.outcome().collective;
     if (made.kind == Collective::Kind::mix && made.step < steps_->open()->step) return true;
-    if (made.kind <= Collective::Kind::mix) steps_->cancel();
+    if (made.kind <= Collective::Kind::mix || made.counts_mixes()) steps_->cancel();
     return !steps_->open();
   };
   for (;;) {
@@ -198,7 +223,7 @@ bool ProgramView::advance_gossip(Exchange& exchange, Lock& lock) {
   if (!mix) {
     // The program waits in another call. Its neighbors must not wait for it.
     if (const Wish other = steps_->begun_elsewhere(model_.mixes(), streams_);
-        other && exchange.begun())
+        other && exchange.begun() && !meets_neighbor_call(*other, exchange.smallest()))
       model_.is_robust() ? gossip_while_waiting(*other) : exchange.lower(*other);
     return steps_->open().has_value();
   }

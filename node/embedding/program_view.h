@@ -37,6 +37,8 @@ class ProgramView {
   void use_gossip();
   void begin(Lock& lock);
   bool serve(Lock& lock);
+  Exchange::Outcome perform(const Collective& collective, const Transfer& transfer, Lock& lock);
+  void name_mismatch(Lock& lock);
   Exchange& open(Exchange::Rules rules);
   Exchange::Outcome complete(Exchange& exchange, Lock& lock);
   bool advance_gossip(Exchange& exchange, Lock& lock);
@@ -53,6 +55,7 @@ class ProgramView {
   Wish own_wish(const Wish& seen, Instant& most);
   Wish wish_in_step(Wish wish, const Wish& seen);
   Wish wish_beside_pairs(const Wish& seen);
+  static bool meets_neighbor_call(const Collective& mix, const Wish& seen);
 
   ProgramContext& context_;
   const LiveCluster& cluster_;

@@ -70,10 +70,16 @@ ProgramView::Wish ProgramView::own_wish(const Wish& seen, Instant& most) {
   return std::nullopt;
 }
 
+// The member that has made this call takes no part in the mix. So the calls do not match.
+bool ProgramView::meets_neighbor_call(const Collective& mix, const Wish& seen) {
+  return is_a(seen, Collective::Kind::neighbors) && *seen < mix;
+}
+
 // Gossip knows no weights, and a switch needs all members at one mix. Such a mix is a collective.
 ProgramView::Wish ProgramView::wish_in_step(Wish wish, const Wish& seen) {
   const bool sees_mix = is_a(seen, Collective::Kind::mix);
-  if (is_a(wish, Collective::Kind::mix) && !(sees_mix && seen->step == wish->step)) {
+  if (is_a(wish, Collective::Kind::mix) && !(sees_mix && seen->step == wish->step) &&
+      !meets_neighbor_call(*wish, seen)) {
     const bool is_plain = gossips_ && !next_is_exact_ && !given_up_ && !wish->is_refusal() &&
                           wish->step == model_.mixes() && model_.weight() == 1;
     if (!steps_->open() && is_plain && vote() == 0)
@@ -102,7 +108,7 @@ ProgramView::Wish ProgramView::wish_beside_pairs(const Wish& seen) {
     return Collective{Kind::vote};
   }
   const Wish wish = model_.wish();
-  if (is_a(wish, Kind::mean)) return wish;
+  if (is_a(wish, Kind::mean) || is_a(wish, Kind::neighbors)) return wish;
   const bool finishes = is_a(wish, Kind::finish);
   if (!context_.pairs || !(finishes || program.says_goodbye) || !context_.pairs->settle())
     return std::nullopt;

@@ -1,5 +1,6 @@
 #include "node/embedding/request_slot.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace starling::embedding {
@@ -50,6 +51,17 @@ void RequestSlot::offer_state(std::vector<std::byte> state) {
     state_ = std::move(state);
   }
   wake_node();
+}
+
+std::vector<NodeId> RequestSlot::neighbors() const {
+  const std::lock_guard lock(mutex_);
+  return neighbors_;
+}
+
+void RequestSlot::set_neighbors(std::vector<NodeId> ids) {
+  std::ranges::sort(ids);
+  const std::lock_guard lock(mutex_);
+  neighbors_ = std::move(ids);
 }
 
 void RequestSlot::attach(Transport* transport) {

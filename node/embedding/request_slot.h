@@ -4,6 +4,7 @@
 #include <chrono>
 #include <condition_variable>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -25,6 +26,7 @@ struct Request {
   std::uint64_t mark = 0;              // of a mean: starling_start_marked_mean(); 0: none
   // Instead of a collective: runs on the thread of the node, between two collectives.
   std::function<void(SharedModel&)> access = {};
+  std::shared_ptr<NeighborCall> call = {};  // of a neighbor call, instead of `values`
 };
 
 struct Answer {
@@ -48,6 +50,7 @@ class RequestSlot {
   void wake_node();
   bool state_wanted() const { return state_wanted_; }
   void offer_state(std::vector<std::byte> state);
+  std::vector<NodeId> neighbors() const;  // ids, ascending
 
   // --- for the node
   // The transport in whose poll() the node waits; null: none.
@@ -55,6 +58,7 @@ class RequestSlot {
   std::optional<Request> take_request();
   void answer(Answer answer);
   void end();
+  void set_neighbors(std::vector<NodeId> ids);
   // What the program gives to a process that joins. Nothing: it is asked for now.
   std::optional<std::vector<std::byte>> take_state();
 
@@ -69,6 +73,7 @@ class RequestSlot {
   std::optional<std::vector<std::byte>> state_;
   std::atomic<bool> state_wanted_{false};
   bool ended_ = false;
+  std::vector<NodeId> neighbors_;
   // Apart from mutex_, which the node takes as soon as it wakes.
   std::mutex transport_mutex_;
   Transport* transport_ = nullptr;

@@ -6,6 +6,7 @@
 
 #include "node/config/in_place.h"
 #include "node/embedding/invariant.h"
+#include "node/embedding/neighbor_call.h"
 
 namespace starling::embedding {
 
@@ -40,6 +41,7 @@ Storage SharedModel::part_of(const Storage& whole, const Collective& collective)
 // --- the request of the program
 
 void SharedModel::accept(const Request& request) {
+  if (request.call) return accept_neighbor_call(request);
   const Collective& what = request.collective;
   Pending pending{what, request.values, {request.values, lease_}, request.weight, history_.mixes};
   pending.mark = request.mark;
@@ -71,6 +73,42 @@ void SharedModel::accept(const Request& request) {
   answer_missed_mean();
 }
 
+// Where mixes do not wait for slow programs, those may still have a mix to make before this call.
+void SharedModel::accept_neighbor_call(const Request& request) {
+  pending_ = {request.collective, {}, {}, 1, history_.mixes};
+  pending_->call = request.call;
+  if (seen_.owner) pending_->collective.channel = Collective::kLate;
+  calls_neighbors_ = true;
+  refuse_after_absence();
+}
+
+void SharedModel::answer_neighbor_call() {
+  require(pending_->call->has_all, "no member completes a neighbor call before all have values");
+  pending_.reset();
+  answer_ = Answer{};
+}
+
+// Otherwise the call would pair with a later one of the others, and nobody would know.
+void SharedModel::refuse_after_absence() {
+  if (!pending_ || !pending_->call || !std::exchange(was_absent_, false)) return;
+  pending_.reset();
+  answer_ = {{},
+             "this node has counted as dead, and the others have made calls without it; its next "
+             "neighbor call pairs with their next one"};
+}
+
+std::string SharedModel::describe_call() const {
+  if (!pending_) return "close";
+  const Collective& what = pending_->collective;
+  const std::string name = pending_->call            ? pending_->call->name
+                           : what.kind == Kind::mix  ? "mix"
+                           : what.kind == Kind::mean ? "mean"
+                                                     : "finish";
+  return name + " with " + std::to_string(what.count) + (what.count == 1 ? " value" : " values") +
+         " of " + std::string(name_of(what.type)) +
+         (in_step() ? " at step " + std::to_string(mixes()) : "");
+}
+
 // Otherwise it would pair with a later mean of the others, and so would all that follow.
 void SharedModel::answer_missed_mean() {
   if (pending_ && pending_->mark > 0 && pending_->mark <= missed_mark_)
@@ -89,7 +127,7 @@ void SharedModel::rebase_last_change() {
 
 std::optional<Collective> SharedModel::wish() const {
   if (!pending_) return std::nullopt;
-  return pending_->collective.at(pending_->collective.kind == Kind::mix ? step() : 0);
+  return pending_->collective.at(pending_->collective.counts_mixes() ? step() : 0);
 }
 
 double SharedModel::weight() const {
@@ -157,8 +195,7 @@ Payload SharedModel::whole_model() {
 // --- one collective
 
 bool SharedModel::allows(const Collective& what) const {
-  if (what.step > 0 && !(in_step() && (what.kind == Kind::mix || what.kind == Kind::stop)))
-    return false;
+  if (what.step > 0 && !(in_step() && what.counts_mixes())) return false;
   if (what.kind == Kind::mix && pairwise_) return false;
   if (what.is_refusal()) return what.kind == Kind::mean || what.channel == 0;
   const Collective plain{what.kind, what.channel, 0, what.count, what.type};
@@ -170,6 +207,9 @@ bool SharedModel::allows(const Collective& what) const {
       return what == Collective{Kind::finish, 0, 0, dimension(), type_};
     case Kind::mean:
       return what == plain && what.count > 0 && what.type != ValueType::bytes &&
+             what.count <= most_mean_values(dimension());
+    case Kind::neighbors:
+      return what.channel <= Collective::kLate && what.count > 0 && what.type != ValueType::bytes &&
              what.count <= most_mean_values(dimension());
     case Kind::sync:
       return false;
@@ -196,6 +236,8 @@ Transfer SharedModel::transfer(const Collective& what, NodeId members) {
   Transfer transfer{what.type, what.count};
   writes_model_ = false;
   next_model_ = {};
+  if (what.kind == Kind::neighbors)  // the weights count the members that have asked for it
+    return asked_for(what) ? Transfer{.weight = 1, .call = pending_->call} : Transfer{};
   if (what.count == 0 || (robust_ && what.kind != Kind::mean)) return {what.type};
   if (has_passed(what)) return transfer;  // its result is final, so it only passes values on
   // A program that has waited through the mixes of others has nothing new for the last mean.
@@ -232,6 +274,10 @@ void SharedModel::commit(const Exchange::Outcome& outcome, std::uint64_t view) {
   history_.last_weight = outcome.weight;
   last_mean_ = {};
   const bool asked = asked_for(what);
+  if (what.kind == Kind::neighbors) {
+    require(asked, "a neighbor call completes only if all members have asked for it");
+    return answer_neighbor_call();
+  }
   if (has_passed(what) || what.kind == Kind::vote || what.kind == Kind::settle) return;
   if (what.is_refusal() || (robust_ && what.kind == Kind::mix)) {
     if (what.kind == Kind::mix && in_step()) history_.mixes = what.step + 1;  // as on far nodes
@@ -362,15 +408,22 @@ void SharedModel::catch_up(const History& leader, std::vector<Storage> state, St
   if (missed_collectives) last_mean_ = std::move(mean);
   // A node that has begun the last collective, and only lacks its result, was not absent.
   if (leader.collectives > own.collectives + (pending_ ? 1 : 0)) missed_mark_ = leader.mark;
+  const Collective last = decode_label(std::as_bytes(std::span(leader.last)))->collective;
+  const bool lacks_values =
+      last.kind == Kind::neighbors && !(asked_for(last) && pending_->call->has_all);
+  was_absent_ |= (calls_neighbors_ && leader.collectives > own.collectives + 1) ||
+                 (calls_neighbors_ && missed_collectives && lacks_values);
+  refuse_after_absence();
   if (missed_mixes > (mixes ? 1 : 0)) stale_values_ = dimension();
   if (missed_mixes > 0) rebase_last_change();
   if (mixes && missed_mixes > 0)  // with a spoiled model, the result that it has missed is gone
     return leader.spoiled ? pending_->only_receive() : answer_with_model();
-  const Collective last = decode_label(std::as_bytes(std::span(leader.last)))->collective;
   answer_missed_mean();
   if (!missed_collectives || !asked_for(last) || (last.kind == Kind::mix && in_step())) return;
   if (last.kind == Kind::finish)
     answer_with_model();
+  else if (last.kind == Kind::neighbors)
+    answer_neighbor_call();
   else if (last.is_refusal())
     refuse_call();
   else if (last.kind == Kind::mean && last_mean_.owner)

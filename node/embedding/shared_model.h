@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -51,6 +52,7 @@ class SharedModel {
   // --- the request of the program
   void accept(const Request& request);  // may compute for a while
   std::optional<Collective> wish() const;
+  std::string describe_call() const;  // for compare_calls()
   // Whether the transport still reads the vector of the program.
   bool lends_values() const { return lease_.use_count() > 1; }
   // The answer, as soon as a collective has given one.
@@ -111,6 +113,7 @@ class SharedModel {
     std::uint64_t mixes = 0;  // of the model that `input` belongs to
     std::uint64_t mark = 0;
     bool receives = false;  // the next mix answers it, whatever its part
+    std::shared_ptr<NeighborCall> call = {};
 
     void only_receive() {
       weight = 0;
@@ -128,6 +131,9 @@ class SharedModel {
   void answer_with_mean(double weight);
   void answer_missed_mean();
   void refuse_call();
+  void accept_neighbor_call(const Request& request);
+  void answer_neighbor_call();
+  void refuse_after_absence();
   void give_no_change(const Collective& what, Transfer& transfer);
 
   const ValueType type_;
@@ -152,6 +158,8 @@ class SharedModel {
   std::uint64_t stale_values_ = 0;  // of the program, after it has missed mixes
   std::uint64_t missed_mark_ = 0;   // the others have made the means up to this one without it
   std::uint64_t earlier_rounds_ = 0;
+  // The program has made a neighbor call; and the others have gone on without it since.
+  bool calls_neighbors_ = false, was_absent_ = false;
 };
 
 }  // namespace starling::embedding
