@@ -5,6 +5,8 @@
         improve(x)                          # your own code
         node.mix(x)                         # x is now the mean of all nodes
     node.close()
+
+starling.run() starts a whole cluster on this host, for a function of yours.
 """
 
 import array
@@ -14,7 +16,10 @@ import json
 import logging
 import numbers
 import os
+import pathlib
+import shutil
 import sys
+import tempfile
 import time
 import weakref
 from typing import Any, Mapping, NamedTuple, Optional, Union
@@ -22,7 +27,8 @@ from typing import Any, Mapping, NamedTuple, Optional, Union
 from . import _library
 from ._library import Vector, library
 
-__all__ = ["Ended", "Lost", "Minimum", "Mixing", "Node", "Refused", "minimize", "settings"]
+__all__ = ["Ended", "Graph", "LocalNode", "Lost", "Minimum", "Mixing", "Node", "NodeFailed",
+           "Refused", "minimize", "run", "settings"]
 __version__ = library.starling_version().decode()
 
 _PAUSE = 200  # milliseconds in C before Python can handle Ctrl-C
@@ -34,7 +40,7 @@ class Ended(Exception):
 
 
 class Lost(Exception):
-    """Too few nodes are left."""
+    """Too few nodes are left, or a neighbor call has lost a neighbor for which it has a weight."""
 
 
 class Refused(ValueError):
@@ -84,24 +90,32 @@ class Node:
     start   "equal": all nodes bring the same x; "mean": x becomes their mean; an id: x becomes
             that of this node
     state   state() -> bytes, for a process that joins; it finds them in `joined_state`
+    graph   a Graph, or the source of one, instead of [shared.topology]; equal on all nodes
     Errors  Refused, Lost
     Threads one at a time; after os.fork() only in the parent
     """
 
     _leaves_at_exit = False
     _state = None
+    _graph = None
+    _graph_rounds = 0  # the calls of neighbor_mix() with the weights of the graph
     _advice_due = 0.0
     _passed_on: Mapping[str, str] = {}
 
     def __init__(self, config, x, *, id=None, meet=None, out=None, set={}, start="equal",
-                 state=None):
+                 state=None, graph=None):
         if state is not None and not callable(state):
             raise Refused(f"state is a {type(state).__name__}; expected a function")
         more = _start_options(start) | {"gives_state": state is not None}
-        self._open(config, _vector(x), id, meet, out, set, **more)
+        self._open(config, _vector(x), id, meet, out, set, graph, **more)
         self._state = state
 
-    def _open(self, config, x, node_id, meet, out, settings, **more):
+    def _open(self, config, x, node_id, meet, out, settings, graph, **more):
+        if graph is not None:
+            self._graph = _graph_settings.as_graph(graph)
+            settings = _graph_settings.with_graph(self._graph, config, settings, self._new_folder(),
+                                                  runs_algorithm="smoothness" in more)
+        self._configuration = (config and os.path.abspath(config), dict(settings))
         options = _options(
             config,
             settings,
@@ -125,6 +139,12 @@ class Node:
         except BaseException:
             self._destroy()
             raise
+
+    def _new_folder(self) -> pathlib.Path:
+        """A temporary folder that ends with this node, but not with a fork of the process."""
+        folder, process = tempfile.mkdtemp(prefix="starling-"), os.getpid()
+        weakref.finalize(self, lambda: os.getpid() == process and shutil.rmtree(folder, True))
+        return pathlib.Path(folder)
 
     def mix(self, x, *, weight=1.0, begin=None):
         """Replaces x by the mean of all members, or by the result of the configured gossip.
@@ -175,9 +195,50 @@ class Node:
 
         Meanwhile the others may continue to mix. Then the x of this node counts no more.
         """
+        self._require_x()
         vector = _vector(x, self._kind)
         self._start(library.starling_start_finish, vector, vector.address, float(weight))
         self._wait(vector)
+
+    def neighbor_values(self, x: Any, *, to: Any = None) -> dict[int, Any]:
+        """Sends x to the neighbors, and returns what they have sent, as {id: values}.
+
+        As for each neighbor call, all members must make it with the same shape and type. Otherwise
+        the run ends, and Refused lists the calls of all. It is no step of the run.
+
+        x       a number, or anything that numpy turns into an array of real numbers
+        to      the neighbors that get x; None: all, or on a directed graph its targets
+        Errors  Ended, Lost, Refused
+        """
+        return _neighbors.fetch(self, x, to)
+
+    def neighbor_mix(self, x: Any, weights: Any = None, *, to: Any = None) -> Any:
+        """One gossip step: returns sum_j weights[j] x_j over this node and its neighbors.
+
+        The result is a new array, or a float for a number. The weights apply as they are, and may
+        differ in each call.
+
+        weights  {id: weight} with an entry for this node, or its row of W, or all of W. None: the
+                 W of `graph`; on a schedule, each such call takes the next round.
+        to       the neighbors that get x; None: those that W names, else as for neighbor_values()
+        Errors   Ended; Refused for the weight of a node that is no neighbor, or that sends nothing;
+                 Lost if such a neighbor is lost during the call
+        """
+        return _neighbors.mix(self, x, weights, to)
+
+    def neighbor_push(self, x: Any, shares: Any) -> Any:
+        """One step of push-sum: gives shares[j] x to node j, and returns the sum of what it gets.
+
+        A node need not know who sends to it. The sum over all nodes stays if the shares of each
+        node sum to 1.
+
+        shares  {id: share} with the share that this node keeps, or its column of W
+        Errors  as for neighbor_mix()
+        """
+        return _neighbors.push(self, x, shares)
+
+    def _require_x(self) -> None:
+        """Raises Refused if this node was opened without a vector."""
 
     def offer_state(self) -> None:
         """Gives state() to a process that waits to join. Every mix does this, too."""
@@ -200,6 +261,7 @@ class Node:
         return memoryview((ctypes.c_char * size.value).from_address(address)).cast("B")
 
     def _part(self, x: Any, begin: Optional[int], writable: bool) -> Vector:
+        self._require_x()
         if begin is None:
             return _vector(x, self._kind, writable)
         if not (isinstance(begin, numbers.Integral) and 0 <= begin < self._kind[0]):
@@ -277,8 +339,21 @@ class Node:
         """The nodes that take part now."""
         if not self._free.alive:
             return self._last[2]
-        ids = (ctypes.c_uint32 * self.size)()
-        return list(ids[: library.starling_members(self._node, ids, len(ids))])
+        return _library.ids(library.starling_members, self._node, self.size)
+
+    @property
+    def neighbors(self):
+        """The nodes to which this one has a link now, in either direction, in ascending order."""
+        if not self._free.alive:
+            return []
+        return _library.ids(library.starling_neighbors, self._node, self.size)
+
+    @property
+    def graph(self):
+        """The Graph with which the run has begun. The rule "auto" means "metropolis" here."""
+        if self._graph is None:
+            self._graph = Graph._configured(*self._configuration)
+        return self._graph
 
     @property
     def step(self):
@@ -402,7 +477,13 @@ def settings(config: Any, set: Mapping[str, object] = {}, *,
 
 
 class Minimum(NamedTuple):
-    """The result of minimize(). status: "converged" if the target was reached."""
+    """The result of minimize().
+
+    x       the minimum
+    value   the mean of all functions at x
+    status  "converged" if the target was reached
+    stats   as from Node.stats()
+    """
 
     x: object
     value: float
@@ -416,6 +497,7 @@ class Minimum(NamedTuple):
 
     @property
     def success(self) -> bool:
+        """Whether the run has reached its target."""
         return self.status == "converged"
 
     @property
@@ -434,7 +516,7 @@ def minimize(fun, x0, config, *, jac=True, smoothness=None, convexity=0.0, **nod
                 |grad f(x) - grad f(y)| <= smoothness |x - y|. Their target is
                 shared.stop.gradient_norm, by default 1e-8 (float32: 1e-4).
     convexity   with smoothness: mu >= 0, f(x) - mu/2 |x|^2 is convex
-    node        id, meet, out and set, as for Node
+    node        id, meet, out, set and graph, as for Node
     """
     import numpy
 
@@ -455,9 +537,11 @@ def minimize(fun, x0, config, *, jac=True, smoothness=None, convexity=0.0, **nod
 
 
 class _FunctionNode(Node):
-    def __init__(self, config, x, smoothness, convexity, *, id=None, meet=None, out=None, set={}):
+    def __init__(self, config, x, smoothness, convexity, *, id=None, meet=None, out=None, set={},
+                 graph=None):
         self._x = _vector(x)
-        self._open(config, self._x, id, meet, out, set, smoothness=smoothness, convexity=convexity)
+        self._open(config, self._x, id, meet, out, set, graph, smoothness=smoothness,
+                   convexity=convexity)
 
     def evaluate(self, fun, x):
         """Evaluates fun wherever the node needs it. At the end, x is the minimum."""
@@ -478,3 +562,11 @@ class _FunctionNode(Node):
                 self._wait(self._x)
             except Ended:
                 return
+
+
+# These modules need the names above.
+from . import _graph_settings, _neighbors  # noqa: E402
+from ._graph import Graph  # noqa: E402
+from ._local_cluster import LocalNode, NodeFailed, run  # noqa: E402
+
+Graph.__module__ = LocalNode.__module__ = NodeFailed.__module__ = __name__

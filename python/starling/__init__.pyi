@@ -1,14 +1,21 @@
 import array
 import ctypes
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from types import TracebackType
 from typing import Any, Literal, NamedTuple, Protocol, SupportsFloat, TypeAlias, TypeVar, overload
 
 import numpy
 from numpy.typing import ArrayLike, NDArray
 
-__all__ = ["Ended", "Lost", "Minimum", "Mixing", "Node", "Refused", "minimize", "settings"]
+from ._graph import Graph as Graph
+from ._library import Options
+from ._local_cluster import LocalNode as LocalNode
+from ._local_cluster import NodeFailed as NodeFailed
+from ._local_cluster import run as run
+
+__all__ = ["Ended", "Graph", "LocalNode", "Lost", "Minimum", "Mixing", "Node", "NodeFailed",
+           "Refused", "minimize", "run", "settings"]
 __version__: str
 
 class _Tensor(Protocol):
@@ -16,6 +23,8 @@ class _Tensor(Protocol):
 
 _Array: TypeAlias = _Tensor | array.array[float] | memoryview | ctypes.Array[Any]
 _Floats: TypeAlias = NDArray[numpy.floating[Any]]
+_Number: TypeAlias = float | numpy.floating[Any] | numpy.integer[Any]
+_Weights: TypeAlias = Mapping[int, SupportsFloat] | ArrayLike
 _Path: TypeAlias = str | os.PathLike[str]
 _Start: TypeAlias = Literal["equal", "mean"] | int
 _ArrayT = TypeVar("_ArrayT", bound=_Array)
@@ -33,15 +42,31 @@ class Node:
     def __init__(self, config: _Path | None, x: _Array, *, id: int | None = None,
                  meet: _Path | None = None, out: _Path | None = None,
                  set: Mapping[str, object] = ..., start: _Start = "equal",
-                 state: Callable[[], bytes] | None = None) -> None: ...
+                 state: Callable[[], bytes] | None = None, graph: object = None) -> None: ...
     def mix(self, x: _Array, *, weight: float = 1.0, begin: int | None = None) -> None: ...
     def start(self, x: _Array, *, weight: float = 1.0, begin: int | None = None,
               copy: bool = True) -> Mixing: ...
     @overload
-    def mean(self, value: float, *, weight: float = 1.0, channel: int = 1) -> float: ...
+    def mean(self, value: _Number, *, weight: float = 1.0, channel: int = 1) -> float: ...
     @overload
     def mean(self, value: _ArrayT, *, weight: float = 1.0, channel: int = 1) -> _ArrayT: ...
     def finish(self, x: _Array, *, weight: float = 1.0) -> None: ...
+    @overload
+    def neighbor_values(self, x: _Number, *,
+                        to: Iterable[int] | None = None) -> dict[int, float]: ...
+    @overload
+    def neighbor_values(self, x: _Array | list[Any], *,
+                        to: Iterable[int] | None = None) -> dict[int, NDArray[Any]]: ...
+    @overload
+    def neighbor_mix(self, x: _Number, weights: _Weights | None = None, *,
+                     to: Iterable[int] | None = None) -> float: ...
+    @overload
+    def neighbor_mix(self, x: _Array | list[Any], weights: _Weights | None = None, *,
+                     to: Iterable[int] | None = None) -> NDArray[Any]: ...
+    @overload
+    def neighbor_push(self, x: _Number, shares: _Weights) -> float: ...
+    @overload
+    def neighbor_push(self, x: _Array | list[Any], shares: _Weights) -> NDArray[Any]: ...
     def offer_state(self) -> None: ...
     def close(self, *, leave: bool = False) -> int: ...
     def stats(self) -> dict[str, Any]: ...
@@ -58,6 +83,10 @@ class Node:
     @property
     def members(self) -> list[int]: ...
     @property
+    def neighbors(self) -> list[int]: ...
+    @property
+    def graph(self) -> Graph: ...
+    @property
     def step(self) -> int: ...
 
 class Minimum(NamedTuple):
@@ -72,15 +101,19 @@ class Minimum(NamedTuple):
     @property
     def nit(self) -> int: ...
 
+def _options(config: Any, values: Mapping[str, object], node_id: int | None,
+             **more: object) -> Options: ...
 def settings(config: _Path | None, set: Mapping[str, object] = ..., *,
              id: int | None = None) -> dict[str, Any]: ...
 @overload
 def minimize(fun: Callable[[NDArray[Any]], tuple[SupportsFloat, ArrayLike]], x0: ArrayLike,
              config: _Path | None, *, jac: Literal[True] = True, smoothness: float | None = None,
              convexity: float = 0.0, id: int | None = ..., meet: _Path | None = ...,
-             out: _Path | None = ..., set: Mapping[str, object] = ...) -> Minimum: ...
+             out: _Path | None = ..., set: Mapping[str, object] = ...,
+             graph: object = ...) -> Minimum: ...
 @overload
 def minimize(fun: Callable[[NDArray[Any]], SupportsFloat], x0: ArrayLike, config: _Path | None, *,
              jac: Callable[[NDArray[Any]], ArrayLike], smoothness: float | None = None,
              convexity: float = 0.0, id: int | None = ..., meet: _Path | None = ...,
-             out: _Path | None = ..., set: Mapping[str, object] = ...) -> Minimum: ...
+             out: _Path | None = ..., set: Mapping[str, object] = ...,
+             graph: object = ...) -> Minimum: ...

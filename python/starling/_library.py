@@ -3,6 +3,7 @@
 import ctypes
 import os
 import pathlib
+from collections.abc import Callable
 
 OK, FAILED, REFUSED, LOST, ENDED, BUSY = 0, 1, 2, 4, 5, 6
 
@@ -48,6 +49,28 @@ class Kept(ctypes.Structure):
     ]
 
 
+class Weight(ctypes.Structure):
+    """starling_weight in starling.h."""
+
+    _fields_ = [("id", ctypes.c_uint32), ("weight", ctypes.c_double)]
+
+
+class NeighborCall(ctypes.Structure):
+    """starling_neighbor_call in starling.h."""
+
+    _fields_ = [
+        ("struct_size", ctypes.c_uint32),
+        ("type", ctypes.c_int),
+        ("count", ctypes.c_uint64),
+        ("values", ctypes.c_void_p),
+        ("give", ctypes.POINTER(Weight)),
+        ("give_count", ctypes.c_size_t),
+        ("take", ctypes.POINTER(Weight)),
+        ("take_count", ctypes.c_size_t),
+        ("name", ctypes.c_char_p),
+    ]
+
+
 def own_library() -> pathlib.Path | None:
     """A wheel has the library in lib/. A build folder and the other packages have a link to it."""
     package = pathlib.Path(__file__).parent
@@ -69,6 +92,12 @@ def _load():
         ("start_marked_mean", ctypes.c_int,
          (node, node, ctypes.c_int, count, weight, ctypes.c_uint32, count)),
         ("start_finish", ctypes.c_int, (node, node, weight)),
+        ("neighbors", size, (node, ctypes.POINTER(ctypes.c_uint32), size)),
+        ("start_neighbor_mix", ctypes.c_int, (node, ctypes.POINTER(NeighborCall))),
+        ("start_neighbor_values", ctypes.c_int, (node, ctypes.POINTER(NeighborCall))),
+        ("senders", size, (node, ctypes.POINTER(ctypes.c_uint32), size)),
+        ("received", node, (node, ctypes.c_uint32)),
+        ("weights", size, (ctypes.POINTER(Options), count, ctypes.c_char_p, size)),
         ("kept_vectors", ctypes.c_uint32, (node,)),
         ("start_export", ctypes.c_int, (node, ctypes.POINTER(Kept))),
         ("start_import", ctypes.c_int, (node, ctypes.POINTER(Kept))),
@@ -97,6 +126,12 @@ def _load():
 
 
 library = _load()
+
+
+def ids(function: Callable[..., int], node: int, most: int) -> list[int]:
+    """The result of starling_members() or a function like it."""
+    found = (ctypes.c_uint32 * most)()
+    return list(found[: function(node, found, most)])
 
 
 def close_at_exit(node: int) -> bool:

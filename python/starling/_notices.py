@@ -13,7 +13,7 @@ from ._tensors import is_sharded, local
 
 _LOOK_EVERY = 25  # steps
 _LEAST_STEPS, _MOST_SECONDS = 100, 600.0  # after the close() of another process
-_MOST_LATE_MOMENTUM = 0.5  # docs/pytorch.md has the losses
+_MOST_LATE_MOMENTUM = 0.5  # docs/reference/pytorch.md has the losses
 _DEPTH = 4  # of the containers in which an optimizer may keep master weights
 _COMPARED = 2  # parameters
 

@@ -237,7 +237,7 @@ class ModelNode(_Attached, Node):
     def _require_in_place(self, name: str) -> None:
         if not self._can.in_place:
             raise Refused(f"{name} needs the default way of mixing, but these settings run an "
-                          "algorithm inside the node; see docs/pytorch.md")
+                          "algorithm inside the node; see docs/reference/pytorch.md")
 
     def _side(self, slots: Sequence[Slot], layout: str) -> Side:
         """The side of the next model."""

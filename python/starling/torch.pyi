@@ -4,7 +4,7 @@ from typing import Any, Protocol, TypeAlias, overload
 
 import torch
 
-from . import Node, _ArrayT, _Path, _Start
+from . import Node, _ArrayT, _Number, _Path, _Start
 from ._place import Place
 from ._replica import Replica
 from ._team import Team
@@ -52,7 +52,7 @@ class FurtherModel(_Attached):
     # __getattr__() takes these, and the rest of a Node, from the node.
     def __getattr__(self, name: str) -> Any: ...
     @overload
-    def mean(self, value: float, *, weight: float = 1.0, channel: int = 1) -> float: ...
+    def mean(self, value: _Number, *, weight: float = 1.0, channel: int = 1) -> float: ...
     @overload
     def mean(self, value: _ArrayT, *, weight: float = 1.0, channel: int = 1) -> _ArrayT: ...
     def stats(self) -> dict[str, Any]: ...

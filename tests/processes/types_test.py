@@ -29,7 +29,15 @@ with starling.Node(pathlib.Path("run.toml"), x, id=0, set={"shared.seed": 1}, st
     node.mix(x, weight=2)
     node.start(array.array("d", [0.0]), begin=1).wait(x)
     assert_type(node.mean(1.5), float)
+    assert_type(node.mean(np.float32(1)), float)
+    assert_type(node.mean(np.int64(1)), float)
     assert_type(node.mean(x), NDArray[np.float64])
+    assert_type(node.neighbor_values(1.5, to=node.neighbors), dict[int, float])
+    assert_type(node.neighbor_values(x), dict[int, NDArray[Any]])
+    assert_type(node.neighbor_mix(x, node.graph.matrix), NDArray[Any])
+    assert_type(node.neighbor_mix(np.float32(1), {0: 0.5, 1: 0.5}), float)
+    assert_type(node.neighbor_push([1.0], [0.5, 0.5]), NDArray[Any])
+    node.neighbor_push(x)  # type: ignore[call-overload]
     assert_type(node.members, list[int])
     assert_type(node.joined_state, bytes | None)
     assert_type(node.close(leave=True), int)
@@ -48,10 +56,17 @@ assert_type(best.x.shape, tuple[int, ...])
 starling.minimize(value, [0.0], "run.toml", jac=lambda at: 2 * at)
 starling.minimize(value, x, None)  # type: ignore[arg-type]
 assert_type(starling.__version__, str)
+
+graph = starling.Graph("torus", rows=3, columns=3, weights="fdla")
+assert_type(graph.spectral_gap, float)
+assert_type(starling.run(lambda node: node.neighbors, graph), list[list[int]])
+assert_type(starling.run(lambda node: node.mean(node.id), "ring", 4), list[float])
+starling.run(value, graph)  # type: ignore[arg-type]
 """
 TORCH_PROGRAM = """
 from typing import assert_type
 
+import numpy as np
 import torch
 
 import starling.torch
@@ -64,6 +79,7 @@ with starling.torch.attach([model], optimizer, every=5, stateful=[scheduler], id
     node.weight = 2.0
     assert_type(node.optimizer_steps, int)
     assert_type(node.mean(1.5), float)
+    assert_type(node.mean(np.float32(1)), float)
     assert_type(node.mean(torch.zeros(2)), torch.Tensor)
     assert_type(node.close(end=True), int)
 starling.torch.attach(optimizer, optimizer)  # type: ignore[arg-type]
@@ -74,10 +90,15 @@ STUB_SETTINGS = """
 [mypy-numpy.*,torch.*]
 follow_imports = skip
 follow_imports_for_stubs = True
+[mypy-networkx]
+ignore_missing_imports = True
+[mypy-starling]
+; Without numpy its numbers are Any, so overloads seem to overlap. The other test has numpy.
+disable_error_code = misc
 [mypy-starling._library]
 ignore_errors = True
 """
-ALLOWED = r"starling\._library\..*"  # private, and without a stub
+ALLOWED = r"starling\._[a-z]\w*\..*"  # private modules, which have no stub
 ALLOWED_TORCH = r"starling\.torch\.FurtherModel\.(mean|stats|id|size|members|step)"  # __getattr__
 
 
@@ -105,7 +126,8 @@ class Types(unittest.TestCase):
         """stubtest imports all modules of a package, so it gets a copy with those that it needs."""
         built, copy = programs().parent / "python/starling", self.folder / "starling"
         copy.mkdir()
-        names = ["__init__.py", "__init__.pyi", "_library.py"]
+        names = ["__init__.py", "__init__.pyi", "_library.py", "_forks.py", "_local_cluster.py",
+                 "_neighbors.py", *(file.name for file in built.glob("_graph*.py"))]
         if TORCH:
             names = [file.name for file in built.glob("*.py*")]
         for name in names:

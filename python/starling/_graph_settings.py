@@ -1,0 +1,38 @@
+"""Turns the argument `graph` of a node into its settings."""
+
+import pathlib
+from collections.abc import Mapping
+from typing import Any
+
+from . import Refused, settings
+from ._graph import Graph
+
+
+def as_graph(graph: Any) -> Graph:
+    return graph if isinstance(graph, Graph) else Graph(graph)
+
+
+def with_graph(graph: Graph, config: Any, values: Mapping[str, object], folder: pathlib.Path,
+               runs_algorithm: bool = False) -> dict[str, object]:
+    """`values` and the keys of the graph, which may name a new file in the folder.
+
+    In the settings, weights would turn mix() into gossip, and a directed graph would rule out
+    neighbor calls. So the library gets only the links, unless it gossips anyway.
+    """
+    for key in values:
+        if key.startswith("shared.topology."):
+            raise Refused(f"{key} and the graph both describe the topology; remove one of them")
+    links = {**values, **graph._settings(folder, with_weights=False)}
+    if not runs_algorithm and not _gossips(settings(config, links, id=0)):
+        return links
+    return {**values, **graph._settings(folder, with_weights=True)}
+
+
+def _gossips(found: Mapping[str, Any]) -> bool:
+    if not found["in_place"] or found["shared.synchrony.mode"] == "pairwise":
+        return True
+    if found["shared.mixing.acceleration"] == "relay":
+        return False
+    return bool(found["shared.mixing.acceleration"] != "auto"
+                or found["shared.mixing.steps"] != "auto"
+                or found["shared.mixing.aggregator"] != "none")
