@@ -23,7 +23,7 @@ _UNITS = {"days", "day", "weeks", "week", "months", "month", "years"}
 _EXPOSURES = {"exposure", "pyears", "pyrs", "personyears", "persontime", "followup", "follow"}
 _COUNTS = {"count", "counts", "n", "num", "number", "visits", "cases", "events", "deaths", "claims"}
 _GROUPS = {"stage", "grade", "group", "arm", "type", "category", "class", "code", "region", "race",
-           "ethnicity", "ward", "site", "center", "centre", "hospital", "treatment", "status"}
+           "ethnicity", "ward", "site", "center", "hospital", "treatment", "status"}
 _YES = {"yes", "y", "true", "positive", "case", *_EVENTS}
 _NO = {"no", "n", "false", "negative", "control", "alive", "survived", "none", *_CENSORINGS}
 _LEAST_CELL = 3  # rows; a node warns that the result may reveal fewer
