@@ -103,7 +103,12 @@ std::string read_weights(const starling_weight* list, size_t count,
 }
 
 int start_neighbor_call(starling_node* node, const starling_neighbor_call& given, bool mixes) {
-  return call_in_place(node, "neighbor calls", [&](MixingNode& n) {
+  const bool is_directed = node->obstacle.find("shared.topology.kind") != std::string::npos ||
+                           node->obstacle.find("shared.topology.file") != std::string::npos;
+  const char* const what =
+      is_directed ? "neighbor calls; configure undirected links, and name the targets in each call"
+                  : "neighbor calls";
+  return call_in_place(node, what, [&](MixingNode& n) {
     const starling_neighbor_call all = completed(given);
     if (type_of(all.type) == ValueType::float64 && all.type != STARLING_DOUBLE)
       return n.refuse("type = " + std::to_string(all.type) + ": expected a starling_type");

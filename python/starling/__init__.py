@@ -203,7 +203,7 @@ class Node:
     def neighbor_values(self, x: Any, *, to: Any = None) -> dict[int, Any]:
         """Sends x to the neighbors, and returns what they have sent, as {id: values}.
 
-        As for each neighbor call, all members must make it with the same shape and type. Otherwise
+        As for each neighbor call, all nodes must make it with the same shape and type. Otherwise
         the run ends, and Refused lists the calls of all. It is no step of the run.
 
         x       a number, or anything that numpy turns into an array of real numbers

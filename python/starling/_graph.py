@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import numbers
 import os
 import pathlib
 from collections.abc import Hashable, Mapping
@@ -24,9 +25,9 @@ class Graph:
         Graph(networkx.karate_club_graph(), weights="fdla")
         Graph(numpy.array([[0.5, 0.5], [0.5, 0.5]]))
 
-    source      a kind of `starling graph list`, a pathlib.Path of a graph file, a networkx graph,
-                or a square matrix. A matrix of zeros and ones only names the edges: [i, j] = 1
-                means that j sends to i. Any other matrix is W.
+    source      a kind of `starling graph list`, the path of a graph file, a networkx graph, or a
+                square matrix. A matrix of zeros and ones only names the edges: [i, j] = 1 means
+                that j sends to i. Any other matrix is W.
     nodes       their number, for a kind
     weights     a rule such as "fdla", or W as a matrix. None: the weights that the source has,
                 else "metropolis"; on a directed graph, weights that keep the sum. If the edges of
@@ -56,11 +57,19 @@ class Graph:
             raise Refused(f"{min(parameters)} is a parameter of a kind such as \"torus\", but this "
                           f"graph is a {type(source).__name__}")
         else:
-            labels, self._arcs, self._own = _graph_input.read(source, weights is None)
-        self._load(labels)
+            self._rule = None if self._rule == "file" else self._rule  # the weights of the source
+            takes_weights = weights is None or (isinstance(weights, str) and not self._rule)
+            labels, self._arcs, self._own = _graph_input.read(source, takes_weights)
+        try:
+            self._load(labels)
+        except Refused as error:  # a run wants to be told whether the weights of a file count
+            if weights is not None or 'has weights: use "file"' not in str(error):
+                raise
+            self._rule = "file"
+            self._load(labels)
         if nodes is not None and nodes != self.nodes:
             raise Refused(f"nodes = {nodes}: the graph has {self.nodes} nodes")
-        if weights is not None and self._rule is None:
+        if not (weights is None or isinstance(weights, str)):
             self._require_static("a matrix of weights")
             self._own = _graph_input.weights_on(self._rows(0), weights)
         if self._own is not None:
@@ -86,17 +95,17 @@ class Graph:
         self._spectrum: NDArray[Any] | None = None
 
     def _ask(self, round: int) -> dict[str, Any]:
+        if self._arcs is not None:
+            return _graph_input.ask_about(self._arcs, self._rule or "auto")
         rule = {"shared.topology.weights": self._rule} if self._rule else {}
-        if self._arcs is None:
-            return _graph_input.ask_library(self._config, self._keys | rule, round)
-        return _graph_input.ask_about(self._arcs, rule)
+        return _graph_input.ask_library(self._config, self._keys | rule, round)
 
     def _rows(self, round: int) -> Rows:
         if self._own is not None:
             return self._own
-        if not (isinstance(round, int) and 0 <= round < 2**64):
+        if not (isinstance(round, numbers.Integral) and 0 <= round < 2**64):
             raise Refused(f"round = {round!r}: expected a whole number from 0 on")
-        round = round % self._period if self._period else round
+        round = int(round % self._period if self._period else round)
         if round not in self._rounds:
             if len(self._rounds) >= _KEPT_ROUNDS:
                 self._rounds.clear()
@@ -113,22 +122,18 @@ class Graph:
 
         with_weights  the node itself gossips. Otherwise it needs only the links.
         """
-        rule = self._rule or ("auto" if self._period != 1 or self.directed else "metropolis")
+        if self._period == 1 and not with_weights:
+            links = _graph_input.link_list(self.nodes, self._links)
+            return _graph_input.file_keys(folder, links, "auto")
         if self._is_configured and self._period != 1:
             found = settings(self._config, self._keys, id=0)
             return {key: text for key, text in found.items() if key.startswith("shared.topology.")}
-        if self._is_configured and with_weights:
-            return _graph_input.file_keys(folder, _graph_input.edge_list(self._rows(0), True)) | {
-                "shared.topology.weights": "file"}
-        if self._arcs is None and self._own is None and (with_weights or self._period != 1):
+        rule = self._rule or ("auto" if self._period != 1 or self.directed else "metropolis")
+        if self._is_configured or self._own is not None:
+            rule = "file"
+        elif self._arcs is None:
             return self._keys | {"shared.topology.weights": rule}
-        if not with_weights:
-            text, rule = _graph_input.link_list(self.nodes, self._links), "auto"
-        elif self._own is None:
-            text = _graph_input.edge_list(self._rows(0), weighted=False)
-        else:
-            text, rule = _graph_input.edge_list(self._own, weighted=True), "file"
-        return _graph_input.file_keys(folder, text) | {"shared.topology.weights": rule}
+        return _graph_input.file_keys(folder, _graph_input.edge_list(self._rows(0), rule), rule)
 
     @property
     def nodes(self) -> int:

@@ -23,13 +23,14 @@ Rows = list[dict[int, float]]
 
 _TOLERANCE, _FLOAT32_TOLERANCE = 1e-10, 1e-6  # of a sum that should be 1, and of the slem
 _FIRST_BUFFER = 1 << 20  # bytes; a longer answer makes the library compute its weights again
+_FILE = "graph.edges"
 _USE_A_RULE = 'to use only its edges, pass weights="metropolis" (directed: "column_stochastic")'
 
 
 def keys_of(source: str | os.PathLike[str], nodes: int | None,
             parameters: Mapping[str, object]) -> dict[str, object]:
     named: dict[str, object] = {"kind": source, "file": ""}
-    if not isinstance(source, str):
+    if not isinstance(source, str) or {".", "/"} & set(source):
         named = {"file": os.path.abspath(source)}
     named |= {**parameters, **({} if nodes is None else {"nodes": nodes})}
     return {f"shared.topology.{key}": value for key, value in named.items()}
@@ -49,10 +50,13 @@ def ask_library(config: Any, keys: Mapping[str, object], round: int) -> dict[str
     return found
 
 
-def ask_about(arcs: Rows, keys: Mapping[str, object]) -> dict[str, Any]:
+def ask_about(arcs: Rows, rule: str) -> dict[str, Any]:
     with tempfile.TemporaryDirectory(prefix="starling-") as folder:
-        own = file_keys(pathlib.Path(folder), edge_list(arcs, weighted=False))
-        return ask_library(None, {**own, **keys}, 0)
+        keys = file_keys(pathlib.Path(folder), edge_list(arcs, rule), rule)
+        try:
+            return ask_library(None, keys, 0)
+        except Refused as error:  # the user knows nothing of this file
+            raise Refused(str(error).rpartition(f'{_FILE}": ')[2]) from None
 
 
 def rows_of(found: Mapping[str, Any]) -> Rows:
@@ -214,13 +218,14 @@ def link_list(nodes: int, links: Sequence[Sequence[int]]) -> str:
     return f"# nodes {nodes}\n" + "".join(f"{u} {v}\n" for u, v in links)
 
 
-def edge_list(rows: Rows, weighted: bool) -> str:
-    """In this format, each sender keeps the rest of its value."""
+def edge_list(rows: Rows, rule: str) -> str:
+    """With the rule "file" it has the weights, and each sender keeps the rest of its value."""
+    weighted = rule == "file"
     tolerance = _tolerance(rows) if weighted else 0
     if weighted and any(abs(given - 1) > tolerance for given in _column_sums(rows)):
         raise Refused("these settings let the library gossip, which needs a W whose columns sum to "
                       "1; neighbor_mix() takes any weights")
-    directed = is_directed(rows) or (weighted and any(
+    directed = is_directed(rows) or rule.endswith("_stochastic") or (weighted and any(
         abs(weight - rows[j][i]) > tolerance for i, row in enumerate(rows)
         for j, weight in row.items()))
     lines = [f"# nodes {len(rows)}", *["# directed true"] * directed]
@@ -230,6 +235,6 @@ def edge_list(rows: Rows, weighted: bool) -> str:
     return "\n".join(lines) + "\n"
 
 
-def file_keys(folder: pathlib.Path, text: str) -> dict[str, object]:
-    (folder / "graph.edges").write_text(text, "utf-8")
-    return {"shared.topology.file": folder / "graph.edges"}
+def file_keys(folder: pathlib.Path, text: str, rule: str) -> dict[str, object]:
+    (folder / _FILE).write_text(text, "utf-8")
+    return {"shared.topology.file": folder / _FILE, "shared.topology.weights": rule}

@@ -21,7 +21,7 @@ import traceback
 from collections.abc import Callable, Hashable, Mapping
 from typing import Any, NamedTuple, NoReturn, TypeVar
 
-from . import Ended, Minimum, Node, Refused, _neighbors, minimize
+from . import Ended, Lost, Minimum, Node, Refused, _neighbors, minimize
 from ._forks import Child, Children, Report
 from ._graph import Graph
 from ._graph_settings import with_graph
@@ -30,6 +30,7 @@ _Result = TypeVar("_Result")
 
 _DAY = 86400  # seconds, the most that these keys accept
 _ON_ONE_HOST = {"local.bind": "tcp://127.0.0.1:*", "local.grace": _DAY, "local.grace_max": _DAY}
+_WAIT_FOR_CAUSE = 5.0  # seconds; a node that has closed the run may be about to raise or return
 _RETURNED, _RAISED = b"r", b"e"  # the first byte of a report
 
 
@@ -89,6 +90,9 @@ class LocalNode(Node):
                             runs_algorithm=True)
         return minimize(fun, x0, None, id=self.id, meet=self._place.folder / name,
                         out=self._place.out / name, set=values, **options)
+
+    def _abort(self) -> None:
+        """The node stays, or the others would fail before run() has the cause."""
 
     def _new_folder(self) -> pathlib.Path:
         return pathlib.Path(tempfile.mkdtemp(dir=self._place.folder))
@@ -163,6 +167,7 @@ class _Failure(NamedTuple):
     trace: str
     error: bytes | None  # pickled; None: impossible
     is_end: bool
+    is_effect: bool  # of what another node has done
 
 
 def _be_node(function: Callable[[LocalNode], object], place: _Place, id: int,
@@ -189,7 +194,8 @@ def _failure(error: BaseException) -> _Failure:
     if isinstance(error, Exception):  # SystemExit must not end the parent
         with contextlib.suppress(Exception):
             pickled = pickle.dumps(error)
-    return _Failure(now, trace.rstrip(), pickled, isinstance(error, Ended))
+    return _Failure(now, trace.rstrip(), pickled, isinstance(error, Ended),
+                    isinstance(error, (Ended, Lost)))
 
 
 # --- in the parent
@@ -213,8 +219,11 @@ def _has_ended(children: list[Child], graph: Graph) -> bool:
         elif report is not None:
             returned.append(id)
     if failures:
-        failure, id = min(failures, key=lambda pair: (pair[0].is_end, pair[0].time))
-        _raise(failure, id, returned, graph)
+        failure, id = min(failures, key=lambda pair: (pair[0].is_effect, pair[0].time))
+        is_explained = (not failure.is_effect or (failure.is_end and returned)
+                        or len(failures) + len(returned) == len(children))
+        if is_explained or time.monotonic() > failure.time + _WAIT_FOR_CAUSE:
+            _raise(failure, id, returned, graph)
     return all(child.end for child in children)
 
 

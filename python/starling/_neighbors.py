@@ -31,12 +31,12 @@ def mix(node: Any, x: Any, weights: Any, to: Iterable[int] | None) -> Any:
     values, me = _array(x), node.id
     if weights is None:
         graph, round = node.graph, node._graph_rounds
-        take = graph._rows(round)[me]
+        take = graph._rows(round)[graph._checked(me)]
         to = graph.targets(me, round) if to is None else to
     elif isinstance(weights, Mapping) or numpy.ndim(weights) != 2:
         take = _by_id(node, weights, "weights")
     else:
-        matrix = numpy.asarray(weights)
+        matrix = numpy.asarray(weights.toarray() if hasattr(weights, "toarray") else weights)
         if matrix.shape != (node.size, node.size):
             raise Refused(f"weights has the shape {matrix.shape}, but there are {node.size} nodes")
         take = _by_id(node, matrix[me], "weights")

@@ -15,6 +15,7 @@
 #include <fstream>
 #include <functional>
 #include <limits>
+#include <map>
 #include <thread>
 
 namespace {
@@ -75,6 +76,42 @@ TEST(Embedding, FourProgramsAverageTheirValues) {
   });
   for (const auto& x : results)
     for (const double value : x) ASSERT_NEAR(value, 1.5, 1e-9);
+}
+
+TEST(Embedding, NeighborCallsApplyTheWeightsOfBothEnds) {
+  const Mesh run(4);
+  run.start([&](unsigned id) {
+    using Floats = std::vector<float>;
+    const uint32_t left = (id + 3) % 4, right = (id + 1) % 4, far = (id + 2) % 4;
+    const auto of = [](uint32_t node) { return static_cast<float>(1 << node); };
+    Floats start(1);
+    starling::FloatNode node(run.config(), start, run.place(id));
+    EXPECT_EQ(node.neighbors(),
+              (std::vector<uint32_t>{std::min(left, right), std::max(left, right)}));
+
+    std::map<uint32_t, Floats> values;
+    EXPECT_TRUE(node.neighbor_values({of(id), 1}, values));
+    EXPECT_EQ(values, (std::map<uint32_t, Floats>{{left, {of(left), 1}}, {right, {of(right), 1}}}));
+    EXPECT_TRUE(node.neighbor_values({of(id)}, values, {right}));
+    EXPECT_EQ(values, (std::map<uint32_t, Floats>{{left, {of(left)}}}));
+
+    Floats x{of(id)};
+    EXPECT_NE(message_of<starling::Refused>([&] {
+                node.neighbor_mix(x, {{far, 1}});
+              }).find("is no neighbor"),
+              std::string::npos);
+    EXPECT_TRUE(node.neighbor_mix(x, {{id, 2}, {left, -0.5}}, {right}));
+    EXPECT_EQ(x[0], 2 * of(id) - of(left) / 2);
+    x = {of(id)};
+    EXPECT_TRUE(node.neighbor_push(x, {{id, 0.25}, {left, -of(id)}}));
+    EXPECT_EQ(x[0], of(id) / 4 - of(right) * of(right));
+
+    x.resize(id == 3 ? 2 : 1);
+    EXPECT_EQ(message_of<starling::Refused>([&] { node.neighbor_mix(x, {}); }),
+              "the calls of the nodes do not match, so the run ends: nodes 0, 1, 2: neighbor_mix "
+              "with 1 value of float32; node 3: neighbor_mix with 2 values of float32");
+    EXPECT_EQ(node.close(), 2);
+  });
 }
 
 TEST(Embedding, TheProgramComputesDuringAMix) {

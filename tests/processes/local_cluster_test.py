@@ -100,10 +100,17 @@ class Run(unittest.TestCase):
 
     def test_the_cause_is_raised_with_its_node_and_traceback(self):
         def fails(node):
-            with node:  # which ends the node, so that its neighbors lose it
-                on_node(2, lambda: {}["key"])(node)
+            on_node(2, lambda: {}["key"])(node)
 
-        for function in (on_node(2, lambda: {}["key"]), fails):
+        def in_a_block(node):
+            with node:
+                fails(node)
+
+        def closes_first(node):
+            with contextlib.closing(node):
+                fails(node)
+
+        for function in (fails, in_a_block, closes_first):
             with self.assertRaises(KeyError) as caught:
                 starling.run(function, nx.cycle_graph("abcd"))
             self.assertEqual((caught.exception.args, caught.exception.node), (("key",), 2))
@@ -221,6 +228,8 @@ class Graphs(unittest.TestCase):
                                    1 / (1 + max(given.degree[u], given.degree[v])), delta=1e-16)
         np.testing.assert_array_equal(starling.Graph(back).matrix, graph.matrix)
         self.assertEqual(starling.Graph(nx.path_graph([2, 0, 1])).sources(0), [1, 2])
+        both_ways = starling.Graph(nx.path_graph(3).to_directed(), weights="column_stochastic")
+        np.testing.assert_allclose(both_ways.matrix[1], [1 / 2, 1 / 3, 1 / 2])
         adjacency = nx.to_scipy_sparse_array(given)
         np.testing.assert_array_equal(starling.Graph(adjacency).matrix, graph.matrix)
 
@@ -238,8 +247,7 @@ class Graphs(unittest.TestCase):
     def test_a_file_is_a_source(self):
         file = scratch(self) / "a, b.edges"
         file.write_text("0 1 0.25\n1 2 0.5\n", "utf-8")
-        np.testing.assert_array_equal(starling.Graph(file, weights="file").matrix[1],
-                                      [0.25, 0.25, 0.5])
+        np.testing.assert_array_equal(starling.Graph(str(file)).matrix[1], [0.25, 0.25, 0.5])
 
     def test_what_cannot_agree_is_refused(self):
         ring = starling.Graph("ring", 4).matrix
@@ -257,6 +265,8 @@ class Graphs(unittest.TestCase):
                 ("square", np.ones((2, 3)), {}), ("no matrix|expected a name", [[1], [1, 2]], {}),
                 ("expected a name", {0: [1]}, {}), ("no nodes", nx.Graph(), {}),
                 ("has 4 nodes", ring, {"nodes": 5}), ("cols is no parameter", "grid", {"cols": 2}),
+                ("^for a directed graph", nx.DiGraph(["ab", "bc", "ca"]),
+                 {"weights": "fdla"}),
                 ("metropolis", ring, {"weights": "metropolys"})):
             with self.subTest(words), self.assertRaisesRegex(starling.Refused, words):
                 starling.Graph(source, **options)
