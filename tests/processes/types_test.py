@@ -92,7 +92,7 @@ follow_imports = skip
 follow_imports_for_stubs = True
 [mypy-networkx]
 ignore_missing_imports = True
-[mypy-starling]
+[mypy-starling,starling.torch]
 ; Without numpy its numbers are Any, so overloads seem to overlap. The other test has numpy.
 disable_error_code = misc
 [mypy-starling._library]
