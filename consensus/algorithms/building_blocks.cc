@@ -53,16 +53,17 @@ template void proximal_step(const Context<double>&, Vector<double>&);
 
 namespace {
 
-// The eigenvalues w of a directed mix are complex. A step eta moves those of gradient tracking by
-// sqrt(eta L |w| |1 - w|), which must stay below 1 - |w|. If each node keeps at least a share s of
-// its value, one round has |1 - w|^2 <= (1 - s) / s (1 - |w|^2).
+// The eigenvalues w of a directed mix are complex. With t = |1 - w|, a step eta moves those of
+// gradient tracking outward by sqrt(eta L |w| t (2 - t) / 4), which must stay below 1 - |w|. We
+// take half of that eta, at the worst t. If each node keeps at least a share s of its value, one
+// round has t^2 <= (1 - s) / s (1 - |w|^2).
 double one_way_limit(const RunParameters& a) {
   const double high = a.mix.high, steps = a.mix.steps();
   const double kept = std::ranges::min(a.schedule->round(0).diagonal);
-  double turn = 1 + high;
+  double turn = 1;
   if (kept > 0 && kept < 1)
     turn = std::min(turn, steps * std::sqrt((1 - kept) / kept * (1 - std::pow(high, 2 / steps))));
-  return (1 - high) * (1 - high) / (high * turn);
+  return 2 * (1 - high) * (1 - high) / (high * turn * (2 - turn));
 }
 
 }  // namespace

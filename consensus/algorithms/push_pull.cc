@@ -46,7 +46,13 @@ extern const AlgorithmEntry push_pull_entry = {
     .source = "Pu, Shi, Xu & Nedic 2021; Xin & Khan 2018",
     .make_float = push_pull,
     .make_double = push_pull,
-    .step_size = [](const RunParameters& a) { return push_step_size(a) / gains_of(a).pull; },
+    // 0, which is refused, if no stable step moves the model.
+    .step_size =
+        [](const RunParameters& a) {
+          constexpr double kLeastOverlap = 1e-5;
+          const PushGains gains = gains_of(a);
+          return gains.overlap < kLeastOverlap ? 0 : push_step_size(a) / gains.pull;
+        },
     .needs = GraphNeed::column_stochastic,
     .mixes_in_flight = 2,
     .keeps = 3,

@@ -333,8 +333,11 @@ bool Runner<Real>::diverged() const {
 // with an infinite value to a sound x, and exact sums judge their values themselves.
 template <class Real>
 bool Runner<Real>::has_finite_result() const {
-  return context_.state("x").allFinite() && (std::isfinite(context_.last_value()) ||
-                                             settings_.mixing.robust() || algorithm_->uses_sums());
+  constexpr double kLargest = 1e150;  // the square of more overflows, and with it every figure
+  const Vector<Real>& x = context_.state("x");
+  return (x.template cast<double>().array().abs() < kLargest).all() &&
+         (std::isfinite(context_.last_value()) || settings_.mixing.robust() ||
+          algorithm_->uses_sums());
 }
 
 // At the end of an agreement round. The switch waits unless all nodes are ready for the same one.

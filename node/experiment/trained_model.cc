@@ -118,10 +118,11 @@ void write_trained_model(const std::string& path, const Config& config,
   Model model = trained_model(config, experiment, local,
                               predicts ? std::vector<double>(x.begin(), x.end())
                                        : std::vector<double>());  // x may need most of the memory
-  const bool adopted = config.shared.membership.on_death == "adopt";
+  const bool uses_all =
+      config.shared.membership.on_death == "adopt" || members.size() == experiment.nodes();
   model.unfinished = failure;
   for (std::uint32_t node = 0; node < experiment.nodes(); ++node)
-    if (!adopted && std::find(members.begin(), members.end(), node) == members.end()) {
+    if (!uses_all && std::find(members.begin(), members.end(), node) == members.end()) {
       if (misses_data_of(config, node)) model.missing_nodes.push_back(node);
     } else if (experiment.by_rows) {
       model.rows += static_cast<std::uint64_t>(experiment.samples[node]);

@@ -200,16 +200,16 @@ class OwnWeights(Case):
 
 
 class NotFinite(Case):
-    # One step overflows, and the run ends long before an agreement round could report that.
+    # Two steps overflow, and the run ends long before an agreement round could report that.
     RUN = {**QUADRATIC, "topology.nodes": 6, "algorithm.kind": "dgd_atc", "mixing.steps": 1,
-           "algorithm.step_size": 1e200, "stop.steps": 2}
+           "algorithm.step_size": 1e100, "stop.steps": 2}
 
     def config(self):
         lines = (f"shared.{key} = {json.dumps(value)}\n" for key, value in self.RUN.items())
         return self.file("run.toml", "".join(lines))
 
     def test_a_simulation_fails(self):
-        for more in ({}, {"stop.steps": 1}, {"topology.kind": "base_graph"},
+        for more in ({}, {"stop.steps": 1, "precision": "float32"}, {"topology.kind": "base_graph"},
                      {"mixing.aggregator": "coordinate_median"}):
             for executor in ((), NETWORK):
                 with self.subTest(settings=more, executor=executor):
@@ -282,6 +282,14 @@ class OneWayLinks(Case):
         for t in range(steps):
             product = (product + np.roll(product, -(2 ** (t % 4)), axis=0)) / 2
         self.assertLessEqual(np.linalg.norm(product - 1 / n, 2), 1e-6)
+
+    def test_a_step_that_cannot_move_the_models_is_refused(self):
+        """The gradients drift to one end of this path, and the models come from the other."""
+        arcs = "".join(f"{i} {i + 1} 0.8\n{i + 1} {i} 0.1\n" for i in range(15))
+        run = {**QUADRATIC, "topology.file": self.file("drift.edges", "# directed true\n" + arcs),
+               "stop.relative_error": 1e-6}
+        self.assertIn("more shared.mixing.steps", self.sim({**run, "mixing.steps": 1}, code=2)[1])
+        self.assertEqual(self.sim(run)[0]["status"], "converged")
 
     @label("slow")
     def test_long_graphs(self):

@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <mutex>
+#include <memory>
 #include <optional>
 #include <tuple>
 #include <utility>
@@ -15,28 +15,31 @@ namespace starling::topology {
 
 // Remembers the results of a pure function.
 //
-// Threads   any. Two threads may both compute a missing result.
+// Threads   any. Each thread has its own results, because this module takes no locks.
 template <class Key, class Value>
 class Remembered {
  public:
   template <class Compute>
   Value at(const Key& key, Compute compute) {
-    {
-      const std::lock_guard lock(mutex_);
-      if (const auto found = values_.find(key); found != values_.end()) return found->second;
-    }
+    if (const auto found = results().find(key); found != results().end()) return found->second;
     Value value = compute();
-    const std::lock_guard lock(mutex_);
-    if (values_.size() >= kMostValues) values_.clear();
-    values_.emplace(key, value);
+    if (results().size() >= kMostResults) results().clear();
+    results().emplace(key, value);
     return value;
   }
 
  private:
-  static constexpr std::size_t kMostValues =
-      1024;  // a random schedule never asks twice for a round
-  std::mutex mutex_;
-  std::map<Key, Value> values_;
+  using Results = std::map<Key, Value>;
+  static constexpr std::size_t kMostResults = 1024;  // a random schedule always has new rounds
+
+  Results& results() const {
+    thread_local std::map<std::weak_ptr<void>, Results, std::owner_less<>> by_owner;
+    const auto [place, is_new] = by_owner.try_emplace(identity_);
+    if (is_new) std::erase_if(by_owner, [](const auto& entry) { return entry.first.expired(); });
+    return place->second;
+  }
+
+  std::shared_ptr<void> identity_ = std::make_shared<char>();
 };
 
 // Each measure of a schedule costs at least a pass over all nodes. In a simulation, all nodes share

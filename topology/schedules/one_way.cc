@@ -162,7 +162,7 @@ PushGains measure_gains(const Schedule& schedule, std::uint64_t rounds) {
   if (stochastic_sums(matrix) != Stochastic::columns) return gains;
   // After these rounds, the weights hardly change.
   const double settled = std::min(rounds_to_agree(schedule, kMixContraction).rounds,
-                                  static_cast<double>(Powers::affordable_rounds(matrix)) / 4);
+                                  static_cast<double>(Powers::affordable_rounds(matrix)) / 16);
   std::vector<double> w(matrix.graph.nodes(), 1.0), next(w.size()), first;
   for (std::uint64_t k = 1; static_cast<double>(k) <= settled; ++k) {
     multiply(matrix, w, next);
@@ -172,6 +172,16 @@ PushGains measure_gains(const Schedule& schedule, std::uint64_t rounds) {
       gains.push = std::max(gains.push, first[i] / w[i]);
       gains.pull = std::max(gains.pull, w[i] / first[i]);
     }
+  }
+  if (first.empty()) return gains;
+  // Each mix of push_pull keeps u^T w, and makes the entries of w more alike.
+  constexpr double kPatience = 4;
+  for (std::uint64_t k = 1; static_cast<double>(k) <= kPatience * settled; ++k) {
+    multiply(matrix, w, next);
+    w.swap(next);
+    if (k % rounds != 0) continue;
+    for (std::size_t i = 0; i < w.size(); ++i) w[i] /= first[i];
+    gains.overlap = std::min(gains.overlap, std::ranges::max(w));
   }
   return gains;
 }

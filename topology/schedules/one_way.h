@@ -35,8 +35,11 @@ double measured_rate(const Schedule& schedule);
 //   push = max over i and k >= K of w_K,i / w_k,i     a node divides the step by its weight
 //   pull = max over i and k >= K of w_k,i / w_K,i     a node collects more than its share of the
 //                                                     gradients
+//
+// push_pull moves the common model by u^T w times its step, where u weighs the models and w the
+// gradients. That is tiny if the two gather at different ends of the graph. `overlap` bounds it.
 struct PushGains {
-  double push = 1, pull = 1;
+  double push = 1, pull = 1, overlap = 1;
 };
 PushGains push_gains(const Schedule& schedule, std::uint64_t rounds);
 
