@@ -31,6 +31,14 @@ constexpr double kSingleRounding = 1e-6;  // the same for weights that were floa
       "\"auto\", or weighting = \"nodes\"");
 }
 
+// The algorithms for undirected graphs mix by (I + W^K) / 2 or I - W^K, unless they need a strong
+// contraction. An eigenvalue of -1 then does no harm, but an even K turns it into 1.
+bool damps_its_mix(const Settings& settings) {
+  const AlgorithmEntry* algorithm = find_algorithm(settings.algorithm.kind);
+  return algorithm && algorithm->needs == GraphNeed::symmetric_static &&
+         !(algorithm->modes && algorithm->modes->weakest_mix < 1) && settings.mixing.steps % 2 == 1;
+}
+
 // With lambda_n = -1, two groups of nodes swap their values forever. A Chebyshev polynomial maps
 // that eigenvalue away, and relays and pairs do not use W. The best weights of a long ring are near
 // both ends, which is slow but not periodic.
@@ -38,6 +46,7 @@ void refuse_periodic(const Settings& settings, const MixingMatrix& matrix) {
   const WayEntry& way = way_of(settings);
   if (way.mixer != "none" || way.way == MixingWay::exact_sums || way.way == MixingWay::pairwise)
     return;
+  if (way.way == MixingWay::plain && damps_its_mix(settings)) return;
   if (std::ranges::min(matrix.diagonal) > kSingleRounding &&
       std::ranges::none_of(matrix.weights, [](double w) { return w < 0; }))
     return;  // by Gershgorin's discs

@@ -198,6 +198,13 @@ class OwnWeights(Case):
                     with self.subTest(weights=text, settings=more, executor=executor):
                         self.assertIn(reason, self.sim({**run, **more}, *executor, code=2)[1])
 
+    def test_periodic_ones_run_where_the_nodes_agree_anyway(self):
+        run = {"topology.file": self.dense(ring(6, 0.5)), "topology.weights": "file"}
+        damped = {**QUADRATIC, "algorithm.kind": "exact_diffusion", "mixing.acceleration": "none"}
+        for more in (VECTORS, {**damped, "mixing.steps": 1}):
+            self.assertLess(self.sim({**run, **more})[0]["consensus_error"], 1e-9)
+        self.assertIn("periodic", self.sim({**run, **damped, "mixing.steps": 2}, code=2)[1])
+
 
 class NotFinite(Case):
     # Two steps overflow, and the run ends long before an agreement round could report that.

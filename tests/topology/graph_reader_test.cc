@@ -94,6 +94,7 @@ TEST(GraphReader, TellsASmallMatrixFromAnEdgeListOfTheSameShape) {
   const auto weights = [](const char* text) { return read_any_graph(text).undirected().weights; };
   EXPECT_EQ(weights("0 1 0.1\n0 2 0.2\n1 2 0.3\n"), (std::vector{0.1, 0.2, 0.3}));
   EXPECT_EQ(weights("0.7 0.1 0.2\n0.1 0.6 0.3\n0.2 0.3 0.5\n"), (std::vector{0.1, 0.2, 0.3}));
+  EXPECT_EQ(weights("\"0,9\";\"0,1\"\n;\n0,1;0,9\n"), std::vector{0.1});
   EXPECT_EQ(weights("0 1 0,1\n0 2 0,2\n1 2 0,3\n2 3 0,4\n"), (std::vector{0.1, 0.2, 0.3, 0.4}));
   EXPECT_EQ(weights("0;1;0,1\n0;2;0,2\n1;2;0,3\n2;3;0,4\n"), (std::vector{0.1, 0.2, 0.3, 0.4}));
 }

@@ -27,12 +27,15 @@ struct TextRow {
   std::size_t line = 0;
 };
 
-std::vector<std::string_view> cells_of(std::string_view row) {
-  constexpr std::string_view kSeparators = " \t\r,;";
-  std::vector<std::string_view> cells;
+// Empty for a row that cannot be split. A decimal comma becomes a point.
+std::vector<std::string> cells_of(std::string_view row) {
   row = row.substr(0, row.find('#'));
-  for (auto cell = next_word(row, kSeparators); !cell.empty(); cell = next_word(row, kSeparators))
-    cells.push_back(cell);
+  const auto has = [&](char c) { return row.find(c) != std::string_view::npos; };
+  const char separator = has(';') ? ';' : has(',') && !has('\t') ? ',' : ' ';
+  std::vector<std::string_view> fields;
+  if (!split_edge_row(row, separator, fields)) return {};
+  std::vector<std::string> cells(fields.begin(), fields.end());
+  for (std::string& cell : cells) std::ranges::replace(cell, ',', '.');
   return cells;
 }
 
@@ -43,7 +46,7 @@ std::optional<std::vector<TextRow>> square_rows(std::string_view text) {
   for (std::size_t line = 1; !text.empty(); ++line) {
     const std::string_view row = next_line(text);
     std::string_view words = row;
-    const std::string_view first = next_word(words, " \t\r#");
+    const std::string_view first = next_word(words, " \t\r#,;");
     const bool is_comment = row.find('#') < row.find(first) || row.starts_with('%');
     if (is_comment && (first == "nodes" || first.starts_with("directed") || first == "starling"))
       if (columns <= kMostEdgeFields) return std::nullopt;
@@ -60,20 +63,13 @@ std::optional<std::vector<TextRow>> square_rows(std::string_view text) {
   return rows;
 }
 
-// A decimal comma also gives an edge four cells, as in "0 1 0,5".
-bool has_one_separator(std::string_view row) {
-  row = row.substr(0, row.find('#'));
-  const auto commas = static_cast<std::size_t>(std::ranges::count(row, ','));
-  return commas == 0 || commas + 1 >= cells_of(row).size();
-}
-
 bool is_small_matrix(const std::vector<TextRow>& rows) {
   const std::size_t n = rows.size();
   std::vector<double> values;
   for (const TextRow& row : rows) {
     const auto cells = cells_of(row.text);
     if (cells.size() != n || !std::ranges::all_of(cells, is_numeric)) return false;
-    for (const std::string_view cell : cells) values.push_back(parse_weight(cell, row.line));
+    for (const std::string& cell : cells) values.push_back(parse_weight(cell, row.line));
   }
   const auto is_fraction = [](double value) { return value != std::floor(value); };
   if (is_fraction(values[0]) || is_fraction(values[1])) return true;
@@ -92,7 +88,7 @@ bool is_small_matrix(const std::vector<TextRow>& rows) {
 
 std::optional<LinkList> parse_dense_matrix(std::string_view text, NodeId max_nodes) {
   const auto rows = square_rows(text);
-  if (!rows || !has_one_separator(rows->front().text)) return std::nullopt;
+  if (!rows) return std::nullopt;
   const std::size_t n = rows->size();
   if (n <= kMostEdgeFields && !is_small_matrix(*rows)) return std::nullopt;
   if (n > max_nodes)
