@@ -13,7 +13,7 @@ import unittest.mock
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tools"))
 
-from launcher import slow_nodes  # noqa: E402
+from launcher import processes, slow_nodes  # noqa: E402
 from launcher.addresses import TcpAddresses  # noqa: E402
 from launcher.arguments import parse  # noqa: E402
 from launcher.cluster import cpu_options  # noqa: E402
@@ -251,6 +251,18 @@ class Cpus(unittest.TestCase):
     def test_the_users_choice_and_nodes_with_several_threads_keep_all_cpus(self):
         for local in ({"cpus": "0-7"}, {"threads": 2}):
             self.assertEqual(cpu_options({"local": local}, 0, 2, [0, 1]), [], local)
+
+
+class OldKernels(unittest.TestCase):
+    def test_without_pidfd_the_end_of_a_process_is_still_seen(self):
+        self.enterContext(unittest.mock.patch.object(processes, "_SYS_PIDFD_OPEN", -1))  # ENOSYS
+        slow, quick = processes.Process(["sleep", "1000"]), processes.Process(["true"])
+        self.addCleanup(processes.end, [slow, quick], 0)
+        self.assertIs(next(processes.as_they_end([slow, quick], 600)), quick)
+        with self.assertRaises(TimeoutError):
+            list(processes.as_they_end([slow, quick], 0.05))
+        processes.end([slow], 600)
+        self.assertEqual(slow.poll(), 143)  # SIGTERM
 
 
 if __name__ == "__main__":

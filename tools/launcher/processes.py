@@ -5,6 +5,7 @@ The kernel ends a child when this program ends, even when this program is killed
 
 import contextlib
 import ctypes
+import errno
 import functools
 import os
 import pathlib
@@ -21,6 +22,7 @@ PIPE = subprocess.PIPE
 _libc = ctypes.CDLL(None, use_errno=True)
 _PR_SET_PDEATHSIG = 1
 _SYS_PIDFD_OPEN = 434  # on every architecture but Alpha and MIPS
+_POLL_SECONDS = 0.01
 
 
 class Process:
@@ -83,9 +85,34 @@ def _descriptor_of(pid: int) -> int:
     return descriptor
 
 
+def _has_descriptors() -> bool:
+    """Linux has them since 5.3, but RHEL 8 began with 4.18. Some containers forbid the call."""
+    try:
+        os.close(_descriptor_of(os.getpid()))
+    except OSError as error:
+        if error.errno not in (errno.ENOSYS, errno.EPERM):
+            raise
+        return False
+    return True
+
+
+def _as_they_end_by_polling(running: list, deadline: float):
+    while running:
+        ended = [process for process in running if process.poll() is not None]
+        if not ended:
+            if time.monotonic() >= deadline:
+                raise TimeoutError
+            time.sleep(_POLL_SECONDS)
+        yield from ended
+        running = [process for process in running if process not in ended]
+
+
 def as_they_end(processes, seconds: float):
     """Yields each process when it has ended. Errors: TimeoutError after this time."""
     deadline = time.monotonic() + seconds
+    if not _has_descriptors():
+        yield from _as_they_end_by_polling(list(processes), deadline)
+        return
     poller, running = select.poll(), {}
     try:
         for process in processes:
