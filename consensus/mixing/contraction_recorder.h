@@ -29,7 +29,7 @@ class ContractionRecorder {
     std::array<double, kCoordinates> before, after;
   };
 
-  // For a process with many nodes. Requires  at least 4, and before the first mix.
+  // For a process with many nodes. Call it before the first mix, with at least 4 records.
   void keep_at_most(std::size_t records) { most_ = records; }
 
   // Returns whether it records this stream.

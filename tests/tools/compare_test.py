@@ -84,8 +84,7 @@ class Compare(unittest.TestCase):
             self.assertLess(one["gap"], 1e-9)
 
     def test_the_table_marks_diverged_runs_and_exhausted_budgets(self):
-        text = self.compare("--sweep", "algorithm.step_size=0.001,3", "--seeds", "1..2",
-                            code=1).stdout
+        text = self.compare("--sweep", "algorithm.step_size=0.001,3", "--seeds", "1..2").stdout
         self.assertRegex(text, r"0.001 +out of budget +20,000")
         self.assertRegex(text, r"3 +diverged +-")
 

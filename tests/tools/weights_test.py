@@ -226,9 +226,11 @@ class NotFinite(Case):
     def test_real_nodes_fail(self):
         self.tool("cluster", "--config", self.config(), "--out", "run", code=1)
 
-    def test_a_comparison_fails_and_keeps_its_table(self):
+    def test_a_comparison_names_diverged_runs_and_fails_if_all_are(self):
+        self.tool("compare", self.config(), "--graphs", "ring,star", "--out", "out", code=1)
         done = self.tool("compare", self.config(), "--sweep", "algorithm.step_size=0.01,1e200",
-                         "--out", "out", code=1)
+                         "--out", "out")
+        self.assertIn("step_size=1e200: diverged", done.stderr)
         self.assertRegex(done.stdout, r"0.01 +all steps done")
         self.assertRegex(done.stdout, r"1e200 +diverged")
 

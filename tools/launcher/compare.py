@@ -318,9 +318,12 @@ def compare(argv: list[str]) -> int:
     if not any(run.points for _, run in runs):
         return code or 2
     report(given, Comparison(variants, speeds, is_virtual), argv)
-    # The table shows all runs, but a script reads only the exit code.
-    if broken := sum(run.is_broken for _, run in runs):
-        complain(NAME, f"{broken} of {len(runs)} runs failed")
+    # Some runs of a sweep may diverge: that is its result. If all do, there is none.
+    for variant in variants:
+        if broken := sum(run.is_broken for run in variant.runs):
+            complain(NAME, f"{comparison.label(variant)}: diverged in {broken} of "
+                           f"{len(variant.runs)} runs")
+    if all(run.is_broken for _, run in runs if run.points):
         return code or 1
     # An algorithm that does not fit a graph is a result of a comparison. Bad weights are a mistake.
     return code or (2 if any(NO_AGREEMENT in run.reason for _, run in runs) else 0)
