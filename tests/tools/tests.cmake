@@ -19,6 +19,10 @@ starling_script_test(plan_parts_test LABELS tools)
 starling_script_test(gpu_check_test LABELS tools PARTS slow)
 set_property(TEST tools.gpu_check_test.slow APPEND PROPERTY LABELS gpu)
 starling_script_test(commands_test LABELS tools ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+starling_script_test(site_test LABELS tools PARTS browser
+  ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+starling_script_test(weights_test LABELS tools PARTS slow
+  ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 starling_script_test(compare_test LABELS tools ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 starling_script_test(formats_test LABELS tools ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 starling_tests(tools_tests MODULE sim FOLDER tools LABELS tools
