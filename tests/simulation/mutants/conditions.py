@@ -50,7 +50,10 @@ def conditions(code: str) -> Iterator[Span]:
                 yield begin + skipped, begin + len(outer)
         else:
             value = outer.partition(";")[0]
-            if not found["value"] or (re.search(r"&&|\|\|", value) and "?" not in value):
+            if not found["value"]:
+                for declared in re.finditer(r"(.+?)(?:,\s*\w+ =\s|$)", value, re.DOTALL):
+                    yield begin + declared.start(1), begin + declared.end(1)
+            elif re.search(r"&&|\|\|", value) and "?" not in value:
                 yield begin, begin + len(value)
 
 
