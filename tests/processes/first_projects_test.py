@@ -212,12 +212,32 @@ class Proposals(NewUser):
     def test_the_event_does_not_depend_on_its_coding(self):
         data, estimates = patients(), []
         for name, codes in (("died", (0, 1)), ("status", (1, 2)), ("censored", (1, 0)),
-                            ("status", ("alive", "Dead")), ("event", ("False", "True"))):
+                            ("status", ("alive", "Dead")), ("event", ("False", "True")),
+                            ("CNSR", (1, 0)), ("alive", (1, 0)), ("alive", ("yes", "no"))):
             objective = self.propose({"time": data["days"], name: [codes[d] for d in data["died"]],
                                       "age": data["age"]})
             self.assertEqual((objective["kind"], objective["event"]), ("cox", str(codes[1])))
             estimates.append(self.fit()["age"])
         self.assertEqual(len(set(estimates)), 1)
+
+    def test_causes_of_an_event_and_late_entries(self):
+        data = patients()
+        table = {"start": [days // 2 for days in data["days"]], "stop": data["days"],
+                 "age": data["age"]}
+        self.propose(table | {"status": data["died"]})
+        expected = self.fit()
+        causes = [died * (1 + row % 2) for row, died in enumerate(data["died"])]
+        objective = self.propose(table | {"status": causes})
+        self.assertEqual([objective[key] for key in ("kind", "entry", "time", "event", "columns")],
+                         ["cox", "start", "stop", "> 0", ["age"]])
+        self.assertEqual(self.fit(), expected)
+
+    def test_numbers_that_may_be_no_measurements_are_named(self):
+        data, draw = patients(), random.Random(4)
+        income = [f"{draw.randint(500, 3000):,}".replace(",", ".") for _ in range(ROWS)]
+        self.propose({"Nummer": draw.sample(range(9999), ROWS), "income": income,
+                      "pressure": data["pressure"], "died": data["died"]}, delimiter=";")
+        self.assertEqual(re.findall(r'check +"(\w+)"', self.printed), ["Nummer", "income"])
 
     def test_the_user_overrules_the_guesses(self):
         data = patients()
@@ -235,6 +255,7 @@ class Proposals(NewUser):
                               ("x,y\n1,2\n", "at least 10 rows"),
                               ("id,y\n" + "1,2\n3,4\n" * 9, "no column is left"),
                               ("x,y\n" + "Red,2\nred,4\n" * 9, "case"),
+                              ("x,z,outcome\n" + "1,2,Yes\n3,5,yes\n2,1,no\n" * 9, 'e "outcome"'),
                               ("x;y\n" + "1,234;2\n2,345;4\n" * 9, "1234 or 1.234")):
             (self.folder / "table.csv").write_text(text)
             self.assertIn(message, self.starling("init", "study", "table.csv", code=2))

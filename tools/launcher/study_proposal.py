@@ -5,6 +5,7 @@ Each therefore comes with its reason, and the user can overrule label, time and 
 lists the columns to use, not those to ignore: a column that only another site has then stays out.
 """
 
+import re
 from dataclasses import dataclass, field
 
 from launcher.project import UsageError
@@ -15,18 +16,21 @@ LEAST_ROWS = 10  # below this, the result may reveal the rows (docs/studies.md)
 
 _OUTCOMES = {"outcome", "label", "target", "response"}
 _EVENTS = {"event", "died", "death", "dead", "deceased", "relapse", "recurrence", "failure"}
-_CENSORINGS = {"censored", "censor"}
+_CENSORINGS = {"censored", "censor", "cnsr"}
+_SURVIVALS = {"alive", "survived"}  # next to a time, 1 means censored
 _EITHER = {"cens", "censors"}  # mostly 1 for an event, despite the name
 _WHOLE_NAMES = {"status", "fustat", "y", "class"}  # not as one word of several: marital_status
 _TIMES = {"time", "futime", "survtime", "followup", "follow", "survival", "tte", "duration"}
+_ENTRIES, _EXITS = {"entry", "start", "tstart"}, {"exit", "stop", "tstop"}
 _UNITS = {"days", "day", "weeks", "week", "months", "month", "years"}
 _EXPOSURES = {"exposure", "pyears", "pyrs", "personyears", "persontime", "followup", "follow"}
 _COUNTS = {"count", "counts", "n", "num", "number", "visits", "cases", "events", "deaths", "claims"}
 _GROUPS = {"stage", "grade", "group", "arm", "type", "category", "class", "code", "region", "race",
            "ethnicity", "ward", "site", "center", "hospital", "treatment", "status"}
 _YES = {"yes", "y", "true", "positive", "case", *_EVENTS}
-_NO = {"no", "n", "false", "negative", "control", "alive", "survived", "none", *_CENSORINGS}
+_NO = {"no", "n", "false", "negative", "control", "none", *_SURVIVALS, *_CENSORINGS}
 _LEAST_CELL = 3  # rows; a node warns that the result may reveal fewer
+_MOST_CAUSES = 4  # of an event
 _MOST_CODES = 12  # whole numbers with more values are a measurement
 _MOST_COUNT_MEAN = 10  # a larger count is close to normal, and a score looks like it
 
@@ -55,9 +59,16 @@ def _has(column: Column, words: set[str]) -> bool:
     return not words.isdisjoint(column.words)
 
 
+def _has_causes(column: Column) -> bool:
+    """0 for a censored row, and a code for each cause of the event."""
+    return (2 < column.levels <= _MOST_CAUSES + 1 and not column.is_text
+            and sorted(column.numbers) == list(range(column.levels)))
+
+
 def _is_event(column: Column) -> bool:
-    status = column.words in (["status"], ["fustat"], ["vital", "status"])
-    return column.levels == 2 and (status or _has(column, _EVENTS | _CENSORINGS | _EITHER))
+    if column.words in (["status"], ["fustat"], ["vital", "status"], ["event"]):
+        return column.levels == 2 or _has_causes(column)
+    return column.levels == 2 and _has(column, _EVENTS | _CENSORINGS | _SURVIVALS | _EITHER)
 
 
 def _label(usable: list[Column]) -> tuple[Column, str]:
@@ -97,7 +108,8 @@ def _model(label: Column, time: Column | None) -> tuple[str, str]:
 
 def _check_model(model: str, label: Column, time: Column | None) -> None:
     name = quoted(label.name)
-    if model in ("logistic", "cox") and label.levels != 2:
+    has_event = label.levels == 2 or (model == "cox" and _has_causes(label))
+    if model in ("logistic", "cox") and not has_event:
         raise UsageError(f"{model} needs a label with two values, but {name} has {label.levels}; "
                          "choose one with --label")
     if model in ("least_squares", "poisson") and label.is_text:
@@ -111,8 +123,10 @@ def _check_model(model: str, label: Column, time: Column | None) -> None:
                          "another column than the label")
 
 
-def _event(label: Column) -> tuple[str, str]:
+def _event(label: Column, model: str) -> tuple[str, str]:
     """Which of the two values is the event. The wrong one would invert every ratio."""
+    if _has_causes(label):
+        return "> 0", "0 seems to be censored; check that, and name one code for a single cause"
     values = sorted(label.present, key=lambda value: (value.number, -value.rows))
     no, yes = values[0].text, values[-1].text
     why = f"it is the {'rarer' if label.is_text else 'larger'} value; check that"
@@ -121,9 +135,22 @@ def _event(label: Column) -> tuple[str, str]:
             if first.lower() in _NO or second.lower() in _YES:
                 no, yes, why = first, second, "by the meaning of the two values"
                 break
-    if _has(label, _CENSORINGS) and not {no.lower(), yes.lower()} & (_CENSORINGS | _EVENTS):
+    censorings = _CENSORINGS | (_SURVIVALS if model == "cox" else set())
+    if _has(label, censorings) and not {no.lower(), yes.lower()} & (censorings | _EVENTS):
         return no, "the label marks censored rows, so the other value is the event; check that"
     return yes, why
+
+
+def _doubt_about_numbers(column: Column) -> str:
+    """What the numbers of a term may be, other than measurements; or nothing."""
+    texts = [value.text for value in column.present]
+    pointed = [text for text in texts if "." in text]
+    if (0 < len(pointed) < len(texts) and max(column.numbers) >= 100
+            and all(re.fullmatch(r"[1-9]\d{0,2}\.\d{3}", text) for text in pointed)):
+        return "may have points between thousands, but they count as decimal points; remove them"
+    if column.is_whole and all(value.rows == 1 for value in column.present):
+        return "has another whole number in each row; if it is an identifier, remove it"
+    return ""
 
 
 def _choose_terms(proposal: Proposal, terms: list[Column]) -> None:
@@ -141,6 +168,8 @@ def _choose_terms(proposal: Proposal, terms: list[Column]) -> None:
         elif coded:
             proposal.doubts.append(f"{name} has only {column.levels} values, and counts as a "
                                    "number; if they are codes, list it in categorical")
+        elif doubt := _doubt_about_numbers(column):
+            proposal.doubts.append(f"{name} {doubt}")
         # Not other text: a listed column escapes some of a site's checks for identifiers.
         if column.has_level_none or (coded and _has(column, _GROUPS)):
             declared.append(column.name)
@@ -166,10 +195,13 @@ def _choose_outcome(proposal: Proposal, table: Table, usable: list[Column],
         label = _named(table, "--label", label_name)
     elif others:
         label, why_label = _label(others)
+        for column in table.columns:  # or another column would take its place
+            if _has(column, _OUTCOMES) and not _has(label, _OUTCOMES) and not _is_event(label):
+                _named(table, "the outcome", column.name)
     else:
         raise UsageError("no column looks like an outcome; choose one with --label")
     others = [column for column in others if column is not label]
-    times = _durations(others, _TIMES) or _durations(others, _UNITS)
+    times = _durations(others, _EXITS) or _durations(others, _TIMES) or _durations(others, _UNITS)
     if times and not time and (model == "cox" or (not model and _is_event(label))):
         time, why_time = times[-1], "its name is that of a time; if it is none, --model logistic"
     if not model:
@@ -177,12 +209,19 @@ def _choose_outcome(proposal: Proposal, table: Table, usable: list[Column],
     _check_model(model, label, time)
     proposal.keys |= {"kind": (model, why_model), "label": (label.name, why_label)}
     if model in ("logistic", "cox"):
-        proposal.keys["event"] = _event(label)
+        proposal.keys["event"] = _event(label, model)
     if label.has_level_none or any(value.text[0] in "<>" for value in label.present):
         proposal.keys["classes"] = ([value.text for value in label.present],
                                     "so that no class counts as missing, or as a threshold")
     if time:
         proposal.keys["time"] = (time.name, why_time)
+        entries = [column for column in _durations(others, _ENTRIES) if column is not time]
+        if entries and _has(time, _EXITS):
+            proposal.keys["entry"] = (entries[-1].name, "its name is that of a start of the risk")
+            return [label, time, entries[-1]]
+        if entries:
+            proposal.doubts.append(f"if a row is at risk only after {quoted(entries[-1].name)}, "
+                                   "name that column in the key entry, and not in columns")
         return [label, time]
     if times and model == "logistic":
         proposal.doubts.append(f"if {quoted(times[-1].name)} is the time until the event, name it "
