@@ -99,7 +99,8 @@ std::optional<std::string> target_refusal(GraphNature nature) {
   if (satisfies(nature, GraphNeed::doubly_stochastic)) return std::nullopt;
   return "the gradient bound needs means, which " +
          std::string(nature == GraphNature::static_row_stochastic ? "row" : "column") +
-         "-stochastic weights do not compute; use shared.stop.relative_error, steps or seconds";
+         "-stochastic weights do not compute; set it to 0, and use shared.stop.relative_error, "
+         "steps or seconds";
 }
 
 const MixerEntry& mixer_of(const Settings& settings, GraphNature nature) {

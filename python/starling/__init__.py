@@ -1,4 +1,4 @@
-"""Makes a Python program one node of a mesh without a server (docs/embedding.md).
+"""Makes a Python program one node of a cluster without a server (docs/embedding.md).
 
     node = starling.Node("run.toml", x)     # x: numpy, or any array of float32 or float64
     while training:
@@ -78,7 +78,7 @@ class Mixing:
 
 
 class Node:
-    """One node of a mesh, as a part of this program.
+    """One node of a cluster, as a part of this program.
 
     config  a TOML file, or None
     x       the start value. If this program has been restarted, the node joins the others and

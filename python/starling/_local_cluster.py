@@ -100,7 +100,8 @@ class LocalNode(Node):
     def _require_x(self) -> None:
         if self._place.x is None:
             raise Refused("mix(), start() and finish() need the start value: pass x= to "
-                          "starling.run(), or use mean() or neighbor_mix(), which take any array")
+                          "starling.run(), or use neighbor_mix(), or mean(), which overwrites its "
+                          "array")
 
 
 def run(function: Callable[[LocalNode], _Result], graph: Any = None, nodes: int | None = None, *,

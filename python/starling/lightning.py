@@ -1,4 +1,4 @@
-"""Connects the Trainer of Lightning to a mesh (docs/pytorch.md).
+"""Connects the Trainer of Lightning to a cluster (docs/pytorch.md).
 
     Trainer(callbacks=[starling.lightning.StarlingCallback(every=20)])
 """

@@ -1,4 +1,4 @@
-"""Connects the Trainer of Hugging Face Transformers to a mesh (docs/pytorch.md).
+"""Connects the Trainer of Hugging Face Transformers to a cluster (docs/pytorch.md).
 
     Trainer(model, ..., callbacks=[starling.transformers.StarlingCallback(every=20)])
 """

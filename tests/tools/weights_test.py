@@ -198,6 +198,13 @@ class OwnWeights(Case):
                     with self.subTest(weights=text, settings=more, executor=executor):
                         self.assertIn(reason, self.sim({**run, **more}, *executor, code=2)[1])
 
+    def test_those_that_agree_too_slowly_for_the_run_are_named(self):
+        bridge = "0 1 .3\n1 2 .3\n2 3 {}\n3 4 .3\n4 5 .3\n".format
+        for weight, is_named in ((1e-9, True), (0.1, False)):
+            run = {**VECTORS, "topology.file": self.file("w.edges", bridge(weight)),
+                   "topology.weights": "file", "mixing.steps": 1}
+            self.assertEqual("warning: the nodes cannot agree" in self.sim(run)[1], is_named)
+
     def test_periodic_ones_run_where_the_nodes_agree_anyway(self):
         run = {"topology.file": self.dense(ring(6, 0.5)), "topology.weights": "file"}
         damped = {**QUADRATIC, "algorithm.kind": "exact_diffusion", "mixing.acceleration": "none"}
@@ -222,6 +229,11 @@ class NotFinite(Case):
                 with self.subTest(settings=more, executor=executor):
                     self.sim({**self.RUN, **more}, *executor, code=1)
         self.sim(self.RUN, *NETWORK, "--seeds", "1..2", code=1)
+
+    def test_an_objective_that_has_grown_but_is_finite_is_named(self):
+        for step_size, is_named in ((5, True), (0.001, False)):
+            errors = self.sim({**self.RUN, "algorithm.step_size": step_size, "stop.steps": 30})[1]
+            self.assertEqual("warning: the run diverges" in errors, is_named)
 
     def test_real_nodes_fail(self):
         self.tool("cluster", "--config", self.config(), "--out", "run", code=1)
@@ -273,6 +285,11 @@ class OneWayLinks(Case):
                 run = {"topology.file": self.directed(graph(n)), "stop.relative_error": 1e-6,
                        "stop.steps": 2_000_000}
                 self.assertEqual(self.sim({**run, **settings})[0]["status"], "converged")
+
+    def test_auto_names_the_usual_rule(self):
+        graph = self.directed(chords(12))
+        self.assertEqual(self.inspect(graph, "--weights", "auto")["steps_to_1e-6"],
+                         self.inspect(graph)["steps_to_1e-6"])
 
     def test_promised_steps_hold(self):
         self.check_counts(60)

@@ -85,7 +85,8 @@ def parse(argv: list[str]) -> argparse.Namespace:
         " their curves.",
         epilog="An algorithm or graph may have settings and a name:"
         " EDM:exact_diffusion+optimizer.kind=momentum.\n"
-        f"--graphs also takes ways to the exact mean:\n{', '.join(COLLECTIVES)}.\n\n"
+        f"--graphs also takes ways to the exact mean:\n{', '.join(COLLECTIVES)}.\n"
+        "For your own graphs: --sweep topology.file=A,B.\n\n"
         f"Example:\n  {NAME} configs/reference_quadratic.toml --algorithms extra,mudag"
         " --graphs ring,torus",
     )
@@ -208,7 +209,8 @@ def plan(given: argparse.Namespace) -> tuple[list[Variant], list[Job]]:
         try:
             config = run_folder.parse_config(output_of([*command, "--print-config"]))
         except UsageError as error:
-            ours = ", ".join(["", *COLLECTIVES]) if "shared.topology.kind" in str(error) else ""
+            lists_kinds = "shared.topology.kind" in str(error) and ": expected " in str(error)
+            ours = ", ".join(["", *COLLECTIVES]) if lists_kinds else ""
             raise UsageError(str(error).removeprefix("--set: ") + ours) from None
         names = {name: choice.name for name, choice in zip(options, choices, strict=True)}
         variants.append(Variant(names or {"run": given.config.stem}, config))

@@ -1,5 +1,6 @@
 #include <algorithm>
 #include <cmath>
+#include <cstdio>
 #include <filesystem>
 #include <fstream>
 #include <functional>
@@ -345,6 +346,30 @@ void add_words(Json& summary, std::span<const NodeResult> nodes, const Members& 
         summary[key] = nodes[i].summary->at(key);
 }
 
+// A run without a target ends with 0 after its steps, even if its finite models are useless.
+std::string doubt_about(const Json& summary, Cluster& cluster, const Members& members) {
+  constexpr double kGrowth = 1e6, kHardlyLess = 0.999;
+  const Json &last = summary.at("objective"), &shrinks = summary.at("contraction").at("predicted");
+  if (summary.at("status") == "converged" || summary.at("status") == "failed" || !last.is_number())
+    return {};
+  if (last > kGrowth) {
+    Values start(cluster.objective(0).dimension());
+    cluster.objective(0).initial(start.data());
+    const double first = objective_at(cluster, owners_of_data(cluster, members), start);
+    char figures[64];
+    std::snprintf(figures, sizeof figures, "from %.3g to %.3g", first, last.get<double>());
+    if (last > kGrowth * std::abs(first))
+      return std::string("the run diverges: its objective has grown ") + figures +
+             "; try a smaller shared.algorithm.step_size";
+  }
+  const auto steps = summary.at("steps").get<double>();
+  if (cluster.parameters.matrix.note.rule == "file" && !cluster.parameters.schedule &&
+      shrinks.is_number() && steps > 0 && std::pow(shrinks.get<double>(), steps) > kHardlyLess)
+    return "the nodes cannot agree in so few steps: together, they shrink a disagreement by less "
+           "than 0.1 % under these weights; use more steps, or strengthen the weakest links";
+  return {};
+}
+
 Json details(std::span<const NodeResult> nodes) {
   Json list = Json::array();
   for (std::size_t i = 0; i < nodes.size(); ++i) {
@@ -379,6 +404,9 @@ Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
   summary["wall_seconds"] = most<double>(nodes, "wall_seconds");
   add_outcome(summary, cluster, owners_of_data(cluster, members));
   summary["contraction"] = contraction(cluster, nodes, members);
+  if (!summary.contains("warning"))
+    if (const std::string doubt = doubt_about(summary, cluster, members); !doubt.empty())
+      summary["warning"] = doubt;
   const Json* used = mixing(nodes);
   summary["mixing_steps"] = used ? used->at("steps") : Json(cluster.parameters.mix.steps());
   summary["step_size"] = used ? used->at("step_size") : Json(cluster.parameters.step_size);

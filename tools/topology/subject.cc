@@ -147,7 +147,8 @@ std::string rule_of(const Arguments& arguments, const EdgeListFile& file) {
 
 std::string rule_of(const Arguments& arguments, const DirectedEdgeListFile& file) {
   const char* usual = unbalanced_node(file.graph) ? "column_stochastic" : "doubly_stochastic";
-  return arguments.value("weights").value_or(file.weights ? "file" : usual);
+  const std::string rule = arguments.value("weights").value_or(file.weights ? "file" : usual);
+  return rule == "auto" ? usual : rule;
 }
 
 MixingMatrix matrix_of(const Arguments& arguments, const EdgeListFile& file,
