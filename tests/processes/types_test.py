@@ -95,7 +95,8 @@ ignore_missing_imports = True
 [mypy-starling,starling.torch]
 ; Without numpy its numbers are Any, so overloads seem to overlap. The other test has numpy.
 disable_error_code = misc
-[mypy-starling._library]
+; The stubs of PyTorch 1 lack most of torch.distributed.
+[mypy-starling._library,starling._ranks,starling._team]
 ignore_errors = True
 """
 ALLOWED = r"starling\._[a-z]\w*\..*"  # private modules, which have no stub
