@@ -122,10 +122,11 @@ MixingNode::Status MixingNode::start_neighbor_call(NeighborCall call, const void
     return refuse("a neighbor call with " + std::to_string(call.count) +
                   " values: expected from 1 to " + std::to_string(most));
   const NodeId self = figures().id;
-  const std::vector<NodeId> near = neighbors();
-  if (const auto stranger = call.stranger(self, near))
+  // A call with a weight for a lost neighbor takes place. Otherwise the nodes that learn of a loss
+  // early would be one call behind the others.
+  if (const auto stranger = call.stranger(self, program_.slot.ever_neighbors()))
     return refuse("node " + std::to_string(*stranger) + " is no neighbor of node " +
-                  std::to_string(self) + ", which has links to " + name_nodes(near));
+                  std::to_string(self) + ", which has links to " + name_nodes(neighbors()));
   const std::span bytes(static_cast<const std::byte*>(values), call.count * size_of(call.type));
   if (const auto at = find_not_finite(call.type, bytes))
     return refuse("x[" + std::to_string(*at) + "] is not finite; it would spread to the neighbors");

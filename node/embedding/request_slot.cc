@@ -1,6 +1,7 @@
 #include "node/embedding/request_slot.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 namespace starling::embedding {
@@ -58,9 +59,16 @@ std::vector<NodeId> RequestSlot::neighbors() const {
   return neighbors_;
 }
 
+std::vector<NodeId> RequestSlot::ever_neighbors() const {
+  const std::lock_guard lock(mutex_);
+  return ever_neighbors_;
+}
+
 void RequestSlot::set_neighbors(std::vector<NodeId> ids) {
   std::ranges::sort(ids);
   const std::lock_guard lock(mutex_);
+  const std::vector<NodeId> earlier = std::exchange(ever_neighbors_, {});
+  std::ranges::set_union(earlier, ids, std::back_inserter(ever_neighbors_));
   neighbors_ = std::move(ids);
 }
 

@@ -50,7 +50,8 @@ class RequestSlot {
   void wake_node();
   bool state_wanted() const { return state_wanted_; }
   void offer_state(std::vector<std::byte> state);
-  std::vector<NodeId> neighbors() const;  // ids, ascending
+  std::vector<NodeId> neighbors() const;       // ids, ascending
+  std::vector<NodeId> ever_neighbors() const;  // also the lost ones
 
   // --- for the node
   // The transport in whose poll() the node waits; null: none.
@@ -73,7 +74,7 @@ class RequestSlot {
   std::optional<std::vector<std::byte>> state_;
   std::atomic<bool> state_wanted_{false};
   bool ended_ = false;
-  std::vector<NodeId> neighbors_;
+  std::vector<NodeId> neighbors_, ever_neighbors_;
   // Apart from mutex_, which the node takes as soon as it wakes.
   std::mutex transport_mutex_;
   Transport* transport_ = nullptr;

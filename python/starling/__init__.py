@@ -222,7 +222,7 @@ class Node:
                  W of `graph`; on a schedule, each such call takes the next round.
         to       the neighbors that get x; None: those that W names, else as for neighbor_values()
         Errors   Ended; Refused for the weight of a node that is no neighbor, or that sends nothing;
-                 Lost if such a neighbor is lost during the call
+                 Lost for that of a lost neighbor, after the call has taken place
         """
         return _neighbors.mix(self, x, weights, to)
 

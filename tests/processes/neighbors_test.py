@@ -16,7 +16,7 @@ WAYS = {"exact": {}, "in step": {"shared.mixing.steps": 1},
         "robust": {"shared.mixing.aggregator": "coordinate_median"}}
 # A node of its own, as on a host. Node 3 dies between two calls.
 ON_A_HOST = """
-import os, sys, networkx, numpy, starling
+import os, sys, time, networkx, numpy, starling
 graph = networkx.cycle_graph("abcd")
 with starling.Node(None, numpy.zeros(1), id=int(sys.argv[1]), meet="meet", graph=graph,
                    set={"local.grace": 3}) as node:
@@ -24,9 +24,11 @@ with starling.Node(None, numpy.zeros(1), id=int(sys.argv[1]), meet="meet", graph
     node.mean(0)
     if node.id == 3:
         os._exit(0)
+    while node.id == 0 and 3 in node.neighbors:  # only node 0 knows of the loss before its call
+        time.sleep(0.05)
     try:
         print(node.neighbor_mix(3 * node.id))
-    except (starling.Lost, starling.Refused) as error:  # whether it knew before, or not
+    except starling.Lost as error:
         print(error)
     print(node.neighbor_values(node.id), node.neighbors)
 """
@@ -146,9 +148,8 @@ class Values(unittest.TestCase):
             self.addCleanup(program.kill)
         lines = [program.communicate(timeout=patience(60))[0].splitlines() for program in programs]
         lost = "the link to node 3 is lost; the other nodes have completed this call without it"
-        known = "node 3 is no neighbor of node {}, which has links to node 1"
         for i in (0, 2):
-            self.assertIn(lines[i].pop(1), (lost, known.format(i)))
+            self.assertEqual(lines[i].pop(1), lost)
         self.assertEqual(lines, [["{1: 1.0, 3: 3.0}", "{1: 1.0} [1]"],
                                  ["{0: 0.0, 2: 2.0}", "3.0", "{0: 0.0, 2: 2.0} [0, 2]"],
                                  ["{1: 1.0, 3: 3.0}", "{1: 1.0} [1]"],
