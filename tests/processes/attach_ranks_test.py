@@ -331,6 +331,7 @@ class Mistakes(Job):
             model = wrapped(KINDS[-1], network(), names_its_state, rank)
             optimizer = sgd(model) if names_its_state else torch.optim.Adam(model.parameters())
             model(torch.ones(6)).sum().backward()
+            optimizer.param_groups[0]["lr"] = 0  # copies that differ would be refused earlier
             for _ in range(3 - rank):
                 optimizer.step()
             with attach(0, 1, model, optimizer, {"shared.topology.kind": "path"}) as node:
