@@ -25,7 +25,11 @@ constexpr int kLeastPackedSteps = 3;           // fewer do not pay for the copie
 constexpr std::size_t kMostPackedBytes = 256;  // longer vectors are faster in the wide kernels
 
 auto flags_of(const Piggyback& p) {
-  return std::tie(p.vote, p.requests, p.stopper, p.switch_least, p.switch_most);
+  // This names every member, so that a new one does not compile until this file handles it.
+  const auto& [vote, requests, stopper, bound, table, probe_size, probe_high, probe_low,
+               switch_least, switch_most, objective, disagreement, drift, slow, log_pace, probe,
+               probe_before] = p;
+  return std::tie(vote, requests, stopper, switch_least, switch_most);
 }
 
 }  // namespace

@@ -26,8 +26,8 @@ def team_of(models: Sequence[torch.nn.Module], training: Training, place: Place,
     answers, store = meet(group, own, place.seconds)
     ids, meshes, samples, had_shards = (set(column) for column in zip(*answers))
     if group.is_sharded and any(had_shards):
-        say("the run folder has checkpoints for each shard, so each shard keeps its own mesh, and "
-            "the ranks of a host may return at different steps; a new folder avoids this")
+        say("the run folder has checkpoints for each shard, so each shard keeps its own cluster, "
+            "and the ranks of a host may return at different steps; a new folder avoids this")
         place.choose_shard(*shard_of(slots_of(models, caches=False)))
         return Team(models, training)
     if not group.is_sharded:
