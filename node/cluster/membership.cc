@@ -35,10 +35,7 @@ void Membership::process_update() {
   follow_book(update.has_met_later_book);
   if (update.refusal && !(options_.grown && started_id_ == 0))
     throw ConfigError(update.refusal->reason);
-  if (update.gave_up && start_needs_all()) {
-    if (update.gave_up->code == 2) throw ConfigError(update.gave_up->reason);
-    throw LostError(update.gave_up->reason);
-  }
+  check_failures_at_start(update);
   for (const auto& request : update.asks) donor_.add_request(request, now);
   donor_.drop_unused_copy(now);
   for (const auto& part : update.parts) fetch_.receive(part, network_, now);

@@ -322,9 +322,11 @@ class Membership {
   }
   bool has_begun(const View& view) const;
   bool may_prepare(const View& view) const;
+  bool knows_of_a_run() const;
   bool start_needs_all() const;
   bool may_start(const View& view, const std::vector<Prepared>& records) const;
 
+  void check_failures_at_start(const NetworkUpdate& update);
   [[noreturn]] void give_up_start(const View& view, bool large_enough) const;
   double idle_seconds(Instant since) const;
   void report_waiting(const LocalState& local, const View& view);
@@ -355,6 +357,7 @@ class Membership {
   bool has_run_ = false;  // with this model; a guest has not
   bool members_leave_ = false;
   bool stops_ = false, leaves_ = false;
+  std::optional<std::pair<Refusal, Instant>> failure_in_run_;  // of a neighbor, and its arrival
   bool gave_up_restarts_ = false, told_of_late_view_ = false;
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
   const Instant created_at_;

@@ -68,12 +68,16 @@ bool Membership::lacks_nodes(const View& view) const {
   return lacks_needed_node(view) || (needs_all_links(schedule_.get()) && !state_.complete());
 }
 
-// Whether no run has begun, and all nodes must take part in the first start.
+bool Membership::knows_of_a_run() const {
+  for (NodeId i = 0; i < num_nodes_; ++i)
+    if (state_.prepared(i) && state_.prepared(i)->has_model) return true;
+  return false;
+}
+
+// Whether this node has not begun, and cannot begin without all others.
 bool Membership::start_needs_all() const {
   if (started_id_ != 0 || has_model_ || options_.settings.membership.min_nodes > 0) return false;
-  for (NodeId i = 0; i < num_nodes_; ++i)
-    if (state_.prepared(i) && state_.prepared(i)->has_model) return needs_all_nodes();
-  return true;
+  return !knows_of_a_run() || needs_all_nodes();
 }
 
 bool Membership::has_begun(const View& view) const {
@@ -274,6 +278,21 @@ void Membership::check_deadlines(const LocalState& local, const View& view) {
   const double agreement = nodes_missing ? 0 : 2 * options_.grace_s + 10;
   if (idle_seconds(waits_since_) > limit + settling + agreement)
     throw LostError(describe_lost(view));
+}
+
+// A neighbor that fails before the first view ends the start. If it had begun that view, others may
+// have begun it too, and then their next records take this node along.
+void Membership::check_failures_at_start(const NetworkUpdate& update) {
+  if (!start_needs_all()) return;
+  if (update.failed_in_run && !failure_in_run_)
+    failure_in_run_.emplace(*update.failed_in_run, transport_.now());
+  std::optional<Refusal> end = update.gave_up;
+  if (!end && failure_in_run_ && !knows_of_a_run() &&
+      idle_seconds(failure_in_run_->second) > options_.grace_s)
+    end = failure_in_run_->first;
+  if (!end) return;
+  if (end->code == 2) throw ConfigError(end->reason);
+  throw LostError(end->reason);
 }
 
 // The first node that gives up tells the others why, so all with its limit report the same.

@@ -322,6 +322,8 @@ void Network::send(Edge& edge, FrameType type, std::string_view body, std::uint3
                    std::uint8_t flags) {
   FrameHeader header = edge.link.header(type, edge.session, stream);
   header.flags = flags;
+  if (has_model_ && (type == FrameType::BEAT || type == FrameType::DONE))
+    header.flags |= kFlagHasModel;
   if (!send_frame(edge.connection, header, body)) drop_session(edge, "connection closed");
 }
 

@@ -75,6 +75,7 @@ struct NetworkUpdate {
   std::vector<std::string> notes, audit;  // for the log; for its file only
   bool has_met_later_book = false;        // at a node of this cluster
   std::optional<Refusal> gave_up;         // before the first view: why a neighbor has ended
+  std::optional<Refusal> failed_in_run;   // the same, of one that had begun that view
   // Transfers of a model (model_transfer.h).
   struct Ask {
     NodeId from = 0;
@@ -183,6 +184,8 @@ class Network final : public TransportEvents {
   void block_peers(std::set<NodeId> nodes);
 
   // --- the end
+  // Whether a neighbor is not known to have begun the run, while the view of this node still holds.
+  bool is_ahead_of_a_neighbor() const;
   // Sends DONE as the last frame of every link; with `abandon`, before streams are complete.
   void finish(const DoneBody& done, bool abandon = false);
   // Whether every neighbor has acknowledged DONE or is unreachable.
@@ -216,6 +219,7 @@ class Network final : public TransportEvents {
     ConnectionId connection = 0;  // of the session; 0: none
     std::uint32_t session = 0;    // 0: none
     bool is_guest = false;        // only one end has a model, so the edge is down
+    bool peer_has_model = false;
     std::string peer_instance;
     std::uint64_t nonce = 0, peer_nonce = 0;
     std::string last_error;
@@ -339,6 +343,7 @@ class Network final : public TransportEvents {
   std::uint64_t view_ = 0, expected_view_ = 0;
   bool has_model_ = false, is_busy_ = false;
   std::uint64_t start_version_ = 0, start_generation_ = 0;  // of the state, at the first view
+  std::uint64_t view_generation_ = 0;                       // ... at the current view
   Instant news_at_{0};                                      // when the state last changed
   std::optional<NodeId> repair_to_;
   std::set<NodeId> blocked_;

@@ -229,12 +229,15 @@ void Network::on_done(Edge& edge, const DoneBody& body, const FrameHeader& heade
   // A node that fails by itself is a lost node for the others.
   note("node " + std::to_string(edge.link.peer()) + " has ended: " + body.reason);
   edge.last_error = "it has ended: " + body.reason;
+  // With code 4, the sender has already waited for the run to go on.
+  const bool in_run = (header.flags & kFlagHasModel) && body.code != 4;
+  std::optional<Refusal>& news = in_run ? update_.failed_in_run : update_.gave_up;
   if (!has_model_ && (body.code == 2 || body.code == 4) && body.status != kRefused &&
       !body.reason.starts_with(kStartLimitOver))
-    update_.gave_up = Refusal{body.code, body.reason};
+    news = Refusal{body.code, body.reason};
   if (!has_model_ && body.code == 1)
-    update_.gave_up = Refusal{4, "lost node " + std::to_string(edge.link.peer()) + " at step " +
-                                     std::to_string(body.step) + ": " + body.reason};
+    news = Refusal{4, "lost node " + std::to_string(edge.link.peer()) + " at step " +
+                          std::to_string(body.step) + ": " + body.reason};
   edge.admission.keep_out_until(transport_.now() +
                                 options_.grace);  // it still answers for a moment
   // If the sender lost the cluster because of this edge, its reason says nothing new.

@@ -48,6 +48,13 @@ bool Network::holds_state_back(const Edge& edge) const {
   return edge.spared && undisturbed && !done_ && last_poll_ - news_at_ < options_.grace / 4;
 }
 
+bool Network::is_ahead_of_a_neighbor() const {
+  return view_ != 0 && state_.generation() == view_generation_ &&
+         std::ranges::any_of(edges_, [](const auto& edge) {
+           return edge->session && !edge->is_guest && !edge->peer_has_model;
+         });
+}
+
 // --- views
 
 void Network::expect_view(std::uint64_t view) {
@@ -61,6 +68,7 @@ void Network::expect_view(std::uint64_t view) {
 void Network::begin_view(std::uint64_t view) {
   if (view != expected_view_) expect_view(view);
   view_ = view;
+  view_generation_ = state_.generation();
   if (!has_model_ && state_.complete() && state_.proposal().sequence == 0) {
     start_version_ = state_.version();
     start_generation_ = state_.generation();

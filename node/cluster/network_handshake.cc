@@ -309,6 +309,7 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
     broadcast_state();
   }
   edge.is_guest = is_guest;
+  edge.peer_has_model = peer.has_model;
   edge.refusal.clear();
   if (restarted) edge.done.reset();
   edge.fell_silent = edge.peer_left = false;

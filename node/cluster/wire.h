@@ -32,6 +32,7 @@ enum class FrameType : std::uint8_t;  // messages.h lists the types
 inline constexpr std::uint8_t kFlagDoneAcknowledged = 0x01;  // BEAT: your DONE has arrived
 inline constexpr std::uint8_t kFlagPing = 0x02;              // BEAT: answer at once
 inline constexpr std::uint8_t kFlagPong = 0x04;              // BEAT: the answer
+inline constexpr std::uint8_t kFlagHasModel = 0x08;          // BEAT, DONE: the sender is in the run
 inline constexpr std::uint8_t kFlagHeaderChecksum = 0x80;    // the checksum ignores the payload
 
 struct FrameHeader {

@@ -245,6 +245,11 @@ void Participant::report_stop() {
 
 void Participant::leave_failed(int code, const std::string& reason) {
   auto lock = driver_.lock();
+  // Otherwise timing decides whether the others continue without this node, or cannot start.
+  const Instant failed_at = transport_.now();
+  while (network_.is_ahead_of_a_neighbor() && options_.signal() == 0 &&
+         transport_.now() - failed_at < std::chrono::duration<double>(options_.grace_s))
+    network_.poll(milliseconds(20));
   network_.finish({step_, code, "failed", reason}, true);
   const Instant begin = transport_.now();  // a REFUSE or DONE may still be on its way
   while (transport_.now() < begin + milliseconds(150) ||

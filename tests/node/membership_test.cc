@@ -2,9 +2,11 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <set>
 #include <string>
 #include <vector>
 
+#include "node/cli/error.h"
 #include "node/simulation/sim_cluster.h"
 #include "tools/sim/simulate.h"
 
@@ -39,6 +41,25 @@ class Membership : public ::testing::Test {
     options_.customize = [error](NodeId, std::uint32_t start, ParticipantOptions& node) {
       if (start > 0) node.rounding = error;
     };
+  }
+
+  // These nodes fail as soon as they have begun the first view. Uneven links and slow polls decide
+  // which of the others have begun it by then.
+  template <class Error>
+  void fail_in_the_first_step(std::uint64_t seed, const std::set<NodeId>& broken = {2}) {
+    RandomStream draw(seed, Purpose::test, 0);
+    plan_.link.jitter = LinkModel::Jitter::exponential;
+    plan_.link.jitter_s = seed % 2 == 0 ? 0.02 : 1e-4;
+    for (double& pace_s : plan_.pace_s) pace_s = draw.uniform() < 0.5 ? 0.05 * draw.uniform() : 0;
+    options_.seed = seed;
+    options_.customize = [broken](NodeId id, std::uint32_t, ParticipantOptions& node) {
+      if (broken.contains(id)) node.on_step_start = [](const StepStart&) { throw Error("broken"); };
+    };
+  }
+  // In a ring, the records of the first view reach node 3 through node 0.
+  void delay_node_3() {
+    plan_.link.jitter_s = 1e-4;
+    plan_.link.slow[{0, 3}] = 300;
   }
 
   FaultPlan plan_ = plain_plan(kNodes);
@@ -259,6 +280,72 @@ TEST_F(Membership, AFirstStartWithoutOneNodeSuggestsMinNodes) {
   const SimEnding end = run("at 0 node 3 kill", {"local.start_limit=3"}).nodes[0];
   EXPECT_EQ(end.code, 4);
   expect_in(end.reason, "to start with fewer nodes, set shared.membership.min_nodes");
+}
+
+TEST_F(Membership, TheOthersContinueWithoutANodeThatFailsInItsFirstStep) {
+  for (std::uint64_t seed = 1; seed <= 60; ++seed)
+    for (const std::string graph : {"ring", "complete"}) {
+      SCOPED_TRACE(graph + ", seed " + std::to_string(seed));
+      seed % 3 == 0 ? fail_in_the_first_step<ConfigError>(seed)
+                    : fail_in_the_first_step<RunError>(seed);
+      const SimOutcome outcome =
+          run("", {"shared.topology.kind=" + graph, "shared.stop.steps=150"});
+      EXPECT_EQ(outcome.nodes[2].reason, "broken");
+      for (const NodeId i : {0, 1, 3}) {
+        const SimEnding& end = outcome.nodes[i];
+        ASSERT_EQ(end.code, 0) << "node " << i << ": " << end.reason;
+        EXPECT_EQ(end.views.back().members, (std::vector<NodeId>{0, 1, 3}));
+      }
+    }
+}
+
+// The failure of node 1 ends the view of node 2, while node 3 still waits for the last records.
+TEST_F(Membership, ALateNodeJoinsThoseThatHaveSurvivedTheFirstStep) {
+  for (std::uint64_t seed = 1; seed <= 40; ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    fail_in_the_first_step<RunError>(seed, {1, 2});
+    delay_node_3();
+    const SimOutcome outcome = run("", {"shared.topology.kind=ring", "shared.stop.steps=20"});
+    for (const NodeId i : {0, 3}) {
+      const SimEnding& end = outcome.nodes[i];
+      ASSERT_EQ(end.code, 0) << "node " << i << ": " << end.reason;
+      EXPECT_EQ(end.views.back().members, (std::vector<NodeId>{0, 3}));
+    }
+  }
+}
+
+TEST_F(Membership, ARunThatWaitsKeepsAllOthersIfANodeFailsInItsFirstStep) {
+  constexpr double kHoldLimit_s = 20;
+  for (std::uint64_t seed = 1; seed <= 40; ++seed) {
+    SCOPED_TRACE("seed " + std::to_string(seed));
+    fail_in_the_first_step<RunError>(seed);
+    const SimOutcome outcome = run("", {"shared.membership.on_death=wait",
+                                        "local.hold_limit=" + std::to_string(kHoldLimit_s)});
+    for (const NodeId i : {0, 1, 3}) {
+      const SimEnding& end = outcome.nodes[i];
+      ASSERT_GT(end.at_s, kHoldLimit_s) << "node " << i << ": " << end.reason;
+      EXPECT_EQ(end.code, 4);
+      expect_in(end.reason, "lost node 2 at step ");
+      expect_in(end.reason, ": broken");
+    }
+  }
+}
+
+TEST_F(Membership, NobodyWaitsForTheStartLimitIfAllNodesFailInTheirFirstStep) {
+  constexpr int kStartLimit_s = 300;
+  for (std::uint64_t seed = 1; seed <= 60; ++seed)
+    for (const std::string graph : {"ring", "complete"}) {
+      SCOPED_TRACE(graph + ", seed " + std::to_string(seed));
+      fail_in_the_first_step<RunError>(seed, {0, 1, 2, 3});
+      if (seed > 30) delay_node_3();
+      const SimOutcome outcome = run("", {"shared.topology.kind=" + graph,
+                                          "local.start_limit=" + std::to_string(kStartLimit_s)});
+      for (const SimEnding& end : outcome.nodes) {
+        ASSERT_LT(end.at_s, kStartLimit_s) << "node " << end.node << ": " << end.reason;
+        EXPECT_TRUE(end.code == 1 || end.code == 4) << end.code;
+        expect_in(end.reason, "broken");
+      }
+    }
 }
 
 TEST_F(Membership, FewerNodesThanMinNodesGiveUpAfterTheirRepairCalls) {
