@@ -4,6 +4,7 @@
 Argument: the folder of the built programs.
 """
 
+import contextlib
 import json
 import os
 import pathlib
@@ -186,6 +187,16 @@ class Report(unittest.TestCase):
                       text)
 
 
+def running_peers(pid):
+    """Only they show that the benchmark has begun: a wrapper of python3 has children, too."""
+    found = []
+    for child in pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text("ascii").split():
+        with contextlib.suppress(OSError):
+            if os.readlink(f"/proc/{child}/exe").endswith("starling-bench-raw-tcp"):
+                found.append(child)
+    return found
+
+
 class Run(unittest.TestCase):
     def bench(self, *options):
         return subprocess.run([PROGRAMS / "starling-bench", "exchange", *options], text=True,
@@ -235,8 +246,7 @@ class Run(unittest.TestCase):
                 stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
                 env={**os.environ, "TMPDIR": scratch})
             self.addCleanup(process.kill)
-            children = pathlib.Path(f"/proc/{process.pid}/task/{process.pid}/children")
-            while not (found := children.read_text(encoding="ascii").split()):
+            while not (found := running_peers(process.pid)):
                 self.assertIsNone(process.poll(), "it ended without starting a peer")
             process.terminate()
             errors = process.communicate(timeout=60)[1]
