@@ -15,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
 
 from launcher.project import RunError, UsageError
 
@@ -96,7 +97,7 @@ def _has_descriptors() -> bool:
     return True
 
 
-def _as_they_end_by_polling(running: list, deadline: float):
+def _as_they_end_by_polling(running: list[Process], deadline: float) -> Iterator[Process]:
     while running:
         ended = [process for process in running if process.poll() is not None]
         if not ended:
