@@ -66,6 +66,33 @@ double one_way_limit(const RunParameters& a) {
   return 2 * (1 - high) * (1 - high) / (high * turn * (2 - turn));
 }
 
+// Whether in each round, all nodes keep the same share of their value.
+bool treats_nodes_alike(const Schedule& schedule) {
+  constexpr double kRounding = 1e-12;
+  for (std::uint64_t t = 0; t < *schedule.period(); ++t) {
+    const auto [least, most] = std::ranges::minmax(schedule.round(t).diagonal);
+    if (most - least > kRounding) return false;
+  }
+  return true;
+}
+
+// Nine tenths of the sharp limit of eta L, for a mix with the eigenvalue -w.
+double swing_limit(double w) { return 0.9 * (1 - w * w) / w; }
+
+// The mean rate of a round hides that a disagreement may shrink in only one round of the period,
+// and that the nodes follow their own gradients meanwhile. So a mix of K of the p rounds has a gap
+// of at most K / p, as on an exact schedule. Unequal rounds need more room: on base_graph and
+// one_peer_exponential of up to 24 nodes, with and without losses, eta L is stable up to about 1.5
+// times K / p of the gap that a period leaves.
+double part_of_period_limit(const Schedule& schedule, int steps) {
+  constexpr double kStablePerGap = 1.25;
+  const auto period = static_cast<double>(schedule.period().value_or(0));
+  if (steps >= period) return 1;
+  const double part = steps / period;
+  if (treats_nodes_alike(schedule)) return swing_limit(1 - part);
+  return kStablePerGap * part * (1 - std::pow(schedule_rate(schedule).per_round, period));
+}
+
 }  // namespace
 
 PushGains gains_of(const RunParameters& a) {
@@ -77,8 +104,9 @@ PushGains gains_of(const RunParameters& a) {
 // (1 - low^2) / (|low| L) takes over.
 double tracking_step_size(const RunParameters& a) {
   double step = std::min(1.0, 5 * (1 - a.mix.high));
-  if (a.mix.low < 0) step = std::min(step, 0.9 * (1 - a.mix.low * a.mix.low) / -a.mix.low);
+  if (a.mix.low < 0) step = std::min(step, swing_limit(-a.mix.low));
   if (needs_all_links(a.schedule.get()) && a.mix.high > 0) step = std::min(step, one_way_limit(a));
+  if (a.schedule) step = std::min(step, part_of_period_limit(*a.schedule, a.mix.steps()));
   // Coarse vectors mix as if the spectral gap were gamma times smaller, and their copies lag.
   if (a.codec && !a.codec.entry->precise)
     step = std::min(step, a.codec.gamma * std::min(0.5, 1 - a.mix.high));
