@@ -2,6 +2,7 @@
 """A site that codes its table differently is named to every reader, and clean sites are not."""
 
 import json
+import signal
 import unittest
 
 import numpy as np
@@ -122,13 +123,14 @@ class Coding(Study):
                 self, {
                     **{f"shared.objective.{key}": value
                        for key, value in LOGISTIC.items()}, "shared.topology.nodes": 3,
-                    "shared.stop.steps": 20, "shared.algorithm.kind": "extra", "local.data":
-                    f"{self.folder}/{{id}}.csv", "local.start_limit": 1,
-                    "shared.membership.min_nodes": 2
+                    "shared.stop.steps": 10**9, "shared.stop.gradient_norm": 0,
+                    "shared.algorithm.kind": "extra", "local.data": f"{self.folder}/{{id}}.csv",
+                    "local.grace": 30, "shared.membership.min_nodes": 2
                 })
-            cluster.start([0, 1], {i: ("--await", "2@5") for i in (0, 1)})
+            cluster.start([0, 1], dict.fromkeys((0, 1), ("--set", "local.start_limit=1")))
             cluster.until_logged("running with 2 of 3")
-            cluster.start([2])
+            cluster.start([2]).until_logged("running with 3 of 3", [2])
+            cluster.nodes[0].signal(signal.SIGINT)
             self.model = cluster.finish().node_folder(0) / "model.safetensors"
             self.assertEqual(
                 self.summary()["warnings"],
