@@ -175,8 +175,8 @@ PushGains measure_gains(const Schedule& schedule, std::uint64_t rounds) {
   }
   if (first.empty()) return gains;
   // Each mix of push_pull keeps u^T w, and makes the entries of w more alike.
-  constexpr double kPatience = 4;
-  for (std::uint64_t k = 1; static_cast<double>(k) <= kPatience * settled; ++k) {
+  constexpr double kSettlingTimes = 4;
+  for (std::uint64_t k = 1; static_cast<double>(k) <= kSettlingTimes * settled; ++k) {
     multiply(matrix, w, next);
     w.swap(next);
     if (k % rounds != 0) continue;
