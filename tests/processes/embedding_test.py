@@ -73,7 +73,8 @@ class Programs:
         for _ in as_they_end(self.nodes.values(), seconds):
             pass
         for i, node in self.nodes.items():
-            errors = re.sub(r"starling: this program waits .*\n", "", node.errors())  # by timing
+            by_timing = r"starling: this program (waits|has waited) .*\n"
+            errors = re.sub(by_timing, "", node.errors())
             self.case.assertEqual((node.poll(), errors), (0, ""), f"program {i}")
         return [self.told(i)[-1] for i in self.nodes]
 
