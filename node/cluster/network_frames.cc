@@ -56,6 +56,7 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
   edge.silence.reset(transport_.now());
   edge.gauge.end_frame();
   moved_here_ |= header.type == FrameType::DATA || header.type == FrameType::PART;
+  edge.peer_has_model |= header.type == FrameType::DATA || (header.flags & kFlagHasModel) != 0;
   if (header.type == FrameType::DATA)
     return on_data(edge, frame, std::move(head), std::move(payload));
   if (verify(frame, head.bytes()) != FrameError::none) return end_session(from, "a bad checksum");

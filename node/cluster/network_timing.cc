@@ -79,7 +79,6 @@ void Network::on_beat(Edge& edge, const DecodedFrame& frame) {
   const FrameHeader& header = frame.header;
   if (header.view == expected_view_ || header.stream == Link::kPairs) edge.link.acknowledge(header);
   if (done_ && (header.flags & kFlagDoneAcknowledged)) edge.done_acknowledged = true;
-  edge.peer_has_model |= (header.flags & kFlagHasModel) != 0;
   if (header.flags & kFlagPing) send(edge, FrameType::BEAT, {}, edge.link.first_open(), kFlagPong);
   if (header.flags & kFlagPong) edge.gauge.end_ping(transport_.now());
   const auto beat = frame.payload.empty() ? std::nullopt : decode_beat(frame.payload);

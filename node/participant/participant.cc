@@ -220,12 +220,24 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   return result;
 }
 
+// A node that has not begun cannot tell the end of a neighbor from a start that has failed. So the
+// end waits for it, at most for the grace.
+void Participant::let_neighbors_begin() {
+  const Instant since = transport_.now();
+  while (network_.is_ahead_of_a_neighbor() && options_.signal() == 0 &&
+         transport_.now() - since < std::chrono::duration<double>(options_.grace_s))
+    network_.poll(milliseconds(20));
+}
+
 template <class Real>
 void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool abandon) {
   const auto lock = driver_.lock();
   const int code = result.status == RunStatus::budget   ? 3
                    : result.status == RunStatus::failed ? 1
                                                         : 0;
+  // A sum has needed all members, and so have as many steps as there are members.
+  if (result.mixing.sums == 0 && result.steps < result.views[0].step + membership_.view().size())
+    let_neighbors_begin();
   const std::string status(code == 1 ? kFailedTogether : to_string(result.status));
   send_done_and_wait(
       network_, transport_, options_, {result.steps, code, status, result.reason}, abandon,
@@ -245,11 +257,7 @@ void Participant::report_stop() {
 
 void Participant::leave_failed(int code, const std::string& reason) {
   auto lock = driver_.lock();
-  // Otherwise timing decides whether the others continue without this node, or cannot start.
-  const Instant failed_at = transport_.now();
-  while (network_.is_ahead_of_a_neighbor() && options_.signal() == 0 &&
-         transport_.now() - failed_at < std::chrono::duration<double>(options_.grace_s))
-    network_.poll(milliseconds(20));
+  let_neighbors_begin();
   network_.finish({step_, code, "failed", reason}, true);
   const Instant begin = transport_.now();  // a REFUSE or DONE may still be on its way
   while (transport_.now() < begin + milliseconds(150) ||

@@ -110,6 +110,7 @@ class Participant {
   template <class Real>
   void send_done(ViewRun<Real>& view, ParticipantResult& result, bool abandon);
   void finish_gradient();
+  void let_neighbors_begin();
   void report_stop();
   std::vector<double> samples_of_members();
   void load_checkpoint(Membership::Start& start);

@@ -43,15 +43,18 @@ class Membership : public ::testing::Test {
     };
   }
 
-  // These nodes fail as soon as they have begun the first view. Uneven links and slow polls decide
-  // which of the others have begun it by then.
-  template <class Error>
-  void fail_in_the_first_step(std::uint64_t seed, const std::set<NodeId>& broken = {2}) {
+  // Uneven links and slow polls decide in which order the nodes begin the first view.
+  void begin_unevenly(std::uint64_t seed) {
     RandomStream draw(seed, Purpose::test, 0);
     plan_.link.jitter = LinkModel::Jitter::exponential;
     plan_.link.jitter_s = seed % 2 == 0 ? 0.02 : 1e-4;
     for (double& pace_s : plan_.pace_s) pace_s = draw.uniform() < 0.5 ? 0.05 * draw.uniform() : 0;
     options_.seed = seed;
+  }
+  // These nodes fail as soon as they have begun it.
+  template <class Error>
+  void fail_in_the_first_step(std::uint64_t seed, const std::set<NodeId>& broken = {2}) {
+    begin_unevenly(seed);
     options_.customize = [broken](NodeId id, std::uint32_t, ParticipantOptions& node) {
       if (broken.contains(id)) node.on_step_start = [](const StepStart&) { throw Error("broken"); };
     };
@@ -346,6 +349,22 @@ TEST_F(Membership, NobodyWaitsForTheStartLimitIfAllNodesFailInTheirFirstStep) {
         expect_in(end.reason, "broken");
       }
     }
+}
+
+TEST_F(Membership, AVeryShortRunDoesNotEndBeforeAllHaveBegun) {
+  for (std::uint64_t seed = 1; seed <= 40; ++seed)
+    for (const std::string graph : {"path", "complete", "directed_ring", "base_graph"})
+      for (const std::uint64_t steps : {0, 1, 2, 4}) {
+        SCOPED_TRACE(graph + ", " + std::to_string(steps) + " steps, seed " + std::to_string(seed));
+        begin_unevenly(seed);
+        const SimOutcome outcome =
+            run("", {"shared.topology.kind=" + graph, "shared.algorithm.kind=dgd_atc",
+                     "shared.stop.steps=" + std::to_string(steps)});
+        for (const SimEnding& end : outcome.nodes) {
+          ASSERT_EQ(end.code, 0) << "node " << end.node << ": " << end.reason;
+          EXPECT_EQ(end.result.steps, steps);
+        }
+      }
 }
 
 TEST_F(Membership, FewerNodesThanMinNodesGiveUpAfterTheirRepairCalls) {
