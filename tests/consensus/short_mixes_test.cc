@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "consensus/execution/derive_parameters.h"
+#include "tests/sweeps.h"
 #include "topology/random.h"
 #include "topology/schedule.h"
 
@@ -86,10 +87,10 @@ double spectral_radius(const Schedule& schedule, int steps, double eta, const Ve
 
 // The first curvatures are all L. In the others, each node is flat or steep at random.
 void expect_stable(const SharedSchedule& schedule) {
-  constexpr int kCurvatures = 5;
+  const int curvatures = full_sweeps() ? 12 : 5;
   RandomStream draw(schedule->nodes(), Purpose::test);
   VectorXd curvature = VectorXd::Ones(schedule->nodes());
-  for (int trial = 0; trial < kCurvatures; ++trial) {
+  for (int trial = 0; trial < curvatures; ++trial) {
     for (int steps = 1; steps <= static_cast<int>(*schedule->period()); ++steps)
       EXPECT_LT(spectral_radius(*schedule, steps, automatic_step(schedule, steps), curvature),
                 1 + 1e-9)
@@ -100,14 +101,19 @@ void expect_stable(const SharedSchedule& schedule) {
 
 TEST(ShortMixes, TheAutomaticStepIsStableBeforeAndAfterTheLossOfAnyNode) {
   for (const std::string kind : {"base_graph", "one_peer_exponential"})
-    for (NodeId n = 4; n <= 14; ++n) {
+    for (NodeId n = 4; n <= (full_sweeps() ? 24u : 14u); ++n) {
       SCOPED_TRACE(kind + " of " + std::to_string(n));
       const SharedSchedule whole = schedule_of(kind, n);
       expect_stable(whole);
+      NodeId checked = 0;
       for (NodeId lost = 0; lost < n; ++lost) {
         SCOPED_TRACE("without node " + std::to_string(lost));
-        if (const SharedSchedule rest = without(whole, lost)) expect_stable(rest);
+        const SharedSchedule rest = without(whole, lost);
+        if (!rest) continue;
+        expect_stable(rest);
+        ++checked;
       }
+      EXPECT_GT(2 * checked, n);
     }
 }
 

@@ -337,7 +337,7 @@ TEST_F(Membership, ARunThatWaitsKeepsAllOthersIfANodeFailsInItsFirstStep) {
 TEST_F(Membership, NobodyWaitsForTheStartLimitIfAllNodesFailInTheirFirstStep) {
   constexpr int kStartLimit_s = 300;
   for (std::uint64_t seed = 1; seed <= 60; ++seed)
-    for (const std::string graph : {"ring", "complete"}) {
+    for (const std::string graph : {"ring", "complete", "path"}) {
       SCOPED_TRACE(graph + ", seed " + std::to_string(seed));
       fail_in_the_first_step<RunError>(seed, {0, 1, 2, 3});
       if (seed > 30) delay_node_3();
