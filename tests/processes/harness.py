@@ -68,8 +68,9 @@ def toml(values: dict) -> str:
     return "".join(f"{key} = {json.dumps(value)}\n" for key, value in values.items())
 
 
-def until(condition, seconds: float, what: str):
-    """The first true value of condition(). Errors: AssertionError that names what did not come."""
+def until(condition, seconds: float, what: str, details=str):
+    """The first true value of condition(). Errors: AssertionError that names what did not come,
+    with what details() gives at that time."""
     seconds = patience(seconds)
     deadline = time.monotonic() + seconds
     while True:
@@ -77,7 +78,7 @@ def until(condition, seconds: float, what: str):
         if value:
             return value
         if time.monotonic() > deadline:
-            raise AssertionError(f"not within {seconds:g} s: {what}")
+            raise AssertionError(f"not within {seconds:g} s: {what}\n{details()}")
         time.sleep(0.01)
 
 
@@ -217,13 +218,14 @@ class Cluster:
                     raise AssertionError(f"node {node.id} ended early\n{self.messages()}")
             return all(node.step() >= step for node in awaited)
 
-        until(reached, seconds, f"step {step} on every node\n{self.messages()}")
+        until(reached, seconds, f"step {step} on every node", self.messages)
 
     def until_logged(self, pattern: str, nodes=None, seconds: float = 60) -> None:
         """Waits until the log of each node, or of the given ones, matches the pattern."""
         for i in self.nodes if nodes is None else nodes:
             matches = lambda i=i: re.search(pattern, self.log(i))  # noqa: E731
-            until(matches, seconds, f"'{pattern}' in the log of node {i}\n{self.messages()}")
+            details = lambda i=i: f"{self.log(i)[-2000:]}{self.messages()}"  # noqa: E731
+            until(matches, seconds, f"'{pattern}' in the log of node {i}", details)
 
     # --- results ------------------------------------------------------------------------------
 
