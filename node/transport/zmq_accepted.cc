@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <array>
+#include <chrono>
 #include <string_view>
 
 namespace starling::transport {
@@ -17,6 +18,8 @@ enum ZapField : std::size_t { kRequestId = 1, kMechanism = 5, kCredentials = 6, 
 
 constexpr std::size_t kRoutingIdBytes = 5;
 constexpr Instant kPaused = std::chrono::seconds(1);  // after a longer gap, nobody was reading
+// For a thread of libzmq that only needs a processor. After this time, the peer must dial again.
+constexpr std::chrono::milliseconds kReportLimit{500};
 
 std::string z85_of(const zmq::message_t& bytes) {
   std::array<char, kPublicKeyBytes * 5 / 4 + 1> text{};
@@ -108,6 +111,17 @@ void AcceptedConnections::update() {
   }
 }
 
+void AcceptedConnections::await_report(int fd) {
+  using Clock = std::chrono::steady_clock;
+  const auto deadline = Clock::now() + kReportLimit;
+  while (!sockets_.contains(fd) && !just_ended_.contains(fd)) {
+    const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
+    if (left.count() <= 0) return;
+    monitor_.await(left);
+    update();
+  }
+}
+
 void AcceptedConnections::on_event(const MonitorEvent& event) {
   const int fd = static_cast<int>(event.value);
   switch (event.kind) {
@@ -125,6 +139,11 @@ void AcceptedConnections::on_event(const MonitorEvent& event) {
 }
 
 void AcceptedConnections::on_accepted(int fd) {
+  if (const auto ended = overtaken_.find(fd); ended != overtaken_.end()) {
+    overtaken_.erase(ended);
+    ++num_never_trusted_;
+    return;
+  }
   const std::uint64_t number = ++num_sockets_;
   sockets_[fd] = Socket{.number = number, .counter = std::nullopt, .inflow = {}};
   strangers_.emplace(number, Stranger{fd, audited_at_});
@@ -135,8 +154,12 @@ void AcceptedConnections::on_accepted(int fd) {
 }
 
 void AcceptedConnections::on_disconnected(int fd) {
+  just_ended_.insert(fd);
   const auto found = sockets_.find(fd);
-  if (found == sockets_.end()) return;
+  if (found == sockets_.end()) {
+    overtaken_.insert(fd);
+    return;
+  }
   const auto counter = found->second.counter;
   num_never_trusted_ += strangers_.erase(found->second.number);
   sockets_.erase(found);
@@ -154,11 +177,15 @@ bool AcceptedConnections::admit(std::uint32_t counter, zmq::message_t& first_par
   if (forgotten_.contains(counter)) return false;
   update();
   const int fd = source_of(first_part);
+  if (fd >= 0 && may_be_overtaken_) await_report(fd);
   const auto found = sockets_.find(fd);
   if (found == sockets_.end()) {
     // Without a descriptor, the monitor will never report the end of this connection. With one, the
     // connection has already ended.
-    if (fd < 0) connections_.emplace(counter, Connection{.remote = sender_of(first_part)});
+    if (fd < 0)
+      connections_.emplace(counter, Connection{.remote = sender_of(first_part)});
+    else
+      forget(counter);
     return fd < 0;
   }
   // The descriptor has a new connection, so the previous one on it has ended.
@@ -282,6 +309,7 @@ void AcceptedConnections::shut_down(int fd) {
 std::vector<std::pair<ConnectionId, std::string>> AcceptedConnections::take_closed() {
   std::vector<std::pair<ConnectionId, std::string>> closed;
   closed.swap(closed_);
+  just_ended_.clear();
   // This node may have closed some of them since, and then it needs no report.
   std::erase_if(closed, [&](const auto& entry) {
     return !connections_.contains(static_cast<std::uint32_t>(entry.first));

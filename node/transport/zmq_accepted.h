@@ -62,6 +62,10 @@ struct Remote {
 // closes the descriptor. So after a look at a descriptor, read the monitor to its end: without a
 // disconnect, the descriptor still belonged to the same connection.
 //
+// The thread that accepts a connection reports it only after it has handed it to another I/O
+// thread. So the first message, and even the disconnect, can overtake that report. Such a message
+// waits for it. Such a disconnect cancels it: the descriptor may belong to any socket by then.
+//
 // An accepted connection is a stranger until trust(). The oldest stranger is closed if there are
 // too many. So silent connections cannot keep a neighbor out for long.
 class AcceptedConnections {
@@ -72,8 +76,9 @@ class AcceptedConnections {
   static bool is_accepted(ConnectionId connection) { return (connection & kAcceptedBit) != 0; }
   static zmq::message_t routing_id_of(ConnectionId connection);
 
-  AcceptedConnections(Monitor& monitor, const ZmqOptions& options)
+  AcceptedConnections(MonitorEvents& monitor, const ZmqOptions& options)
       : monitor_(monitor),
+        may_be_overtaken_(options.io_threads > 1),
         max_strangers_(options.max_strangers),
         stranger_timeout_(options.stranger_timeout),
         slack_(endless_slack(options)) {}
@@ -95,7 +100,7 @@ class AcceptedConnections {
   // Connections that ended since the last call. Their last frames may still wait in the ROUTER:
   // read it to its end before you report them.
   std::vector<std::pair<ConnectionId, std::string>> take_closed();
-  bool any_closed() const { return !closed_.empty(); }
+  bool any_closed() const { return !closed_.empty() || !just_ended_.empty(); }
 
   // Shuts down strangers after their timeout and samples the inflow of all connections. Then read
   // the ROUTER to its end, and close_endless() shuts down connections with an endless message.
@@ -125,6 +130,7 @@ class AcceptedConnections {
     Instant since{0};
   };
 
+  void await_report(int fd);
   void on_event(const MonitorEvent& event);
   void on_accepted(int fd);
   void on_disconnected(int fd);
@@ -132,12 +138,15 @@ class AcceptedConnections {
   void forget(std::uint32_t counter);
   void shut_down(int fd);
 
-  Monitor& monitor_;
+  MonitorEvents& monitor_;
+  bool may_be_overtaken_;
   std::size_t max_strangers_;
   Instant stranger_timeout_;
   std::size_t slack_;
   bool audited_ = false;
   std::unordered_map<int, Socket> sockets_;  // by descriptor
+  std::unordered_multiset<int> overtaken_;   // descriptors that ended before their report
+  std::unordered_set<int> just_ended_;       // descriptors whose messages may be unread
   std::unordered_map<std::uint32_t, Connection> connections_;
   std::unordered_set<std::uint32_t> forgotten_;  // late frames of these connections are dropped
   std::deque<std::uint32_t> forgotten_order_;

@@ -3,6 +3,7 @@
 #include <linux/tcp.h>
 #include <net/if.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -206,6 +207,11 @@ std::optional<MonitorEvent> Monitor::next() {
   std::memcpy(&event.kind, what.data(), sizeof event.kind);
   std::memcpy(&event.value, what.data<std::byte>() + sizeof event.kind, sizeof event.value);
   return event;
+}
+
+void Monitor::await(std::chrono::milliseconds limit) {
+  pollfd item{fd_, POLLIN, 0};
+  ::poll(&item, 1, milliseconds(limit));
 }
 
 bool is_ipv6(const std::string& endpoint) { return endpoint.find('[') != std::string::npos; }

@@ -2,6 +2,7 @@
 
 // Inside this module only: sockets of libzmq, their monitors, and messages.
 
+#include <chrono>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -49,18 +50,28 @@ struct MonitorEvent {
 // Explains one of the three kinds of failed handshakes to the user of a dialed connection.
 std::string describe_handshake_failure(const MonitorEvent& event, bool encrypted);
 
+class MonitorEvents {
+ public:
+  virtual ~MonitorEvents() = default;
+  // The next event, or nothing.
+  virtual std::optional<MonitorEvent> next() = 0;
+  // After next() gave nothing: returns when there may be an event, or after the limit.
+  virtual void await(std::chrono::milliseconds limit) = 0;
+};
+
 // Reports the connections of one socket. Create it before the socket is bound or connected. Its
 // queue has no limit, because a full queue would block the I/O thread of libzmq.
-class Monitor {
+class Monitor final : public MonitorEvents {
  public:
   Monitor(zmq::context_t& context, zmq::socket_t& watched, int kinds);
-  ~Monitor();
+  ~Monitor() override;
   Monitor(const Monitor&) = delete;
   Monitor& operator=(const Monitor&) = delete;
 
+  // After next() gave nothing, this becomes readable with the next event.
   int fd() const { return fd_; }
-  // The next event, or nothing. After nothing, fd() becomes readable with the next event.
-  std::optional<MonitorEvent> next();
+  std::optional<MonitorEvent> next() override;
+  void await(std::chrono::milliseconds limit) override;
 
  private:
   zmq::socket_t& watched_;

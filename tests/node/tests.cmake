@@ -27,7 +27,7 @@ starling_tests(participant_tests MODULE participant FOLDER node LABELS unit
 
 # Several threads work on the same objects: ThreadSanitizer checks these.
 starling_tests(transport_tests MODULE transport FOLDER node LABELS threads
-  SOURCES encryption_test zmq_transport_test LIBRARIES starling::transport cppzmq)
+  SOURCES encryption_test zmq_accepted_test zmq_transport_test LIBRARIES starling::transport cppzmq)
 starling_tests(threads_tests MODULE participant FOLDER node LABELS threads
   SOURCES changing_graphs_test contraction_monitor_live_test executor_equality_test resume_test
     robust_equality_test silence_test switching_test masked_sums_test
