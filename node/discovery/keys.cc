@@ -23,27 +23,22 @@ constexpr std::uint64_t kMaxKeyFileBytes = 4096;
   throw ConfigError(key + " = \"" + printable(path) + "\": " + what);
 }
 
-void check_mode(const std::string& path, const std::string& key) {
+}  // namespace
+
+bool is_open_to_others(const std::string& path) {
   struct stat status {};
-  if (::stat(path.c_str(), &status) != 0) return;  // reading the file reports the error
+  if (::stat(path.c_str(), &status) != 0) return false;  // reading the file reports the error
   // Root may give a key to the group of a service, as Kubernetes does.
   const bool is_given = ::geteuid() != 0 || (status.st_mode & S_IWUSR) == 0;
   const mode_t allowed = status.st_uid == 0 && is_given ? S_IRGRP : 0;
-  if (S_ISREG(status.st_mode) && (status.st_mode & (S_IRWXG | S_IRWXO) & ~allowed) != 0)
-    refuse(path, key, "other users can access this secret key; run chmod 600 on it");
+  return S_ISREG(status.st_mode) && (status.st_mode & (S_IRWXG | S_IRWXO) & ~allowed) != 0;
 }
 
-}  // namespace
-
-void write_key_file(const std::string& path, std::uint32_t node, const KeyPair& pair) {
+void write_secret_file(const std::string& path, std::string_view text) {
   const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
   if (file < 0 && errno == EEXIST)
     throw ConfigError(printable(path) + ": already exists; refusing to overwrite a key");
   if (file < 0) throw_write_error(path, errno);
-  const std::string text =
-      "# The secret key of node " + std::to_string(node) +
-      ". Copy it to that host only.\npublic_key = " + toml_quoted(pair.public_key) +
-      "\nsecret_key = " + toml_quoted(pair.secret_key) + "\n";
   try {
     write_all(file, std::as_bytes(std::span(text)), path);
   } catch (...) {
@@ -54,8 +49,16 @@ void write_key_file(const std::string& path, std::uint32_t node, const KeyPair& 
   if (::fsync(file) != 0 || ::close(file) != 0) throw_write_error(path, errno);
 }
 
+void write_key_file(const std::string& path, std::uint32_t node, const KeyPair& pair) {
+  write_secret_file(
+      path, "# The secret key of node " + std::to_string(node) +
+                ". Copy it to that host only.\npublic_key = " + toml_quoted(pair.public_key) +
+                "\nsecret_key = " + toml_quoted(pair.secret_key) + "\n");
+}
+
 KeyPair read_key_file(const std::string& path, const std::string& key) {
-  check_mode(path, key);
+  if (is_open_to_others(path))
+    refuse(path, key, "other users can access this secret key; run chmod 600 on it");
   KeyPair pair;
   for (const RawEntry& entry :
        parse_toml(read_text_file(path, key, kMaxKeyFileBytes), path, "").entries) {

@@ -3,11 +3,20 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "node/config/config.h"
 #include "node/transport/curve.h"
 
 namespace starling::discovery {
+
+// Writes a new file that only its owner can read.
+//
+// Errors  ConfigError when the file exists, RunError when it cannot be written.
+void write_secret_file(const std::string& path, std::string_view text);
+
+// Whether other users can read or write this file. False if it does not exist.
+bool is_open_to_others(const std::string& path);
 
 // Writes the key pair of a node as TOML, with mode 0600. It never overwrites a file, which may hold
 // the only copy of a key.

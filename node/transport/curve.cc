@@ -179,6 +179,8 @@ void add_random(std::string_view secret, std::uint64_t nonce, bool subtract,
   for (std::size_t k = 0; k < words.size(); ++k) words[k] += subtract ? -random[k] : random[k];
 }
 
+KeyBook common_keys(const KeyPair& pair) { return {pair, {}, true}; }
+
 const KeyBook::Entry* KeyBook::at(const std::string& endpoint) const {
   const auto found = std::ranges::find(nodes, endpoint, &Entry::endpoint);
   return found == nodes.end() ? nullptr : &*found;

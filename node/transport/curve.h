@@ -72,10 +72,14 @@ struct KeyBook {
   };
   KeyPair own;
   std::vector<Entry> nodes;
+  bool is_common = false;  // every host has the pair own
 
   // The node with this endpoint or this key, or null.
   const Entry* at(const std::string& endpoint) const;
   const Entry* owner_of(const std::string& public_key) const;
 };
+
+// The keys of an open job, in which a connection proves only that its other end has the token.
+KeyBook common_keys(const KeyPair& pair);
 
 }  // namespace starling::transport

@@ -27,6 +27,7 @@ Addresses look_up_name(const std::string& name) {
   }
   ::freeaddrinfo(list);
   std::ranges::sort(addresses.found);  // a server may rotate them, and dials take them in turn
+  addresses.found.erase(std::ranges::unique(addresses.found).begin(), addresses.found.end());
   return addresses;
 }
 
@@ -41,21 +42,28 @@ std::string host_name_in(const std::string& endpoint) {
   return is_address ? std::string() : host;
 }
 
-Addresses NameCache::addresses_of(const std::string& name) {
+Addresses NameCache::addresses_of(const std::string& name, std::chrono::milliseconds fresh_for) {
   if (name == "localhost") return {{"127.0.0.1"}, {}};
-  auto& [known, lookup] = entries_[name];
-  if (!lookup.valid()) {
-    known = {{}, "the name \"" + name + "\" is not resolved yet", true};
-  } else if (!is_ready(lookup)) {
-    return known;
-  } else if (Addresses fresh = lookup.get(); !fresh.found.empty() || known.found.empty()) {
-    known = std::move(fresh);
+  auto& [known, lookup, looked_up_at] = entries_[name];
+  if (!looked_up_at) known = {{}, "the name \"" + name + "\" is not resolved yet", true};
+  if (lookup.valid()) {
+    if (!is_ready(lookup)) return known;
+    if (Addresses fresh = lookup.get(); !fresh.found.empty() || known.found.empty())
+      known = std::move(fresh);
   }
+  const auto now = std::chrono::steady_clock::now();
+  if (looked_up_at && now - *looked_up_at < fresh_for) return known;
   lookup = start_lookup([name, look_up = look_up_] { return look_up(name); });
+  looked_up_at = now;
   return known;
 }
 
-Addresses NameCache::expand(const std::string& endpoints) {
+void NameCache::forget_after(std::chrono::milliseconds age) {
+  const auto oldest = std::chrono::steady_clock::now() - age;
+  std::erase_if(entries_, [&](const auto& entry) { return entry.second.looked_up_at < oldest; });
+}
+
+Addresses NameCache::expand(const std::string& endpoints, std::chrono::milliseconds fresh_for) {
   Addresses all;
   for (std::string_view rest = endpoints; !rest.empty();) {
     const std::string endpoint(next_word(rest)), name = host_name_in(endpoint);
@@ -63,7 +71,7 @@ Addresses NameCache::expand(const std::string& endpoints) {
       all.found.push_back(endpoint);
       continue;
     }
-    const Addresses host = addresses_of(name);
+    const Addresses host = addresses_of(name, fresh_for);
     for (const std::string& address : host.found)
       all.found.push_back("tcp://" + address + endpoint.substr(endpoint.rfind(':')));
     all.error = host.error;

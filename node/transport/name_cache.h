@@ -1,8 +1,10 @@
 #pragma once
 
+#include <chrono>
 #include <functional>
 #include <future>
 #include <map>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -32,14 +34,19 @@ class NameCache {
 
   // These endpoints, separated by spaces, with each name replaced by its last known addresses.
   // Never waits. It starts a new lookup, so a later call follows a host that has moved.
-  Addresses expand(const std::string& endpoints);
+  // fresh_for  starts no lookup for so long after the previous one
+  Addresses expand(const std::string& endpoints, std::chrono::milliseconds fresh_for = {});
+  // Forgets the names whose last lookup is older.
+  void forget_after(std::chrono::milliseconds age);
+  std::size_t size() const { return entries_.size(); }
 
  private:
   struct Entry {
     Addresses addresses;
     std::future<Addresses> lookup;
+    std::optional<std::chrono::steady_clock::time_point> looked_up_at;
   };
-  Addresses addresses_of(const std::string& name);
+  Addresses addresses_of(const std::string& name, std::chrono::milliseconds fresh_for);
 
   LookUp look_up_;
   std::map<std::string, Entry> entries_;

@@ -6,6 +6,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <vector>
 
 #include <map>
 #include "modules.h"
@@ -81,6 +82,9 @@ class Transport {
   virtual ~Transport() = default;
   virtual Instant now() const = 0;
   virtual ConnectionId dial(const std::string& endpoint) = 0;
+  // One endpoint for each address that the host name in this endpoint has now. Never blocks, and is
+  // empty while the name is unknown.
+  virtual std::vector<std::string> addresses_of(const std::string& endpoint) { return {endpoint}; }
   // Frames that are not sent yet may be lost. An unknown connection is ignored.
   virtual void close(ConnectionId connection) = 0;
   // Whether the other end may act as this node. With keys, it must have proven a key of that node.

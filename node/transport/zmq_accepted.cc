@@ -51,6 +51,7 @@ Authenticator::Authenticator(zmq::context_t& context, const KeyBook& book)
 
 void Authenticator::use(const KeyBook& book) {
   keys_.clear();
+  if (book.is_common) keys_.insert(book.own.public_key);
   for (const KeyBook::Entry& entry : book.nodes)
     keys_.insert(entry.public_keys.begin(), entry.public_keys.end());
 }

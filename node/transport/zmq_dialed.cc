@@ -10,6 +10,7 @@ constexpr int kDialedEvents = ZMQ_EVENT_CONNECTED | ZMQ_EVENT_HANDSHAKE_SUCCEEDE
                               ZMQ_EVENT_DISCONNECTED | ZMQ_EVENT_CLOSED |
                               ZMQ_EVENT_CONNECT_RETRIED | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
                               ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL | ZMQ_EVENT_HANDSHAKE_FAILED_AUTH;
+constexpr std::chrono::milliseconds kTimerSlack{10};  // libzmq has a coarse clock
 
 }  // namespace
 
@@ -34,7 +35,12 @@ void DialHistory::ended(const DialTarget& target, bool was_open) {
 DialedConnection::DialedConnection(ConnectionId id, zmq::context_t& context,
                                    const ZmqOptions& options, const DialTarget& target,
                                    Instant deadline)
-    : id_(id), deadline_(deadline), target_(target), slack_(endless_slack(options)) {
+    : id_(id),
+      deadline_(deadline),
+      target_(target),
+      slack_(endless_slack(options)),
+      has_common_keys_(has_common_keys(options)),
+      earliest_timeout_(deadline_in(options.handshake_timeout - kTimerSlack)) {
   if (!target.error.empty()) {
     ending_ = Closure{target.error};
     return;
@@ -90,12 +96,20 @@ void DialedConnection::on_event(const MonitorEvent& event, TransportEvents& even
       ending_ = Closure{"connection refused or unreachable"};
       break;
     default:
-      ending_ = describe_handshake_failure(event, !server_key().empty());
+      ending_ = failed_handshake(event);
   }
   if (auto failure = tunnel_ ? tunnel_->failure() : std::nullopt)
     ending_ = Closure{*failure, Closure::Code::tunnel};
   connection_fd_ = -1;
   pending_ = true;
+}
+
+// A host with another token closes at once. One that is frozen says nothing about its token.
+Closure DialedConnection::failed_handshake(const MonitorEvent& event) const {
+  if (!has_common_keys_) return describe_handshake_failure(event, !server_key().empty());
+  if (deadline_in({}) >= earliest_timeout_) return {"no answer in time"};
+  return {"handshake failed: the other side has another token, or is no host of an open job",
+          Closure::Code::handshake};
 }
 
 void DialedConnection::end(const std::string& reason) {

@@ -21,7 +21,8 @@ struct DialTarget {
   std::string node;        // all its endpoints, as in dial()
   std::size_t choice = 0;  // the number of this combination
   std::string endpoint, server_key;
-  std::string error;  // why its names have no address
+  std::string error;             // why its names have no address
+  std::string hub_request = {};  // whom a hub must call (hub_protocol.h)
 };
 
 // Finds the endpoint and the key of a node that work. Each failure leads to the next combination.
@@ -31,6 +32,9 @@ class DialHistory {
   DialTarget next(const std::string& endpoints, Addresses addresses,
                   const std::vector<std::string>& keys) const;
   void ended(const DialTarget& target, bool was_open);
+
+  Instant dialed_at{0};
+  std::optional<std::uint32_t> turn;  // among the hosts that wait at a hub
 
  private:
   std::size_t num_failed_ = 0;         // since the last success
@@ -77,12 +81,15 @@ class DialedConnection {
 
  private:
   void on_event(const MonitorEvent& event, TransportEvents& events);
+  Closure failed_handshake(const MonitorEvent& event) const;
   void on_empty(ZmqCounters& counters);
 
   ConnectionId id_;
   Instant deadline_;
   DialTarget target_;
   std::size_t slack_;
+  bool has_common_keys_;
+  Deadline earliest_timeout_;  // of the handshake
   std::optional<Tunnel> tunnel_;
   zmq::socket_t socket_;
   std::optional<Monitor> monitor_;

@@ -27,6 +27,7 @@ namespace {
 constexpr int kPollsWithoutWait = 16;   // polls that only read pending sockets, in a row
 constexpr int kContextSockets = 16384;  // three for each dialed connection
 constexpr Instant kAuditEvery = std::chrono::milliseconds(50);
+constexpr std::chrono::seconds kNamesAreFreshFor{2};
 constexpr int kListenerEvents = ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED |
                                 ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
                                 ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL;
@@ -59,6 +60,10 @@ class ZmqTransport::Impl {
   Impl& operator=(const Impl&) = delete;
 
   ConnectionId dial(const std::string& endpoint);
+  std::vector<std::string> addresses_of(const std::string& endpoint) {
+    return options_.proxy ? std::vector{endpoint}
+                          : names_.expand(endpoint, kNamesAreFreshFor).found;
+  }
   void close(ConnectionId connection);
   bool send(ConnectionId connection, std::span<const std::byte> head, const SharedBytes* payload);
   void poll(Instant timeout, TransportEvents& events);
@@ -94,6 +99,7 @@ class ZmqTransport::Impl {
     ZmqCounters all = counters_;
     if (listener_) listener_->accepted.count(all);
     if (authenticator_) all.unknown_keys += authenticator_->num_refused();
+    all.known_endpoints = history_.size() + names_.size();
     return all;
   }
 
@@ -114,6 +120,7 @@ class ZmqTransport::Impl {
   };
 
   DialTarget next_target(const std::string& endpoints);
+  void forget_unused_endpoints(Instant now);
   void retire(DialedConnection& dialed);
   void rebuild_items();
   bool read_pending(TransportEvents& events);
@@ -163,10 +170,24 @@ DialTarget ZmqTransport::Impl::next_target(const std::string& endpoints) {
   for (std::string_view rest = endpoints; options_.proxy && !rest.empty();)
     addresses.found.emplace_back(next_word(rest));
   if (!options_.keys) return history_[endpoints].next(endpoints, addresses, no_key);
+  if (options_.keys->is_common) {
+    DialHistory only_choice;
+    DialHistory& history = addresses.found.size() > 1 ? history_[endpoints] : only_choice;
+    history.dialed_at = steady_now();
+    return history.next(endpoints, addresses, {options_.keys->own.public_key});
+  }
   const KeyBook::Entry* const entry = options_.keys->at(endpoints);
   if (!entry || entry->public_keys.empty())
     throw TransportError("cannot dial \"" + endpoints + "\": the address book has no key for it");
   return history_[endpoints].next(endpoints, addresses, entry->public_keys);
+}
+
+// The hosts of an open job come and go, and each has a new address.
+void ZmqTransport::Impl::forget_unused_endpoints(Instant now) {
+  names_.forget_after(options_.endpoint_memory);
+  std::erase_if(history_, [&](const auto& entry) {
+    return now - entry.second.dialed_at > options_.endpoint_memory;
+  });
 }
 
 void ZmqTransport::Impl::close(ConnectionId connection) {
@@ -181,7 +202,8 @@ void ZmqTransport::Impl::close(ConnectionId connection) {
 // Closes the sockets at once. The object lives until the next poll, because a loop may still use
 // it.
 void ZmqTransport::Impl::retire(DialedConnection& dialed) {
-  history_[dialed.target().node].ended(dialed.target(), dialed.is_open());
+  if (const auto history = history_.find(dialed.target().node); history != history_.end())
+    history->second.ended(dialed.target(), dialed.is_open());
   dialed.close();
   const auto found = dials_.find(dialed.id());
   retired_.push_back(std::move(found->second));
@@ -317,6 +339,7 @@ bool ZmqTransport::Impl::read_listener(TransportEvents& events) {
 void ZmqTransport::Impl::audit(Instant now) {
   if (now - last_audit_ < kAuditEvery) return;
   last_audit_ = now;
+  if (has_common_keys(options_)) forget_unused_endpoints(now);
   if (listener_) {
     listener_->accepted.audit(now);
     listener_->pending = true;
@@ -340,12 +363,13 @@ Traffic ZmqTransport::Impl::traffic(ConnectionId connection) const {
 }
 
 bool ZmqTransport::Impl::authenticated_as(ConnectionId connection, std::uint32_t node) const {
-  if (!options_.keys) return true;
+  if (!options_.keys || options_.keys->is_common) return true;
   const KeyBook::Entry* const owner = options_.keys->owner_of(remote(connection).public_key);
   return owner && owner->node == node;
 }
 
 void ZmqTransport::Impl::use_keys(const KeyBook& book) {
+  if (options_.keys->is_common) return;  // no key belongs to a node
   options_.keys->nodes = book.nodes;
   authenticator_->use(book);
   const auto allowed = [&](const std::string& key) { return book.owner_of(key) != nullptr; };
@@ -397,6 +421,9 @@ void ZmqTransport::listen_also(const std::string& endpoint) { impl_->listen_also
 ZmqCounters ZmqTransport::counters() const { return impl_->counters(); }
 Instant ZmqTransport::now() const { return steady_now(); }
 ConnectionId ZmqTransport::dial(const std::string& endpoint) { return impl_->dial(endpoint); }
+std::vector<std::string> ZmqTransport::addresses_of(const std::string& endpoint) {
+  return impl_->addresses_of(endpoint);
+}
 void ZmqTransport::close(ConnectionId connection) { impl_->close(connection); }
 void ZmqTransport::use_keys(const KeyBook& book) { impl_->use_keys(book); }
 bool ZmqTransport::authenticated_as(ConnectionId connection, std::uint32_t node) const {

@@ -8,6 +8,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "node/transport/curve.h"
 #include "node/transport/tcp_stream.h"
@@ -53,11 +54,17 @@ struct ZmqOptions {
   std::chrono::milliseconds handshake_timeout{8000};  // it takes four round trips
   // ZMTP pings. They only remove accepted connections whose host has vanished.
   std::chrono::milliseconds heartbeat{30000};
+  // With common keys: an endpoint or a name that nobody has asked for so long is forgotten.
+  std::chrono::milliseconds endpoint_memory{600'000};
   // With keys, CURVE encrypts every connection.
   std::optional<KeyBook> keys;
   // For every TCP connection that this node dials. It also resolves the names.
   std::optional<Proxy> proxy;
 };
+
+inline bool has_common_keys(const ZmqOptions& options) {
+  return options.keys && options.keys->is_common;
+}
 
 struct ZmqCounters {
   std::uint64_t malformed_messages = 0;  // more than two parts, or a routing id chosen by the peer
@@ -69,6 +76,7 @@ struct ZmqCounters {
   std::uint64_t never_trusted = 0;       // strangers whose connection ended in another way
   std::uint64_t failed_handshakes = 0;   // accepted: not ZeroMQ, or another kind of encryption
   std::uint64_t unknown_keys = 0;        // accepted: a key that the address book does not contain
+  std::uint64_t known_endpoints = 0;     // dialed endpoints and names that take memory now
 };
 
 // The transport over ZeroMQ: one ROUTER socket listens, and each dialed connection has a DEALER
@@ -81,7 +89,8 @@ struct ZmqCounters {
 // Copies    Heads and payloads below 8 KiB are copied. Larger payloads stay where libzmq put them.
 // Strangers Their number, their time, and the size and number of their messages are limited.
 // Keys      A connection is accepted only if it proves a key of the address book. A dialed node
-//           receives nothing before it proves its key.
+//           receives nothing before it proves its key. With common keys, any endpoint may be dialed,
+//           and a host with another token gives Closure::Code::handshake.
 // Addresses dial() takes one endpoint, or several of one node separated by spaces. Each failed dial
 //           switches to the next endpoint, and then to the next key of the node. A name stands
 //           for all its addresses; dials fail until its first lookup has ended (name_cache.h).
@@ -105,6 +114,8 @@ class ZmqTransport final : public Transport {
 
   Instant now() const override;
   ConnectionId dial(const std::string& endpoint) override;
+  // Looks a name up again every few seconds. A hub and a proxy resolve their names themselves.
+  std::vector<std::string> addresses_of(const std::string& endpoint) override;
   void close(ConnectionId connection) override;
   bool authenticated_as(ConnectionId connection, std::uint32_t node) const override;
   std::string describe(ConnectionId connection) const override;

@@ -37,6 +37,7 @@ constexpr Subcommand kSubcommands[] = {
     {"stop", "starling-control", "stop", "stop a run, or let one node leave it"},
     {"check", "starling-node", "--check", "check a configuration and the connections to neighbors"},
     {"keygen", "starling-topology", "keys", "make a key pair for each node"},
+    {"token", "starling-topology", "token", "make the secret of a job that hosts join by address"},
     {"graph", "starling-topology", "", "generate, inspect, convert and draw graphs; plan a run"},
     {"summary", "starling-model", "summary",
      "print the estimates of a model, with standard errors"},

@@ -287,6 +287,12 @@ const std::vector<Command>& commands() {
         {"hub", "HOST:PORT", "others reach it through this host, which runs `starling hub`"}},
        make_keys,
        false},
+      {"token",
+       "token [--out FILE]",
+       "Makes the secret of an open job. Each host reads it from STARLING_TOKEN or a file.",
+       {{"out", "FILE", "write it to a new file that only you can read"}},
+       print_token,
+       false},
   };
   return list_of_commands;
 }

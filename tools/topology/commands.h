@@ -34,4 +34,9 @@ int plan(const Arguments& arguments);
 // Errors    ConfigError without --nodes or --output, and when the files exist already; RunError.
 int make_keys(const Arguments& arguments);
 
+// `token` prints a new token for an open job, or writes it to the file --out (mode 0600).
+//
+// Errors    ConfigError when the file exists already; RunError.
+int print_token(const Arguments& arguments);
+
 }  // namespace starling::tools

@@ -5,6 +5,7 @@
 #include "node/config/address_book.h"
 #include "node/config/site_lines.h"
 #include "node/discovery/keys.h"
+#include "node/discovery/token.h"
 #include "node/files/file.h"
 #include "node/transport/curve.h"
 #include "tools/topology/commands.h"
@@ -40,6 +41,14 @@ int make_site_key(const Arguments& arguments, std::uint32_t id) {
 }
 
 }  // namespace
+
+int print_token(const Arguments& arguments) {
+  if (const auto path = arguments.value("out"))
+    write_secret_file(*path, make_token() + "\n");
+  else
+    std::cout << make_token() << '\n';
+  return 0;
+}
 
 int make_keys(const Arguments& arguments) {
   if (const auto id = arguments.integer("id", 0, 9'999))
