@@ -27,7 +27,8 @@ Addresses look_up_name(const std::string& name) {
   }
   ::freeaddrinfo(list);
   std::ranges::sort(addresses.found);  // a server may rotate them, and dials take them in turn
-  addresses.found.erase(std::ranges::unique(addresses.found).begin(), addresses.found.end());
+  std::vector<std::string>& found = addresses.found;
+  found.erase(std::unique(found.begin(), found.end()), found.end());
   return addresses;
 }
 
