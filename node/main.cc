@@ -10,6 +10,7 @@
 #include "node/cli/cli.h"
 #include "node/config/address_book.h"
 #include "node/config/identity.h"
+#include "node/config/open_job.h"
 #include "node/config/site_lines.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
@@ -38,6 +39,7 @@ CliProgram describe() {
   program.name = "starling-node";
   program.usage =
       "starling-node --config FILE --id I [--meet DIR] [--out DIR] [--set KEY=VALUE]...\n"
+      "       starling-node --config FILE [--listen HOST:PORT] [--join HOST:PORT]...\n"
       "       starling-node --hub --sites FILE [--listen HOST:PORT]";
   program.summary = "Runs one node of a cluster. Start one on each host, with the same file.";
   program.footer =
@@ -50,7 +52,8 @@ CliProgram describe() {
            {"meet", "DIR", "shared folder in which the nodes find each other"},
            {"sites", "FILE", "the lines that `starling keygen --id` printed at all sites"},
            {"hub", "", "be no node, but connect the sites that name this host as their hub"},
-           {"listen", "HOST:PORT", "where the hub listens (default: the port that the sites name)"},
+           {"listen", "HOST:PORT", "opens a job there, or is where the hub listens"},
+           {"join", "HOST:PORT", "any member of an open job; STARLING_TOKEN is its secret", true},
            {"out", "DIR", "run folder (default: runs/<name>)"},
            {"progress", "FORMAT", "json: print status lines, about 5 per second"},
            {"kill-at", "STEP", "raise SIGKILL at the start of this step", false, true},
@@ -111,15 +114,17 @@ int serve_as_hub(const Arguments& arguments) {
 
 int body(const Arguments& arguments) {
   if (arguments.has("hub")) return serve_as_hub(arguments);
-  if (arguments.has("listen")) throw ConfigError("--listen is for a hub; a node has local.bind");
   const Identity identity =
       arguments.has("id") || arguments.has("sites") ? Identity{} : find_identity();
   const auto load = [&] { return load_config(arguments, identity); };
   if (print_asked(arguments, load)) return 0;
   Config config = load();
   const std::uint32_t nodes = config.shared.topology.nodes;
+  if (is_open(config) && arguments.has("id"))
+    throw ConfigError("--id: a host of an open job gets its id when it joins; remove it");
   const Identity::Value id =
-      arguments.has("sites") && !arguments.has("id")
+      is_open(config) ? Identity::Value{}
+      : arguments.has("sites") && !arguments.has("id")
           ? owner_of_secret(config)
           : require_id(arguments.integer("id", 0, nodes - 1), identity, nodes);
   const auto progress = arguments.value("progress");
@@ -128,6 +133,9 @@ int body(const Arguments& arguments) {
   // A mistake in these keys shows before the data is loaded, and in --check.
   if (!config.local.web.empty())
     const WebPage checked(config.local.web, config.local.web_token_file);
+  if (arguments.has("check") && is_open(config))
+    throw ConfigError(
+        "--check needs an address book; a host that joins says at once what is wrong");
   if (arguments.has("check")) return check_node(config, id.number);
   const std::string meet = arguments.value("meet").value_or("");
   check_meeting(config, meet);
@@ -156,14 +164,15 @@ int body(const Arguments& arguments) {
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);  // a file at its size limit is a write error
   std::signal(SIGTTOU, SIG_IGN);  // a terminal could stop a node in the background that prints
-  const int code = run_live_node(config, options).exit_code;
+  const NodeEnd end = run_live_node(config, options);
+  const int code = end.exit_code;
   flush_console();
   const bool has_estimates = !config.local.data.empty() &&
                              find_objective(config.shared.objective.kind)->loss_curvature > 0;
   // A launcher that reads the progress lines writes one report for all nodes.
   if (has_estimates && !options.progress_lines &&
       (code == 0 || code == exit_code(ExitCode::budget)))
-    write_site_report(options.out + "/node-" + std::to_string(options.id));
+    write_site_report(end.folder);
   return code;
 }
 

@@ -240,6 +240,7 @@ bool ClusterState::merge_statement(NodeId i, std::uint64_t revision, const std::
 }
 
 std::uint64_t ClusterState::age() const {
+  if (is_open()) return version_;  // edges get forgotten, and no process inherits a record
   std::uint64_t sum = repair_.size() + applied_;
   for (const EdgeState& state : edge_states_) sum += state.counter;
   for (const auto& [edge, state] : unknown_edges_) sum += state.counter;
@@ -325,8 +326,8 @@ View ClusterState::view_of(NodeId self, std::span<const std::uint32_t> counters)
     canonical.insert(canonical.end(), {u, v, counters[e]});
     if (counters[e] % 2 == 0) links.push_back({rank[u], rank[v]});
   }
-  view.id =
-      XXH3_64bits_withSeed(canonical.data(), canonical.size() * sizeof canonical[0], applied_);
+  view.id = XXH3_64bits_withSeed(canonical.data(), canonical.size() * sizeof canonical[0],
+                                 applied_ + holders_);
   view.graph = Graph::from_edges(view.size(), std::move(links));
   return view;
 }

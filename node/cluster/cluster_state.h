@@ -12,6 +12,7 @@
 #include "consensus/program/run_parameters.h"
 #include "consensus/program/snapshot.h"
 #include "node/cluster/reason.h"
+#include "node/cluster/seat.h"
 #include "topology/graph.h"
 
 namespace starling::cluster {
@@ -131,7 +132,16 @@ class ClusterState {
   // removed: ascending; these nodes have no edge.
   explicit ClusterState(const Graph& configured, const std::vector<NodeId>& removed = {});
 
-  // The nodes that belong to the cluster, ascending. These three need no lock.
+  // --- an open job (cluster_state_seats.cc); it lists the seats that are taken
+  static ClusterState of_open_job(NodeId self, const Seats& seats);
+  bool is_open() const { return !seats_.empty(); }
+  const Seat& seat(NodeId i) const { return seats_[i]; }
+  std::uint64_t seat_version(NodeId i) const { return seat_version_[i]; }
+  // If the holder changes, its records and edges go. The index of other edges may change.
+  bool merge_seat(NodeId i, const Seat& seat);
+  void add_links(std::vector<Edge> links);  // they count as repair edges
+
+  // The nodes that belong to the cluster, ascending. With fixed ids, these three need no lock.
   const std::vector<NodeId>& listed() const { return listed_; }
   NodeId listed_rank(NodeId i) const;
   Graph by_id(const Graph& by_listed_rank) const;
@@ -151,7 +161,7 @@ class ClusterState {
   // whether it is new.
   bool add_repair_edge(const Edge& edge);
   bool is_repair_edge(NodeId i, NodeId j) const {
-    return repair_.contains({std::min(i, j), std::max(i, j)});
+    return is_open() || repair_.contains({std::min(i, j), std::max(i, j)});
   }
   // Makes this the current graph. Its edges must be known.
   void require(const Graph& graph);
@@ -218,6 +228,7 @@ class ClusterState {
  private:
   View view_of(NodeId self, std::span<const std::uint32_t> counters) const;
   std::vector<std::uint64_t> paces_of(std::span<const NodeId> members) const;
+  void forget_holder(NodeId i);
   bool learn(std::uint64_t& entry_version) {
     entry_version = ++version_;
     return true;
@@ -238,7 +249,10 @@ class ClusterState {
   bool start_overdue_ = false;
   std::uint64_t generation_ = 0, applied_ = 0;
   std::uint64_t version_ = 1, run_version_ = 1;
-  std::vector<std::uint64_t> edge_version_, node_version_;
+  std::vector<std::uint64_t> edge_version_, node_version_, seat_version_;
+  std::vector<Seat> seats_;
+  NodeId self_ = 0;            // of an open job
+  std::uint64_t holders_ = 0;  // digest of all seats, so that the id of no view returns
 };
 
 }  // namespace starling::cluster

@@ -72,6 +72,23 @@ bool is_name(std::string_view name) {
 
 // --- this host
 
+NodeId JobNews::self() const {
+  const std::lock_guard lock(mutex_);
+  return self_;
+}
+
+void JobNews::move_to(NodeId seat) {
+  const std::lock_guard lock(mutex_);
+  Card own = std::move(entries_[self_].card);
+  own.is_far = false;
+  entries_.clear();
+  far_.clear();
+  made_ = earlier_ = 0;
+  self_ = seat;
+  entries_[seat].card = std::move(own);
+  changed_card();
+}
+
 void JobNews::count(const HostCounts& counts, bool is_urgent) {
   const std::lock_guard lock(mutex_);
   Entry& own = entries_[self_];

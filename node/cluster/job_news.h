@@ -45,7 +45,9 @@ class JobNews {
   static constexpr std::size_t kMostNames = 32, kLongestName = 64;
 
   explicit JobNews(NodeId self) : self_(self) {}
-  NodeId self() const { return self_; }
+  NodeId self() const;
+  // This host goes to another part of an open job. It keeps only its report.
+  void move_to(NodeId seat);
 
   // --- this host
   // is_urgent: one neighbor hears of it at once.
@@ -96,7 +98,7 @@ class JobNews {
   Card& changed_card();
   void measure_speed();
 
-  const NodeId self_;
+  NodeId self_;
   mutable std::mutex mutex_;
   std::map<NodeId, Entry> entries_;
   std::set<NodeId> far_;

@@ -8,6 +8,7 @@
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
+#include "node/cluster/door.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 
@@ -32,6 +33,7 @@ void Membership::process_update() {
   const Instant now = transport_.now();
   for (const std::string& text : update.notes) options_.log(text);
   for (const std::string& text : update.audit) options_.audit(text);
+  if (is_open()) options_.door->check();
   follow_book(update.has_met_later_book);
   if (update.refusal && !(options_.grown && started_id_ == 0))
     throw WithReason<ConfigError>(*update.refusal);
@@ -77,6 +79,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     if (std::exchange(generation, state_.generation()) != generation)
       view = state_.view(options_.self);
     members_leave_ &= view.id == started_id_;
+    if (is_open() && follows_edges(lock, settings, own, local, view)) continue;
     judge_endings(local);
     report_waiting(local, view);
     check_requests_to_stop(local, view);
@@ -193,12 +196,12 @@ std::vector<double> Membership::samples_of(const View& view) const {
 }
 
 std::uint64_t Membership::scaling() const {
-  return options_.own_rows ? options_.own_rows->scaling() : 0;
+  return options_.own_rows && !is_open() ? options_.own_rows->scaling() : 0;
 }
 
 // Again if an earlier process of this node had a later revision.
 void Membership::publish_statement() {
-  if (!options_.own_rows) return;
+  if (!options_.own_rows || is_open()) return;
   const std::uint64_t known = state_.statement(options_.self).revision;
   if (stated_ == std::pair(known, options_.own_rows->revision())) return;
   state_.merge_statement(options_.self, known + 1, options_.own_rows->statement());
@@ -208,6 +211,7 @@ void Membership::publish_statement() {
 
 bool Membership::agree_on_data(std::unique_lock<std::mutex>& lock, const View& view) {
   if (!options_.own_rows) return true;
+  if (is_open()) return agree_on_rows_alone(lock);
   const std::pair now{state_.version(), view.id};
   if (std::exchange(data_seen_, now) == now) return data_agreed_;
   const auto text_of = [&](NodeId i) {
@@ -302,7 +306,7 @@ std::vector<Prepared> Membership::records_of(const View& view) const {
 // deaths follow each other that closely.
 void Membership::tell_of_late_view(std::unique_lock<std::mutex>& lock, const Settings& settings,
                                    View view, const Mixing& mixing) {
-  if (!options_.on_late_view || !fetched_at_ || lacks_nodes(view) ||
+  if (!options_.on_late_view || is_open() || !fetched_at_ || lacks_nodes(view) ||
       transport_.now() - *fetched_at_ < std::chrono::duration<double>(options_.grace_s / 2) ||
       std::exchange(told_of_late_view_, true))
     return;

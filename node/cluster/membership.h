@@ -18,6 +18,8 @@
 
 namespace starling::cluster {
 
+class Door;
+
 // The start of a view on one node.
 struct ViewStart {
   const View& view;
@@ -27,6 +29,7 @@ struct ViewStart {
   const Settings& settings;           // after all switches so far
   const Snapshot* resumed = nullptr;  // continues exactly from here; null: starts again with x
   std::uint64_t progress = 0;         // of the model that leads a job of programs
+  std::optional<NodeId> seat = {};    // of this node, in an open job
 };
 
 // The start of a step on one node.
@@ -87,6 +90,10 @@ struct ParticipantOptions {
   // Called with this lock, once per agree(), if a node that has joined waits long for the records
   // of others. The view has the id 0, and the parameters follow from older records.
   std::function<void(std::unique_lock<std::mutex>&, const View&, RunParameters)> on_late_view;
+  // Not null: the job is open. Then on_late_view is called whenever the members change, and the
+  // members agree on a view only while one of them wants it (membership_open.cc).
+  Door* door = nullptr;
+  std::function<bool()> wants_view = [] { return true; };
   // What a guest receives instead of x; nothing: ask again later. Null: x.
   std::function<std::optional<std::vector<std::byte>>()> model_for_guests;
   // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
@@ -306,6 +313,14 @@ class Membership {
   bool has_leavers() const;
   bool awaits_cut_off_nodes(const View& view) const;
 
+  // membership_open.cc
+  bool is_open() const { return options_.door != nullptr; }
+  bool follows_edges(std::unique_lock<std::mutex>& lock, const Settings& settings,
+                     const ConstantsIn& own, const LocalState& local, const View& view);
+  bool agree_on_rows_alone(std::unique_lock<std::mutex>& lock);
+  void tell_of_members(std::unique_lock<std::mutex>& lock, const Settings& settings,
+                       const ConstantsIn& own, View view);
+
   // membership_paths.cc
   void repair(const View& view);
   void find_paths(const View& view);
@@ -323,6 +338,7 @@ class Membership {
   bool lacks_needed_node(const View& view) const;
   bool lacks_nodes(const View& view) const;
   bool large_enough(const View& view) const {
+    if (is_open()) return true;
     return has_majority(view.members) &&
            (!options_.class_presence() || options_.class_presence()->enough(view.members));
   }
@@ -392,7 +408,8 @@ class Membership {
   std::optional<HeldSnapshot> own_checkpoint_;  // this node gives its x, which follows
   std::vector<std::byte> checkpoint_model_;
   Proposal refused_switch_;  // it claims to be in force, but nobody can make it
-  Instant prepared_at_{0};
+  Instant prepared_at_{0}, told_at_{0};
+  std::uint64_t told_id_ = 0;  // of the members that on_late_view knows, in an open job
   std::optional<std::pair<std::string, Mixing>>
       whole_mixing_;                 // by its rule, for MixingNeed::weights
   NodeRecord own_record_;            // of the prepared view

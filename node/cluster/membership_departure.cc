@@ -8,6 +8,7 @@
 namespace starling::cluster {
 
 bool Membership::may_leave() const {
+  if (is_open()) return true;
   return options_.settings.membership.min_nodes > 0 ? can_spare(options_.self) : !needs_all_nodes();
 }
 

@@ -14,6 +14,7 @@ constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
 // The lowest node of a component dials the missing nodes in turn. This makes a new path between
 // parts that have lost their last one.
 void Membership::repair(const View& view) {
+  if (is_open()) return;
   if (has_all(view) || view.members[0] != options_.self)
     return network_.dial_for_repair(std::nullopt);
   const Instant now = transport_.now();
@@ -42,7 +43,7 @@ bool Membership::others_only_dial(const View& view) const {
 void Membership::find_paths(const View& view) {
   const Instant now = transport_.now();
   if (!has_all(view)) incomplete_at_ = now;
-  if (needs_whole_graph() || !network_.donors().empty()) return;
+  if (is_open() || needs_whole_graph() || !network_.donors().empty()) return;
   if (state_.complete() && !has_begun(view)) return network_.drop_repair_edges();
   const auto cuts_off = [&](const Edge& edge) {
     return cannot_connect(edge) && view.holds(edge.u) != view.holds(edge.v);
@@ -71,6 +72,7 @@ bool Membership::has_first_graph(const View& view) const {
 
 // Only the first start waits for edges. In a later view, those of a new node may be on their way.
 void Membership::report_detours(const View& view, bool edges_are_overdue) {
+  if (is_open()) return;
   edges_due_at_.reset();
   std::string missing, added;
   bool has_news = false;

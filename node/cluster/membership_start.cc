@@ -16,6 +16,7 @@ constexpr Instant kRejoinLimit = std::chrono::seconds(10);
 }  // namespace
 
 bool Membership::majority_runs(const std::vector<Prepared>& records) const {
+  if (is_open()) return std::ranges::any_of(records, &Prepared::has_model);
   const auto running = std::ranges::count_if(records, &Prepared::has_run);
   return 2 * static_cast<std::size_t>(running) > voters().size();
 }
@@ -55,7 +56,7 @@ void Membership::describe_models(Prepared& record, const LocalState& local,
 
 // Whether a better model than those of the members is known to be elsewhere.
 bool Membership::awaits_model(const View& view, const std::vector<Prepared>& records) {
-  if (std::ranges::any_of(records, &Prepared::has_run)) return false;
+  if (is_open() || std::ranges::any_of(records, &Prepared::has_run)) return false;
   const StartRule rule = rule_for(records);
   bool has_checkpoint = false;
   for (NodeId rank = 0; rank < view.size(); ++rank) {

@@ -40,7 +40,9 @@ std::string Membership::in_words(double seconds) {
 
 // --- conditions for a view
 
-bool Membership::is_whole(const View& view) const { return has_all(view) && state_.complete(); }
+bool Membership::is_whole(const View& view) const {
+  return !is_open() && has_all(view) && state_.complete();
+}
 
 // A robust rule needs the promised number of neighbors at each node.
 bool Membership::needs_whole_graph() const {
@@ -76,7 +78,8 @@ bool Membership::knows_of_a_run() const {
 
 // Whether this node has not begun, and cannot begin without all others.
 bool Membership::start_needs_all() const {
-  if (started_id_ != 0 || has_model_ || options_.settings.membership.min_nodes > 0) return false;
+  if (is_open() || started_id_ != 0 || has_model_ || options_.settings.membership.min_nodes > 0)
+    return false;
   return !knows_of_a_run() || needs_all_nodes();
 }
 
@@ -96,12 +99,12 @@ bool Membership::may_prepare(const View& view) const {
   const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
   const bool smaller = (membership.min_nodes > 0 || membership.checkpoint_every > 0) &&
                        state_.start_overdue() && waited > options_.start_limit_s / 2;
-  return has_model_ || has_begun(view) || smaller || has_first_graph(view);
+  return is_open() || has_model_ || has_begun(view) || smaller || has_first_graph(view);
 }
 
 bool Membership::may_start(const View& view, const std::vector<Prepared>& records) const {
   if (needs_whole_graph() && !is_whole(view)) return false;
-  if (has_all(view)) return true;
+  if (is_open() || has_all(view)) return true;
   if (needs_all_nodes() ? lacks_needed_node(view) : !large_enough(view)) return false;
   if (awaits_cut_off_nodes(view)) return false;
   std::uint64_t step = 0;

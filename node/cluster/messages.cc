@@ -1,12 +1,15 @@
 #include "node/cluster/messages.h"
 
 #include <algorithm>
+#include <array>
 #include <limits>
 #include <nlohmann/json.hpp>
 
 #include "node/cli/error.h"
+#include "node/config/address_book.h"
 #include "node/config/site_lines.h"
 #include "node/transport/curve.h"
+#include "topology/text.h"
 
 namespace starling::cluster {
 
@@ -146,6 +149,44 @@ Proposal proposal_of(const Json& json) {
   return {whole<std::uint64_t>(json.at(0)), whole<NodeId>(json.at(1)), text_of(json.at(2))};
 }
 
+Json seat_json(const Seat& s) { return {s.ticket, s.is_gone, s.revision, s.has_model, s.address}; }
+
+// The transport would throw at an address that it cannot dial.
+const std::string& address_in(const Json& json) {
+  constexpr std::size_t kMostAddressBytes = 1024;
+  const auto is_endpoint = [](std::string_view word) {
+    const auto endpoint = parse_endpoint(word);
+    return endpoint && !endpoint->ipc;
+  };
+  const std::string& text = text_of(json);
+  if (text.size() > kMostAddressBytes || !std::ranges::all_of(split_words(text), is_endpoint))
+    throw Json::type_error::create(302, "not an address", &json);
+  return text;
+}
+
+Seat seat_of(const Json& json) {
+  return {whole<std::uint64_t>(json.at(0)), boolean(json.at(1)), whole<std::uint64_t>(json.at(2)),
+          boolean(json.at(3)), address_in(json.at(4))};
+}
+
+NodeId seat_number(const Json& json) {
+  const auto id = whole<NodeId>(json);
+  if (id >= kSeats) throw Json::out_of_range::create(406, "no such seat", &json);
+  return id;
+}
+
+Json seats_json(const Seats& seats) {
+  Json all = Json::array();
+  for (const auto& [id, seat] : seats) all.push_back({id, seat_json(seat)});
+  return all;
+}
+
+Seats seats_of(const Json& json) {
+  Seats seats;
+  for (const Json& entry : json) seats[seat_number(entry.at(0))] = seat_of(entry.at(1));
+  return seats;
+}
+
 // Adds signatures at the end of an entry; none if all are empty.
 void add_signatures(Json& entry, std::initializer_list<std::string> signatures) {
   if (std::all_of(signatures.begin(), signatures.end(), [](const auto& s) { return s.empty(); }))
@@ -180,6 +221,7 @@ std::string encode(const Greeting& body) {
   if (!body.proof.empty()) json["proof"] = body.proof;
   if (body.set_up_ms > 0) json["set_up"] = body.set_up_ms;
   if (!body.knows.empty()) json["knows"] = body.knows;
+  if (body.job != 0) json["job"] = {body.job, body.calls, seat_json(body.seat)};
   return dump(json);
 }
 
@@ -200,6 +242,51 @@ std::optional<Greeting> decode_greeting(std::span<const std::byte> bytes) {
     if (json.contains("proof")) body.proof = text_of(json.at("proof"));
     if (json.contains("set_up")) body.set_up_ms = whole<std::uint32_t>(json.at("set_up"));
     if (json.contains("knows")) body.knows = text_of(json.at("knows"));
+    if (!json.contains("job")) return;
+    body.job = whole<std::uint64_t>(json.at("job").at(0));
+    body.calls = whole<std::uint64_t>(json.at("job").at(1));
+    body.seat = seat_of(json.at("job").at(2));
+  });
+}
+
+std::string encode(const Visit& body) {
+  const Standing& s = body.standing;
+  return dump({{"kind", body.kind},
+               {"instance", body.instance},
+               {"address", body.address},
+               {"standing", {s.has_model, s.progress, s.has_ended}},
+               {"founds", body.may_found},
+               {"failed", body.failed_entries},
+               {"part", {body.job, body.ticket, body.seat, body.hosts}},
+               {"shared", body.shared},
+               {"offered", body.offered},
+               {"seats", seats_json(body.seats)},
+               {"refusal", body.refusal}});
+}
+
+std::optional<Visit> decode_visit(std::span<const std::byte> bytes) {
+  return parse<Visit>(bytes, [](const Json& json, Visit& body) {
+    const Json &standing = json.at("standing"), &part = json.at("part");
+    body.kind = Visit::Kind{whole<std::uint8_t>(json.at("kind"))};
+    body.instance = text_of(json.at("instance"));
+    body.address = address_in(json.at("address"));
+    body.standing = {boolean(standing.at(0)), whole<std::uint64_t>(standing.at(1)),
+                     boolean(standing.at(2))};
+    body.may_found = boolean(json.at("founds"));
+    body.failed_entries = whole<std::uint32_t>(json.at("failed"));
+    body.job = whole<std::uint64_t>(part.at(0));
+    body.ticket = whole<std::uint64_t>(part.at(1));
+    body.seat = seat_number(part.at(2));
+    body.hosts = whole<std::uint16_t>(part.at(3));
+    for (const auto& [key, value] : json.at("shared").items()) body.shared[key] = text_of(value);
+    body.offered = seat_number(json.at("offered"));
+    body.seats = seats_of(json.at("seats"));
+    body.refusal = printable(text_of(json.at("refusal")));
+    const auto own = body.seats.find(body.offered);
+    const bool has_seat = body.job != 0 && own != body.seats.end() && own->second.is_taken() &&
+                          !own->second.has_model;
+    if (body.kind > Visit::Kind::refusal || (body.kind == Visit::Kind::invitation && !has_seat))
+      throw Json::out_of_range::create(406, "not a visit", &json);
   });
 }
 
@@ -245,6 +332,8 @@ std::string encode(const StateBody& body) {
   Json& edges = json["edges"] = Json::array();
   Json& nodes = json["nodes"] = Json::array();
   json["late"] = body.start_overdue;
+  if (!body.seats.empty()) json["seats"] = seats_json(body.seats);
+  for (const auto& [id, ticket] : body.tickets) json["tickets"].push_back({id, ticket});
   for (const auto& e : body.edges) {
     edges.push_back({e.edge.u, e.edge.v, e.state.counter, static_cast<unsigned>(e.state.cause),
                      e.state.step, e.state.reason.text, e.is_repair});
@@ -320,6 +409,10 @@ std::optional<StateBody> decode_state(std::span<const std::byte> bytes) {
       body.nodes.push_back(std::move(entry));
     }
     body.start_overdue = boolean(json.at("late"));
+    if (json.contains("seats")) body.seats = seats_of(json.at("seats"));
+    if (json.contains("tickets"))
+      for (const Json& t : json.at("tickets"))
+        body.tickets[seat_number(t.at(0))] = whole<std::uint64_t>(t.at(1));
     if (json.contains("proposal")) {
       body.proposal = proposal_of(json.at("proposal"));
       body.proposal_signature = signature_at(json.at("proposal"), 3);
@@ -413,7 +506,7 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
   // These limits leave room for two records with kMaxSnapshots snapshots per node. A proposal has
   // up to 64 KiB of text, so it gets a body of its own. Edges come before nodes: the receiver of a
   // record must know the counters behind it.
-  constexpr std::size_t kMaxEdges = 256, kMaxNodes = 24;
+  constexpr std::size_t kMaxEdges = 256, kMaxNodes = 24, kMaxSeats = 64;
   std::vector<StateBody> bodies;
   const auto add = [&]() -> StateBody& {
     bodies.emplace_back().start_overdue = state.start_overdue();
@@ -424,10 +517,17 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
                       bodies.back().nodes.size() == kMaxNodes;
     return full ? add() : bodies.back();
   };
+  // Seats come first, and those that are gone all in one body (seating.cc).
+  for (const bool gone : {true, false})
+    for (NodeId i = 0; state.is_open() && i < kSeats; ++i)
+      if (state.seat_version(i) > known && state.seat(i).is_gone == gone)
+        (bodies.empty() || (!gone && bodies.back().seats.size() >= kMaxSeats) ? add()
+                                                                              : bodies.back())
+            .seats[i] = state.seat(i);
   for (std::size_t e = 0; e < state.edges().size(); ++e) {
     if (state.edge_version(e) <= known) continue;
     const Edge& edge = state.edges()[e];
-    const bool repair = state.is_repair_edge(edge.u, edge.v);
+    const bool repair = !state.is_open() && state.is_repair_edge(edge.u, edge.v);
     if (repair || (state.edge_version(e) > started && state.edge(e) != EdgeState{}))
       with_room().edges.push_back({edge, state.edge(e), repair, {}, {}});
   }
@@ -447,6 +547,13 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
     if (state.proposal().sequence > 0) add().proposal = state.proposal();
     if (state.in_force().sequence > 0) add().in_force = state.in_force();
     if (bodies.empty()) add();  // only start_overdue has changed
+  }
+  if (!state.is_open()) return bodies;
+  for (StateBody& body : bodies) {
+    const auto name = [&](NodeId i) { body.tickets[i] = state.seat(i).ticket; };
+    for (const auto& entry : body.edges)
+      std::ranges::for_each(std::array{entry.edge.u, entry.edge.v}, name);
+    for (const auto& entry : body.nodes) name(entry.id);
   }
   return bodies;
 }

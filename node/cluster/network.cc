@@ -18,6 +18,7 @@ Network::Network(NetworkOptions options, ClusterState& state, Transport& transpo
       state_(state),
       signatures_(options_.self, options_.keys),
       transport_(transport) {
+  if (state.is_open()) seating_.emplace(options_.self, state);
   for (NodeId peer : state.graph().neighbors(options_.self))
     edges_.push_back(std::make_unique<Edge>(options_, peer));
 }
@@ -40,9 +41,9 @@ Network::Edge* Network::edge_of(ConnectionId connection) {
 }
 
 Network::Edge* Network::edge_to(NodeId peer) {
-  for (auto& edge : edges_)
-    if (edge->link.peer() == peer) return edge.get();
-  return nullptr;
+  const auto peer_of = [](const auto& edge) { return edge->link.peer(); };
+  const auto found = std::ranges::lower_bound(edges_, peer, {}, peer_of);
+  return found != edges_.end() && peer_of(*found) == peer ? found->get() : nullptr;
 }
 
 bool Network::in_session(NodeId peer) const {
@@ -92,6 +93,7 @@ void Network::poll(Instant timeout) {
   measure_links();
   check_silence();
   close_retired_edges();
+  if (seating_ && !done_) tend_seats();
   dial_edges();
   if (last_poll_ >= next_beat_) {
     next_beat_ = last_poll_ + options_.beat;
@@ -150,7 +152,7 @@ void Network::dial_edges() {
     if (!may_dial(*edge) || edge->connection || edge->over || edge->done_acknowledged ||
         edge->dialer.pauses(last_poll_) || !edge->admission.admits(last_poll_))
       continue;
-    if (options_.endpoints[edge->link.peer()].empty()) {
+    if (!seating_ && options_.endpoints[edge->link.peer()].empty()) {
       edge->last_error = {"its address is not known yet"};
       continue;
     }
@@ -162,11 +164,12 @@ void Network::dial_edges() {
 }
 
 void Network::dial(Edge& edge) {
+  const std::string address = seating_ ? next_address(edge) : options_.endpoints[edge.link.peer()];
+  if (address.empty()) return;
   RandomStream jitter(options_.seed, Purpose::jitter, options_.self,
                       static_cast<std::uint32_t>(++num_nonces_));
   const ConnectionId attempt =
-      edge.dialer.dial(transport_, options_.endpoints[edge.link.peer()], state_of(edge).up(),
-                       grace_of(edge), jitter.uniform());
+      edge.dialer.dial(transport_, address, state_of(edge).up(), grace_of(edge), jitter.uniform());
   by_connection_[attempt] = &edge;
 }
 

@@ -18,6 +18,7 @@
 #include "node/cluster/link.h"
 #include "node/cluster/link_gauge.h"
 #include "node/cluster/messages.h"
+#include "node/cluster/seating.h"
 #include "node/cluster/signatures.h"
 #include "node/cluster/silence_detector.h"
 
@@ -61,6 +62,9 @@ struct NetworkOptions {
   std::optional<KeyBook> keys;
   bool awaits_books = false;  // also before a run, an earlier or later address book is no mistake
   bool keys_arrive_late = false;  // from a meeting folder: an entry can be faster than its key
+  std::uint64_t job = 0;          // of an open job (door.h)
+  // Puts the endpoints of a seat into the order in which this host should try them.
+  std::function<std::string(const std::string&)> sorted_addresses = [](auto& all) { return all; };
 };
 
 // A new address book for a running network. The nodes stay the same.
@@ -115,6 +119,7 @@ struct NeighborReport {
 //   network_handshake.cc  how a session begins
 //   network_frames.cc     what each frame means
 //   network_graphs.cc     views, switches and repair edges
+//   network_seats.cc      the edges of an open job
 //   network_timing.cc     heartbeats, news, silence and the speed of links
 //
 // Threads   One at a time, under the lock of NetworkDriver. Only poll() waits.
@@ -197,6 +202,14 @@ class Network final : public TransportEvents {
   // Simulates a broken connection to exactly these nodes (for tests).
   void block_peers(std::set<NodeId> nodes);
 
+  // --- an open job
+  bool merge_seat(NodeId id, const Seat& seat);  // and tells the neighbors
+  // The door has met this host, at this address if it is not empty. at_once: dials it.
+  void introduce(NodeId seat, const std::string& address, bool at_once);
+  const std::vector<NodeId>& missing_seats() const { return seating_->missing(); }
+  // Of a host without a model: it will not get one here.
+  bool has_lost_seat() const { return is_unseated_ || seating_->is_stranded(); }
+
   // --- the end
   // Whether a neighbor is not known to have begun the run, while the view of this node still holds.
   bool is_ahead_of_a_neighbor() const;
@@ -220,12 +233,12 @@ class Network final : public TransportEvents {
   void closed(ConnectionId connection, const Closure& closure) override;
 
  private:
-  struct Edge {
-    Edge(const NetworkOptions& options, NodeId peer)
-        : link(options.self, peer, options.limits),
-          dialer(options.self, peer),
-          admission(options.grace) {}
-    Link link;
+  struct PeerState {  // in an open job, it begins again with each holder of the seat
+    PeerState(const NetworkOptions& options, NodeId peer)
+        : dialer(options.self, peer), admission(options.grace) {}
+    std::uint64_t ticket = 0;   // of that holder; 0: none
+    std::string met_at;         // an address that has led to it
+    std::size_t num_calls = 0;  // that have failed
     Dialer dialer;
     Admission admission;
     bool is_repair = false;
@@ -268,6 +281,11 @@ class Network final : public TransportEvents {
     bool done_sent = false, done_acknowledged = false;
     std::optional<DoneBody> done;  // of the peer, if it says that the run has ended
     bool peer_left = false;        // until it is started again
+  };
+  struct Edge : PeerState {
+    Edge(const NetworkOptions& options, NodeId peer)
+        : PeerState(options, peer), link(options.self, peer, options.limits) {}
+    Link link;
   };
 
   // Such drops are part of every change of the view.
@@ -347,8 +365,18 @@ class Network final : public TransportEvents {
   Edge& repair_edge_to(NodeId peer);
   bool merge_repair_edge(const topology::Edge& edge);
 
+  // network_seats.cc
+  Edge& edge_to_seat(NodeId peer);
+  void tend_seats();
+  void forget_holder(NodeId seat);
+  std::string next_address(Edge& edge);
+  bool admits_to_seat(ConnectionId connection, const Greeting& hello);
+  void take_seats(StateBody& body);  // and removes what is about earlier holders
+
   NetworkOptions options_;
   ClusterState& state_;
+  std::optional<Seating> seating_;  // of an open job
+  bool is_unseated_ = false;
   Signatures signatures_;
   Transport& transport_;
   Mailbox<AddressUpdate> address_update_;

@@ -13,7 +13,8 @@ enum class ReasonCode : std::uint8_t {
   not_admitted = 2,  // the caller has a later address book
   has_grown = 3,     // the caller has an earlier address book
   start_limit = 4,   // the node has only run out of patience
-  lost_node = 5      // the loss of one node has ended a view
+  lost_node = 5,     // the loss of one node has ended a view
+  unseated = 16      // another host has the seat of the caller, or it counts as gone
 };
 
 // Why a node refuses another one, or ends. The code decides, and the text is for people.

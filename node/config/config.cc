@@ -10,6 +10,7 @@
 #include "consensus/objectives/objective.h"
 #include "node/config/address_book.h"
 #include "node/config/old_names.h"
+#include "node/config/open_job.h"
 #include "node/config/options.h"
 #include "node/config/proxy.h"
 #include "node/config/site_lines.h"
@@ -167,6 +168,15 @@ Config load_config(const ConfigSources& sources) {
     }
   if (!sources.program.empty())
     config.values[kObjectiveKind] = {toml_quoted(sources.program), "the program", sources.program};
+  const auto is_given = [&](const char* key) {
+    return config.values.contains(key) && !config.values.at(key).text.empty();
+  };
+  if (is_given("local.listen") || is_given("local.join")) {
+    size.reset();
+    for (const auto& [key, text] : defaults_of_open_job())
+      config.values.try_emplace(
+          key, ConfigValue{toml_value(*find_option(table, key), text), "an open job", text});
+  }
   if (size && !config.values.contains("shared.topology.file")) {
     const std::string nodes = std::to_string(size->number);
     config.values.try_emplace("shared.topology.nodes", ConfigValue{nodes, size->source, nodes});
@@ -185,7 +195,9 @@ Config load_config(const ConfigSources& sources) {
   }
   config.shared.objective.config = objective_json(config, table);
   config.nodes = read_address_book(file.nodes);
+  if (is_open(config)) check_keys_of_open_job(config, !pattern.origin.empty());
   complete_settings(config);
+  if (is_open(config)) check_way_of_open_job(config);
   if (!pattern.listen.empty() || !pattern.public_keys.empty()) {
     if (!config.nodes.empty())
       throw ConfigError(pattern.origin + ": [nodes] replaces the [[node]] tables; remove either");
@@ -198,7 +210,7 @@ Config load_config(const ConfigSources& sources) {
                       "; start as many nodes, or change the key");
   proxy_of(config.local);
   check_address_book(config.nodes, nodes, config.shared.security);
-  if (encrypted(config) && config.values.at("shared.checksum").text == "auto")
+  if ((encrypted(config) || is_open(config)) && config.values.at("shared.checksum").text == "auto")
     config.shared.checksum = "header";
   if (!sources.quiet && sources.program.empty())
     for (const std::string& warning : config.warnings) warn_once(warning);

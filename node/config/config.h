@@ -29,6 +29,7 @@ struct LocalSettings {
   std::uint64_t min_rows = 0, min_level_rows = 0;  // 0: not given
   std::string data_store, test_data, test_labels, switch_file, secret_key_file, bind;
   std::string proxy, proxy_password_file, web, web_token_file;
+  std::string listen, join, token_file;
 
   template <class Keys>
   void list_keys(Keys& key) {
@@ -81,6 +82,10 @@ struct LocalSettings {
     key("switch_file", switch_file, "new graph or weights for the running cluster").file();
     key("secret_key_file", secret_key_file, "secret key of this node; required with public keys")
         .file();
+    key("listen", listen, "opens a job at HOST:PORT, or takes part in one at this address")
+        .optional();
+    key("join", join, "HOST:PORT of any member of an open job, or several with commas").optional();
+    key("token_file", token_file, "secret of an open job, instead of STARLING_TOKEN").file();
     key("bind", bind, "where this node listens, if neighbors use another address (NAT)").optional();
     key("proxy", proxy, "HTTP proxy through which this node dials: http://[USER@]HOST:PORT")
         .optional();

@@ -7,6 +7,7 @@
 #include "node/config/automatic_values.h"
 #include "node/config/config.h"
 #include "node/config/device_name.h"
+#include "node/config/open_job.h"
 #include "node/config/options.h"
 
 namespace starling::config {
@@ -263,7 +264,7 @@ void complete_settings(Config& config) {
   if (s.membership.resume == "exact" && s.membership.checkpoint_every == 0)
     throw ConfigError(shown(config, "shared.membership.resume") +
                       "needs shared.membership.checkpoint_every > 0");
-  if (s.membership.min_nodes > s.topology.nodes)
+  if (s.membership.min_nodes > s.topology.nodes && !is_open(config))
     throw ConfigError(shown(config, "shared.membership.min_nodes") + "the run has only " +
                       std::to_string(s.topology.nodes) + " nodes");
   const AggregatorEntry* const aggregator = find_aggregator(s.mixing.aggregator);

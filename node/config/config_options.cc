@@ -82,6 +82,12 @@ Config load_config(const Arguments& arguments, const Identity& identity) {
   sources.environment = environment_of_process();
   sources.size = identity.size;
   sources.sites = arguments.value("sites").value_or("");
+  if (const auto listen = arguments.value("listen"); listen && !arguments.has("hub"))
+    sources.set.push_back("local.listen=" + *listen);
+  std::string join;
+  for (const std::string& address : arguments.values("join"))
+    join += (join.empty() ? "" : ",") + address;
+  if (!join.empty()) sources.set.push_back("local.join=" + join);
   return load_config(sources);
 }
 

@@ -1,10 +1,6 @@
 #include "node/discovery/meeting_folder.h"
 
-#include <arpa/inet.h>
 #include <fcntl.h>
-#include <ifaddrs.h>
-#include <net/if.h>
-#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -19,7 +15,9 @@
 
 #include "node/cli/error.h"
 #include "node/config/address_book.h"
+#include "node/config/open_job.h"
 #include "node/config/options.h"
+#include "node/discovery/host_addresses.h"
 #include "node/files/file.h"
 #include "node/transport/zmq_transport.h"
 
@@ -29,77 +27,6 @@ namespace {
 constexpr std::uint64_t kMaxFileBytes = 64 << 10;
 constexpr std::size_t kMaxEarlierKeys = 1000;  // fit into such a file
 constexpr const char* kOption = "--meet";
-
-// One address of this host.
-struct Address {
-  std::string text;  // as in an endpoint: an IPv6 address has brackets
-  bool loopback = false;
-  std::uint32_t ipv4 = 0, mask = 0;  // 0 for IPv6
-};
-
-// Without the IPv6 addresses of a single link, which other hosts cannot dial without its name.
-std::vector<Address> addresses_of_host() {
-  std::vector<Address> result;
-  ifaddrs* list = nullptr;
-  if (::getifaddrs(&list) != 0) return result;
-  for (const ifaddrs* entry = list; entry; entry = entry->ifa_next) {
-    if (!entry->ifa_addr || (entry->ifa_flags & IFF_UP) == 0) continue;
-    char text[INET6_ADDRSTRLEN];
-    Address address;
-    address.loopback = (entry->ifa_flags & IFF_LOOPBACK) != 0;
-    if (entry->ifa_addr->sa_family == AF_INET) {
-      const auto* const own = reinterpret_cast<const sockaddr_in*>(entry->ifa_addr);
-      const auto* const mask = reinterpret_cast<const sockaddr_in*>(entry->ifa_netmask);
-      ::inet_ntop(AF_INET, &own->sin_addr, text, sizeof text);
-      address.text = text;
-      address.ipv4 = own->sin_addr.s_addr;
-      address.mask = mask ? mask->sin_addr.s_addr : ~0u;
-    } else if (entry->ifa_addr->sa_family == AF_INET6) {
-      const auto* const own = reinterpret_cast<const sockaddr_in6*>(entry->ifa_addr);
-      if (IN6_IS_ADDR_LINKLOCAL(&own->sin6_addr)) continue;
-      ::inet_ntop(AF_INET6, &own->sin6_addr, text, sizeof text);
-      address.text = "[" + std::string(text) + "]";
-    } else {
-      continue;
-    }
-    result.push_back(address);
-  }
-  ::freeifaddrs(list);
-  return result;
-}
-
-std::string host_in(std::string_view endpoint) {
-  endpoint.remove_prefix(std::string_view("tcp://").size());
-  return std::string(endpoint.substr(0, endpoint.rfind(':')));
-}
-
-// Puts the addresses that probably answer first. Every address stays, because this is a guess.
-//
-//   a node on this host           loopback, which works even if the network of the host changes
-//   a node in one of our subnets  its address there
-//   others                        as they are; loopback last
-std::string sorted_for_us(const std::string& listen, const std::vector<Address>& own) {
-  const auto is_own = [&](std::string_view endpoint) {
-    return std::ranges::find(own, host_in(endpoint), &Address::text) != own.end();
-  };
-  std::vector<std::string_view> endpoints = split_words(listen);
-  const bool same_host = std::ranges::all_of(endpoints, is_own);
-  const auto rank = [&](std::string_view endpoint) {
-    if (on_this_host(*parse_endpoint(endpoint))) return same_host ? 0 : 4;
-    if (is_own(endpoint)) return same_host ? 1 : 3;  // a bridge that many hosts have
-    in_addr theirs{};
-    if (::inet_pton(AF_INET, host_in(endpoint).c_str(), &theirs) != 1) return 2;
-    const bool near = std::ranges::any_of(own, [&](const Address& address) {
-      return address.ipv4 != 0 && ((address.ipv4 ^ theirs.s_addr) & address.mask) == 0;
-    });
-    return near ? 1 : 2;
-  };
-  std::ranges::stable_sort(endpoints, {}, rank);
-  std::string result;
-  for (const std::string_view endpoint : endpoints)
-    result += (result.empty() ? "" : " ") + std::string(endpoint);
-  return result;
-}
 
 std::string file_of(const std::string& folder, std::uint32_t node) {
   return (std::filesystem::path(folder) / ("node-" + std::to_string(node) + ".toml")).string();
@@ -122,16 +49,6 @@ struct Answers final : TransportEvents {
 };
 
 }  // namespace
-
-std::string any_address() {
-  const int probe = ::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  sockaddr_in6 all{};
-  all.sin6_family = AF_INET6;
-  const bool ipv6 =
-      probe >= 0 && ::bind(probe, reinterpret_cast<const sockaddr*>(&all), sizeof all) == 0;
-  if (probe >= 0) ::close(probe);
-  return ipv6 ? "tcp://[::]:*" : "tcp://0.0.0.0:*";  // the first includes IPv4
-}
 
 MeetingFolder::MeetingFolder(std::string path, std::uint32_t self, std::uint32_t nodes,
                              bool encrypt, bool grows)
@@ -156,17 +73,8 @@ MeetingFolder::MeetingFolder(std::string path, std::uint32_t self, std::uint32_t
 }
 
 void MeetingFolder::publish(const std::string& endpoint) const {
-  const std::string port = endpoint.substr(endpoint.rfind(':'));
-  const std::string host = host_in(endpoint);
-  std::vector<std::string> listen;
-  if (host == "0.0.0.0" || host == "[::]") {
-    for (const Address& address : addresses_of_host())
-      if (host == "[::]" || address.ipv4 != 0) listen.push_back("tcp://" + address.text + port);
-  } else {
-    listen.push_back(endpoint);
-  }
   std::string list;
-  for (const std::string& address : listen)
+  for (const std::string& address : endpoints_behind(endpoint))
     list += (list.empty() ? "" : ", ") + toml_quoted(address);
   const std::string size = grows_ ? "nodes = " + std::to_string(nodes_) + "\n\n" : "";
   write_file_atomically(file_of(path_, self_),
@@ -273,10 +181,10 @@ std::optional<std::vector<NodeAddress>> MeetingFolder::changes() {
       files[i] = std::move(*file);  // a read error must not cut a node off
   if (files == files_) return {};
   files_ = std::move(files);
-  const std::vector<Address> own = addresses_of_host();
+  const AddressOrder sorted_for_us = order_for_this_host();
   std::vector<NodeAddress> nodes;
   for (std::uint32_t i = 0; i < nodes_; ++i)
-    nodes.push_back({i, sorted_for_us(files_[i].listen, own), files_[i].public_key});
+    nodes.push_back({i, sorted_for_us(files_[i].listen), files_[i].public_key});
   return nodes;
 }
 
@@ -324,8 +232,10 @@ void MeetingFolder::refuse_running() const {
 }
 
 void check_meeting(Config& config, const std::string& meet) {
+  if (is_open(config) && !meet.empty())
+    throw ConfigError("--meet: an open job needs no folder; remove it, or listen and join");
   if (meet.empty()) {
-    if (!config.nodes.empty()) return;
+    if (!config.nodes.empty() || is_open(config)) return;
     throw ConfigError(
         "there is no address book: add --meet DIR with a folder that all nodes share, or one "
         "[[node]] with id and listen for each node");

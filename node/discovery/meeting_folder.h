@@ -102,7 +102,4 @@ class MeetingFolder {
 // Errors  ConfigError.
 void check_meeting(Config& config, const std::string& meet);
 
-// Any free port of this host, on all its addresses.
-std::string any_address();
-
 }  // namespace starling::discovery

@@ -8,6 +8,7 @@
 
 #include "node/cli/error.h"
 #include "node/config/in_place.h"
+#include "node/config/open_job.h"
 #include "node/embedding/calls/call_mismatch.h"
 #include "node/embedding/views/program_run.h"
 #include "topology/text.h"
@@ -269,7 +270,7 @@ HostProgram MixingNode::host(const Config& config, std::uint32_t id) {
   } else {
     const auto& node = extras_.start_node;
     host.start = node ? "that of node " + std::to_string(*node) : "the mean of all nodes";
-    program_.start_weight = !node || *node == id ? 1 : 0;
+    if (!is_open(config)) program_.start_weight = !node || *node == id ? 1 : 0;
   }
   program_.gives_state = extras_.gives_state;
   program_.prepare(config, id, extras_.type, std::exchange(start_, {}));

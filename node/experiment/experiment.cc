@@ -11,6 +11,7 @@
 #include "consensus/execution/sum_method.h"
 #include "node/cli/cli.h"
 #include "node/config/configured_graph.h"
+#include "node/config/open_job.h"
 #include "node/config/options.h"
 #include "node/data/disclosure.h"
 #include "node/data/event.h"
@@ -418,6 +419,7 @@ void use_book(Experiment& experiment, const Settings& settings, const Book& book
 }
 
 bool misses_data_of(const Config& config, std::uint32_t node) {
+  if (is_open(config)) return false;  // it expects nobody
   return config.local.data.empty() || !std::ranges::binary_search(book_of(config).removed, node);
 }
 

@@ -8,6 +8,8 @@
 
 #include "node/cli/error.h"
 #include "node/config/address_book.h"
+#include "node/config/open_job.h"
+#include "node/discovery/host_addresses.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/experiment/cpu_affinity.h"
@@ -17,11 +19,13 @@
 #include "node/files/checkpoints.h"
 #include "node/files/earlier_model.h"
 #include "node/files/file.h"
+#include "node/files/program_snapshot.h"
 #include "node/files/run_folder.h"
 #include "node/participant/address_watch.h"
 #include "node/participant/node_control.h"
 #include "node/participant/node_log.h"
 #include "node/participant/node_report.h"
+#include "node/participant/open_host.h"
 #include "node/participant/participant.h"
 #include "node/participant/resumption.h"
 
@@ -38,7 +42,13 @@ std::string random_instance() {
 }
 
 NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
-                         const std::optional<KeyBook>& keys) {
+                         const std::optional<KeyBook>& keys, OpenHost* open) {
+  if (open) {  // the door has compared the configurations
+    network.shared.clear();
+    network.job = open->door().entry().job;
+    network.sorted_addresses = order_for_this_host();
+    return network;
+  }
   if (options.program) network.shared[std::string(kStartValue)] = options.program->start;
   if (options.program && options.program->run)
     network.shared["the number of values of x"] = options.program->values;
@@ -54,7 +64,40 @@ struct Lasting {
   std::shared_ptr<const Growth> grown;
   std::optional<NodeFolder> folder;
   std::shared_ptr<spdlog::logger> log;
+  std::uint32_t folder_id = 0;
+  std::unique_ptr<OpenHost> open;  // null: the ids are fixed
 };
+
+// Waits for a seat in an open job.
+NodeId take_seat(const Config& config, const LiveNodeOptions& options, const Resumption& resumption,
+                 Lasting& lasting) try {
+  const HostProgram* const program = options.program;
+  spdlog::logger& log = *lasting.log;
+  if (!lasting.open) {
+    Door::Options door;
+    door.instance = random_instance();
+    door.keeps_model = program != nullptr;
+    if (program) door.shared["the number of values of x"] = program->values;
+    door.warn = [&log, program](const std::string& text) {
+      log.warn("{}", text);
+      ParticipantReport report;
+      report.long_wait = text;
+      if (program) program->on_report(report);
+    };
+    lasting.open = std::make_unique<OpenHost>(config, std::move(door));
+  }
+  std::optional<std::uint64_t> progress;
+  if (const auto disk = open_checkpoints(resumption, config); disk && !disk->held().empty())
+    progress = progress_in(disk->read(disk->held().back()), 1);
+  const Entry& entry = lasting.open->door().enter(progress, [&] {
+    if (options.signal() != 0) throw LostError("stopped by a signal or command before the start");
+  });
+  log.info("this host {} as node {}", entry.founds ? "begins an open job" : "joins", entry.seat);
+  return entry.seat;
+} catch (const std::runtime_error& error) {
+  lasting.log->debug("{}", error.what());
+  throw;
+}
 
 struct Run {  // the parts of a running node
   Run(const Config& config, Experiment& experiment, const LiveNodeOptions& options,
@@ -62,18 +105,27 @@ struct Run {  // the parts of a running node
       const std::optional<KeyBook>& keys, const std::optional<KeyBook>& signers,
       const Lasting& lasting)
       : control(config, options.id, folder.path(), options.signal, log),
-        state(experiment.graph, experiment.removed),
-        transport(options.meet.empty()        ? listen_address(config, options.id)
-                  : config.local.bind.empty() ? any_address()
-                                              : config.local.bind,
-                  zmq_options(config, keys)),
-        own_address(options.meet.empty() ? listen_address(config, options.id) : "", transport, log),
-        network(completed(network_options(config, options.id, random_instance()), options, signers),
+        open(lasting.open.get()),
+        pool(open ? open->pool() : own_pool),
+        state(open ? ClusterState::of_open_job(options.id, open->door().entry().seats)
+                   : ClusterState(experiment.graph, experiment.removed)),
+        sockets(open ? open->transport()
+                     : own_sockets.emplace(options.meet.empty() ? listen_address(config, options.id)
+                                           : config.local.bind.empty() ? any_address()
+                                                                       : config.local.bind,
+                                           zmq_options(config, keys))),
+        transport(open ? static_cast<Transport&>(open->door()) : sockets),
+        own_address(options.meet.empty() && !open ? listen_address(config, options.id) : "",
+                    sockets, log),
+        network(completed(network_options(config, options.id, random_instance()), options, signers,
+                          open),
                 state, transport),
+        stay(open ? open->door().attach(state, network) : nullptr),
         driver(network, transport),
         has_resumed(resumption.resumes) {
     ParticipantOptions& p = participation = participant_options(config, experiment, options.id);
     p.grown = lasting.grown;
+    p.door = stay.get();
     p.admits = [&lasting] { return lasting.larger.digest(); };
     p.removes = [&lasting] { return lasting.larger.removed(); };
     p.reads_book = options.meet.empty();
@@ -122,11 +174,16 @@ struct Run {  // the parts of a running node
   }
 
   NodeControl control;
-  Pool pool;  // must outlive the transport, because frames refer to its buffers
+  OpenHost* const open;  // it has the pool and the sockets of an open job
+  Pool own_pool;         // must outlive the transport, because frames refer to its buffers
+  std::optional<ZmqTransport> own_sockets;
+  Pool& pool;
   ClusterState state;
-  ZmqTransport transport;
+  ZmqTransport& sockets;
+  Transport& transport;
   OwnAddress own_address;
   Network network;
+  Door::Stay stay;
   NetworkDriver driver;
   const bool has_resumed;
   std::shared_ptr<OwnRows> own_rows;  // null: all nodes read the same data
@@ -260,12 +317,16 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
                  : options.run_pairwise(cluster, config, local ? local->objective.get() : nullptr);
 }
 
-// Errors    Growth
-NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& lasting) {
+// Errors    Growth, Move
+NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting) {
   const HostProgram* const program = options.program;
   pin_to_cpus(config.local.cpus);
-  const Resumption resumption = pin_stored_choices(
-      config, options.out, options.id, program ? program->start : "", lasting.grown != nullptr);
+  const bool open = is_open(config);
+  if (!lasting.folder)
+    lasting.folder_id = open ? take_free_folder(options.out, lasting.folder) : options.id;
+  const Resumption resumption =
+      pin_stored_choices(config, options.out, lasting.folder_id,
+                         program && !open ? program->start : "", lasting.grown != nullptr);
   Experiment experiment =
       make_experiment(config, options.id, program ? program->objective : ProgramObjective());
   if (config.shared.privacy.on())
@@ -282,10 +343,11 @@ NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& 
       lasting.folder ? *lasting.folder : lasting.folder.emplace(options.out, options.id);
   const bool on_terminal = !program && !options.progress_lines && NodeReport::on_terminal();
   auto& log = lasting.log;
-  if (!log) log = make_log(folder, options.id, on_terminal, !program);
+  if (!log) log = make_log(folder, lasting.folder_id, on_terminal, !program);
   for (const std::string& text : config.warnings) log->debug("{}", text);
   for (const std::string& text : resumption.warnings) log->warn("{}", text);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
+  if (open) move_to_seat(experiment, options.id = take_seat(config, options, resumption, lasting));
   NodeReport report(folder, options.id,
                     options.progress_lines ? NodeReport::Output::json
                     : on_terminal          ? NodeReport::Output::terminal
@@ -300,15 +362,18 @@ NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& 
   const auto keys = meeting ? meeting->keys({}) : key_book(config, options.id);
   Run run(config, experiment, options, folder, *log, resumption, keys,
           meeting ? meeting->signers() : keys, lasting);
-  if (options.id_source != "--id") log->info("node {}, from {}", options.id, options.id_source);
-  const std::string& note = run.transport.listen_note();
-  const std::string& bound = run.transport.bound_endpoint();
+  if (options.id_source != "--id" && !open)
+    log->info("node {}, from {}", options.id, options.id_source);
+  const std::string& note = run.sockets.listen_note();
+  const std::string& bound = run.sockets.bound_endpoint();
   log->info("{}{}, samples={}, {}", bound.empty() ? "only dialing" : "listening on " + bound,
             note.empty() ? "" : " (" + note + ")", experiment.samples[options.id],
-            meeting ? "meeting in " + options.meet : describe_keys(config, options.id));
+            meeting ? "meeting in " + options.meet
+            : open  ? "keys: those of the token"
+                    : describe_keys(config, options.id));
   if (!experiment.data.description.empty()) log->info("{}", experiment.data.description);
   for (const std::string& text : experiment.data.notes) log->warn("{}", text);
-  if (meeting) meeting->publish(run.transport.bound_endpoint());
+  if (meeting) meeting->publish(run.sockets.bound_endpoint());
   if (meeting && in_place) {
     auto& on_view_start = run.participation.on_view_start;
     on_view_start = [&meeting, then = on_view_start](const ViewStart& start) {
@@ -317,7 +382,7 @@ NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& 
     };
   }
   const auto read_addresses = [&] {
-    if (options.reload_requested())
+    if (options.reload_requested() && !open)
       take_address_book(run.network, config, options.reload(), options.id, lasting.larger,
                         run.own_address, *log);
   };
@@ -364,7 +429,7 @@ NodeEnd run_in_cluster(Config& config, const LiveNodeOptions& options, Lasting& 
             ? "finished"
             : describe_end(result.status, result.steps, result.wall_seconds, config.shared.stop),
         result.steps, result.wall_seconds, folder.path(), samples.missing);
-    return {code, result.reason};
+    return {code, result.reason, folder.path()};
   } catch (const std::exception& error) {
     const ExitCode kind = exit_code_of(error);
     const int signal = run.control.signal();
@@ -387,6 +452,8 @@ NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
   for (Lasting lasting;;) {
     try {
       return run_in_cluster(config, options, lasting);
+    } catch (const Move&) {
+      lasting.log->info("this host leaves its part of the job");
     } catch (Growth& growth) {
       const Book before = book_of(std::exchange(config, lasting.larger.config())),
                  now = book_of(config);

@@ -64,7 +64,8 @@ struct LiveNodeOptions {
 
 struct NodeEnd {
   int exit_code = 0;
-  std::string reason;  // of a failure
+  std::string reason;       // of a failure
+  std::string folder = {};  // of a node that has a result
 };
 
 // Runs one node of a configured cluster to its end. If the node fails later, it prints one line to

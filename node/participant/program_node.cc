@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "node/config/in_place.h"
+#include "node/config/open_job.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/participant/larger_cluster.h"
 #include "node/participant/node_report.h"
@@ -103,7 +104,8 @@ HostProgram ProgramNode::figures_host(bool counts_steps) {
   HostProgram host;
   host.on_view_start = [this](const ViewStart& start) {
     const std::lock_guard lock(mutex_);
-    figures_.size = start.settings.topology.nodes;
+    figures_.id = start.seat.value_or(figures_.id);
+    figures_.size = start.seat ? start.view.size() : start.settings.topology.nodes;
     figures_.members = start.view.members;
     figures_.step = start.step;
     figures_.status = "running";
@@ -143,7 +145,11 @@ void ProgramNode::run() {
   NodeEnd end;
   try {
     Config config = load_for_run();
-    const Identity identity = options_.id ? Identity{} : find_identity();
+    if (is_open(config) && options_.id)
+      throw ConfigError("id: a host of an open job gets its id when it joins; remove it");
+    const Identity identity = is_open(config) ? Identity{Identity::Value{}, {}}
+                              : options_.id   ? Identity{}
+                                              : find_identity();
     if (!options_.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id))
       config =
           sized_by_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number);

@@ -26,7 +26,7 @@ RunFigures figures_of(const Progress& p) {
 StatusBoard::StatusBoard(const Config& config, NodeId id) {
   status_.name = config.shared.name;
   status_.id = id;
-  status_.nodes = config.shared.topology.nodes;
+  status_.nodes = std::max(config.shared.topology.nodes, id + 1);
   status_.removed = book_of(config).removed;
   status_.names.resize(status_.nodes);
   for (const NodeAddress& node : config.nodes) status_.names[node.id] = node.name;
@@ -107,6 +107,13 @@ void StatusBoard::observe(const ClusterState& state, const Network& network) {
   const std::pair now(state.version(), state.generation());
   if (std::exchange(observed_, now) == now) return;
   status_.nodes = state.graph().nodes();
+  if (state.is_open()) {  // the free seats count as removed
+    status_.nodes = state.listed().back() + 1;
+    status_.names.assign(status_.nodes, "");
+    status_.removed.clear();
+    for (NodeId i = 0; i < status_.nodes; ++i)
+      if (!state.seat(i).is_taken()) status_.removed.push_back(i);
+  }
   const View view = state.view(status_.id);
   // The log is silent about a node that returns before the next view.
   for (NodeId i = 0; status_.views > 0 && i < status_.nodes; ++i)
@@ -170,6 +177,7 @@ NodeStatus StatusBoard::snapshot() const {
   if (!news_) return copy;
   for (const auto& [id, host] : news_->hosts()) {
     const bool is_member = std::ranges::binary_search(status_.members, id);
+    if (id >= status_.nodes) continue;
     copy.hosts.push_back(
         {id, host.counts.steps, is_member ? host.steps_per_s : 0, host.report, host.age_s});
   }

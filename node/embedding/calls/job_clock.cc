@@ -77,6 +77,12 @@ class FreeClock final : public JobClock {
     return true;
   }
   void seat_taken() override { made_at_exact_ = own_.made; }
+  bool forget_job() override {
+    members_.clear();
+    outside_view_ = told_ = exact_ = 0;
+    made_at_exact_ = own_.made;
+    return true;
+  }
   void continue_from(std::uint64_t progress) override {
     news_->raise_earlier(progress - std::min(progress, news_->made()));
   }
@@ -128,7 +134,7 @@ std::unique_ptr<JobClock> JobClock::make(NodeId self, bool in_lockstep) {
 
 std::uint64_t JobClock::read() {
   const std::lock_guard lock(mutex_);
-  return shown_ = std::max(shown_, estimate());
+  return shown_ = std::max({shown_, resumed_, estimate()});
 }
 
 void JobClock::count_step(double weight) {
@@ -141,6 +147,8 @@ void JobClock::count(double weight) {
   ++own_.steps;
   own_.mark = mark_;
   own_.made += weight > 0 ? 1 : 0;
+  if (!has_seat_) return;
+  if (resumed_ > 0) continue_from(std::exchange(resumed_, 0));
   news_->count(own_, is_urgent());
 }
 
@@ -154,10 +162,28 @@ void JobClock::resume(std::uint64_t progress, std::uint64_t own_steps) {
   own_.steps = own_steps;
   given_ = own_;
   if (progress > 0) shown_ = 0;
-  continue_from(progress);
+  if (defers_resume_)
+    resumed_ = std::max(resumed_, progress);
+  else
+    continue_from(progress);
 }
 
 // --- for the node
+
+void JobClock::move_to(NodeId seat, std::uint64_t progress) {
+  const std::lock_guard lock(mutex_);
+  news_->move_to(seat);
+  has_seat_ = false;
+  defers_resume_ = forget_job();
+  if (progress == 0) return;
+  shown_ = 0;
+  continue_from(progress);
+}
+
+std::uint64_t JobClock::take_resumed() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(resumed_, 0);
+}
 
 std::uint64_t JobClock::progress() const {
   const std::lock_guard lock(mutex_);
@@ -173,6 +199,7 @@ void JobClock::take_seat(const HostCounts& counts) {
   const std::lock_guard lock(mutex_);
   given_ = own_ = counts;
   mark_ = counts.mark;
+  has_seat_ = true;
   seat_taken();
 }
 

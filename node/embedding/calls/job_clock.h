@@ -35,6 +35,12 @@ class JobClock {
   void resume(std::uint64_t progress, std::uint64_t own_steps);
 
   // --- for the node
+  // The host enters an open job, and counts for it from take_seat() on. progress: of the model with
+  // which it founds the job; else 0.
+  void move_to(NodeId seat, std::uint64_t progress);
+  // There, the progress of resume() belongs to a model that only this host has. So it counts for
+  // the others only with the next step, unless this call takes it before. 0: there is none.
+  std::uint64_t take_resumed();
   std::uint64_t progress() const;
   std::uint64_t of_model() const;            // the steps that the model of this node contains
   void take_seat(const HostCounts& counts);  // before the program has its first model
@@ -66,6 +72,7 @@ class JobClock {
   virtual std::uint64_t in_model() const = 0;
   virtual bool is_urgent() { return false; }  // whether a neighbor must hear of this step at once
   virtual void seat_taken() = 0;
+  virtual bool forget_job() { return false; }  // returns whether the progress comes from the news
   virtual void continue_from(std::uint64_t progress) = 0;
   virtual Tally own_tally(bool moves, bool has_passed) = 0;
   virtual void take_tally(const Collective& what, const Tally& of_all, bool has_passed,
@@ -74,7 +81,8 @@ class JobClock {
   virtual void use(const ViewBegin& view) = 0;
 
   mutable std::mutex mutex_;
-  std::uint64_t shown_ = 0, mark_ = 0;
+  std::uint64_t shown_ = 0, mark_ = 0, resumed_ = 0;
+  bool has_seat_ = true, defers_resume_ = false;
   bool counts_itself_ = false, moves_ = false;  // moves: the latest call has a weight
 };
 

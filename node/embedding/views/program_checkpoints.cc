@@ -10,8 +10,7 @@ namespace starling::embedding {
 
 namespace {
 
-constexpr std::uint64_t kPlainVersion = 1, kCodedVersion = 2, kVersion = 3;
-enum Scalar : std::size_t { kVersionAt, kKeepsGossip, kUpdated, kProgress, kOwnSteps, kScalars };
+using namespace program_snapshot;
 
 bool is_narrow(ValueType type) { return size_of(type) < sizeof(float); }
 
@@ -22,10 +21,6 @@ std::size_t stored_bytes(const SharedModel& model) {
 [[noreturn]] void refuse(const Snapshot& snapshot, const std::string& why) {
   throw ConfigError("cannot resume from the checkpoint of step " + std::to_string(snapshot.step) +
                     ": " + why + "; to start fresh, use another folder for the run");
-}
-
-bool has_state(const Snapshot& snapshot, const std::string& name) {
-  return std::ranges::count(snapshot.states, name, &Snapshot::State::name) > 0;
 }
 
 std::span<const std::byte> state_in(const Snapshot& snapshot, const std::string& name,
@@ -39,16 +34,7 @@ std::span<const std::byte> state_in(const Snapshot& snapshot, const std::string&
   return state->values;
 }
 
-bool is_current(const Snapshot& snapshot) {
-  return !has_state(snapshot, "x") && snapshot.scalars.size() == kScalars &&
-         snapshot.scalars[kVersionAt] == kVersion;
-}
-
 }  // namespace
-
-std::uint64_t progress_in(const Snapshot& snapshot, NodeId nodes) {
-  return is_current(snapshot) ? snapshot.scalars[kProgress] : snapshot.step * nodes;
-}
 
 Snapshot snapshot_of(const ProgramState& program) {
   const SharedModel& model = *program.model;
@@ -131,6 +117,7 @@ void import_kept(ProgramState& program, const std::byte* vectors, const KeptCoun
     *memory->updated = counts.updated;
   program.model->earlier_rounds = counts.rounds - program.model->mixes();
   program.calls->continue_run();
+  program.loaded_progress = program.clock->take_resumed();
 }
 
 }  // namespace starling::embedding

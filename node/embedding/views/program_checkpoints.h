@@ -6,6 +6,7 @@
 
 #include "consensus/program/snapshot.h"
 #include "node/embedding/views/program_state.h"
+#include "node/files/program_snapshot.h"
 
 namespace starling::embedding {
 
@@ -23,8 +24,6 @@ namespace starling::embedding {
 // In versions 1 and 2, the progress counts as one step of each node per mix.
 // A checkpoint with a state "x" is that of dgd_atc inside the node, which gossips by default.
 Snapshot snapshot_of(const ProgramState& program);
-
-std::uint64_t progress_in(const Snapshot& snapshot, NodeId nodes);
 
 // Errors    ConfigError if the snapshot is of another program or version.
 void restore(ProgramState& program, const Snapshot& snapshot, NodeId nodes);

@@ -51,7 +51,8 @@ double ProgramContext::elapsed() const { return seconds_in(now() - started_at); 
 
 // No member completes the last collective before all have begun it.
 bool ProgramContext::may_have_ended(const DoneBody& done) const {
-  return status_of(done.status) == RunStatus::stopped && (program.stop_at || program.says_goodbye);
+  return status_of(done.status) == RunStatus::stopped &&
+         (program.stop_at || program.says_goodbye || cluster.options.door);
 }
 
 void ProgramContext::leave_if_asked() const {
@@ -80,6 +81,7 @@ void ProgramContext::note_stop(const Wish& seen) {
 void ProgramContext::await_view() {
   if (!program.opened) return;
   leave_if_asked();
+  tell_door();
   local.step = program.model->mixes();  // a way may mix meanwhile
 }
 
@@ -114,6 +116,9 @@ void ProgramContext::read_newest_checkpoint() {
 void ProgramContext::take_seat() {
   JobClock& clock = *program.clock;
   HostCounts own = clock.news()->counts_of(cluster.options.self);
+  program.has_seat = true;
+  if (const HostCounts before = clock.own(); program.opened)  // it comes from another part
+    return clock.take_seat({own.made, before.steps, before.mixes, before.mark});
   if (program.file && program.file->own.steps >= own.steps)
     own = {own.made, program.file->own.steps, program.file->own.mixes, own.mark};
   clock.take_seat(own);
@@ -138,10 +143,12 @@ void ProgramContext::announce_view(Lock& lock, const View& view, const RunParame
   const SharedModel& model = *program.model;
   if (program.inner) program.inner->use(view, parameters);
   membership.set_step(model.mixes());
+  if (cluster.options.door && result.views.size() > 1) result.views.pop_back();
   result.views.push_back({view.members, model.mixes()});
+  const auto seat = cluster.options.door ? std::optional(cluster.options.self) : std::nullopt;
   const Unlocked unlocked(cluster.driver, lock);
   cluster.options.on_view_start({view, parameters, model.mixes(), model.values.bytes, settings,
-                                 nullptr, model.history.progress});
+                                 nullptr, model.history.progress, seat});
 }
 
 void ProgramContext::open_program() {
@@ -152,12 +159,16 @@ void ProgramContext::take_request(Lock& lock) {
   const auto request = program.slot.take_request();
   if (!request) return;
   Calls& calls = *program.calls;
+  if (request->access) {
+    {
+      const Unlocked unlocked(cluster.driver, lock);
+      request->access();
+      program.slot.answer({});
+    }
+    return part_if_loaded();
+  }
   {
     const Unlocked unlocked(cluster.driver, lock);
-    if (request->access) {
-      request->access();
-      return program.slot.answer({});
-    }
     if (!request->is_counted)
       program.clock->accept(request->collective, request->weight, request->mark);
     calls.accept(*request);
@@ -233,6 +244,7 @@ void ProgramContext::name_long_wait(Instant now) {
 }
 
 void ProgramContext::report() {
+  tell_door();
   reported_at = cluster.driver.now();
   result.progress.step = program.model->mixes();
   result.progress.contraction_promised = result.mixing.contraction_promised;

@@ -41,6 +41,11 @@ struct ProgramContext {
   void note_stop(const Wish& seen);
   void await_view();  // again and again between two views; errors as above
 
+  // --- in an open job (program_moves.cc)
+  void enter_job();        // before the way enters
+  void tell_door() const;  // how far this host is
+  void part_if_loaded();   // Errors: Move.
+
   // Once: takes the start values of an inner program, and the state that a neighbor has given.
   void take_start();
   // Once, when the model has caught up: a process that returns continues the counts of its id.

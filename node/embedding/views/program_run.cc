@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "node/cli/error.h"
+#include "node/cluster/door.h"
 #include "node/config/in_place.h"
 #include "node/embedding/views/program_checkpoints.h"
 #include "node/embedding/views/program_view.h"
@@ -58,6 +59,7 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
     context_.await_view();
     context_.advance_inner(lock);
   };
+  if (options_.door) context_.enter_job();
   program.way->enter(context_, options_);
   context_.result.algorithm = {options_.settings.algorithm.kind, options_.settings.algorithm.why};
   program_.slot.attach(&cluster.transport);
@@ -86,7 +88,8 @@ Membership::Start ProgramRun::agree() {
   };
   options_.absence_loses_model = program_.way->has_own_models();
   Membership::Start start = membership_.agree(context_.settings, constants, local_);
-  program_.is_outdated = start.is_outdated;
+  const bool has_moved = options_.door && !options_.door->entry().founds && !program_.has_seat;
+  program_.is_outdated = start.is_outdated || (has_moved && !program_.way->has_own_pace());
   return start;
 }
 
@@ -116,14 +119,15 @@ RunParameters ProgramRun::join() {
     if (options_.grown) {
       context_.started_at -= options_.grown->elapsed;
       local_ = {true, options_.grown->step, {}, {}};
-      cluster_.network.set_has_model();
     }
+    if (local_.has_model) cluster_.network.set_has_model();
     cluster_.network.start();
   }
-  if (options_.checkpoints && !options_.grown) local_.snapshots = options_.checkpoints->held();
+  if (options_.checkpoints && !local_.has_model) local_.snapshots = options_.checkpoints->held();
   Membership::Start start = agree();
   context_.take_start();
   if (options_.checkpoints && !program_.opened) resume(start);
+  if (options_.door) return std::move(start.parameters);
   if (!local_.has_model && !program_.inner && !membership_.has_all_nodes())
     context_.notify("the job begins with " + membership_.describe_members() +
                     "; if it has ended before, this run replaces its result");
@@ -142,6 +146,7 @@ RunParameters ProgramRun::next_view() {
   local_.snapshots.clear();
   local_.may_have_ended = [this](const DoneBody& done) { return context_.may_have_ended(done); };
   RunParameters parameters = agree().parameters;
+  if (options_.door) return parameters;
   options_.log("from step " + std::to_string(local_.step) + ": " +
                membership_.describe_change(before));
   return parameters;

@@ -19,7 +19,7 @@ constexpr Instant kReportEvery = std::chrono::milliseconds(200);
 ProgramView::ProgramView(ProgramContext& context, RunParameters parameters)
     : context_(context), parameters_(std::make_shared<const RunParameters>(std::move(parameters))) {
   const ParticipantOptions& options = cluster_.options;
-  if (context.membership.has_all_nodes())
+  if (!options.door && context.membership.has_all_nodes())
     switching_.emplace(Switching::Options{context.settings,
                                           options.self,
                                           {},
@@ -73,7 +73,7 @@ bool ProgramView::run() {
   try {
     use_graph();
     first_mixes_ = synchronize(context_, route_->self, together(lock));
-    if (!program_.opened) context_.take_seat();
+    if (!program_.has_seat) context_.take_seat();
     use_way();
     context_.announce_view(lock, context_.view(), *parameters_);
     context_.answer(lock);

@@ -42,6 +42,22 @@ void compare_files(std::vector<History>& all) {
   for (History& member : all) member.outdated |= (member.is_file != 0) != (most[1] > most[0]);
 }
 
+// In an open job, a host may gossip for long before its first view. It has a current model, and has
+// missed no call, so it gets the history of the others. Only they can have a result to give.
+void adopt_newcomers(std::vector<History>& all) {
+  const History elder = std::ranges::max(all, {}, [](const History& member) {
+    return std::pair(member.begun.number, member.collectives);
+  });
+  for (History& member : all) {
+    if (member.begun.number > 0 || elder.begun.number == 0 || member.is_file) continue;
+    member.collectives = elder.collectives;
+    member.model = elder.model;
+    member.begun = elder.begun;
+    member.holds_mean = 0;
+    member.spoiled = 1;
+  }
+}
+
 // Sends the source of the leader to the members that have a target.
 void broadcast(NodeId leader, bool leads, const Storage& source, const Storage& target,
                std::size_t bytes, const Perform& perform) {
@@ -180,8 +196,11 @@ std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
   const View& view = context.view();
   std::vector<History> histories = gather_histories(program, view.size(), perform);
   compare_files(histories);
+  if (context.cluster.options.door && program.way->has_own_pace()) adopt_newcomers(histories);
+  const std::uint64_t collectives = histories[rank].collectives;
   const Standings standings(std::move(histories), *program.way);
   const auto catch_up = [&](std::vector<Storage> state, Storage mean) {
+    if (context.cluster.options.door) model.history.collectives = collectives;
     const History own = model.history, next = standings.history_of(rank, own, view.id);
     set_clock(context, standings, own, !state.empty());
     program.way->catch_up(next, std::move(state));

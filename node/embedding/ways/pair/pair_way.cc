@@ -5,8 +5,12 @@
 // Keeps     two copies of the model, and for values of 16 bits their rest (fine_values.h).
 
 #include <csignal>
+#include <memory>
+#include <type_traits>
 #include <utility>
 
+#include "node/cli/error.h"
+#include "node/cluster/door.h"
 #include "node/embedding/views/program_view.h"
 #include "node/embedding/ways/pair/jump_guard.h"
 #include "node/embedding/ways/pair/pair_gossip.h"
@@ -66,7 +70,7 @@ class PairWay final : public Way {
     return {what.type, what.count, model_.values, calls_.weight(), model_.values};
   }
   void commit(const Exchange::Outcome& outcome) override {
-    rests_ = outcome.collective.kind == Kind::settle;
+    context_->program.makes_last_mean = rests_ = outcome.collective.kind == Kind::settle;
     if (rests_) {
       gossip().forget_requests();
       y().round(noise_of({context_->cluster.options.self, model_.mixes()}));
@@ -80,9 +84,12 @@ class PairWay final : public Way {
 
   void enter(ProgramContext& context, ParticipantOptions& options) override {
     Way::enter(context, options);
-    peers_.emplace(options.self, options.settings.seed, context.framing().hashes,
-                   context.cluster.network, context.cluster.state);
-    if (!guard_)
+    const auto make = [&]<class Kind>(std::type_identity<Kind>) {
+      peers_ = std::make_unique<Kind>(options.self, options.settings.seed, context.framing().hashes,
+                                      context.cluster.network, context.cluster.state);
+    };
+    options.door ? make(std::type_identity<OpenPeers>()) : make(std::type_identity<ViewPeers>());
+    if (!guard_ || options.door)
       guard_.emplace(*context.program.clock->news(),
                      [this](const std::string& text) { context_->notify(text); });
     options.mixing_need = [](const Settings&, bool) { return MixingNeed::weights; };
@@ -96,8 +103,13 @@ class PairWay final : public Way {
       context_->advance_inner(lock);
       serve_program(lock, enough);
     };
+    if (options.door) enter_open_job(options);
   }
   void leave() override {
+    // The copy of another model has not arrived, so this host may yet go on with its own.
+    if (const ProgramState& program = context_->program;
+        context_->cluster.options.door && !program.has_seat && !program.inner)
+      copy_bytes(model_.seen.bytes, model_.values.bytes);
     early_.reset();
     gossip_.reset();
     peers_.reset();
@@ -108,7 +120,7 @@ class PairWay final : public Way {
     context_->result.mixing.contraction_promised = 1;
   }
   void end_view() override {
-    rests_ = false;
+    context_->program.makes_last_mean = rests_ = false;
     next_vote_at_ = Instant(0);
   }
 
@@ -184,14 +196,14 @@ class PairWay final : public Way {
   // Advances the transfers, and answers a mix.
   void serve_program(Lock& lock, bool may_mix) {
     ProgramState& program = context_->program;
-    if (!program.opened || rests_) return;
+    if (!program.opened || !program.has_seat || rests_) return;
     if (may_mix) context_->take_request(lock);
     gossip().advance(y(), context_->now());
     guard_->watch(members_, y(), context_->now());
     if (!calls_.pending(Kind::mix) || program.stop_at) return;
     // Each program has its own steps, so the run ends when all have made them.
     if (model_.mixes() >= context_->settings.stop.steps) program.says_goodbye = true;
-    if (program.says_goodbye || gossip().holds_program()) return;
+    if (program.says_goodbye || gossip().holds_program() || awaits_hosts()) return;
     context_->cluster.network.flush();
     advise_codec();
     ++model_.history.mixes;
@@ -229,9 +241,12 @@ class PairWay final : public Way {
 
   // Transfers need no view, so a process that joins does not wait for a late one.
   void begin_early(const View& view, RunParameters parameters) {
-    context_->take_start();
-    context_->read_newest_checkpoint();  // for the counts of this program
-    model_.history = {};
+    if (!context_->program.opened) {
+      context_->take_start();
+      context_->read_newest_checkpoint();  // for the counts of this program
+      model_.history = {};
+    }
+    rest_ = {};
     use_peers(view, parameters);
     gossip().copy_model(y());
     early_.emplace(view, std::move(parameters));
@@ -243,13 +258,65 @@ class PairWay final : public Way {
     const ParticipantOptions& options = context_->cluster.options;
     // The next view finds that this node was absent, and replaces its model.
     model_.history = {.has_model = 1, .mixes = context_->local.step};
+    if (options.door)
+      for (const auto& [id, host] : context_->program.clock->news()->hosts())
+        model_.history.mark = std::max(model_.history.mark, host.counts.mark);
     context_->take_seat();
     context_->announce_view(lock, view, parameters);
     context_->open_program();
-    options.log("mixing already, while the members still agree on a view");
+    if (!options.door) options.log("mixing already, while the members still agree on a view");
   }
   void give_up_early_start() {  // the view has begun after all
     if (std::exchange(early_, std::nullopt)) gossip().forget_requests();
+  }
+
+  // --- an open job, in which there is a view only for collectives
+
+  void enter_open_job(ParticipantOptions& options) {
+    ProgramState& program = context_->program;
+    if (!program.opened) copy_bytes(model_.values.bytes, model_.seen.bytes);  // see leave()
+    options.wants_view = [this, &program, founds = options.door->entry().founds] {
+      if (!program.has_seat) return founds;
+      context_->look_for_end(std::nullopt);
+      const Wish wish = calls_.wish();
+      return (wish && wish->kind != Kind::mix) || program.stop_at || program.says_goodbye;
+    };
+    options.on_late_view = [this, &program](Lock& lock, const View& view, RunParameters known) {
+      program.clock->begin_view({view.members});
+      std::vector<NodeId> neighbors;
+      for (const NodeId rank : view.graph.neighbors(view.rank(context_->cluster.options.self)))
+        neighbors.push_back(view.members[rank]);
+      program.slot.set_neighbors(std::move(neighbors));
+      if (program.has_seat) {
+        members_ = view.members;
+        context_->announce_view(lock, view, known);
+      } else if (early_) {
+        members_ = view.members;
+        early_.emplace(view, std::move(known));
+      } else if (view.size() > 1) {
+        begin_early(view, std::move(known));
+      }
+    };
+  }
+
+  // A view of an open job never lacks nodes, so that means and the end do not wait for them.
+  bool awaits_hosts() {
+    const ParticipantOptions& options = context_->cluster.options;
+    const std::size_t least = options.settings.membership.min_nodes;
+    if (!options.door || members_.size() >= least) {
+      too_few_since_.reset();
+      return false;
+    }
+    const std::string text = "the job has " + std::to_string(members_.size()) + " of " +
+                             std::to_string(least) + " hosts (shared.membership.min_nodes)";
+    if (!too_few_since_) {
+      too_few_since_ = context_->now();
+      context_->notify(text + ", so this program waits");
+      context_->report();
+    }
+    if (context_->now() - *too_few_since_ > std::chrono::duration<double>(options.hold_limit_s))
+      throw LostError(text + ", and local.hold_limit has passed");
+    return true;
   }
 
   const std::string codec_;
@@ -257,13 +324,14 @@ class PairWay final : public Way {
   Storage rest_;  // of y()
   std::optional<JumpGuard> guard_;
   std::vector<NodeId> members_;
-  std::uint64_t seen_version_ = 0;  // of the cluster state
-  std::optional<ViewPeers> peers_;  // these two last as long as the cluster
+  std::uint64_t seen_version_ = 0;    // of the cluster state
+  std::unique_ptr<ViewPeers> peers_;  // these two last as long as the cluster
   std::optional<PairGossip> gossip_;
   std::optional<std::pair<View, RunParameters>> early_;  // while a copy of the model is on its way
   bool knows_weight_ = false;                            // the program has given one
   bool rests_ = false;                                   // during the last mean
   Instant next_vote_at_{0};
+  std::optional<Instant> too_few_since_;
 };
 
 }  // namespace

@@ -23,7 +23,7 @@ std::size_t draw_peer(std::span<const NodeId> candidates, const View& view, cons
 // that was cut off: the requests of that one are from before the edge went down.
 //
 // Threads   with the lock of the NetworkDriver, also the destructor.
-class ViewPeers final : public Peers {
+class ViewPeers : public Peers {
  public:
   ViewPeers(NodeId self, std::uint64_t seed, bool hashes, Network& network,
             const ClusterState& state)
@@ -52,11 +52,14 @@ class ViewPeers final : public Peers {
   std::optional<Arrival> receive(std::size_t j) override;
   void expel(std::size_t j, const std::string& why) override { network_.expel(id_of(j), why); }
 
- private:
+ protected:
   NodeId id_of(std::size_t j) const { return outbox_.link(j).peer(); }
   const EdgeState& edge_to(std::size_t j) const {
     return state_.edge(state_.edge_index(self_, id_of(j)));
   }
+  RandomStream& random() { return random_; }
+
+ private:
   void open_links();
 
   const NodeId self_;
@@ -70,6 +73,24 @@ class ViewPeers final : public Peers {
   std::vector<std::optional<std::uint32_t>> tickets_;  // by the number in the outbox
   std::uint64_t generation_ = 0;                       // of the state at the last open_links()
   bool has_majority_ = true;
+};
+
+// In an open job, a host whose model may be outdated loses its seat. So every neighbor is a peer
+// while its edge is up, and all are equally likely.
+class OpenPeers final : public ViewPeers {
+ public:
+  using ViewPeers::ViewPeers;
+
+  Status status(std::size_t j) const override {
+    Status peer = ViewPeers::status(j);
+    peer.is_member = edge_to(j).up();
+    peer.ticket = peer.is_member ? std::optional(edge_to(j).counter) : std::nullopt;
+    return peer;
+  }
+  void welcome(std::size_t, std::uint32_t) override {}
+  std::size_t choose(std::span<const std::size_t> candidates, std::uint64_t) override {
+    return candidates[random().below(candidates.size())];
+  }
 };
 
 }  // namespace starling::embedding

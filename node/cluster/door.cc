@@ -1,0 +1,336 @@
+#include "node/cluster/door.h"
+
+#include <algorithm>
+#include <iterator>
+#include <tuple>
+#include <utility>
+
+#include "node/cli/error.h"
+
+namespace starling::cluster {
+
+namespace {
+
+constexpr Instant kLookEvery = std::chrono::milliseconds(20);
+// A first host that starts again gives the members this time to find it.
+constexpr Instant kTimeToBeFound = std::chrono::milliseconds(1500);
+constexpr Instant kLongestKnock = std::chrono::seconds(12), kLongWait = std::chrono::seconds(10);
+// Each knock of a newcomer may cost a seat, so the next one waits a little for its answer.
+constexpr Instant kHeadStart = std::chrono::milliseconds(500);
+// A part knocks at most this often, however many hosts it has; and one host at most this often.
+constexpr Instant kBetweenKnocksOfPart = std::chrono::milliseconds(30);
+constexpr Instant kBetweenKnocksOfHost = std::chrono::milliseconds(250);
+// Each newcomer fetches a model, so their number at most doubles that of the members.
+constexpr std::size_t kLeastNewcomers = 4, kSeatsInInvitation = 32;
+constexpr std::uint32_t kMostSeatDoublings = 6;
+
+// Both ends of a visit find the same one to be ahead.
+auto rank_of(const Visit& v) {
+  return std::tuple(v.standing.has_model, v.standing.progress, v.standing.has_ended, v.hosts,
+                    v.may_found, v.job, v.instance);
+}
+
+std::string difference_of(const std::map<std::string, std::string>& caller,
+                          const std::map<std::string, std::string>& member) {
+  const auto value = [](const auto& shared, const std::string& key) {
+    return shared.contains(key) ? shared.at(key) : "not set";
+  };
+  for (const auto* const shared : {&member, &caller})
+    for (const auto& [key, ignored] : *shared)
+      if (value(caller, key) != value(member, key))
+        return "configurations differ: " + key + " is " + value(caller, key) + " here, and " +
+               value(member, key) + " there";
+  return "";
+}
+
+std::string seconds_in(Instant span) {
+  return std::to_string(std::chrono::round<std::chrono::seconds>(span).count()) + " s";
+}
+
+}  // namespace
+
+Door::Door(Transport& transport, Options options)
+    : transport_(transport), options_(std::move(options)), leads_(transport, options_.join) {}
+
+std::uint64_t Door::draw() { return secure_word(options_.instance + std::to_string(++num_draws_)); }
+
+// --- outside
+
+const Entry& Door::enter(std::optional<std::uint64_t> disk,
+                         const std::function<void()>& meanwhile) {
+  if (!(has_stood_ && options_.keeps_model)) standing_ = {disk.has_value(), disk.value_or(0)};
+  has_met_worse_ = false;
+  refusal_.clear();
+  leads_.hurry();
+  const Instant since = now();
+  for (bool has_warned = false; !next_;) {
+    meanwhile();
+    transport_.poll(kLookEvery, *this);
+    knock();
+    if (next_) break;
+    if (!ending_.empty()) throw LostError(ending_);
+    if (!refusal_.empty() && entry_.job == 0) throw ConfigError(refusal_);
+    if (const auto address = leads_.refuses_token(); address && !has_met_any_)
+      throw ConfigError(*address +
+                        " refuses this host: its job has another token, or no member runs behind "
+                        "that port; give all hosts the same STARLING_TOKEN");
+    if (may_found() && has_waited_to_found(since))
+      next_ = {draw() | 1,
+               0,
+               true,
+               {{0, {Seat{}.next_ticket(draw()), false, 0, false, options_.address}}}};
+    else
+      name_wait(since, has_warned);
+  }
+  entry_ = *std::exchange(next_, std::nullopt);
+  entry_.own_progress = standing_.progress;
+  return entry_;
+}
+
+// A host that only joins does not take an outage for the end of the job, unless it has trained.
+bool Door::may_found() const {
+  return options_.may_found || (has_stood_ && standing_.has_model) ||
+         (standing_.has_model && has_met_worse_);
+}
+
+bool Door::has_waited_to_found(Instant since) const {
+  const bool has_heard_all = leads_.all_have_answered() || now() - since > kLongestKnock;
+  return has_heard_all && now() - std::max(since, met_better_at_) >= kTimeToBeFound;
+}
+
+// A member that says "wait" renews the limit.
+void Door::name_wait(Instant since, bool& has_warned) const {
+  const bool is_promised = now() - met_better_at_ < kLongWait && met_better_at_ > Instant(0);
+  const std::string why = is_promised    ? "the members still give their model to other hosts"
+                          : has_met_any_ ? "no host has begun the job; one must pass listen="
+                                         : "no member answers: " + leads_.describe();
+  if (!may_found() && now() - std::max(since, met_better_at_) > options_.start_limit)
+    throw LostError("start_limit = " + seconds_in(options_.start_limit) + " has passed: " + why);
+  if (now() - since > kLongWait && !std::exchange(has_warned, true))
+    options_.warn("this host has waited " + seconds_in(kLongWait) + " to join: " + why);
+}
+
+// --- inside
+
+Door::Stay Door::attach(ClusterState& state, Network& network) {
+  state_ = &state;
+  network_ = &network;
+  if (entry_.inviter) network.introduce(entry_.inviter->first, entry_.inviter->second, false);
+  return Stay(this);
+}
+
+void Door::detach() {
+  num_failed_entries_ = state_->seat(entry_.seat).has_model ? 0 : num_failed_entries_ + 1;
+  for (const NodeId i : state_->listed())
+    if (i != entry_.seat && state_->seat(i).has_model) leads_.miss(state_->seat(i));
+  for (const ConnectionId connection : std::exchange(of_network_, {})) transport_.close(connection);
+  state_ = nullptr;
+  network_ = nullptr;
+}
+
+void Door::stand(const Standing& standing) {
+  standing_ = standing;
+  has_stood_ = true;
+  if (state_->seat(entry_.seat).has_model) return;
+  Seat own = state_->seat(entry_.seat);
+  ++own.revision;
+  own.has_model = true;
+  network_->merge_seat(entry_.seat, own);
+}
+
+void Door::part(std::uint64_t progress) {
+  standing_ = {true, progress};
+  next_.reset();
+  throw Move{};
+}
+
+void Door::check() {
+  if (standing_.has_ended) return;
+  if (!ending_.empty()) throw LostError(ending_);
+  if (next_ || (!entry_.founds && !is_inside() && network_->has_lost_seat())) throw Move{};
+}
+
+// --- knocks
+
+void Door::knock() {
+  const Instant at = now();
+  if (at - looked_at_ < kLookEvery) return;
+  looked_at_ = at;
+  std::erase_if(knocks_, [&](const auto& entry) {
+    if (at - entry.second.since < kLongestKnock) return false;
+    leads_.fail(entry.second.address, {"no answer in time"});
+    transport_.close(entry.first);
+    return true;
+  });
+  if (next_ || (network_ && !is_inside())) return;
+  if (network_) leads_.follow(*state_, network_->missing_seats());
+  const auto hosts = static_cast<Instant::rep>(network_ ? state_->listed().size() : 0);
+  const Instant pause = network_ ? std::max(kBetweenKnocksOfHost, hosts * kBetweenKnocksOfPart)
+                        : knocks_.empty() ? Instant(0)
+                                          : kHeadStart;
+  if (at - knocked_at_ < pause) return;
+  knocked_at_ = at;
+  if (const auto address = leads_.take()) knocks_[transport_.dial(*address)] = {*address, at};
+}
+
+Visit Door::own_visit(Visit::Kind kind) const {
+  Visit visit{kind, options_.instance, options_.address, standing_, may_found()};
+  visit.failed_entries = num_failed_entries_;
+  if (kind == Visit::Kind::knock) visit.shared = options_.shared;
+  if (!network_) return visit;
+  visit.job = entry_.job;
+  visit.seat = entry_.seat;
+  visit.ticket = state_->seat(entry_.seat).ticket;
+  visit.hosts = static_cast<NodeId>(state_->listed().size());
+  return visit;
+}
+
+void Door::tell(ConnectionId connection, const Visit& visit) {
+  FrameHeader header;
+  header.type = FrameType::VISIT;
+  transport_.send(connection, control_frame(header, encode(visit)), nullptr);
+}
+
+std::optional<Visit> Door::meet(const Visit& other, const std::string& address) {
+  using Kind = Visit::Kind;
+  const bool knocks = other.kind == Kind::knock;
+  const auto answer = [&](Kind kind) {
+    return knocks ? std::optional(own_visit(kind)) : std::nullopt;
+  };
+  if (other.instance == options_.instance) {
+    leads_.drop(address);
+    return answer(Kind::member);
+  }
+  if (other.kind == Kind::refusal) {
+    const std::string text = address + " refuses this host: " + other.refusal;
+    if (std::exchange(refusal_, text) != text && entry_.job != 0) options_.warn(text);
+    return std::nullopt;
+  }
+  if (const std::string difference = knocks ? difference_of(other.shared, options_.shared) : "";
+      !difference.empty()) {
+    Visit refusal = own_visit(Kind::refusal);
+    refusal.refusal = difference;
+    return refusal;
+  }
+  has_met_any_ = true;
+  if (other.kind == Kind::wait) met_better_at_ = now();
+  if (next_ || (network_ && !is_inside())) return answer(Kind::wait);
+  if (network_ && other.job == entry_.job && state_->seat(other.seat).belongs_to(other.ticket)) {
+    if (other.kind != Kind::member) return answer(Kind::member);
+    leads_.rest(address, other.ticket, other.hosts);
+    if (std::ranges::binary_search(network_->missing_seats(), other.seat))
+      network_->introduce(other.seat, address, true);
+    return std::nullopt;
+  }
+  if (other.kind == Kind::invitation) accept(other, address);
+  return knocks || other.kind == Kind::answer ? compare(other, address) : std::nullopt;
+}
+
+std::optional<Visit> Door::compare(const Visit& other, const std::string& address) {
+  using Kind = Visit::Kind;
+  const Visit own = own_visit(Kind::answer);
+  const bool is_behind = rank_of(own) < rank_of(other);
+  if (is_behind && other.standing.has_ended)
+    ending_ = "the job has ended at progress " + std::to_string(other.standing.progress) +
+              " before this host could join";
+  if (is_behind && (other.may_found || other.standing.has_model)) met_better_at_ = now();
+  has_met_worse_ |= !is_behind;
+  const bool may_invite = !is_behind && network_ && !standing_.has_ended;
+  if (auto invitation = may_invite ? invitation_for(other, address) : std::nullopt)
+    return invitation;
+  if (other.kind != Kind::knock) return std::nullopt;
+  return may_invite ? own_visit(Kind::wait) : own;
+}
+
+// Other doors may offer the same seat at this moment. A host that has lost such a race draws its
+// next seat from more and more free ones.
+std::optional<Visit> Door::invitation_for(const Visit& other, const std::string& address) {
+  std::vector<NodeId> members, free;
+  std::ranges::copy_if(state_->listed(), std::back_inserter(members),
+                       [this](NodeId i) { return state_->seat(i).has_model; });
+  const std::size_t newcomers = state_->listed().size() - members.size();
+  if (standing_.is_busy || newcomers >= std::max(members.size(), kLeastNewcomers))
+    return std::nullopt;
+  const std::size_t choices = std::size_t{1} << std::min(other.failed_entries, kMostSeatDoublings);
+  for (NodeId i = 0; i < kSeats && free.size() < choices; ++i)
+    if (!state_->seat(i).is_taken()) free.push_back(i);
+  Visit visit = own_visit(free.empty() ? Visit::Kind::refusal : Visit::Kind::invitation);
+  if (free.empty()) {
+    visit.refusal = "an open job has at most " + std::to_string(kSeats) + " hosts";
+    return visit;
+  }
+  const NodeId seat = visit.offered = free[draw() % free.size()];
+  network_->merge_seat(seat,
+                       {state_->seat(seat).next_ticket(draw()), false, 0, false, other.address});
+  if (!address.empty()) network_->introduce(seat, address, true);
+  std::ranges::sort(members, {}, [seat](NodeId i) { return distance_of(seat, i); });
+  members.resize(std::min(members.size(), kSeatsInInvitation));
+  members.insert(members.end(), {entry_.seat, seat});
+  for (const NodeId i : members) visit.seats[i] = state_->seat(i);
+  return visit;
+}
+
+void Door::accept(const Visit& invitation, const std::string& address) {
+  if (standing_.has_ended) return;
+  next_ = {invitation.job, invitation.offered, false, invitation.seats};
+  if (!address.empty()) next_->inviter = {invitation.seat, address};
+  if (has_stood_ && standing_.has_model)
+    next_->notice = "this host has met a part of the job that is at progress " +
+                    std::to_string(invitation.standing.progress) +
+                    ", and continues with its model; it drops its own, of progress " +
+                    std::to_string(standing_.progress);
+}
+
+// --- the transport
+
+ConnectionId Door::dial(const std::string& endpoint) {
+  return *of_network_.insert(transport_.dial(endpoint)).first;
+}
+
+void Door::close(ConnectionId connection) {
+  of_network_.erase(connection);
+  transport_.close(connection);
+}
+
+void Door::trust(ConnectionId connection) {
+  of_network_.insert(connection);
+  transport_.trust(connection);
+}
+
+void Door::poll(Instant timeout, TransportEvents& events) {
+  events_ = &events;
+  transport_.poll(timeout, *this);
+  knock();
+}
+
+// The host that reads the last frame of a visit closes it, so that this frame is not lost.
+void Door::received(ConnectionId connection, ReceivedBytes head, ReceivedBytes payload) {
+  const DecodedFrame frame =
+      of_network_.contains(connection) ? DecodedFrame{} : decode(head.bytes(), payload.bytes());
+  const auto knock = knocks_.find(connection);
+  const bool is_visit = frame && frame.header.type == FrameType::VISIT;
+  if (!is_visit && network_ && knock == knocks_.end())
+    return events_->received(connection, std::move(head), std::move(payload));
+  const bool is_sound = is_visit && verify(frame, head.bytes()) == FrameError::none;
+  const auto visit = is_sound ? decode_visit(frame.payload) : std::nullopt;
+  const std::string address = knock == knocks_.end() ? "" : knock->second.address;
+  if (visit) leads_.answer(address);
+  if (const auto answer = visit ? meet(*visit, address) : std::nullopt)
+    return tell(connection, *answer);
+  if (!visit) leads_.fail(address, {"its answer is unreadable; it may have another version"});
+  knocks_.erase(connection);
+  transport_.close(connection);
+}
+
+void Door::opened(ConnectionId connection) {
+  if (knocks_.contains(connection)) return tell(connection, own_visit(Visit::Kind::knock));
+  if (network_) events_->opened(connection);
+}
+
+void Door::closed(ConnectionId connection, const Closure& closure) {
+  if (const auto knock = knocks_.extract(connection))
+    return leads_.fail(knock.mapped().address, closure);
+  if (of_network_.erase(connection) > 0) events_->closed(connection, closure);
+}
+
+}  // namespace starling::cluster

@@ -1,0 +1,135 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "node/cluster/leads.h"
+#include "node/cluster/network.h"
+
+namespace starling::cluster {
+
+// Thrown when a host leaves its part of an open job, to enter another one.
+struct Move {};
+
+// How a host comes into an open job.
+struct Entry {
+  std::uint64_t job = 0;  // random; a new one for each host that begins alone
+  NodeId seat = 0;
+  bool founds = false;  // it begins alone, with its own model
+  Seats seats;          // its own, and some to dial
+  std::optional<std::pair<NodeId, std::string>> inviter = {};  // if this host has dialed it
+  std::uint64_t own_progress = 0;                              // of the model that it brings
+  std::string notice = {};                                     // what it gives up, for the user
+};
+
+// The door of an open job. Hosts that hold the token compare there how far they are.
+//
+// A job has no majority, so it may fall into parts that all go on: after a cut, or when its first
+// host starts again with an empty disk. A newcomer is only the smallest such part. So one rule
+// serves all cases: of two hosts that meet and are not in one part, the one that is ahead offers a
+// seat, and the other gives up all that it knows and takes it. The rest of its part misses it,
+// knocks, and follows. So the states of two parts never have to merge.
+//
+// A door stands between a Network and its transport, and outlives the Network.
+//
+// Threads   as Transport.
+// Source    docs/internals/protocol.md
+class Door final : public Transport, TransportEvents {
+ public:
+  struct Options {
+    std::string instance;                       // random
+    std::string address;                        // Seat::address
+    std::vector<std::string> join;              // endpoints
+    bool may_found = false;                     // it begins a job if it finds none
+    bool keeps_model = false;                   // in memory, when it moves
+    std::map<std::string, std::string> shared;  // must be equal on all hosts
+    Instant start_limit{0};
+    std::function<void(const std::string&)> warn = [](const std::string&) {};
+  };
+  Door(Transport& transport, Options options);
+
+  // Waits until this host has a seat. disk: the progress of its checkpoint, if it has one.
+  // meanwhile is called again and again, and may throw.
+  // Errors    ConfigError for another token or configuration; LostError after start_limit, or if
+  //           the job has ended.
+  const Entry& enter(std::optional<std::uint64_t> disk, const std::function<void()>& meanwhile);
+  const Entry& entry() const { return entry_; }
+  // Serves the network of that entry until the result ends, which closes its connections.
+  struct Leave {
+    void operator()(Door* door) const { door->detach(); }
+  };
+  using Stay = std::unique_ptr<Door, Leave>;
+  Stay attach(ClusterState& state, Network& network);
+
+  // This host has the model of its part, and is this far.
+  void stand(const Standing& standing);
+  // This host has loaded a model of this progress, so it is a part of its own. Errors: Move.
+  [[noreturn]] void part(std::uint64_t progress);
+  // Errors    Move; LostError if a part that is ahead has ended.
+  void check();
+
+  Instant now() const override { return transport_.now(); }
+  ConnectionId dial(const std::string& endpoint) override;
+  void close(ConnectionId connection) override;
+  std::string describe(ConnectionId id) const override { return transport_.describe(id); }
+  DropCounts drops() const override { return transport_.drops(); }
+  Traffic traffic(ConnectionId id) const override { return transport_.traffic(id); }
+  void trust(ConnectionId connection) override;
+  bool send(ConnectionId id, std::span<const std::byte> head, const SharedBytes* payload) override {
+    return transport_.send(id, head, payload);
+  }
+  void poll(Instant timeout, TransportEvents& events) override;
+  void wake() override { transport_.wake(); }
+
+ private:
+  struct Knock {
+    std::string address;
+    Instant since{0};
+  };
+
+  void received(ConnectionId connection, ReceivedBytes head, ReceivedBytes payload) override;
+  void opened(ConnectionId connection) override;
+  void closed(ConnectionId connection, const Closure& closure) override;
+
+  void detach();
+  bool is_inside() const { return network_ && state_->seat(entry_.seat).has_model && !next_; }
+  bool may_found() const;
+  bool has_waited_to_found(Instant since) const;
+  void name_wait(Instant since, bool& has_warned) const;
+  void knock();
+  Visit own_visit(Visit::Kind kind) const;
+  void tell(ConnectionId connection, const Visit& visit);
+  // Returns the answer; nothing: the visit is over. address: empty if the other host has dialed.
+  std::optional<Visit> meet(const Visit& other, const std::string& address);
+  std::optional<Visit> compare(const Visit& other, const std::string& address);
+  std::optional<Visit> invitation_for(const Visit& other, const std::string& address);
+  void accept(const Visit& invitation, const std::string& address);
+  std::uint64_t draw();
+
+  Transport& transport_;
+  const Options options_;
+  Leads leads_;
+  TransportEvents* events_ = nullptr;  // of the network, during poll()
+  ClusterState* state_ = nullptr;
+  Network* network_ = nullptr;
+  std::set<ConnectionId> of_network_;
+  std::map<ConnectionId, Knock> knocks_;
+  Instant looked_at_{0}, knocked_at_{0};
+
+  Standing standing_;  // of the model that this host has, in memory or on its disk
+  Entry entry_;
+  std::optional<Entry> next_;
+  bool has_stood_ = false, has_met_worse_ = false, has_met_any_ = false;
+  Instant met_better_at_{0};
+  std::uint32_t num_failed_entries_ = 0;
+  std::uint64_t num_draws_ = 0;
+  std::string refusal_, ending_;  // the latest ones that other hosts have told
+};
+
+}  // namespace starling::cluster

@@ -1,0 +1,46 @@
+// A program goes on when its host moves to another part of an open job. It keeps its own counts,
+// and gets the model of that part like a process that joins.
+
+#include <utility>
+
+#include "node/cluster/door.h"
+#include "node/embedding/views/program_context.h"
+
+namespace starling::embedding {
+
+void ProgramContext::enter_job() {
+  const Entry& entry = cluster.options.door->entry();
+  History& history = program.model->history;
+  program.has_seat = false;
+  program.file.reset();
+  program.clock->move_to(entry.seat, entry.founds && program.opened ? entry.own_progress : 0);
+  if (!entry.notice.empty()) notify(entry.notice);
+  if (!program.opened) {
+    program.joined_state.reset();
+    history = {.has_model = 1};
+    return;
+  }
+  // Where mixes wait, the old model stays until the view has brought the new one.
+  const bool has_own_pace = program.way->has_own_pace();
+  local = {true, history.mixes, {}, {}};
+  history = {.has_model = entry.founds || !has_own_pace ? 1u : 0u,
+             .mixes = entry.founds || has_own_pace ? history.mixes : 0};
+}
+
+void ProgramContext::tell_door() const {
+  if (!cluster.options.door || !program.has_seat) return;
+  cluster.options.door->stand({true, program.clock->progress(),
+                               program.calls->has_finished() || program.stop_at.has_value(),
+                               program.makes_last_mean});
+}
+
+// Gossip would only average this model with the others. So they must come to this host instead.
+void ProgramContext::part_if_loaded() {
+  const std::uint64_t progress = std::exchange(program.loaded_progress, 0);
+  if (progress == 0) return;
+  if (cluster.state.listed().size() > 1) cluster.options.door->part(progress);
+  program.clock->news()->raise_earlier(progress -
+                                       std::min(progress, program.clock->news()->made()));
+}
+
+}  // namespace starling::embedding

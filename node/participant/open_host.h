@@ -1,0 +1,40 @@
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "node/cluster/door.h"
+#include "node/experiment/experiment.h"
+#include "node/files/run_folder.h"
+#include "node/transport/zmq_transport.h"
+
+namespace starling::participant {
+
+// What a host of an open job keeps when it moves from one part of the job to another: its port,
+// and its door.
+class OpenHost {
+ public:
+  // options: completed with all that follows from the configuration.
+  // Errors    ConfigError without a usable token; TransportError.
+  OpenHost(const Config& config, Door::Options options);
+
+  Pool& pool() { return pool_; }
+  ZmqTransport& transport() { return transport_; }
+  Door& door() { return door_; }
+
+ private:
+  Pool pool_;  // must outlive the transport, because frames refer to its buffers
+  ZmqTransport transport_;
+  Door door_;
+};
+
+// Seats change, so the processes of one machine number their folders by themselves: each takes the
+// first one that is not in use. A process that starts again thus finds its checkpoints.
+// Returns the number.
+std::uint32_t take_free_folder(const std::string& out, std::optional<NodeFolder>& folder);
+
+// Gives the rows of an experiment for one node to this seat.
+void move_to_seat(Experiment& experiment, NodeId seat);
+
+}  // namespace starling::participant
