@@ -12,6 +12,8 @@ namespace {
 
 // After this number of agreement rounds with late gradients, the nodes expect more of them.
 constexpr int kUsuallyLate = 5;
+// After these, the nodes may start again, and must not repeat steps.
+constexpr auto kInterruptions = Piggyback::kStop | Piggyback::kOutOfTime | Piggyback::kLeave;
 
 // The number of gossip rounds, from round t on, until a value from any node has reached all nodes.
 int rounds_across(const RunParameters& parameters, std::uint64_t t) {
@@ -249,8 +251,9 @@ void Runner<Real>::restore() {
 
 template <class Real>
 void Runner<Real>::keep_snapshot() {
-  if (!keep_ || switched_ || !mismatches_.empty()) return;
-  if (step_ / snapshot_interval_ == snapshot_step_ / snapshot_interval_) return;
+  if (!keep_ || switched_ || !mismatches_.empty() || step_ == snapshot_step_) return;
+  const bool is_due = step_ / snapshot_interval_ != snapshot_step_ / snapshot_interval_;
+  if (!is_due && !(piggyback_.requests & kInterruptions)) return;
   snapshot_step_ = step_;
   Snapshot snapshot;
   snapshot.step = step_;
@@ -387,6 +390,9 @@ bool Runner<Real>::decide() {
 
 template <class Real>
 void Runner<Real>::end_on_request() {
+  if ((piggyback_.requests & kInterruptions) && !(piggyback_.requests & Piggyback::kDiverged) &&
+      !own_steps() && has_finite_result())
+    keep_snapshot();
   if (piggyback_.requests & Piggyback::kDiverged) {
     end(RunStatus::failed);
   } else if (piggyback_.requests & Piggyback::kOutOfTime) {

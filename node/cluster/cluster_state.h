@@ -82,6 +82,7 @@ struct Prepared {
   bool has_run = has_model;  // false: it has its x only from a neighbor
   // Its snapshots belong to an earlier address book, whose majority is not in this view.
   bool awaits_founders = false;
+  bool has_vote = true;  // on which model is best; not a node that has begun with a blank disk
 };
 
 // A text of one node that every node receives: what it says about its data (own_rows.h). It travels

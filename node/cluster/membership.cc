@@ -23,6 +23,7 @@ Membership::Membership(const ParticipantOptions& options, ClusterState& state, N
       driver_(driver),
       transport_(transport),
       schedule_(options.schedule),
+      has_vote_(!options.checkpoints || options.grown || !options.checkpoints->held().empty()),
       created_at_(transport.now()) {
   if (!options.mask_secret.empty() && uses_sums(options.settings))
     mask_keys_.emplace(options.mask_secret);
@@ -35,6 +36,8 @@ void Membership::process_update() {
   for (const std::string& text : update.audit) options_.audit(text);
   if (is_open()) options_.door->check();
   follow_book(update.has_met_later_book);
+  pause_for_later_book();
+  if (update.must_wait) kept_out_at_ = now;
   if (update.refusal && !(options_.grown && started_id_ == 0))
     throw WithReason<ConfigError>(*update.refusal);
   check_failures_at_start(update);
@@ -51,7 +54,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
   auto lock = driver_.lock();
   options_.on_waiting();
   waits_since_ = incomplete_at_ = transport_.now();
-  starts_late_ = told_of_late_view_ = reported_long_wait_ = false;
+  starts_late_ = told_of_late_view_ = reported_long_wait_ = follows_silence_ = false;
   reported_mismatches_.clear();
   reported_missing_.clear();
   has_model_ = local.has_model;
@@ -80,13 +83,14 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
       view = state_.view(options_.self);
     members_leave_ &= view.id == started_id_;
     if (is_open() && follows_edges(lock, settings, own, local, view)) continue;
+    count_losses(view);
     judge_endings(local);
     report_waiting(local, view);
     check_requests_to_stop(local, view);
     check_deadlines(local, view);
     if (lacks_nodes(view)) too_few_at_ = transport_.now();
     // A transfer renews the limits of time, but must not take back what they have allowed.
-    const bool is_allowed = transfers_in_ == view.id;
+    const bool is_allowed = transfers_in_ == view.id && !is_paused_;
     if (fetching || members_leave_ || !all_in_session(view) || samples_of(view).empty() ||
         !(is_allowed || may_prepare(view)) || !agree_on_data(lock, view))
       continue;
@@ -97,10 +101,12 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
       if (left && network_.renew_view()) continue;
       prepare(lock, settings, own, local, view, mixing);
       prepared = next;
+      has_met_all_ |= has_all(view);
       prepared_at_ = transport_.now();
       if (generation != state_.generation()) continue;  // the background thread has news
     }
     const auto records = records_of(view);
+    if (records.empty()) measure_change_of_view();
     if (records.empty() && local.has_model) expel_undecided(view);
     if (records.empty()) tell_of_late_view(lock, settings, view, mixing);
     if (records.empty() ||

@@ -20,6 +20,8 @@ namespace starling::cluster {
 
 class Door;
 
+inline constexpr Instant kNotableWait = std::chrono::seconds(10);  // a node names any longer one
+
 // The start of a view on one node.
 struct ViewStart {
   const View& view;
@@ -79,6 +81,7 @@ struct ParticipantOptions {
   std::function<void(const std::string&)> log = [](const std::string&) {};
   std::function<void(const std::string&)> audit = log;  // for the log file only
   std::function<void(const std::string&)> warn = log;
+  std::function<void(const std::string&)> on_long_wait = log;  // for a view, after the warning
   std::function<MixingNeed(const Settings&, bool has_schedule)> mixing_need = [](auto&, bool) {
     return MixingNeed::spectrum;
   };
@@ -186,6 +189,7 @@ class Membership {
     bool exact = false;
     bool is_outdated = false;  // of a program: the checkpoint of another member is much newer
     bool joins_run = false;    // a majority is running
+    bool has_runner = false;   // at least one member has run with its model
   };
   // The constants of this node's objective in a view.
   using ConstantsIn = std::function<Constants(const View&)>;
@@ -266,6 +270,7 @@ class Membership {
     return options_.settings.synchrony.parcels() || options_.settings.synchrony.pairwise();
   }
   bool majority_runs(const std::vector<Prepared>& records) const;
+  void earn_vote(const View& view, const std::vector<Prepared>& records, std::uint64_t step);
   StartRule rule_for(const std::vector<Prepared>& records) const;
   void publish_stored_agreement();
   bool checkpoints_fit_the_data() const;
@@ -291,6 +296,11 @@ class Membership {
   bool awaits_slower_dialers(const View& view, const std::vector<Prepared>& records) const;
   void warn_of_revealed_rows(const View& view, std::uint64_t step);
 
+  // membership_flapping.cc
+  bool has_failed_since_start(const Edge& edge) const;
+  void count_losses(const View& view);
+  void measure_change_of_view();
+
   // membership_mixing.cc
   Mixing mixing_in(Settings settings, const View& view, bool whole, MixingNeed need,
                    std::span<const double> samples);
@@ -301,6 +311,7 @@ class Membership {
   bool has_lost_member_to_book() const;
   bool may_follow_book(bool others_have_it) const;
   void follow_book(bool others_have_it);
+  void pause_for_later_book();
   std::string obstacle_to_growth() const;
   void explain_late_growth();
   bool lacks_founder(std::span<const NodeId> present) const;
@@ -382,6 +393,12 @@ class Membership {
   std::optional<std::pair<StartFailure, Instant>> failure_in_run_;  // and its arrival
   bool gave_up_restarts_ = false, told_of_late_view_ = false;
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
+  bool has_met_all_ = false;  // it has prepared a view of all nodes, which another may have begun
+  bool has_vote_;             // Prepared::has_vote
+  bool is_paused_ = false;    // by a later address book
+  bool follows_silence_ = false;  // this wait for a view does
+  Instant sufficed_at_{0};        // when the present nodes last needed no further one
+  std::optional<Instant> kept_out_at_;
   const Instant created_at_;
   Instant waits_since_{0}, repaired_at_{0};
   Instant incomplete_at_{0};   // when a node was last missing, before the first view

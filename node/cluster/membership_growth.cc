@@ -52,7 +52,9 @@ bool Membership::has_lost_member_to_book() const {
 }
 
 bool Membership::may_follow_book(bool others_have_it) const {
-  if (started_id_ == 0) return others_have_it || (options_.reads_book && !options_.grown);
+  // A meeting folder has only books that a running majority has decided on.
+  others_have_it |= is_paused_ || !options_.reads_book;
+  if (started_id_ == 0) return others_have_it || !options_.grown;
   const std::vector<NodeId> staying = staying_members();
   const std::uint64_t admits = state_.wishes(options_.self).admits;
   const auto is_willing = [&](NodeId i) {
@@ -73,12 +75,23 @@ void Membership::follow_book(bool others_have_it) {
   Growth growth = started_id_ == 0 && options_.grown ? *options_.grown : Growth{};
   growth.founders = voters();
   if (started_id_ == 0) throw growth;
+  if (options_.reads_book) network_.tell_of_removal(options_.removes());
   growth.members = view_.members;
   growth.followers = staying_members();
   growth.has_model = has_run_;
   growth.step = step_;
   growth.agreement = state_.statement(num_nodes_);
   throw growth;
+}
+
+// A node with an old disk has an old book. It could otherwise form a majority with nodes that the
+// later book has removed. The new id of the view tells the other members not to wait for frames.
+void Membership::pause_for_later_book() {
+  const Reason* const reason = network_.later_book();
+  if (std::exchange(is_paused_, reason != nullptr) || !reason) return;
+  has_lost_edge_ = true;
+  network_.renew_view();
+  if (options_.admits() == 0) options_.warn("this node pauses: " + reason->text);
 }
 
 std::string Membership::obstacle_to_growth() const {

@@ -49,7 +49,7 @@ void Membership::find_paths(const View& view) {
     return cannot_connect(edge) && view.holds(edge.u) != view.holds(edge.v);
   };
   const Instant waited = now - waits_since_;
-  if (waited > kEdgeOverdue ||
+  if (waited > kEdgeOverdue || (has_met_all_ && !has_all(view)) ||
       (view.members[0] == options_.self && std::ranges::any_of(state_.edges(), cuts_off)))
     repair(view);
 }

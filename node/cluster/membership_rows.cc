@@ -31,6 +31,7 @@ bool Membership::holds_result() {
   if (lost.empty() || limit == 0) return false;
   if (!converged_at_) {
     converged_at_ = transport_.now();
+    network_.flapping().admit_all();
     options_.warn("the result lacks the rows of " + list(lost) + "; waiting for them (at most " +
                   in_words(limit) + ", local.hold_limit)");
   }

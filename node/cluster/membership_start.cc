@@ -17,8 +17,24 @@ constexpr Instant kRejoinLimit = std::chrono::seconds(10);
 
 bool Membership::majority_runs(const std::vector<Prepared>& records) const {
   if (is_open()) return std::ranges::any_of(records, &Prepared::has_model);
-  const auto running = std::ranges::count_if(records, &Prepared::has_run);
+  const auto running =
+      std::ranges::count_if(records, [](const Prepared& p) { return p.has_run && p.has_vote; });
   return 2 * static_cast<std::size_t>(running) > voters().size();
+}
+
+// Any majority has a member of the last view that ran. But if that member has lost its disk, the
+// best model may be on a missing node. The run goes on, and that model still wins when it arrives.
+void Membership::earn_vote(const View& view, const std::vector<Prepared>& records,
+                           std::uint64_t step) {
+  if (has_vote_) return;
+  std::vector<NodeId> voting;
+  for (NodeId rank = 0; rank < view.size(); ++rank)
+    if (records[rank].has_vote) voting.push_back(view.members[rank]);
+  has_vote_ = is_open() || has_all(view) || is_majority(voting, voters());
+  if (!has_vote_ && started_id_ == 0 && step > 0)
+    options_.warn("this node has no checkpoint, and " + list(missing_in(view)) +
+                  " may have a better model than that of step " + std::to_string(step) +
+                  "; it wins if it arrives");
 }
 
 StartRule Membership::rule_for(const std::vector<Prepared>& records) const {
@@ -47,6 +63,7 @@ void Membership::describe_models(Prepared& record, const LocalState& local,
   record.step = local.step;
   record.has_model = local.has_model;
   record.has_run = local.has_model && !local.is_guest;
+  record.has_vote = has_vote_;
   if (local.snapshots.empty() || !checkpoints_fit_the_data()) return;
   record.snapshots = local.snapshots;
   const std::vector<NodeId> founders = options_.checkpoints->earlier_book();
@@ -190,15 +207,19 @@ void Membership::choose_checkpoint(Start& start, const View& view,
   for (NodeId rank = 0; rank < view.size(); ++rank)
     uses_disk |= rule.checkpoint_of(rank).has_value();
   start.joins_run = majority_runs(records);
+  start.has_runner = std::ranges::any_of(records, &Prepared::has_run);
   const bool restarts = uses_disk && !start.joins_run && !options_.compares_progress;
   start.is_outdated = restarts && !exact && rule.must_receive(self);
   if (restarts && !exact)
     options_.warn("the run continues from step " + std::to_string(start.step) + " of node " +
                   std::to_string(leader_.value_or(view.members[rule.leader()])));
   if (!options_.checkpoints) return;
-  const std::uint64_t near = start.step + (rule.last_near_step() - rule.step());
+  // With steps of its own, a node that has run is often ahead of the view.
+  const bool arrives = started_id_ == 0 && !options_.grown;
+  const std::uint64_t near =
+      start.step + (arrives && start.joins_run ? num_nodes_ : rule.last_near_step() - rule.step());
   const bool fits = checkpoints_fit_the_data();
-  if (!fits || !(has_own_steps() || options_.compares_progress))
+  if (!fits || (!options_.compares_progress && (arrives || !has_own_steps())))
     if (const std::string kept = options_.checkpoints->set_aside_after(fits ? near : 0);
         !kept.empty())
       options_.warn("the run is at step " + std::to_string(start.step) + ", and does not use " +
@@ -213,6 +234,7 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   numbers.reserve(records.size());
   for (const Prepared& record : records) numbers.push_back(record.record);
   choose_checkpoint(start, view, records);
+  earn_vote(view, records, start.step);
   start.parameters = execution::agree(settings, std::move(mixing), numbers);
   if (mask_keys_) {
     std::vector<std::string> keys;
@@ -223,6 +245,7 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   warn_of_revealed_rows(view, start.step);
   report_detours(view, started_id_ == 0 && !has_model_);
   network_.begin_view(view.id);
+  network_.flapping().allow_pauses(!needs_all_nodes() && !is_open());  // seats change hands
   view_ = view;
   started_id_ = view.id;
   is_only_listener_ = view.size() > 2 && others_only_dial(view);

@@ -17,7 +17,8 @@ void append(std::string& edges, const Edge& edge) {
 }
 
 constexpr double kAnswerLimit = 5, kGrowthLimit = 60, kShortWait = 60,
-                 kLeastExcuse = 600;  // seconds
+                 kLeastExcuse = 600;                         // seconds
+constexpr Instant kTimeToRejoin = std::chrono::seconds(10);  // after the last refusal
 
 std::string claim(const DoneBody& done) {
   return "it says that the run has ended (" + done.status + " at step " +
@@ -66,6 +67,7 @@ bool Membership::lacks_needed_node(const View& view) const {
 }
 
 bool Membership::lacks_nodes(const View& view) const {
+  if (is_paused_) return true;
   if (!needs_all_nodes()) return !large_enough(view);
   return lacks_needed_node(view) || (needs_all_links(schedule_.get()) && !state_.complete());
 }
@@ -91,7 +93,9 @@ bool Membership::has_begun(const View& view) const {
 // The first start waits for all nodes, and for all edges that can work.
 // Only min_nodes, or checkpoints of an earlier start, allow a smaller view (check_deadlines). One
 // node alone cannot decide that start_limit is over: this node must have waited half as long.
+// Once all have been there, a lost node may have begun, so it counts like any death in a run.
 bool Membership::may_prepare(const View& view) const {
+  if (is_paused_) return false;
   // New nodes do not know the founders, so they must not get a record that lets them begin.
   if (awaits_founders() || (started_id_ == 0 && needs_all_nodes() && lacks_founder(view.members)))
     return false;
@@ -99,7 +103,8 @@ bool Membership::may_prepare(const View& view) const {
   const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
   const bool smaller = (membership.min_nodes > 0 || membership.checkpoint_every > 0) &&
                        state_.start_overdue() && waited > options_.start_limit_s / 2;
-  return is_open() || has_model_ || has_begun(view) || smaller || has_first_graph(view);
+  return is_open() || has_model_ || has_begun(view) || smaller ||
+         (has_met_all_ && !has_all(view)) || has_first_graph(view);
 }
 
 bool Membership::may_start(const View& view, const std::vector<Prepared>& records) const {
@@ -193,9 +198,10 @@ void Membership::expect_frame(NodeId neighbor, const MayHaveEnded& may_have_ende
 void Membership::report_waiting(const LocalState& local, const View& view) {
   const bool waits =
       !local.has_model || needs_all_nodes() || !large_enough(view) || awaits_founders();
-  if (!waits || transport_.now() - waits_since_ < std::chrono::seconds(1)) return;
+  if (transport_.now() - waits_since_ < std::chrono::seconds(1)) return;
   const double limit = local.has_model ? options_.hold_limit_s : options_.start_limit_s;
   warn_of_long_wait(view, limit);
+  if (!waits) return;
   const std::vector<NodeId> missing = missing_in(view);
   if (std::exchange(reported_missing_, missing) == missing) return;
   const bool is_news = local.has_model && limit > kShortWait && !missing.empty();
@@ -204,22 +210,25 @@ void Membership::report_waiting(const LocalState& local, const View& view) {
                       : "waiting for " + list(missing) + " (at most " + in_words(limit) + ")");
 }
 
-// A file for stderr receives only warnings and errors. A short wait soon ends with the error, but
-// sites may wait for days.
+// A file for stderr receives only warnings and errors. A short wait soon ends with the error that
+// names a refusal, but sites may wait for days.
 void Membership::warn_of_long_wait(const View& view, double limit_s) {
-  if (limit_s <= kShortWait) return;
+  if (transport_.now() - waits_since_ > kNotableWait && !std::exchange(reported_long_wait_, true)) {
+    std::string text =
+        (has_model_ ? "the run stands still: " : "no start yet: ") + describe_missing(view);
+    if (!has_all(view) && !lacks_nodes(view)) text += describe_undecided(view);
+    options_.warn(text);
+    options_.on_long_wait(text);
+  }
+  if (limit_s <= kShortWait || is_paused_) return;
   for (const NodeId j : state_.graph().neighbors(options_.self)) {
     const Reason error = network_.last_error(j);
     const bool differs = error.is_mismatch() && !has_model_;
-    if (!view.holds(j) && (differs || error.is_about_book()) &&
+    if (!view.holds(j) && (differs || error.is_temporary()) &&
         reported_mismatches_.insert(j).second)
       options_.warn(error.text +
                     (differs ? "; waiting for a node with the same configuration" : ""));
   }
-  if (transport_.now() - waits_since_ > std::chrono::seconds(30) &&
-      !std::exchange(reported_long_wait_, true))
-    options_.warn((has_model_ ? "the run stands still: " : "no start yet: ") +
-                  describe_missing(view));
 }
 
 // Without a view, no vector carries a request to stop. So those who wait heed the signed one. It
@@ -251,6 +260,9 @@ void Membership::check_requests_to_stop(const LocalState& local, const View& vie
 void Membership::check_deadlines(const LocalState& local, const View& view) {
   const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
   if (waited > options_.start_limit_s) gave_up_restarts_ = true;
+  // The others are running, and will let this node in again.
+  if (kept_out_at_ && transport_.now() - *kept_out_at_ < kTimeToRejoin && waited < kLeastExcuse)
+    return;
   if (!local.has_model) {
     if (waited <= options_.start_limit_s) return;
     // A donor answers between two steps.
@@ -319,6 +331,7 @@ void Membership::give_up_start(const View& view, bool large_enough) const {
 }
 
 std::string Membership::describe_missing(const View& view) const {
+  if (const Reason* const later = network_.later_book()) return later->text;
   const std::vector<NodeId> missing = missing_in(view);
   if (missing.empty()) return "not every node has agreed on the start" + describe_undecided(view);
   std::string text = list(missing) + (missing.size() == 1 ? " is missing" : " are missing");
@@ -329,12 +342,12 @@ std::string Membership::describe_missing(const View& view) const {
   return text;
 }
 
-// All nodes are present. Names the edges that are down, or else the nodes that have not agreed.
+// Enough nodes are present. Names the edges that are down, or else the nodes that have not agreed.
 std::string Membership::describe_undecided(const View& view) const {
   std::string edges;
   for (std::size_t e = 0; e < state_.edges().size(); ++e)
     if (const Edge& edge = state_.edges()[e];
-        !state_.edge(e).up() && !state_.is_repair_edge(edge.u, edge.v))
+        !state_.edge(e).up() && !state_.is_repair_edge(edge.u, edge.v) && has_all(view))
       append(edges, edge);
   if (!edges.empty()) return "; no connection on edge " + edges;
   std::vector<NodeId> undecided;
@@ -360,7 +373,7 @@ std::string Membership::describe_checkpoints(const View& view,
 
 // Compares the last view that ran with the current one.
 Reason Membership::describe_lost(const View& view) const {
-  if (view_.size() == 0) return {describe_missing(view)};
+  if (view_.size() == 0 || is_paused_) return {describe_missing(view)};
   const auto was_used = [&](NodeId u, NodeId v) {
     return state_.required().adjacent(u, v) && state_.edge(state_.edge_index(u, v)).counter > 1 &&
            !state_.is_repair_edge(u, v);

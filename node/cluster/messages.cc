@@ -115,6 +115,7 @@ Json prepared_json(const Prepared& p) {
   if (p.scaling != 0 || p.revision != 0) json["scaling"] = {p.scaling, p.revision};
   if (p.has_run != p.has_model) json["ran"] = p.has_run;
   if (p.awaits_founders) json["early"] = true;
+  if (!p.has_vote) json["blank"] = true;
   if (!p.mask_key.empty()) json["mask"] = p.mask_key;
   return json;
 }
@@ -132,6 +133,7 @@ Prepared prepared_of(const Json& json) {
     throw Json::out_of_range::create(406, "snapshots out of order", &snapshots);
   if (json.contains("ran")) p.has_run = boolean(json.at("ran")) && p.has_model;
   if (json.contains("early")) p.awaits_founders = boolean(json.at("early"));
+  if (json.contains("blank")) p.has_vote = !boolean(json.at("blank"));
   if (json.contains("mask")) {
     p.mask_key = text_of(json.at("mask"));
     if (!is_curve_key(p.mask_key)) throw Json::type_error::create(302, "not a key", &json);

@@ -150,7 +150,8 @@ void Network::take_addresses(AddressUpdate update) {
 void Network::dial_edges() {
   for (auto& edge : edges_) {
     if (!may_dial(*edge) || edge->connection || edge->over || edge->done_acknowledged ||
-        edge->dialer.pauses(last_poll_) || !edge->admission.admits(last_poll_))
+        edge->dialer.pauses(last_poll_) || !edge->admission.admits(last_poll_) ||
+        flapping_.pause_of(edge->link.peer(), last_poll_))
       continue;
     if (!seating_ && options_.endpoints[edge->link.peer()].empty()) {
       edge->last_error = {"its address is not known yet"};
@@ -184,6 +185,8 @@ void Network::closed(ConnectionId connection, const Closure& closure) {
   if (!edge) return;
   by_connection_.erase(connection);
   edge->last_error = {closure.text};
+  if (closure.code == Closure::Code::unknown_key && !options_.keys_arrive_late)
+    edge->last_error.text += "; if that book has removed this node, stop it";
   if (edge->dialer.attempt() == connection) {
     edge->dialer.give_up();
     // This call only served to acknowledge the DONE of the peer. The peer has ended.
@@ -303,7 +306,12 @@ void Network::finish(const DoneBody& done, bool abandon) {
 void Network::send_done(Edge& edge) {
   if (!done_ || edge.done_sent || edge.retired || !(abandon_ || edge.link.all_sent())) return;
   edge.done_sent = true;
-  send(edge, FrameType::DONE, encode(*done_));
+  DoneBody done = *done_;
+  if (std::ranges::count(removed_, edge.link.peer()) > 0) {
+    done.reason = notice_of_removal(edge.link.peer()).text;
+    done.reason_code = ReasonCode::outdated;
+  }
+  send(edge, FrameType::DONE, encode(done));
 }
 
 bool Network::finished() const {

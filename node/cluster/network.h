@@ -14,6 +14,7 @@
 #include "node/cli/error.h"
 #include "node/cluster/admission.h"
 #include "node/cluster/dialer.h"
+#include "node/cluster/flapping.h"
 #include "node/cluster/job_news.h"
 #include "node/cluster/link.h"
 #include "node/cluster/link_gauge.h"
@@ -67,6 +68,9 @@ struct NetworkOptions {
   std::function<std::string(const std::string&)> sorted_addresses = [](auto& all) { return all; };
 };
 
+// Among NetworkOptions::shared: the number of the book in a meeting folder, if that has grown.
+inline constexpr const char* kBookNumber = "the book of the meeting folder";
+
 // A new address book for a running network. The nodes stay the same.
 struct AddressUpdate {
   std::vector<std::string> endpoints;
@@ -86,6 +90,7 @@ struct NetworkUpdate {
   std::optional<Refusal> refusal;  // this node must end: another configuration, or a duplicate id
   std::vector<std::string> notes, audit;      // for the log; for its file only
   bool has_met_later_book = false;            // at a node of this cluster
+  bool must_wait = false;                     // a neighbor keeps this node out, because it flaps
   std::optional<StartFailure> gave_up;        // before the first view: why a neighbor has ended
   std::optional<StartFailure> failed_in_run;  // the same, of one that had begun that view
   // Transfers of a model (model_transfer.h).
@@ -119,6 +124,7 @@ struct NeighborReport {
 //   network_handshake.cc  how a session begins
 //   network_frames.cc     what each frame means
 //   network_graphs.cc     views, switches and repair edges
+//   network_pauses.cc     nodes that flap, and outdated address books
 //   network_seats.cc      the edges of an open job
 //   network_timing.cc     heartbeats, news, silence and the speed of links
 //
@@ -156,6 +162,16 @@ class Network final : public TransportEvents {
   // When the last DATA frame of this neighbor arrived, and whether it says that it waits itself.
   std::pair<Instant, bool> last_data_of(NodeId peer) const;
   Instant round_trip(NodeId peer) const { return edge_to(peer)->gauge.round_trip(); }
+
+  // --- nodes that must wait
+  Flapping& flapping() { return flapping_; }
+  void count_loss(NodeId node);  // of a member; keeps it out if it flaps
+  // Why the cluster of this node must not run; null: it may. It lasts until the node that has the
+  // later book connects with the present one.
+  const Reason* later_book() const {
+    return later_books_.empty() ? nullptr : &later_books_.begin()->second;
+  }
+  void tell_of_removal(std::vector<NodeId> nodes) { removed_ = std::move(nodes); }  // with DONE
 
   // --- the news of a job of programs
   void spread(std::shared_ptr<JobNews> news) { news_ = std::move(news); }
@@ -320,6 +336,10 @@ class Network final : public TransportEvents {
   bool send_frame(ConnectionId connection, const FrameHeader& header, std::string_view body);
   void count_drop(const std::string& reason) { ++drops_[reason]; }
 
+  // network_pauses.cc
+  std::optional<Refusal> refusal_of_flapper(NodeId node) const;
+  Refusal notice_of_removal(NodeId node) const;
+
   // network_timing.cc
   void measure_links();
   Instant grace_of(const Edge& edge) const;
@@ -397,6 +417,9 @@ class Network final : public TransportEvents {
   Instant news_at_{0};                                      // when the state last changed
   std::optional<NodeId> repair_to_;
   std::set<NodeId> blocked_;
+  Flapping flapping_{options_.grace};
+  std::map<NodeId, Reason> later_books_;  // by the node that has one
+  std::vector<NodeId> removed_;
   bool started_ = false;
   Instant started_at_{0}, last_poll_{0}, next_beat_{0}, probes_since_{0};
   Instant measured_at_{0}, moved_at_{0};

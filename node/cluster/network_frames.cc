@@ -228,6 +228,8 @@ void Network::on_done(Edge& edge, const DoneBody& body, const FrameHeader& heade
   send(edge, FrameType::BEAT, {}, edge.link.first_open(), kFlagDoneAcknowledged);
   if (body.status == kLeft) {
     edge.peer_left = true;  // it may return
+    if (body.reason_code == ReasonCode::outdated)
+      later_books_[edge.link.peer()] = {body.reason, body.reason_code};
     return mark_down(edge, Cause::left);
   }
   const ExitCode code{body.code};

@@ -167,6 +167,8 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
     return refuse(*refusal, "a HELLO that was refused");
   }
   if (!difference) {
+    if (const auto refusal = refusal_of_flapper(hello->id))
+      return refuse(*refusal, "a HELLO of a node that is kept out");
     if (!seating_ && hello->is_repair && hello->id < nodes && hello->id != options_.self) {
       // Only a part that has lost us needs another edge.
       if (view_ != 0 && !state_.required().adjacent(options_.self, hello->id) &&
@@ -225,6 +227,11 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
 
 // The sites change their books one after the other, and may restart at any time.
 std::optional<Refusal> Network::compare_books(const Greeting& hello) {
+  const auto number_in = [](const std::map<std::string, std::string>& shared) {
+    return shared.contains(kBookNumber) ? shared.at(kBookNumber) : "0";
+  };
+  if (number_in(options_.shared) != number_in(hello.shared))  // each will read the latest one
+    return Refusal{"the cluster is growing", ReasonCode::not_admitted};
   if (!has_model_ && !hello.has_model && !options_.awaits_books) return std::nullopt;
   const Book ours = book_in(options_.shared), theirs = book_in(hello.shared);
   const auto book_of_node = [](NodeId i) {
@@ -237,13 +244,20 @@ std::optional<Refusal> Network::compare_books(const Greeting& hello) {
   const bool is_behind = theirs.follows(ours);
   if (!is_behind && !ours.follows(theirs)) return std::nullopt;
   update_.has_met_later_book |= is_behind;
+  if (!is_behind && std::ranges::binary_search(ours.removed, hello.id))
+    return notice_of_removal(hello.id);
   const auto [earlier, later] =
       is_behind ? std::pair(options_.self, hello.id) : std::pair(hello.id, options_.self);
-  return Refusal{(is_behind ? "not admitted yet: " : "the cluster has changed: ") +
-                     book_of_node(earlier) + " is older than that of node " +
-                     std::to_string(later) +
-                     "; add the new or removed nodes to it, and send SIGHUP",
-                 is_behind ? ReasonCode::not_admitted : ReasonCode::has_grown};
+  const std::string text = book_of_node(earlier) + " is older than that of node " +
+                           std::to_string(later) +
+                           "; add the new or removed nodes to it, and send SIGHUP";
+  // A site that only waits for the others to admit a new one must not hold up their run.
+  const bool later_one_runs = is_behind ? hello.has_model && hello.view != 0 : view_ != 0;
+  const bool outdates = later_one_runs || ours.removed != theirs.removed;
+  if (is_behind && outdates) later_books_[hello.id] = {text, ReasonCode::outdated};
+  if (is_behind) return Refusal{"not admitted yet: " + text, ReasonCode::not_admitted};
+  return Refusal{"the cluster has changed: " + text,
+                 outdates ? ReasonCode::outdated : ReasonCode::has_grown};
 }
 
 bool Network::jumps(const Edge& edge, const Greeting& greeting) const {
@@ -278,6 +292,8 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
                                   std::max(edge.nonce, peer.nonce)};
   edge.session = static_cast<std::uint32_t>(XXH3_64bits(nonces, sizeof nonces)) | 1u;
   const bool restarted = !edge.peer_instance.empty() && edge.peer_instance != peer.instance;
+  const bool has_died = restarted && !edge.peer_left;
+  later_books_.erase(peer.id);
   if (edge.peer_instance != peer.instance) {
     update_.audit.push_back("node " + std::to_string(peer.id) +
                             " has connected: " + transport_.describe(connection));
@@ -316,6 +332,9 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   edge.parts_acknowledged.reset();
   ping(edge);
   if (changes && view_ != 0) count_change(edge, Admission::Change::session);
+  // A process that is back within the grace may never be missing in a view.
+  if (has_died) count_loss(peer.id);
+  if (edge.session && !is_guest) flapping_.note_present(peer.id, transport_.now());
 }
 
 // One neighbor cannot end this node: it may lie, or have the wrong configuration itself.
@@ -329,9 +348,11 @@ void Network::on_refusal(Edge& edge, const Refusal& refusal) {
   edge.refusal = edge.last_error = refusal;
   edge.dialer.redial_at(transport_.now() + kAfterRefusal);
   if (refusal.is_mismatch()) explain(edge, refusal);
-  update_.has_met_later_book |= refusal.code == ReasonCode::has_grown;
+  update_.has_met_later_book |= refusal.names_later_book();
+  update_.must_wait |= refusal.code == ReasonCode::flaps;
+  if (refusal.code == ReasonCode::outdated) later_books_[edge.link.peer()] = refusal;
   const auto refused = std::count_if(edges_.begin(), edges_.end(), [](const auto& other) {
-    return other->refusal && !other->refusal->is_about_book();
+    return other->refusal && !other->refusal->is_temporary();
   });
   if (refused < std::min<std::ptrdiff_t>(2, state_.graph().nodes() - 1)) return;
   update_.refusal = refusal;

@@ -31,7 +31,9 @@ std::pair<NodeId, Instant> Network::slowest_link() const {
 }
 
 Instant Network::grace_of(const Edge& edge) const {
-  const Instant needed = std::max(edge.gauge.grace_for_delay(), grace_for_speed_);
+  Instant needed = std::max(edge.gauge.grace_for_delay(), grace_for_speed_);
+  if (edge.session || edge.fell_silent)  // a process that has closed its connection is not frozen
+    needed = std::max(needed, flapping_.patience_with(edge.link.peer(), last_poll_));
   return std::max(options_.grace, std::min(needed, options_.grace_max));
 }
 
@@ -45,6 +47,7 @@ void Network::check_silence() {
     const bool up = state_of(*edge).up();
     if ((!up && !edge->session) || edge->done || edge->retired) continue;
     const Instant silent = edge->silence.silent_for(last_poll_);
+    flapping_.observe_silence(edge->link.peer(), silent, last_poll_);
     if (silent < options_.grace / 2) continue;
     // Perhaps only the connection is broken, so try another one while there is time.
     if (edge->session && silent >= edge->silence.limit(grace_of(*edge) / 2, options_.grace_max)) {

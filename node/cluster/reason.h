@@ -14,6 +14,8 @@ enum class ReasonCode : std::uint8_t {
   has_grown = 3,     // the caller has an earlier address book
   start_limit = 4,   // the node has only run out of patience
   lost_node = 5,     // the loss of one node has ended a view
+  outdated = 6,      // as has_grown, and the later book removes nodes or has begun to run
+  flaps = 7,         // the caller has been lost too often, and must wait
   unseated = 16      // another host has the seat of the caller, or it counts as gone
 };
 
@@ -23,9 +25,12 @@ struct Reason {
   ReasonCode code = ReasonCode::other;
 
   bool is_mismatch() const { return code == ReasonCode::mismatch; }
+  bool names_later_book() const {
+    return code == ReasonCode::has_grown || code == ReasonCode::outdated;
+  }
   // Such a refusal ends neither node.
-  bool is_about_book() const {
-    return code == ReasonCode::not_admitted || code == ReasonCode::has_grown;
+  bool is_temporary() const {
+    return names_later_book() || code == ReasonCode::not_admitted || code == ReasonCode::flaps;
   }
   auto operator<=>(const Reason&) const = default;
 };

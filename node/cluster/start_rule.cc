@@ -34,6 +34,14 @@ StartRule::StartRule(std::span<const Prepared> records, const Options& options)
   if (doubted == 0 && best.size() > 1 && best.back().step == step_ &&
       best.back().view != kModelOnly && best.back().view == best[best.size() - 2].view)
     oldest_ = std::min(oldest_, best[best.size() - 2].step);
+  // A node that ends writes its model alone. The steps before must not be repeated.
+  const auto has_ended_there = [&](const Prepared& record) {
+    return !record.snapshots.empty() && record.snapshots.back().view == kModelOnly &&
+           record.snapshots.back().step + options.nodes >= step_;
+  };
+  if (!options.majority_runs && !options.has_own_steps &&
+      std::ranges::any_of(records, has_ended_there))
+    oldest_ = step_ - std::min<std::uint64_t>(step_, options.nodes);
 }
 
 bool StartRule::keeps_model(const Prepared& record) const {

@@ -17,7 +17,8 @@ bool is_majority(std::span<const NodeId> members, std::span<const NodeId> voters
 // A member brings a model in its memory, checkpoints, both or nothing. The newest of them all sets
 // the step. A member whose best one is at most one checkpoint interval older keeps it, since the
 // models of one run differ that much anyway. Every other member would pull the mean back, so it
-// first takes the model of a neighbor, and then replaces its record.
+// first takes the model of a neighbor, and then replaces its record. If the newest one is a model
+// alone, no restart can be exact, and only those of the same agreement round stay.
 //
 // All members apply this rule to the same records. A replaced record never lowers the step, so no
 // member replaces its record once another one could begin.

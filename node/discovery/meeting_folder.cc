@@ -10,7 +10,9 @@
 #include <cstring>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "node/cli/error.h"
@@ -51,8 +53,8 @@ struct Answers final : TransportEvents {
 }  // namespace
 
 MeetingFolder::MeetingFolder(std::string path, std::uint32_t self, std::uint32_t nodes,
-                             bool encrypt, bool grows)
-    : path_(std::move(path)), self_(self), nodes_(nodes), grows_(grows) {
+                             bool encrypt, std::optional<MeetingBook> book)
+    : path_(std::move(path)), self_(self), nodes_(nodes), book_(std::move(book)) {
   const auto refuse = [&](const std::string& what) {
     throw ConfigError(std::string(kOption) + " = \"" + printable(path_) + "\": " + what);
   };
@@ -76,7 +78,9 @@ void MeetingFolder::publish(const std::string& endpoint) const {
   std::string list;
   for (const std::string& address : endpoints_behind(endpoint))
     list += (list.empty() ? "" : ", ") + toml_quoted(address);
-  const std::string size = grows_ ? "nodes = " + std::to_string(nodes_) + "\n\n" : "";
+  const std::string size = book_ ? "book = " + toml_quoted(text_of_book(*book_)) +
+                                       "\nbook_number = " + std::to_string(book_->number) + "\n\n"
+                                 : "";
   write_file_atomically(file_of(path_, self_),
                         size + "[[node]]\nid = " + std::to_string(self_) + "\nlisten = [" + list +
                             "]\n" +
@@ -128,7 +132,9 @@ std::optional<MeetingFolder::NodeFile> MeetingFolder::read_any(const std::string
     const std::string& text = entry.value.text;
     if (entry.key.starts_with("earlier.") && is_curve_key(text))
       result.earlier_keys.push_back(text);
-    if (entry.key == "nodes") std::from_chars(text.data(), text.data() + text.size(), result.nodes);
+    if (entry.key == "book") result.book = book_in_text(text);
+    if (entry.key == "book_number")
+      std::from_chars(text.data(), text.data() + text.size(), result.book_number);
   }
   return result;
 } catch (const ConfigError&) {  // it does not exist yet, or an earlier run left it
@@ -141,20 +147,17 @@ std::optional<MeetingFolder::NodeFile> MeetingFolder::read(std::uint32_t node) c
   return file;
 }
 
-std::optional<std::uint32_t> MeetingFolder::running_size(const std::string& path,
-                                                         std::uint32_t nodes, std::uint32_t least) {
-  for (std::uint32_t i = 0; i < nodes; ++i)
-    if (const auto file = read_any(path, i); file && file->nodes >= least && answers(*file))
-      return file->nodes;
+// A host that is gone answers only with a timeout, so all nodes of one book are asked at once.
+std::optional<MeetingBook> MeetingFolder::running_book(const std::string& path,
+                                                       std::uint32_t known) {
+  std::map<std::tuple<std::uint32_t, std::string, bool>, std::vector<NodeFile>, std::greater<>> all;
+  for (const std::uint32_t i : numbered_files(path, "node-", ".toml"))
+    if (const auto file = read_any(path, i);
+        file && file->book.ids > 0 && (file->book_number > 0 || file->book.ids != known))
+      all[{file->book_number, text_of_book(file->book), file->public_key.empty()}].push_back(*file);
+  for (const auto& [key, files] : all)
+    if (answers(files)) return MeetingBook{files[0].book, files[0].book_number};
   return std::nullopt;
-}
-
-bool MeetingFolder::has_newcomer() {
-  const std::optional<NodeFile> file = grows_ ? read(nodes_) : std::nullopt;
-  if (!file || file->nodes != nodes_ + 1 || *file == silent_newcomer_) return false;
-  if (answers(*file)) return true;
-  silent_newcomer_ = *file;
-  return false;
 }
 
 // The time of the folder is only a hint: some file systems count whole seconds, and some never
@@ -177,7 +180,7 @@ std::optional<std::vector<NodeAddress>> MeetingFolder::changes() {
   std::vector<NodeFile> files = files_;
   files.resize(nodes_);
   for (std::uint32_t i = 0; i < nodes_; ++i)
-    if (auto file = read(i); file && !(grows_ && file->nodes != 0 && file->nodes < nodes_))
+    if (auto file = read(i); file && (!book_ || file->book_number == book_->number))
       files[i] = std::move(*file);  // a read error must not cut a node off
   if (files == files_) return {};
   files_ = std::move(files);
@@ -208,14 +211,16 @@ std::optional<KeyBook> MeetingFolder::keys(const std::vector<NodeAddress>& nodes
   return book;
 }
 
-bool MeetingFolder::answers(const NodeFile& file) {
+bool MeetingFolder::answers(std::span<const NodeFile> files) {
   ZmqOptions options;
-  const std::vector<std::string_view> endpoints = split_words(file.listen);
-  if (!file.public_key.empty()) {
-    options.keys = KeyBook{make_key_pair(), {}};
-    for (const std::string_view endpoint : endpoints)
-      options.keys->nodes.push_back({0, std::string(endpoint), file.public_key});
-  }
+  if (!files[0].public_key.empty()) options.keys = KeyBook{make_key_pair(), {}};
+  std::vector<std::string_view> endpoints;
+  for (std::uint32_t k = 0; k < files.size(); ++k)
+    for (const std::string_view endpoint : split_words(files[k].listen)) {
+      endpoints.push_back(endpoint);
+      if (options.keys)
+        options.keys->nodes.push_back({k, std::string(endpoint), files[k].public_key});
+    }
   ZmqTransport transport("", options);
   Answers answers;
   for (const std::string_view endpoint : endpoints) transport.dial(std::string(endpoint));
@@ -225,7 +230,7 @@ bool MeetingFolder::answers(const NodeFile& file) {
 }
 
 void MeetingFolder::refuse_running() const {
-  if (const std::optional<NodeFile> before = read(self_); before && answers(*before))
+  if (const std::optional<NodeFile> before = read(self_); before && answers({&*before, 1}))
     throw ConfigError(std::string(kOption) + " = \"" + printable(path_) + "\": node " +
                       std::to_string(self_) +
                       " is already running with this folder; end it first, or use another folder");

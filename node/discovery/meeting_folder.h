@@ -2,10 +2,12 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "node/config/config.h"
+#include "node/discovery/meeting_book.h"
 #include "node/transport/curve.h"
 
 namespace starling::discovery {
@@ -14,7 +16,7 @@ namespace starling::discovery {
 //
 //   node-<i>.toml   the [[node]] table of node i: all its addresses and a new public key
 //                   [earlier]: its keys of earlier starts, whose signatures stay valid
-//                   nodes: the size of its cluster, if that may grow
+//                   book, book_number: its cluster, if that may grow (meeting_book.h)
 //   ended-without-<i>   an empty file: a job has ended while node i was missing
 //
 // Each node replaces its own file when it starts, and reads the others again when the folder
@@ -33,17 +35,14 @@ class MeetingFolder {
  public:
   // Creates the folder if it does not exist.
   //
-  // grows   the cluster may grow. A node then waits for those that are still in a smaller one.
+  // book    of a cluster that may grow. A node ignores the files of nodes that have another one.
   // Errors  ConfigError: it is no folder, or others may write to it; node `self` is running.
   MeetingFolder(std::string path, std::uint32_t self, std::uint32_t nodes, bool encrypt,
-                bool grows = false);
+                std::optional<MeetingBook> book = {});
 
-  // The size of the cluster that runs with this folder, if it is at least `least`. Asks the first
-  // `nodes` nodes, which every size includes.
-  static std::optional<std::uint32_t> running_size(const std::string& path, std::uint32_t nodes,
-                                                   std::uint32_t least);
-  // Whether a process with the next id is running, and waits for this cluster to grow by one.
-  bool has_newcomer();
+  // The latest book with which some process is running. Does not ask the nodes of a first book with
+  // `known` ids.
+  static std::optional<MeetingBook> running_book(const std::string& path, std::uint32_t known = 0);
 
   // Writes the file of this node. endpoint: where it listens, such as tcp://0.0.0.0:41234; a
   // wildcard stands for all addresses of this host.
@@ -76,11 +75,12 @@ class MeetingFolder {
   struct NodeFile {
     std::string listen;
     std::vector<std::string> public_key, earlier_keys;
-    std::uint32_t nodes = 0;  // 0: its cluster does not grow
+    Book book = {};  // unknown: its cluster does not grow
+    std::uint32_t book_number = 0;
     bool operator==(const NodeFile&) const = default;
   };
   static std::optional<NodeFile> read_any(const std::string& path, std::uint32_t node);
-  static bool answers(const NodeFile& file);
+  static bool answers(std::span<const NodeFile> files);  // any of them; all have keys, or none
   std::optional<NodeFile> read(std::uint32_t node) const;
   bool reading_is_due();
   std::string earlier_keys_table() const;
@@ -88,9 +88,8 @@ class MeetingFolder {
 
   std::string path_;
   std::uint32_t self_, nodes_;
-  bool grows_;
+  std::optional<MeetingBook> book_;
   std::optional<KeyPair> own_;
-  NodeFile silent_newcomer_;      // the file of an earlier run
   std::int64_t changed_at_ = -1;  // of the folder, when it was read last
   std::uint64_t unchanged_ = 0;   // calls since
   std::vector<NodeFile> files_;   // by node; empty before the first reading

@@ -124,6 +124,15 @@ bool is_run_folder(const std::string& path) {
   return false;
 }
 
+// What a process was writing when it was killed (write_file_atomically). Only models are large.
+void remove_unfinished_models(const std::string& folder) {
+  std::error_code ignored;  // they only take space
+  for (const auto& entry : std::filesystem::directory_iterator(folder, ignored))
+    if (const std::string name = entry.path().filename().string();
+        name.ends_with(".tmp") && name.find(".safetensors.") != std::string::npos)
+      std::filesystem::remove(entry.path(), ignored);
+}
+
 bool is_empty(const std::string& path) {
   const std::filesystem::directory_iterator entries(path);
   return std::all_of(begin(entries), end(entries), [](const auto& entry) {
@@ -163,6 +172,8 @@ NodeFolder::NodeFolder(const std::string& run_path, std::uint32_t node, Metrics 
   create_folder(path_);
   lock_.emplace(path_);
   unlink(file("events").c_str());
+  remove_unfinished_models(path_);
+  remove_unfinished_models(file("checkpoints"));
   open_metrics(metrics == Metrics::replace);
 }
 

@@ -3,7 +3,6 @@
 #include <xxhash.h>
 
 #include "node/discovery/keys.h"
-#include "node/discovery/meeting_folder.h"
 #include "node/experiment/experiment.h"
 
 namespace starling::participant {
@@ -33,15 +32,18 @@ void LargerCluster::admit(const Config& running, const Config& larger, std::uint
   make_experiment(larger, id);
   const std::lock_guard lock(mutex_);
   config_ = larger;
+  removed_ = book_of(larger).removed;
   digest_ = digest | 1;
 }
 
-void LargerCluster::admit_next(const Config& running) {
-  Config larger = with_nodes(running, running.shared.topology.nodes + 1);
-  make_experiment(larger, 0);
+void LargerCluster::admit_next(const Config& running, const MeetingBook& next) {
+  Config larger = with_nodes(running, next.ids);
+  Experiment experiment = make_experiment(larger, 0);
+  use_book(experiment, larger.shared, next);
   const std::lock_guard lock(mutex_);
   config_ = std::move(larger);
-  digest_ = config_.shared.topology.nodes;
+  removed_ = next.removed;
+  digest_ = next.number;
 }
 
 Config with_nodes(const Config& config, std::uint32_t nodes) {
@@ -53,20 +55,9 @@ Config with_nodes(const Config& config, std::uint32_t nodes) {
   return sized;
 }
 
-Config sized_by_meeting(const Config& config, const std::string& meet, std::uint32_t id) {
-  const std::uint32_t nodes = config.shared.topology.nodes;
-  const auto running = MeetingFolder::running_size(meet, nodes, id < nodes ? nodes + 1 : nodes);
-  if (!running) return config;
-  if (id > *running)
-    throw ConfigError("id = " + std::to_string(id) + ": the running cluster has " +
-                      std::to_string(*running) + " nodes and grows by one at a time; use id " +
-                      std::to_string(*running));
-  return with_nodes(config, std::max(*running, id + 1));
-}
-
 std::vector<NodeId> LargerCluster::removed() const {
   const std::lock_guard lock(mutex_);
-  return book_of(config_).removed;
+  return removed_;
 }
 
 Config LargerCluster::config() const {

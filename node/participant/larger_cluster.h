@@ -4,6 +4,7 @@
 #include <mutex>
 
 #include "node/config/config.h"
+#include "node/discovery/meeting_book.h"
 
 namespace starling::participant {
 
@@ -15,8 +16,8 @@ class LargerCluster {
  public:
   // Errors    ConfigError if this node could not continue its run with `larger`.
   void admit(const Config& running, const Config& larger, std::uint32_t id);
-  // The same for the next node, which has announced itself in the meeting folder.
-  void admit_next(const Config& running);
+  // The same for the next book of a meeting folder.
+  void admit_next(const Config& running, const MeetingBook& next);
   void withdraw() { digest_ = 0; }
   // Equal on nodes that admit the same cluster; 0: none.
   std::uint64_t digest() const { return digest_; }
@@ -27,16 +28,12 @@ class LargerCluster {
  private:
   mutable std::mutex mutex_;
   Config config_;
+  std::vector<NodeId> removed_;
   std::atomic<std::uint64_t> digest_{0};
 };
 
 // The same configuration for another number of nodes.
 // Errors    ConfigError, for example if the kind of graph has no such size.
 Config with_nodes(const Config& config, std::uint32_t nodes);
-
-// The configuration of a program that meets the others in this folder. Their cluster may have grown
-// beyond the configured size, and a process with the next id makes it grow.
-// Errors    ConfigError if `id` is farther beyond a running cluster.
-Config sized_by_meeting(const Config& config, const std::string& meet, std::uint32_t id);
 
 }  // namespace starling::participant

@@ -22,6 +22,7 @@
 #include "node/files/program_snapshot.h"
 #include "node/files/run_folder.h"
 #include "node/participant/address_watch.h"
+#include "node/participant/newcomers.h"
 #include "node/participant/node_control.h"
 #include "node/participant/node_log.h"
 #include "node/participant/node_report.h"
@@ -54,6 +55,8 @@ NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
     network.shared["the number of values of x"] = options.program->values;
   network.keys = keys;
   network.keys_arrive_late = !options.meet.empty();
+  network.dial_only.insert(options.book.removed.begin(), options.book.removed.end());
+  if (options.book.number > 0) network.shared[kBookNumber] = std::to_string(options.book.number);
   if (const char* const secret = std::getenv("STARLING_SECRET")) network.secret = secret;
   return network;
 }
@@ -329,6 +332,7 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
                          program && !open ? program->start : "", lasting.grown != nullptr);
   Experiment experiment =
       make_experiment(config, options.id, program ? program->objective : ProgramObjective());
+  if (!options.book.removed.empty()) use_book(experiment, config.shared, options.book);
   if (config.shared.privacy.on())
     experiment.ledger =
         std::make_shared<PrivacyLedger>(config.shared, experiment.rows[options.id].size());
@@ -358,7 +362,8 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
   std::optional<MeetingFolder> meeting;
   if (!options.meet.empty())
     meeting.emplace(options.meet, options.id, experiment.nodes(), config.shared.security != "none",
-                    in_place);
+                    in_place ? std::optional(options.book) : std::nullopt);
+  Newcomers newcomers(options.meet, options.id, options.book);
   const auto keys = meeting ? meeting->keys({}) : key_book(config, options.id);
   Run run(config, experiment, options, folder, *log, resumption, keys,
           meeting ? meeting->signers() : keys, lasting);
@@ -376,9 +381,14 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
   if (meeting) meeting->publish(run.sockets.bound_endpoint());
   if (meeting && in_place) {
     auto& on_view_start = run.participation.on_view_start;
-    on_view_start = [&meeting, then = on_view_start](const ViewStart& start) {
+    on_view_start = [&meeting, &newcomers, then = on_view_start](const ViewStart& start) {
       meeting->require_open_job(start.view.members);
+      if (start.view.id != 0) newcomers.set_view(start.view.members);
       then(start);
+    };
+    run.participation.on_waiting = [&newcomers, then = run.participation.on_waiting] {
+      newcomers.set_view({});
+      then();
     };
   }
   const auto read_addresses = [&] {
@@ -389,8 +399,7 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
   const Regularly watching([&] {
     try {
       meeting ? meet(run.network, *meeting, config, *log) : read_addresses();
-      if (meeting)
-        meeting->has_newcomer() ? lasting.larger.admit_next(config) : lasting.larger.withdraw();
+      if (meeting && in_place) newcomers.poll(config, lasting.larger);
     } catch (const std::exception& error) {
       log->warn("the address book stays as it was: {}", error.what());
     }
@@ -446,20 +455,38 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
   }
 }
 
+// Only the members of the last view found the next cluster. Any other node joins it like a new one.
+void follow_meeting(Config& config, LiveNodeOptions& options, Growth& growth,
+                    spdlog::logger& log) try {
+  const std::uint32_t next = options.book.number + 1;
+  const MeetingBook following = book_after(options.meet, options.book).value_or(options.book);
+  if (std::ranges::binary_search(following.removed, options.id))
+    log.warn("the cluster has grown without this node, which asks to join again");
+  options.book = await_book(config, options.meet, options.id, following, options.signal);
+  growth.has_model &= options.book.number == next;
+  config = with_nodes(config, options.book.ids);
+} catch (const std::exception& error) {
+  log.error("{}", error.what());
+  throw;
+}
+
 }  // namespace
 
-NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
+NodeEnd run_live_node(Config config, const LiveNodeOptions& given) {
+  LiveNodeOptions options = given;
   for (Lasting lasting;;) {
     try {
       return run_in_cluster(config, options, lasting);
     } catch (const Move&) {
       lasting.log->info("this host leaves its part of the job");
     } catch (Growth& growth) {
-      const Book before = book_of(std::exchange(config, lasting.larger.config())),
-                 now = book_of(config);
+      const Book before = book_of(std::exchange(config, lasting.larger.config()));
       lasting.larger.withdraw();
+      if (!options.meet.empty()) follow_meeting(config, options, growth, *lasting.log);
+      const Book now = options.meet.empty() ? book_of(config) : options.book;
       lasting.log->info("at step {}, the cluster {} to {} nodes", growth.step,
-                        now.ids > before.ids ? "grows" : "shrinks", now.listed().size());
+                        now.ids > before.ids || !options.meet.empty() ? "grows" : "shrinks",
+                        now.listed().size());
       lasting.grown =
           growth.has_model ? std::make_shared<const Growth>(std::move(growth)) : nullptr;
     }

@@ -7,6 +7,7 @@
 
 #include "node/cluster/membership.h"
 #include "node/config/config.h"
+#include "node/discovery/meeting_book.h"
 #include "node/experiment/experiment.h"
 #include "node/participant/node_options.h"
 #include "node/participant/participant.h"
@@ -53,6 +54,7 @@ struct LiveNodeOptions {
   // Whether somebody has asked for that since the last call.
   std::function<bool()> reload_requested = [] { return false; };
   std::string meet;                      // the meeting folder; empty: address book
+  MeetingBook book;                      // of that folder, for a program that mixes in place
   const HostProgram* program = nullptr;  // null: the process belongs to the node
   // Replaces the Participant with shared.synchrony.mode = "pairwise" (pairwise_algorithm.h).
   std::function<ParticipantResult(const LiveCluster&, const Config&, Objective* own)> run_pairwise;

@@ -3,6 +3,8 @@
 #include <spdlog/sinks/base_sink.h>
 #include <spdlog/sinks/rotating_file_sink.h>
 
+#include <filesystem>
+#include <fstream>
 #include <mutex>
 
 #include "node/participant/console.h"
@@ -10,6 +12,20 @@
 namespace starling::participant {
 
 namespace {
+
+constexpr std::uintmax_t kMostLogBytes = 4 << 20;
+
+// Automatic restarts must not erase the cause of the first crash. If this fails, or the old file is
+// full, the log of the last start replaces it.
+void append_to_old_log(const std::string& last, const std::string& old) {
+  std::error_code error;
+  const std::uintmax_t last_bytes = std::filesystem::file_size(last, error);
+  if (error || last_bytes == 0) return;
+  const std::uintmax_t old_bytes = std::filesystem::file_size(old, error);
+  if (error || old_bytes + last_bytes > kMostLogBytes) return;
+  std::ofstream file(old, std::ios::app);
+  if (file << std::ifstream(last).rdbuf() << std::flush) std::filesystem::remove(last, error);
+}
 
 class ConsoleSink final : public spdlog::sinks::base_sink<std::mutex> {
   void sink_it_(const spdlog::details::log_msg& message) override {
@@ -24,9 +40,10 @@ class ConsoleSink final : public spdlog::sinks::base_sink<std::mutex> {
 
 std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t id,
                                          bool on_terminal, bool owns_stderr) {
+  append_to_old_log(folder.file("log.txt"), folder.file("log.1.txt"));
   // A full log, or that of an earlier start, becomes log.1.txt.
   auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(folder.file("log.txt"),
-                                                                        4 << 20, 1, true);
+                                                                        kMostLogBytes, 1, true);
   auto to_stderr = std::make_shared<ConsoleSink>();
   to_stderr->set_level(!owns_stderr  ? spdlog::level::off
                        : on_terminal ? spdlog::level::info

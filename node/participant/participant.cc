@@ -212,6 +212,8 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   if (const std::string& note = view->context().fit().note; !note.empty() && !lost)
     (result.status == RunStatus::failed ? result.reason : result.warning) = note;
   deliver(view->context(), result);
+  if (lost || (result.status != RunStatus::converged && result.status != RunStatus::failed))
+    view->save_last_model(result.steps);
   if (lost) std::rethrow_exception(lost);
   if (options_.checkpoints && result.status == RunStatus::converged)
     options_.checkpoints->forget_all();

@@ -106,7 +106,7 @@ class Participant {
     ParticipantResult result;
     CostShares gossip_steps;  // of earlier views
     std::uint64_t sums = 0;
-    Instant last_step{0};
+    Instant last_step{0}, notable_wait = kNotableWait;
   };
   template <class Real>
   std::unique_ptr<ViewRun<Real>> next_view(ViewRun<Real>& last, RunTotals& totals);

@@ -9,7 +9,7 @@
 #include "node/config/in_place.h"
 #include "node/config/open_job.h"
 #include "node/discovery/meeting_folder.h"
-#include "node/participant/larger_cluster.h"
+#include "node/participant/newcomers.h"
 #include "node/participant/node_report.h"
 
 namespace starling::participant {
@@ -150,9 +150,11 @@ void ProgramNode::run() {
     const Identity identity = is_open(config) ? Identity{Identity::Value{}, {}}
                               : options_.id   ? Identity{}
                                               : find_identity();
+    MeetingBook book{{config.shared.topology.nodes, {}}};
     if (!options_.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id))
-      config =
-          sized_by_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number);
+      book = enter_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number,
+                           [this] { return signal_.load(); });
+    if (book.ids != config.shared.topology.nodes) config = with_nodes(config, book.ids);
     const std::uint32_t nodes = config.shared.topology.nodes;
     const Identity::Value id = require_id(options_.id, identity, nodes);
     {
@@ -165,6 +167,7 @@ void ProgramNode::run() {
     live.id = id.number;
     live.id_source = id.source;
     live.meet = options_.meet;
+    live.book = book;
     live.out = options_.out.empty() ? "runs/" + config.shared.name : options_.out;
     live.signal = [this] { return signal_.load(); };
     live.reload = [this] { return load_for_run(); };

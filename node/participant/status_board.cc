@@ -107,13 +107,11 @@ void StatusBoard::observe(const ClusterState& state, const Network& network) {
   const std::pair now(state.version(), state.generation());
   if (std::exchange(observed_, now) == now) return;
   status_.nodes = state.graph().nodes();
-  if (state.is_open()) {  // the free seats count as removed
+  if (state.is_open()) {
     status_.nodes = state.listed().back() + 1;
     status_.names.assign(status_.nodes, "");
-    status_.removed.clear();
-    for (NodeId i = 0; i < status_.nodes; ++i)
-      if (!state.seat(i).is_taken()) status_.removed.push_back(i);
   }
+  status_.removed = Book{status_.nodes, state.listed()}.listed();  // all other ids, and free seats
   const View view = state.view(status_.id);
   // The log is silent about a node that returns before the next view.
   for (NodeId i = 0; status_.views > 0 && i < status_.nodes; ++i)

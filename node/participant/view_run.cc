@@ -115,8 +115,22 @@ void Participant::ViewRun<Real>::save_model_if_due(std::uint64_t step) {
   const std::uint64_t newest = disk->held().empty() ? 0 : disk->held().back().step;
   if (step / every <= newest / every || (runner_writes && step != totals_.result.views.back().step))
     return;
+  save_model(step);
+}
+
+// A run that has made all its steps keeps its exact checkpoints, for a larger budget.
+template <class Real>
+void Participant::ViewRun<Real>::save_last_model(std::uint64_t step) {
+  const Checkpoints* const disk = node_.options_.checkpoints.get();
+  if (!disk || step >= settings_.stop.steps || !context_.state("x").allFinite()) return;
+  if (step > (disk->held().empty() ? 0 : disk->held().back().step)) save_model(step);
+}
+
+template <class Real>
+void Participant::ViewRun<Real>::save_model(std::uint64_t step) {
   const auto x = model_bytes();
-  disk->write({step, {{"x", {x.begin(), x.end()}}}, {}}, kModelOnly, kModelsKept);
+  node_.options_.checkpoints->write({step, {{"x", {x.begin(), x.end()}}}, {}}, kModelOnly,
+                                    kModelsKept);
 }
 
 template <class Real>
@@ -246,6 +260,9 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
       }
       node_.network_.set_status(status());
       watch_.require_progress(node_.transport_.now());
+      if (const auto text =
+              watch_.name_long_wait("this node", node_.transport_.now(), totals_.notable_wait))
+        options.warn(*text);
       exclude_broken_member();
       if (const Link* missing = executor_.needs_frame_of())
         node_.membership_.expect_frame(missing->peer(), may_have_ended);

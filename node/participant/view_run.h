@@ -24,6 +24,8 @@ class Participant::ViewRun {
   Context<Real>& context() { return context_; }
   Runner<Real>& runner() { return runner_; }
   LocalState local_state();
+  // At an end from which the run may continue, unless the runner has written this step.
+  void save_last_model(std::uint64_t step);
   // A neighbor alone cannot end the run: this node must have voted for the same end, or know of a
   // request for it.
   bool may_have_ended(const DoneBody& done);
@@ -32,6 +34,7 @@ class Participant::ViewRun {
   struct Leave {};  // thrown at the start of a step, to leave the view
   void write_checkpoints();
   void save_model_if_due(std::uint64_t step);
+  void save_model(std::uint64_t step);
   void before_step(std::uint64_t step);
   void on_switched();
   void report_progress(const std::function<void(const ParticipantReport&)>& report);

@@ -1,6 +1,7 @@
 #include "node/participant/waiting_limits.h"
 
 #include <algorithm>
+#include <cmath>
 #include <csignal>
 #include <string>
 #include <utility>
@@ -19,7 +20,28 @@ constexpr Instant kPollForDone = std::chrono::milliseconds(50);
 
 void NeighborWatch::wait_for(const Link* missing, Instant now) {
   const auto peer = missing ? std::optional(missing->peer()) : std::nullopt;
-  if (std::exchange(peer_, peer) != peer) since_ = now;
+  if (std::exchange(peer_, peer) == peer) return;
+  since_ = now;
+  named_after_ = kNotableWait;
+}
+
+// A neighbor may only pass the wait on. Then its heartbeats name the next node of the chain.
+std::optional<std::string> NeighborWatch::name_long_wait(const char* who, Instant now,
+                                                         Instant& notable) {
+  if (!peer_ || now - since_ < named_after_) return std::nullopt;
+  named_after_ *= 2;
+  std::string text = std::string(who) + " has waited " + std::to_string(std::lround(seconds(now))) +
+                     " s for node " + std::to_string(*peer_);
+  for (const NeighborReport& neighbor : network_.neighbor_reports())
+    if (const auto next = neighbor.beat.waiting_for;
+        neighbor.peer == peer_ && next && next != options_.self)
+      text += ", which waits for node " + std::to_string(*next);
+  if (now - since_ < notable) {
+    options_.audit(text);
+    return std::nullopt;
+  }
+  notable *= 2;
+  return text;
 }
 
 double NeighborWatch::seconds(Instant now) const {

@@ -20,6 +20,9 @@ class NeighborWatch {
 
   void wait_for(const Link* missing, Instant now);  // null: for nobody
   void reset() { peer_.reset(); }
+  // Logs each wait of ten seconds, and again whenever it has doubled. Returns the text instead if
+  // the wait has reached `notable`, which then doubles: regular waits get only a few warnings.
+  std::optional<std::string> name_long_wait(const char* who, Instant now, Instant& notable);
   const std::optional<NodeId>& peer() const { return peer_; }
   double seconds(Instant now) const;  // 0 without a peer
 
@@ -33,7 +36,7 @@ class NeighborWatch {
   const ParticipantOptions& options_;
   Network& network_;
   std::optional<NodeId> peer_;
-  Instant since_{0};
+  Instant since_{0}, named_after_ = kNotableWait;
   std::optional<Instant> signaled_at_;
 };
 

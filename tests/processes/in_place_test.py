@@ -186,10 +186,10 @@ class InPlace(unittest.TestCase):
             for i in range(4):
                 first, again, other = run.told(i)
                 self.assertEqual((first["start"], first["step"], first["mean"]), (0, 0, 1.5))
-                self.assertEqual((again["step"], again["mean"]), (20, 1.5))
+                self.assertEqual((again["step"], again["mean"]), (25, 1.5))
                 # In pairwise gossip, the speeds decide whose file has the most progress.
-                files = [run.told(k)[0]["results"][19] for k in range(4)]
-                self.assertIn(again["start"], files if keys is PAIRWISE else [20])
+                files = [run.told(k)[0]["results"][-1] for k in range(4)]
+                self.assertIn(again["start"], files if keys is PAIRWISE else [25])
                 self.assertRegex(other["refusal"], "checkpoints/step-.*other values of x")
 
     def test_checkpoints_keep_the_outer_momentum_and_the_error_of_a_codec(self):

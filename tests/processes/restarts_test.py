@@ -220,6 +220,68 @@ class Restarts(unittest.TestCase):
             warning = re.search("goes on without node 2; .* reveal", self.nodes[0].errors())
             self.assertEqual(bool(warning), not returns)
 
+    def test_a_stop_writes_a_checkpoint(self):
+        for settings in (CRAWLING, ENDLESS + 'synchrony.mode = "async"'):
+            sites = self.study(3, settings.replace(f"every = {EVERY}", "every = 100000000"))
+            sites.running(0, range(3), 200)
+            self.stop(range(3))
+            stopped = sites.summary(0)["steps"]
+            self.start(range(3))
+            until(lambda: sites.result(0, "log.1.txt").exists(), 60, "the second start")
+            sites.running(0, range(3))
+            self.assertGreaterEqual(self.stop(range(3)), stopped)
+
+    def test_a_removed_site_is_told_and_a_restored_book_does_not_revive_it(self):
+        sites = self.study(3, TRAINING)
+        sites.running(0, range(3), 2 * EVERY)
+        self.nodes[1].signal(signal.SIGSTOP)
+        shutil.copytree(sites.folder(1), sites.root / "backup")
+        self.nodes[1].signal(signal.SIGCONT)
+        sites.lines[2] = "starling-site-1 2 removed\n"
+        self.reload([0, 1])
+        until(lambda: "has removed node 2; stop it" in self.nodes[2].errors(), 60, "the notice")
+        removed_at = self.saved_step([2])
+        self.kill([1])
+        shutil.rmtree(sites.folder(1))
+        (sites.root / "backup").rename(sites.folder(1))
+        self.start([1])
+        sites.logged(1, "this node pauses: ")
+        sites.logged(2, "stands still")
+        self.assertEqual(self.saved_step([2]), removed_at)
+        self.reload([1])
+        sites.running(1, [0, 1], removed_at + EVERY)
+
+    def test_the_others_name_a_site_whose_disk_hangs(self):
+        sites = self.study(3, TRAINING)
+        sites.running(0, range(3), 2 * EVERY)
+        self.nodes[2].signal(signal.SIGSTOP)
+        last = self.saved_step([2])
+        for step in range(last + 1, last + 4 * EVERY):  # a FIFO stands for a dead file server
+            with contextlib.suppress(FileExistsError):
+                os.mkfifo(sites.result(
+                    2, f"checkpoints/step-{step}.safetensors.{self.nodes[2].pid}.tmp"))
+        self.nodes[2].signal(signal.SIGCONT)
+        for i in (0, 1):
+            until(lambda i=i: re.search(r"has waited 1\d s for .*node 2", self.nodes[i].errors()),
+                  60, "the warning")
+
+    def test_restarts_keep_the_first_log_and_remove_unfinished_files(self):
+        sites = self.study(3, TRAINING)
+        sites.running(0, range(3), EVERY)
+        unfinished = sites.result(0, "checkpoints/step-7.safetensors.123.tmp")
+        for restart in range(3):
+            self.kill([0])
+            unfinished.touch()
+            with open(sites.result(0, "log.txt"), "a", encoding="utf-8") as log:
+                print(f"cause {restart}", file=log)
+            self.start([0])
+            old = sites.result(0, "log.1.txt")
+            until(lambda k=restart: old.exists() and f"cause {k}" in old.read_text("utf-8"), 60,
+                  "the old log")
+            sites.logged(0, "listening on")
+            self.assertFalse(unfinished.exists())
+        self.assertEqual(re.findall(r"cause (\d)", old.read_text("utf-8")), ["0", "1", "2"])
+
     def test_a_full_pipe_blocks_neither_the_run_nor_the_end_of_a_node(self):
         sites = self.study(3, TRAINING)
         self.kill([0])

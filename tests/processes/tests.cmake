@@ -104,6 +104,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(job job_test.py)
   starling_process_test(minimize minimize_test.py)
   starling_process_test(in_place in_place_test.py)
+  starling_process_test(replacements replacements_test.py)
   starling_process_test(examples examples_test.py PARTS pytorch)
   starling_process_test(package package_test.py PARTS slow)
   starling_process_test(install install_test.py SLOW)

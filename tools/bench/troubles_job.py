@@ -31,14 +31,12 @@ PERIOD, HOP, VECTOR = 0.1, 0.025, 0.05  # seconds: of work, of delay, to send on
 SLOW_HOST, SLOW_LINK, SLOWER_WORK, SLOWER_LINK = 0, 1, 5, 10
 FREEZE_EVERY, FREEZE_FOR = 5, 3
 START_LIMIT, WATCH_EVERY = 120, 0.05
-# Where mixes wait, it is cheaper to sit out a freeze than to count it as a death.
-WAITING: dict[str, object] = {"local.grace": 2 * FREEZE_FOR}
 # With fewer chunks than hosts, a few hosts would add up all values.
-EXACT = WAITING | {"shared.topology.kind": "complete", "shared.chunk": 4096}
+EXACT: dict[str, object] = {"shared.topology.kind": "complete", "shared.chunk": 4096}
 SETTINGS: dict[str, dict[str, object]] = {
     "exact": EXACT,
     "patient": EXACT | {"shared.synchrony.mode": "auto"},
-    "step": WAITING | {"shared.topology.kind": "hypercube_exchange", "shared.mixing.steps": 1},
+    "step": {"shared.topology.kind": "hypercube_exchange", "shared.mixing.steps": 1},
     "pairwise": {"shared.synchrony.mode": "pairwise"},
 }
 FORK = multiprocessing.get_context("fork")

@@ -3,7 +3,6 @@
 #include <xxhash.h>
 
 #include <algorithm>
-#include <cmath>
 #include <csignal>
 #include <cstring>
 #include <utility>
@@ -101,6 +100,7 @@ void ProgramContext::take_start() {
       model.history.collectives = model.history.model = 1;  // on all members, so each keeps its own
     }
   }
+  if (program.opened) local.model.clear();  // it returns to a cluster that has grown without it
   if (local.model.empty()) return;
   program.joined_state = unsealed(std::exchange(local.model, {}));
   model.history.has_model = 0;
@@ -209,6 +209,19 @@ void ProgramContext::end_mix(Lock& lock, const Laggards& of_all) {
   checkpoints->write(snapshot_of(program), 0, checkpoints_to_keep(model, settings));
 }
 
+// The members may differ in their mixes and in the last mean, so only a common end is exact. For
+// the same reason, a checkpoint that all members may have is never replaced.
+void ProgramContext::write_last_checkpoint(bool ends_with_all) const {
+  const auto& checkpoints = cluster.options.checkpoints;
+  const SharedModel& model = *program.model;
+  if (!checkpoints || !program.opened || result.views.empty() || model.mixes() == 0) return;
+  const bool own_pace = program.way->has_own_pace();
+  if (!own_pace && !checkpoints->held().empty() && checkpoints->held().back().step >= model.mixes())
+    return;
+  checkpoints->write(snapshot_of(program), ends_with_all || own_pace ? 0 : kModelOnly,
+                     checkpoints_to_keep(model, settings));
+}
+
 // The program may free its vector as soon as it has the answer, so no frame may refer to it.
 void ProgramContext::answer(Lock& lock) {
   report();
@@ -229,18 +242,11 @@ void ProgramContext::notify(const std::string& text) {
   cluster.options.warn(program.notices.emplace_back(text));
 }
 
-// A neighbor may only pass the wait on. Then its heartbeats name the next node of the chain.
 void ProgramContext::name_long_wait(Instant now) {
-  const double seconds = watch.seconds(now);
-  if (seconds < seconds_in(program.notable_wait) || program.inner || !program.calls->wish()) return;
-  program.notable_wait *= 2;
-  std::string text = "this program has waited " + std::to_string(std::lround(seconds)) +
-                     " s for node " + std::to_string(*watch.peer());
-  for (const NeighborReport& neighbor : cluster.network.neighbor_reports())
-    if (const auto next = neighbor.beat.waiting_for;
-        neighbor.peer == watch.peer() && next && next != cluster.options.self)
-      text += ", which waits for node " + std::to_string(*next);
-  cluster.options.warn(program.long_wait = text);
+  if (program.opened && !program.calls->wish() && !program.closed) return;  // it does not wait
+  const char* const who = program.inner ? "this node" : "this program";
+  if (const auto text = watch.name_long_wait(who, now, program.notable_wait))
+    cluster.options.warn(program.long_wait = *text);
 }
 
 void ProgramContext::report() {

@@ -57,6 +57,7 @@ struct ProgramContext {
   Laggards own_laggards() const;  // the work of this program, and the slowest link of this node
   // This node has made a mix: counts it, answers the program, and writes a checkpoint if it is due.
   void end_mix(Lock& lock, const Laggards& of_all);
+  void write_last_checkpoint(bool ends_with_all) const;  // without the lock
   void answer(Lock& lock);
   void advance_inner(Lock& lock);
   void notify(const std::string& text);  // a warning that the program should see, too

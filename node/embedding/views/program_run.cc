@@ -28,6 +28,7 @@ class ProgramRun {
   RunParameters next_view();
   Membership::Start agree();
   void resume(const Membership::Start& start);
+  void use_disk_if_no_model_lives(const Membership::Start& start);
   void save(const std::string& failure = {});
   void announce_departure();
   void send_done(RunStatus status, bool abandon);
@@ -38,6 +39,7 @@ class ProgramRun {
   Membership membership_;
   ProgramContext context_;
   LocalState& local_ = context_.local;
+  bool ends_with_all_ = false;
 };
 
 ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
@@ -58,6 +60,10 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
   options_.while_waiting = [this](Lock& lock, bool) {
     context_.await_view();
     context_.advance_inner(lock);
+  };
+  options_.on_long_wait = [this](const std::string& text) {
+    program_.long_wait = text;
+    if (program_.opened) context_.report();
   };
   if (options_.door) context_.enter_job();
   program.way->enter(context_, options_);
@@ -90,6 +96,8 @@ Membership::Start ProgramRun::agree() {
   Membership::Start start = membership_.agree(context_.settings, constants, local_);
   const bool has_moved = options_.door && !options_.door->entry().founds && !program_.has_seat;
   program_.is_outdated = start.is_outdated || (has_moved && !program_.way->has_own_pace());
+  // The view may end before it has begun. The next one must not take the checkpoints for too new.
+  if (!program_.opened && !options_.compares_progress) local_.step = start.step;
   return start;
 }
 
@@ -106,10 +114,25 @@ void ProgramRun::resume(const Membership::Start& start) {
     program_.joined_state.reset();  // it belongs to an older model
     restore(program_, options_.checkpoints->read(*start.checkpoint),
             context_.settings.topology.nodes);
+    if (!start.exact && program_.way->memory()) program_.model->history.spoiled = 1;  // may differ
     options_.log("resuming at step " + std::to_string(start.step) +
                  (start.exact ? ", exactly" : ", with the latest checkpoint of any node"));
   }
   options_.checkpoints->forget_after(start.step);
+}
+
+// A guest has only the state of a neighbor's program. If that neighbor has died before it could
+// give its model, the view compares the files.
+void ProgramRun::use_disk_if_no_model_lives(const Membership::Start& start) {
+  History& history = program_.model->history;
+  if (start.has_runner || program_.opened || history.has_model) return;
+  program_.joined_state.reset();
+  context_.read_newest_checkpoint();
+  if (!history.has_model) return;
+  if (program_.way->memory()) history.spoiled = 1;
+  program_.is_outdated = false;
+  options_.warn("no member has a model in its memory; this node has a checkpoint of step " +
+                std::to_string(history.mixes));
 }
 
 RunParameters ProgramRun::join() {
@@ -128,6 +151,7 @@ RunParameters ProgramRun::join() {
   context_.take_start();
   if (options_.checkpoints && !program_.opened) resume(start);
   if (options_.door) return std::move(start.parameters);
+  use_disk_if_no_model_lives(start);
   if (!local_.has_model && !program_.inner && !membership_.has_all_nodes())
     context_.notify("the job begins with " + membership_.describe_members() +
                     "; if it has ended before, this run replaces its result");
@@ -143,13 +167,14 @@ RunParameters ProgramRun::next_view() {
   if (program_.opened) local_ = {true, program_.model->mixes(), {}, {}};
   local_.has_model = true;
   local_.is_guest = program_.model->history.has_model == 0;
-  local_.snapshots.clear();
+  if (!local_.is_guest) local_.snapshots.clear();
   local_.may_have_ended = [this](const DoneBody& done) { return context_.may_have_ended(done); };
-  RunParameters parameters = agree().parameters;
-  if (options_.door) return parameters;
+  Membership::Start start = agree();
+  if (options_.door) return std::move(start.parameters);
+  use_disk_if_no_model_lives(start);
   options_.log("from step " + std::to_string(local_.step) + ": " +
                membership_.describe_change(before));
-  return parameters;
+  return std::move(start.parameters);
 }
 
 ParticipantResult ProgramRun::run() {
@@ -157,6 +182,7 @@ ParticipantResult ProgramRun::run() {
     for (RunParameters parameters = join();; parameters = next_view()) {
       ProgramView view(context_, std::move(parameters));
       if (!view.run()) continue;
+      ends_with_all_ = true;
       send_done(RunStatus::stopped, false);
       break;
     }
@@ -199,6 +225,7 @@ void ProgramRun::save(const std::string& failure) {
   // A model file holds float32 or float64.
   if (program_.opened && !result.views.empty() && size_of(model.type) > 2)
     cluster_.save(values.bytes, result, failure);
+  context_.write_last_checkpoint(ends_with_all_);
 }
 
 // For a moment, this node still passes on the same news of nodes that leave with it.

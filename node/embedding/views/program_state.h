@@ -44,12 +44,11 @@ struct ProgramState {
     std::uint64_t progress = 0;
     HostCounts own;
   };
-  std::optional<FileStamp> file;  // of the checkpoint that this process has read
-  // A wait of this length gets a warning. It doubles with each, so regular ones get only a few.
-  Instant notable_wait = std::chrono::seconds(10);
-  std::string long_wait;          // the latest such warning
-  InnerProgram* inner = nullptr;  // null: the program has a thread of its own
-  bool must_finish = false;       // in pairwise gossip: the run ends, and the last mean is due
+  std::optional<FileStamp> file;        // of the checkpoint that this process has read
+  Instant notable_wait = kNotableWait;  // NeighborWatch::name_long_wait()
+  std::string long_wait;                // the latest warning of a wait
+  InnerProgram* inner = nullptr;        // null: the program has a thread of its own
+  bool must_finish = false;  // in pairwise gossip: the run ends, and the last mean is due
   std::optional<double>
       start_weight;  // of this node, if the run begins with the mean of different start values
   bool gives_state = false;  // the program has something for processes that join

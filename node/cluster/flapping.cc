@@ -1,0 +1,85 @@
+#include "node/cluster/flapping.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace starling::cluster {
+
+namespace {
+constexpr int kLossesOfAFlapper = 2, kMostLosses = 8;  // the longest pause is 256 s
+constexpr Instant kShortestPause = std::chrono::seconds(4);
+constexpr int kGracesPerLoss = 20;
+// A second silent node alone prolongs a change of the view by one grace.
+constexpr int kGracesOfALongChange = 2;
+constexpr Instant kPatienceLasts = std::chrono::minutes(10);
+}  // namespace
+
+int Flapping::recent_losses(const Record& record, Instant now) const {
+  const Instant::rep forgiven =
+      record.is_present ? (now - record.calm_since) / (kGracesPerLoss * grace_ + Instant(1)) : 0;
+  return static_cast<int>(std::max<Instant::rep>(record.losses - forgiven, 0));
+}
+
+void Flapping::count_loss(Record& record, Instant now) const {
+  record.losses = std::min(recent_losses(record, now) + 1, kMostLosses);
+  record.calm_since = now;
+}
+
+void Flapping::note_present(NodeId node, Instant now) {
+  Record& record = records_[node];
+  if (!std::exchange(record.is_present, true)) record.calm_since = now;
+  record.pause = Instant(0);  // another member has let it in
+}
+
+bool Flapping::is_present(NodeId node) const {
+  const auto found = records_.find(node);
+  return found != records_.end() && found->second.is_present;
+}
+
+void Flapping::excuse(NodeId node) { records_.erase(node); }
+
+std::optional<Instant> Flapping::note_loss(NodeId node, Instant now) {
+  if (!is_present(node)) return std::nullopt;
+  Record& record = records_[node];
+  count_loss(record, now);
+  record.is_present = record.is_overdue = false;
+  if (!allows_pauses_ || record.losses < kLossesOfAFlapper) return std::nullopt;
+  record.lost_at = now;
+  record.pause = kShortestPause * (1 << (record.losses - kLossesOfAFlapper));
+  return record.pause;
+}
+
+std::optional<Instant> Flapping::pause_of(NodeId node, Instant now) const {
+  const auto found = records_.find(node);
+  if (found == records_.end() || now >= found->second.lost_at + found->second.pause) return {};
+  return found->second.pause;
+}
+
+void Flapping::admit_all() {
+  for (auto& [node, record] : records_) record.pause = Instant(0);
+}
+
+// A node that goes and returns causes two changes.
+void Flapping::note_change_of_view(Instant duration, Instant now) {
+  if (duration <= kGracesOfALongChange * grace_) return;
+  patience_ = std::max(2 * duration, now < patient_until_ ? patience_ : Instant(0));
+  patient_until_ = now + kPatienceLasts;
+}
+
+Instant Flapping::patience_with(NodeId node, Instant now) const {
+  if (now >= patient_until_) return Instant(0);
+  const auto found = records_.find(node);
+  const bool flaps =
+      found != records_.end() && recent_losses(found->second, now) >= kLossesOfAFlapper;
+  return flaps ? Instant(0) : patience_;
+}
+
+// A silence that this node has sat out counts like a loss when it is over.
+void Flapping::observe_silence(NodeId node, Instant silent, Instant now) {
+  if (now >= patient_until_ || !is_present(node)) return;
+  Record& record = records_[node];
+  const bool was_overdue = std::exchange(record.is_overdue, silent > grace_);
+  if (was_overdue && !record.is_overdue) count_loss(record, now);
+}
+
+}  // namespace starling::cluster

@@ -1,0 +1,55 @@
+#pragma once
+
+#include <map>
+#include <optional>
+
+#include "node/transport/transport.h"
+#include "topology/graph.h"
+
+namespace starling::cluster {
+
+// What one node remembers of the losses of the others. Each loss stops the run for a while, and so
+// does each return. Two rules bound that cost:
+//
+//   1. A node that is lost again soon stays out: for 4 s, and twice as long after each further
+//      loss. Each 20 graces that it then takes part make up for one loss.
+//   2. If the last silent node has caused a long change of the view, waiting is cheaper. The next
+//      silent ones get twice that time, unless they fall silent again and again.
+//
+// Threads   with the lock of the driver.
+class Flapping {
+ public:
+  explicit Flapping(Instant grace) : grace_(grace) {}
+
+  // --- rule 1
+  void allow_pauses(bool allowed) { allows_pauses_ = allowed; }  // at first, they are not
+  void note_present(NodeId node, Instant now);
+  bool is_present(NodeId node) const;
+  void excuse(NodeId node);  // it has left in order, or another loss has cut it off
+  // Counts only once after note_present(). Returns the pause, if the node gets one.
+  std::optional<Instant> note_loss(NodeId node, Instant now);
+  // The whole length of the pause in which this node is; nothing: it may connect.
+  std::optional<Instant> pause_of(NodeId node, Instant now) const;
+  void admit_all();
+
+  // --- rule 2
+  void note_change_of_view(Instant duration, Instant now);
+  Instant patience_with(NodeId node, Instant now) const;  // 0: none
+  void observe_silence(NodeId node, Instant silent, Instant now);
+
+ private:
+  struct Record {
+    int losses = 0;
+    bool is_present = false, is_overdue = false;
+    Instant calm_since{0}, lost_at{0}, pause{0};
+  };
+  int recent_losses(const Record& record, Instant now) const;
+  void count_loss(Record& record, Instant now) const;
+
+  Instant grace_;
+  bool allows_pauses_ = false;
+  std::map<NodeId, Record> records_;
+  Instant patience_{0}, patient_until_{0};
+};
+
+}  // namespace starling::cluster

@@ -1,0 +1,58 @@
+// Which losses count against a node (flapping.h). One link cannot tell whose fault its failure is.
+// So only a part that can go on without the node counts the loss, and keeps the node out.
+
+#include <algorithm>
+
+#include "node/cluster/membership.h"
+
+namespace starling::cluster {
+
+// Whether this edge was up or unknown when the last view began, and has gone down since.
+bool Membership::has_failed_since_start(const Edge& edge) const {
+  const EdgeState state = state_.last_known(edge);
+  const auto then = started_counters_.find(edge);
+  return !state.up() && state.counter > (then == started_counters_.end() ? 1 : then->second);
+}
+
+void Membership::count_losses(const View& view) {
+  Flapping& flapping = network_.flapping();
+  const Instant now = transport_.now();
+  const bool needs_more =
+      !large_enough(view) || !reported_lost_rows_.empty() || awaits_restart(view, step_);
+  for (const NodeId i : state_.listed()) {
+    if (view.holds(i)) {
+      if (state_.prepared(i) && state_.prepared(i)->view == view.id) flapping.note_present(i, now);
+      continue;
+    }
+    if (!flapping.is_present(i)) continue;
+    bool has_failed = false, has_left = false;
+    for (const NodeId j : state_.required().neighbors(i))
+      if (const Edge edge{std::min(i, j), std::max(i, j)};
+          view.holds(j) && has_failed_since_start(edge))
+        (state_.last_known(edge).cause == Cause::left ? has_left : has_failed) = true;
+    if (has_left || !has_failed)
+      flapping.excuse(i);
+    else if (!needs_more)
+      network_.count_loss(i);
+  }
+  // The node that is missing now may be back in a moment, and is then better than one that flaps.
+  if (!needs_more)
+    sufficed_at_ = now;
+  else if (now - std::max(sufficed_at_, waits_since_) >
+           std::chrono::duration<double>(options_.grace_s))
+    flapping.admit_all();
+}
+
+// Called while records are missing. Nodes with steps of their own wait for no silent neighbor.
+void Membership::measure_change_of_view() {
+  if (started_id_ == 0 || has_own_steps()) return;
+  follows_silence_ =
+      follows_silence_ || std::ranges::any_of(state_.edges(), [&](const Edge& edge) {
+        return state_.last_known(edge).cause == Cause::silent && has_failed_since_start(edge);
+      });
+  const Instant now = transport_.now();
+  if (follows_silence_)
+    network_.flapping().note_change_of_view(now - std::max(waits_since_, too_few_at_), now);
+}
+
+}  // namespace starling::cluster
