@@ -4,7 +4,7 @@
 #include <cmath>
 #include <tuple>
 
-#include "node/simulation/faults.h"
+#include "node/simulation/fault_stories.h"
 #include "topology/text.h"
 
 namespace starling::simulation {
@@ -65,6 +65,10 @@ constexpr std::array<int, kFaultKinds> kNothing{}, kCuts{6, 1, 1, 1, 1, 1, 1, 1,
     kDeaths{1, 0, 0, 0, 0, 0, 0, 0, 0, 2, 1},
     kLies{2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 6};
 
+constexpr FaultRecipe told(std::string_view name, std::string_view summary, Story story) {
+  return {name, summary, true, true, 0, 0, 0, kNothing, FaultRecipe::Also::nothing, story};
+}
+
 constexpr FaultRecipe kRecipes[] = {
     {"none", "a constant delay of a millisecond", false, false, 0, 0, 0, kNothing},
     {"delays", "delays, losses, slow nodes, skewed clocks", true, false, 0, 0, 0, kNothing},
@@ -109,6 +113,11 @@ constexpr FaultRecipe kRecipes[] = {
      1, kBooks, FaultRecipe::Also::book},
     {"slow", "gradients that take minutes, nodes that die and return", true, false, 0, 1, 0,
      kDeaths, FaultRecipe::Also::long_steps},
+    told("latecomers", "after an outage, the best disks come late", Story::latecomers),
+    told("backups", "nodes return with an address book from before a removal", Story::backups),
+    told("flaps", "one node dies or freezes again and again", Story::flaps),
+    told("hangs", "the disk of one node hangs", Story::hangs),
+    told("fetches", "a node freezes while it fetches a model", Story::fetches),
 };
 
 constexpr bool lists_all(std::string_view names) {
@@ -239,7 +248,7 @@ void change_book(FaultPlan& plan, Draw& draw, NodeId nodes, double span_s) {
 const FaultRecipe* find_fault_recipe(std::string_view name) { return find_named(kRecipes, name); }
 
 FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t seed,
-                    double span_s, double grace_s) {
+                    double span_s, double grace_s, std::uint64_t steps) {
   const NodeId nodes = graph.nodes();
   const auto edges = graph.edge_list();
   FaultPlan plan = plain_plan(nodes);
@@ -311,6 +320,8 @@ FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t
     clog(plan, more, graph, recipe.also == FaultRecipe::Also::minority, span_s, grace_s);
   if (recipe.also == FaultRecipe::Also::growth) add_newcomers(plan, more, nodes, span_s);
   if (recipe.also == FaultRecipe::Also::book) change_book(plan, more, nodes, span_s);
+  add_story(plan, recipe.story, RandomStream(seed, Purpose::simulation, 1 + nodes, 2), steps,
+            grace_s);
   std::stable_sort(plan.faults.begin(), plan.faults.end(),
                    [](const Fault& a, const Fault& b) { return a.at_s < b.at_s; });
   return plan;

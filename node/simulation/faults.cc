@@ -39,6 +39,8 @@ constexpr FaultForm kForms[kFaultKinds] = {
     {"node I", "new-disk"},
     {"node I", "old-disk"},
     {"node I", "remove", true},
+    {"node I", "hung-disk", true},
+    {"node I", "backup", true},
 };
 
 }  // namespace

@@ -39,6 +39,8 @@ struct Fault {
     new_disk,      // node has no checkpoints at its next start
     old_disk,      // node has at its next start the checkpoints that it has now
     remove,        // the others remove node from their address books within for_s
+    hung_disk,     // node does not return from writing a checkpoint for a while
+    backup,        // as old_disk at its next restart, and with its present book until for_s is over
   };
   Kind kind = Kind::reset;
   double at_s = 0, for_s = 0;
@@ -51,7 +53,7 @@ struct Fault {
   bool lasts_forever() const { return for_s >= kForever_s; }
   double end_s() const { return at_s + (lasts_forever() ? 0 : for_s); }
 };
-constexpr int kFaultKinds = 23;
+constexpr int kFaultKinds = 25;
 
 // The words of a fault, for example "edge I>J", "half-open", and whether a time follows them.
 struct FaultForm {
@@ -89,6 +91,8 @@ struct FaultPlan {
 // No faults, and a constant delay of a millisecond.
 FaultPlan plain_plan(NodeId nodes);
 
+enum class Story { none, latecomers, backups, flaps, hangs, fetches };  // fault_stories.h
+
 // The kinds of faults in a series of seeds, and how many of each. Each seed draws its own plan.
 struct FaultRecipe {
   std::string_view name;
@@ -118,24 +122,26 @@ struct FaultRecipe {
     book,
     long_steps
   } also = Also::nothing;
+  Story story = Story::none;
 
   bool draws() const { return vary || most != std::array<int, kFaultKinds>{}; }
 };
 
 inline constexpr std::string_view kFaultPresets =
     "none, delays, cuts, flips, crashes, outages, switches, mixed, lies, swizzles, broken, "
-    "firewalls, distant, growth, disks, books, slow";
+    "firewalls, distant, growth, disks, books, slow, latecomers, backups, flaps, hangs, fetches";
 const FaultRecipe* find_fault_recipe(std::string_view name);
 
 // How many of these nodes may be new ones in a plan of the preset "growth".
 inline NodeId most_newcomers(NodeId nodes) { return nodes > 3 ? 2 : 1; }
 
 // span_s: the duration of a run on the links of plain_plan; the faults are spread over it.
+// steps: of that run.
 //
 // Unless recipe.lasting is set, no node is declared dead: faults that block a link come one at a
 // time and last an eighth to a quarter of the grace, and other delays stay below the rest of it.
 FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t seed,
-                    double span_s, double grace_s);
+                    double span_s, double grace_s, std::uint64_t steps = 100);
 
 // One line: "at 0.750 node 3 kill restart 1.908", "at 1.295 nodes 0,2 partition 0.245".
 std::string describe(const Fault& fault);

@@ -10,6 +10,8 @@
 namespace starling::simulation {
 namespace {
 
+constexpr double kNotice_s = 10;  // the longest pause between two calls, and one call
+
 class GrowthJudge {
  public:
   GrowthJudge(const SimOutcome& outcome, const Fault& join, SimVerdict& verdict)
@@ -19,16 +21,18 @@ class GrowthJudge {
         (end.has_later_book ? larger_ : smaller_).push_back(&end);
   }
 
-  void judge_order(bool all_are_present) const {
+  // notice_s: by then, a node that has lost the later book has met one that has it.
+  void judge_order(bool all_are_present, double notice_s) const {
     double larger_began_s = std::numeric_limits<double>::infinity();
     for (const SimEnding* end : larger_)
       if (!end->views.empty()) larger_began_s = std::min(larger_began_s, end->views[0].at_s);
+    const double due_s = std::max(larger_began_s, end_of_relapses_s(notice_s));
     for (const SimEnding* end : smaller_) {
       const NodeId editors = end->configured - (removes() && join_.node + 1 == end->configured);
       if (all_are_present && end->growth && end->growth->has_model &&
           end->at_s < join_.at_s + join_.for_s * editors / end->configured - kRounding_s)
         report(*end, "grew before all members admitted");
-      if (!end->views.empty() && end->views.back().until_s > larger_began_s)
+      if (!end->views.empty() && end->views.back().until_s > due_s)
         report(*end, "ran in the smaller cluster after the larger one had begun");
     }
   }
@@ -69,6 +73,24 @@ class GrowthJudge {
   }
 
  private:
+  // Nodes that start with the first book again cannot know better until a later one tells them.
+  double end_of_relapses_s(double notice_s) const {
+    double due_s = 0;
+    for (const SimEnding* end : smaller_) {
+      const auto is_earlier_start = [&](const SimEnding* other) {
+        return other->node == end->node && other->start < end->start;
+      };
+      if (std::ranges::none_of(larger_, is_earlier_start)) continue;
+      const double told_s = end->started_s + notice_s;
+      const auto tells = [&](const SimEnding* other) {
+        return other->started_s < end->started_s && other->at_s > told_s;
+      };
+      if (std::ranges::none_of(larger_, tells)) return std::numeric_limits<double>::infinity();
+      due_s = std::max(due_s, told_s);
+    }
+    return due_s;
+  }
+
   static constexpr double kRounding_s = 1e-6;
   bool removes() const { return join_.kind == Fault::Kind::remove; }
   void report(const SimEnding& end, const std::string& what) const {
@@ -112,7 +134,9 @@ void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config
   });
   const bool all_are_present =
       !others.may_lose_nodes(config.local.grace) && !others.contains(Fault::Kind::kill_all);
-  if (config.shared.membership.min_nodes == 0) judge.judge_order(all_are_present);
+  if (config.shared.membership.min_nodes == 0)
+    judge.judge_order(all_are_present,
+                      kNotice_s + config.local.grace * static_cast<double>(outcome.nodes.size()));
   if (all_are_present) judge.judge_completion(plan.last_s() + seconds_to_settle(outcome, config));
 }
 

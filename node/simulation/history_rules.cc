@@ -79,7 +79,7 @@ void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Conf
                           [&](const Fault& f) { return f.lasts_forever() && f.at_s < first_s; }))
     calm_s += 20;
   for (const SimEnding* end : all_starts(outcome))
-    if (end->at_s < last->at_s + 1) calm_s = std::max(calm_s, end->at_s);
+    calm_s = std::max({calm_s, end->keeps_out_until_s, end->at_s < last->at_s + 1 ? end->at_s : 0});
   // A view waits for the gradients in progress, and a later book for members that are about to
   // follow.
   calm_s += 10 * plan.speeds.gradient_s + (plan.change_of_book() ? 5 : 0);

@@ -8,7 +8,7 @@ namespace starling::simulation {
 
 namespace {
 
-constexpr std::uint64_t kMixes = 40, kMixesPerMean = 7;
+constexpr std::uint64_t kMixesPerMean = 7;
 constexpr std::size_t kFirstMultiple = 2;
 constexpr double kTolerance = 1e-9;
 

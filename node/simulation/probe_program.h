@@ -32,6 +32,7 @@ struct ProbeRecord {
 class ProbeProgram final : public InnerProgram {
  public:
   static constexpr std::size_t kBlock = 8, kCountAt = 1;
+  static constexpr std::uint64_t kMixes = 40;
 
   ProbeProgram(const LiveCluster& cluster, RandomStream draw, bool is_linear, ProbeRecord& record)
       : cluster_(cluster), draw_(draw), is_linear_(is_linear), record_(record) {}

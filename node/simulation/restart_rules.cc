@@ -9,22 +9,60 @@
 namespace starling::simulation {
 namespace {
 
-// Whether most nodes come from an earlier view. Then the run goes on, and is no restart.
-bool joins_running_majority(const SimView& view, const SimOutcome& outcome) {
-  std::size_t running = 0, listed = outcome.nodes.size() - outcome.removed.has_value();
+std::size_t num_listed(const SimOutcome& outcome) {
+  return outcome.nodes.size() - outcome.removed.has_value();
+}
+
+// Whether this holds for the processes of most nodes, all of them members of the view.
+template <class Test>
+bool holds_for_most(const SimView& view, const SimOutcome& outcome, Test test) {
+  std::size_t count = 0;
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
-    for (const SimEnding& end : *endings) {
-      const bool has_run = end.brings_model || (!end.views.empty() && end.views[0].id != view.id &&
-                                                end.views[0].at_s < view.at_s);
-      const bool overlaps = end.started_s < view.at_s && end.at_s > view.at_s - 1;
-      running += has_run && overlaps && std::ranges::binary_search(view.members, end.node);
-    }
-  return 2 * running > listed;
+    for (const SimEnding& end : *endings)
+      count += end.started_s < view.at_s && end.at_s > view.at_s - 1 &&
+               std::ranges::binary_search(view.members, end.node) && test(end);
+  return 2 * count > num_listed(outcome);
+}
+
+bool has_run_before(const SimEnding& end, const SimView& view) {
+  return end.brings_model ||
+         (!end.views.empty() && end.views[0].id != view.id && end.views[0].at_s < view.at_s);
+}
+
+// It has begun with a blank disk, and has met no majority since that knows the best model.
+bool is_ignorant(const SimEnding& end, const SimView& now, const SimOutcome& outcome) {
+  const auto remembers = [](const SimEnding& one) {
+    return one.disk.step > 0 || one.brings_model || one.start == 0;
+  };
+  if (remembers(end) || end.views.empty()) return false;
+  const SimView& first = end.views[0];
+  if (holds_for_most(first, outcome, [&](auto& one) { return has_run_before(one, first); }))
+    return false;
+  return std::ranges::none_of(end.views, [&](const SimView& view) {
+    return view.id != now.id && view.at_s < now.at_s &&
+           (view.members.size() == num_listed(outcome) || holds_for_most(view, outcome, remembers));
+  });
+}
+
+// Then the run goes on, and is no restart.
+bool joins_running_majority(const SimView& view, const SimOutcome& outcome) {
+  return holds_for_most(view, outcome, [&](const SimEnding& end) {
+    return has_run_before(end, view) && !is_ignorant(end, view, outcome);
+  });
+}
+
+// The run does not use the newest checkpoint of this node, although that is much better.
+void expect_kept(const SimOutcome& outcome, const SimEnding& end, SimVerdict& verdict) {
+  if (!outcome.kept_aside[end.node].contains(end.disk.step))
+    verdict.violations.push_back("restart: node " + std::to_string(end.node) +
+                                 " has not kept its better checkpoint of step " +
+                                 std::to_string(end.disk.step));
 }
 
 // In pairwise gossip, the steps of a node say nothing about the age of its model. Its progress may
 // lack the latest step of each node, whose news was still on its way.
-void judge_progress_kept(const SimOutcome& outcome, const SimEnding& end, SimVerdict& verdict) {
+void judge_progress_kept(const SimOutcome& outcome, const SimEnding& end, std::uint64_t interval,
+                         SimVerdict& verdict) {
   std::uint64_t had = end.disk.progress;
   for (const SimView& view : end.views) {
     if (view.id == 0) continue;
@@ -34,6 +72,8 @@ void judge_progress_kept(const SimOutcome& outcome, const SimEnding& end, SimVer
       verdict.violations.push_back("restart: node " + std::to_string(end.node) +
                                    " had a model of progress " + std::to_string(had) +
                                    ", and went on from " + std::to_string(view.progress));
+    else if (is_first && view.progress + 2 * interval * outcome.nodes.size() < had)
+      expect_kept(outcome, end, verdict);
     had = view.progress;
   }
 }
@@ -49,7 +89,7 @@ void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict&
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
       if (names_pairwise(config)) {
-        judge_progress_kept(outcome, end, verdict);
+        judge_progress_kept(outcome, end, interval, verdict);
         continue;
       }
       if (end.views.empty() || end.brings_model || end.views[0].id == 0) continue;
@@ -59,9 +99,12 @@ void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict&
                                      " began at step " + std::to_string(view.step) + what);
       };
       const bool may_go_back = settings.membership.resume == "exact" || settings.mixing.robust();
-      if (view.step + interval < end.disk.step && !may_go_back &&
-          !joins_running_majority(view, outcome))
-        report(", although its disk had step " + std::to_string(end.disk.step));
+      if (view.step + interval < end.disk.step && !may_go_back) {
+        if (joins_running_majority(view, outcome))
+          expect_kept(outcome, end, verdict);
+        else
+          report(", although its disk had step " + std::to_string(end.disk.step));
+      }
       const bool is_old = end.disk.step == 0 ? view.step > 0 : end.disk.step + interval < view.step;
       if (is_old && end.fetched.empty() && !in_place)
         report(" with its model of step " + std::to_string(end.disk.step));

@@ -84,7 +84,22 @@ void SimCluster::edit_books(const Fault& f) {
                  [this, i] { admitting_.insert(i); });
 }
 
+void SimCluster::back_up(const Fault& f) {
+  disks_[f.node]->back_up();
+  backups_[f.node] = {admitting_.contains(f.node), events_.now() + seconds_of(f.for_s)};
+}
+
+void SimCluster::restore_backup(NodeId i) {
+  const auto found = backups_.extract(i);
+  if (!found) return;
+  disks_[i]->restore();
+  const Backup& backup = found.mapped();
+  if (!backup.has_later_book && backup.outdated_until > events_.now() && admitting_.erase(i) > 0)
+    events_.at(backup.outdated_until, [this, i] { admitting_.insert(i); });
+}
+
 void SimCluster::start(NodeId i) {
+  if (nodes_[i] && nodes_[i]->ending().code == SimEnding::kKilled) restore_backup(i);
   const Stage& stage = stage_for_start(i);
   auto grown = nodes_[i] ? nodes_[i]->ending().growth : nullptr;
   if (grown && !grown->has_model) grown.reset();
@@ -189,6 +204,7 @@ SimOutcome SimCluster::run() {
   outcome.after_outage = after_outage_;
   outcome.requested_s = requested_s_;
   outcome.deaths = deaths_;
+  for (const auto& disk : disks_) outcome.kept_aside.push_back(disk->kept_aside());
   return outcome;
 }
 
@@ -336,6 +352,11 @@ void SimCluster::apply(const Fault& f) {
       return disks_[f.node]->replace();
     case Kind::old_disk:
       return disks_[f.node]->set_back();
+    case Kind::hung_disk:
+      if (node) node->hang_disk(until);
+      return;
+    case Kind::backup:
+      return back_up(f);
     case Kind::change_graph:
       return request_graph(f.node);
     case Kind::flip:

@@ -24,6 +24,7 @@ struct SimOutcome {
   std::string stuck;                // if some nodes never ended: what each of them was doing
   std::vector<Fault> deaths;        // that FaultPlan::deaths_per_s has caused
   std::optional<NodeId> removed;    // by the address book of these endings (stage_of)
+  std::vector<std::set<std::uint64_t>> kept_aside;  // by node: SimDisk::kept_aside()
   // The checkpoints on all disks when the last node was started after kill_all.
   struct Disks {
     std::optional<HeldSnapshot> common;  // the newest that all nodes have, unless it is old
@@ -81,6 +82,8 @@ class SimCluster {
   void kill(NodeId node, bool silent, std::optional<double> restart_after_s, bool outage = false);
   void kill_all(const Fault& fault);
   void fill_disk(const Fault& fault);
+  void back_up(const Fault& fault);
+  void restore_backup(NodeId node);
   void request_graph(NodeId node);
   SimOutcome::Disks disks_now() const;
   bool ended() const;
@@ -90,6 +93,11 @@ class SimCluster {
   std::optional<Stage> first_;  // before the fault `join` or `remove`; all_ is the stage after it
   std::optional<Experiment> without_removed_;
   std::set<NodeId> admitting_;  // members of the first stage that have the later address book
+  struct Backup {
+    bool has_later_book = false;
+    Instant outdated_until{0};
+  };
+  std::map<NodeId, Backup> backups_;
   std::optional<RelativeTarget> target_;
   const FaultPlan plan_;
   const Options options_;

@@ -43,6 +43,7 @@ void SimDisk::store(const Snapshot& snapshot, std::uint64_t view) {
 
 std::string SimDisk::set_aside(std::uint64_t step) {
   remove(step);
+  kept_aside_.insert(step);
   return "the checkpoint of step " + std::to_string(step);
 }
 

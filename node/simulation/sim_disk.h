@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -27,6 +28,9 @@ class SimDisk final : public Checkpoints {
   // The next start finds no checkpoints, or those that are here now.
   void replace() { next_.emplace(); }
   void set_back() { next_ = content_; }
+  void back_up() { backup_ = content_; }
+  void restore() { next_ = backup_; }
+  const std::set<std::uint64_t>& kept_aside() const { return kept_aside_; }  // their steps
   // book: the nodes in the address book of this start.
   void node_starts(RandomStream draw, const SimDisk& other, std::vector<NodeId> book);
 
@@ -54,7 +58,8 @@ class SimDisk final : public Checkpoints {
   void spoil(RandomStream draw, const SimDisk& other);
 
   bool full_ = false, spoiled_ = false;
-  Content content_;
+  Content content_, backup_;
+  std::set<std::uint64_t> kept_aside_;
   std::optional<Content> next_;
   std::vector<NodeId> book_;
 };

@@ -53,9 +53,9 @@ void SimNode::live() {
     participant_setup.signal = [this] { return static_cast<int>(signal_); };
     participant_setup.on_view_start = [this](const ViewStart& view) { begins(view); };
     participant_setup.on_waiting = [this] { in_view_ = false; };
-    participant_setup.log = participant_setup.warn = [this](const std::string& text) {
-      ending_.log += "at " + std::to_string(seconds_since_start()) + " " + text + "\n";
-    };
+    participant_setup.log =
+        participant_setup.warn = [this](const std::string& text) { write_log(text); };
+    participant_setup.audit = [this](auto&) { ending_.logged_s.push_back(seconds_since_start()); };
     participant_setup.on_transfer = [this](std::span<const std::byte> model, bool received) {
       (received ? ending_.fetched : ending_.offered).emplace_back(model.begin(), model.end());
     };
@@ -75,6 +75,11 @@ void SimNode::live() {
                           RandomStream(options_.seed, Purpose::simulation, 1 + options_.self,
                                        0x10000 + options_.start)),
             relative_rows));
+    if (participant_setup.checkpoints)
+      participant_setup.checkpoints->on_write = [&](std::uint64_t) {
+        // As the thread of the driver does in a process.
+        while (events_.now() < disk_hangs_until_) network.poll(std::chrono::milliseconds(100));
+      };
     Participant participant(participant_setup, cluster_state, network, driver, transport_, pool_);
     try {
       if (mixes_in_place(config_.shared))
@@ -136,6 +141,15 @@ void SimNode::note_start(const ParticipantOptions& setup) {
     ending_.disk.interval = held.back().step - before.step;
 }
 
+void SimNode::write_log(const std::string& text) {
+  constexpr std::string_view kPause = " stays out for ";
+  const double now_s = ending_.logged_s.emplace_back(seconds_since_start());
+  ending_.log += "at " + std::to_string(now_s) + " " + text + "\n";
+  if (const std::size_t at = text.find(kPause); at != std::string::npos)
+    ending_.keeps_out_until_s =
+        std::max(ending_.keeps_out_until_s, now_s + std::stod(text.substr(at + kPause.size())));
+}
+
 void SimNode::begins(const ViewStart& view) {
   in_view_ = view.view.id != 0;
   if (in_view_) frame_counter_.begins(options_.self, view.view.id);
@@ -189,7 +203,10 @@ void SimNode::mix_in_place(LiveCluster cluster) {
 }
 
 void SimNode::note(const ParticipantReport& now) {
-  if (now.progress.step != step_) moved_at_ = events_.now();
+  if (now.progress.step != step_) {
+    moved_at_ = events_.now();
+    ending_.steps.push_back({seconds_since_start(), now.progress.step});
+  }
   step_ = now.progress.step;
   waiting_for_ = now.waiting_for;
   if (in_view_) ending_.views.back().until_s = seconds_since_start();

@@ -95,7 +95,14 @@ struct SimEnding {
   std::vector<SimView> views;                            // all that this node began
   std::shared_ptr<const Growth> growth;                  // with kGrown
   std::vector<std::uint64_t> rows;  // of the last view, if rows can move (adoption.h)
-  ProbeRecord probe;                // of a program
+  struct Step {
+    double at_s = 0;
+    std::uint64_t step = 0;
+  };
+  std::vector<Step> steps;       // each change of its step
+  std::vector<double> logged_s;  // the times of all lines in its log file
+  double keeps_out_until_s = 0;  // a node that flaps, as it has announced
+  ProbeRecord probe;             // of a program
   double at_s = 0;
 };
 
@@ -124,6 +131,8 @@ class SimNode {
   void kill(bool silent);
   // SIGTERM: the node leaves the cluster. SIGINT: it stops the run.
   void signal(int number);
+  // Until then, it sends only heartbeats once it has written a checkpoint.
+  void hang_disk(Instant until) { disk_hangs_until_ = until; }
   bool ended() const { return fiber_.done(); }
   SimTransport& transport() { return transport_; }
   const SimEnding& ending() const { return ending_; }
@@ -137,6 +146,7 @@ class SimNode {
  private:
   void live();
   void note_start(const ParticipantOptions& setup);
+  void write_log(const std::string& text);
   void begins(const ViewStart& view);
   std::shared_ptr<OwnRows> read_own_rows() const;
   double seconds_since_start() const;
@@ -162,7 +172,7 @@ class SimNode {
   volatile std::sig_atomic_t signal_ = 0;
   std::uint64_t step_ = 0, bytes_sent_ = 0;
   std::optional<NodeId> waiting_for_;
-  Instant moved_at_{0};
+  Instant moved_at_{0}, disk_hangs_until_{0};
 };
 
 }  // namespace starling::simulation

@@ -266,6 +266,10 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
   judge_members(outcome, config.shared.membership, join ? join->node : outcome.nodes.size(),
                 verdict);
   judge_history(outcome, plan, config, verdict);
+  // With rows of its own, the others may wait for a lost node.
+  const bool spares_one = !reference.needs_all_nodes && config.local.data.empty() &&
+                          config.shared.membership.min_nodes < outcome.nodes.size();
+  judge_pace(outcome, plan, config, spares_one, verdict);
   judge_restarts(outcome, config, verdict);
   judge_suspicions(outcome, plan, config, verdict);
   judge_views(outcome, config.shared, reference, objectives_of, verdict);

@@ -56,7 +56,12 @@ struct SimVerdict {
 //   progress       soon after the last fault, the last view begins, with all nodes that can join.
 //   transfer       a node joins with a model that a neighbor had.
 //   restart        a run continues at most one checkpoint interval behind the best disk of its
-//                  members. No node begins with an older model, or with none.
+//                  members. No node begins with an older model, or with none. A better
+//                  checkpoint that a running majority ignores is kept; blank disks make no majority.
+//   steps          the step of a process never goes back.
+//   standstill     one node that dies or freezes again and again hardly stops the others.
+//   waits          a node that stands still for long says so.
+//   farewell       in a calm run, all nodes end soon after the last step.
 //   alive          no healthy node counts as dead or is kept out, however long it computes.
 //   switches       one order of the requests explains the graphs of all nodes.
 //
@@ -98,6 +103,8 @@ double seconds_to_settle(const SimOutcome& outcome, const Config& config);
 
 // Parts of judge(), which add to a verdict (the files *_rules.cc).
 void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
+void judge_pace(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                bool spares_one, SimVerdict& verdict);
 void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
 void judge_suspicions(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                       SimVerdict& verdict);

@@ -115,7 +115,8 @@ TEST(Faults, AreReadAsTheyArePrinted) {
   const Graph graph = make_graph("ring", parameters);
   std::set<Fault::Kind> kinds;
   for (std::uint64_t seed = 1; seed <= 60; ++seed)
-    for (const char* recipe : {"mixed", "cuts", "switches", "lies", "growth", "disks", "books"})
+    for (const char* recipe :
+         {"mixed", "cuts", "switches", "lies", "growth", "disks", "books", "backups", "hangs"})
       for (const Fault& fault : draw_plan(*find_fault_recipe(recipe), graph, seed, 1, 1).faults) {
         const std::string line = describe(fault);
         EXPECT_EQ(describe(parse_fault(line, 6)), line);

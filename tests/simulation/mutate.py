@@ -184,6 +184,46 @@ BUGS = {
         "network_.set_busy(true);",
         "",
     ),
+    "blank_disk_votes": (
+        "node/cluster/membership_start.cc",
+        "p.has_run && p.has_vote",
+        "p.has_run",
+    ),
+    "better_checkpoint_deleted": (
+        "node/files/checkpoints.cc",
+        "newest = set_aside(h.step);",
+        "remove(h.step);",
+    ),
+    "later_book_ignored": (
+        "node/cluster/membership.cc",
+        "pause_for_later_book();",
+        "",
+    ),
+    "flapper_admitted_at_once": (
+        "node/cluster/flapping.cc",
+        "record.losses < kLossesOfAFlapper",
+        "true",
+    ),
+    "long_wait_not_named": (
+        "node/participant/waiting_limits.cc",
+        "now - since_ < named_after_",
+        "true",
+    ),
+    "last_frame_lost": (
+        "node/cluster/network.cc",
+        "edge.done_sent = true;",
+        "edge.done_sent = true; if (options_.self == 1) { edge.done_acknowledged = true; return; }",
+    ),
+    "slowest_node_sets_the_step": (
+        "node/cluster/start_rule.cc",
+        "std::ranges::sort(steps, std::greater());",
+        "std::ranges::sort(steps);",
+    ),
+    "parts_of_two_copies_joined": (
+        "node/cluster/model_transfer.cc",
+        "part.step != step_",
+        "false",
+    ),
     # The tests of tests/node/pair_gossip_test.cc must find these three.
     "reply_applied_twice": (
         "node/embedding/ways/pair/pair_gossip.cc",

@@ -32,10 +32,12 @@ class CaseDraw {
     case_.preset =
         one_of({"cuts", "crashes", "crashes", "outages", "switches", "mixed", "mixed", "lies",
                 "swizzles", "broken", "firewalls", "distant", "growth", "disks", "books"});
+    if (case_.seed % kSeedsPerLongRun == 0)
+      case_.preset = kLongPresets[case_.seed / kSeedsPerLongRun % std::size(kLongPresets)];
     case_.nodes = static_cast<NodeId>(3 + stream_.below(SoakData::kSites - 2));
     // A member that lies can falsify any mean, and a real program grows with its whole state.
-    case_.programs =
-        case_.seed % kSeedsPerProgram == 0 && case_.preset != "lies" && !case_.changes_book();
+    case_.programs = case_.seed % kSeedsPerProgram == 0 && case_.preset != "lies" && !is_slow() &&
+                     !case_.changes_book();
     if (case_.programs) {
       draw_way_of_programs();
     } else {
@@ -52,7 +54,11 @@ class CaseDraw {
 
  private:
   using Values = std::vector<std::string>;
-  static constexpr std::uint64_t kSeedsPerProgram = 4;
+  static constexpr std::uint64_t kSeedsPerProgram = 4, kSeedsPerLongRun = 7;
+  static constexpr std::uint64_t kSlowSteps = 6;
+  // These take minutes of virtual time, and take turns.
+  static constexpr const char* kLongPresets[] = {"slow",  "latecomers", "backups",
+                                                 "flaps", "hangs",      "fetches"};
 
   template <class Entries>
   static Values names(const Entries& entries) {
@@ -61,6 +67,9 @@ class CaseDraw {
     for (const auto& entry : entries) all.emplace_back(entry.name);
     return all;
   }
+
+  bool is_slow() const { return case_.preset == "slow"; }
+  bool has_story() const { return find_fault_recipe(case_.preset)->story != Story::none; }
 
   std::string one_of(const Values& values) { return values[stream_.below(values.size())]; }
 
@@ -98,7 +107,10 @@ class CaseDraw {
           "shared.objective.kind=" + one_of({"logistic", "logistic", "least_squares", "softmax"}),
           "shared.objective.features=13", "shared.objective.l2=0.5",
           "shared.objective.intercept=" + one_of({"false", "false", "true"})};
-    case_.problem.push_back("shared.stop.steps=" + std::to_string(20 + stream_.below(60)));
+    const std::uint64_t steps = 20 + stream_.below(60);
+    case_.problem.push_back("shared.stop.steps=" + std::to_string(is_slow()     ? kSlowSteps
+                                                                  : has_story() ? 2 * steps
+                                                                                : steps));
   }
 
   void draw_graph() {
@@ -173,10 +185,10 @@ class CaseDraw {
   void draw_membership() {
     maybe(0.5, "shared.membership.on_death", {"adopt", "adopt", "wait"});
     maybe(0.15, "shared.membership.min_nodes", {"1", "2", std::to_string(case_.nodes - 1)});
-    maybe(0.5, "shared.membership.checkpoint_every", {"3", "10"});
+    maybe(has_story() ? 1 : 0.5, "shared.membership.checkpoint_every", {"3", "10"});
     maybe(0.1, "shared.membership.resume", {"exact"});
     maybe(0.5, "local.hold_limit", {"30"});
-    maybe(0.1, "local.stall_limit", {"0", "60"});
+    maybe(is_slow() ? 0 : 0.1, "local.stall_limit", {"0", "60"});
   }
 
   void draw_links() {
@@ -202,7 +214,7 @@ bool SoakCase::valid() const try {
     const auto cluster = programs ? cluster_of_programs(config) : make_cluster(config);
     participant_options(cluster->config, cluster->experiment, 0);
     // The known optimum has the rows of a removed node.
-    if (preset == "books" && config.shared.stop.relative_error > 0) return false;
+    if (removes_node() && config.shared.stop.relative_error > 0) return false;
   }
   return true;
 } catch (const std::runtime_error&) {

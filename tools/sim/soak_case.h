@@ -19,7 +19,8 @@ struct SoakCase {
   std::string preset;
   std::vector<std::string> faults;  // beside the delays of the seed; empty: those of the preset
 
-  bool changes_book() const { return preset == "growth" || preset == "books"; }
+  bool changes_book() const { return preset == "growth" || removes_node(); }
+  bool removes_node() const { return preset == "books" || preset == "backups"; }
   // Whether Starling accepts the settings, also for the cluster before a growth.
   bool valid() const;
   // An exception becomes a violation.
