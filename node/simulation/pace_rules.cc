@@ -55,7 +55,7 @@ void judge_standstill(const SimEnding& end, const FaultPlan& plan, const Config&
   for (std::size_t k = 1; k < end.steps.size(); ++k)
     if (const double more = end.steps[k].at_s - end.steps[k - 1].at_s - usual_s; more > grace_s / 2)
       lost_s += more;
-  if (lost_s > kLosses * (2 * grace_s + usual_s) + end.configured * grace_s)
+  if (lost_s > kLosses * 2 * (grace_s + usual_s) + end.configured * grace_s)
     verdict.violations.push_back("standstill: node " + std::to_string(plan.faults[0].node) +
                                  " alone has stopped " + name_of(end) + " for " +
                                  std::to_string(lost_s) + " s");

@@ -262,7 +262,7 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
       mixes_in_place(config.shared) && plan.may_lose_nodes(config.local.grace);
   if (!plan.contains(Fault::Kind::lie) && !may_hide_start && !outcome.removed &&
       (!join || join->node == outcome.nodes.size()))
-    judge_start(outcome, config.shared, verdict);
+    judge_start(outcome, plan, config.shared, verdict);
   judge_members(outcome, config.shared.membership, join ? join->node : outcome.nodes.size(),
                 verdict);
   judge_history(outcome, plan, config, verdict);

@@ -44,7 +44,8 @@ struct SimVerdict {
 //                  in common.
 //   checkpoints    after such an outage, all nodes continue from their newest common checkpoint. If
 //                  every node has checkpoints, there is a common one.
-//   start          the first view has all nodes, unless min_nodes is set.
+//   start          the first view has all nodes, unless min_nodes is set, or one is lost after
+//                  all have started.
 //   members        no view is smaller than min_nodes, or lacks a node for which the run must wait.
 //   survivors      if nodes may be declared dead, all live nodes still reach the target. Only nodes
 //                  that the others left behind, or that are too few, exit with code 4, and their
@@ -108,7 +109,8 @@ void judge_pace(const SimOutcome& outcome, const FaultPlan& plan, const Config& 
 void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
 void judge_suspicions(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                       SimVerdict& verdict);
-void judge_start(const SimOutcome& outcome, const Settings& settings, SimVerdict& verdict);
+void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Settings& settings,
+                 SimVerdict& verdict);
 void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                    SimVerdict& verdict);
 void judge_views(const SimOutcome& outcome, const Settings& settings, const SimReference& reference,

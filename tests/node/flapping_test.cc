@@ -92,7 +92,7 @@ TEST(Flapping, AProcessThatCrashesAndReturnsWithinTheGraceStopsNobody) {
       job.world.after(kBegin_s, [&job] { job.newest(3).program->kill(); });
       job.world.after(kBegin_s + 1, [&job] { job.start(3); });
       job.change = [&job](GossipJob::Process& process) {
-        if (process.id != 3 || job.world.seconds() < kBegin_s) return;
+        if (process.id != 3 || process.program->ended() || job.world.seconds() < kBegin_s) return;
         job.world.after(0, [&process] { process.program->kill(); });
         job.world.after(1, [&job] { job.start(3); });
       };

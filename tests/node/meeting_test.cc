@@ -4,10 +4,12 @@
 #include <filesystem>
 #include <map>
 
+#include "node/cli/error.h"
 #include "node/cluster/signatures.h"
 #include "node/config/address_book.h"
 #include "node/config/identity.h"
 #include "node/discovery/meeting_folder.h"
+#include "node/files/file.h"
 #include "tests/node/temporary_folder.h"
 
 namespace starling::tests::meeting_test {
@@ -128,6 +130,24 @@ TEST(AddressBook, ANodeWithSeveralAddressesMustKnowWhereItListens) {
   EXPECT_EQ(listen_address(config, 0), "tcp://0.0.0.0:7000");
   config.shared.security = "auto";
   EXPECT_THROW(listen_address(config, 0), ConfigError);
+}
+
+TEST(MeetingBook, HasOneSuccessorInTheStoredFormat) {
+  const TemporaryFolder folder;
+  const std::string path = folder.path();
+  const MeetingBook first{{3, {}}};
+  EXPECT_FALSE(book_after(path, first));
+  propose_book(path, {{5, {0, 2}}, 1});
+  propose_book(path, {{4, {}}, 1});
+  EXPECT_EQ(read_text_file(path + "/book-1", "book", 100), "starling-book-1 5 0 2\n");
+  const MeetingBook second = book_after(path, first).value_or(first);
+  EXPECT_EQ(second.listed(), (std::vector<NodeId>{1, 3, 4}));
+  for (const char* damaged :
+       {"", "starling-book-1 6 0", "starling-book-2 6\n", "starling-book-1 4\n",
+        "starling-book-1 6 7\n", "starling-book-1 6 x\n", "starling-book-1 \n"}) {
+    write_file_atomically(path + "/book-2", damaged);
+    EXPECT_THROW(book_after(path, second), ConfigError) << damaged;
+  }
 }
 
 TEST(MeetingFolder, NodesReadEachOthersAddressesAndKeys) {

@@ -49,6 +49,15 @@ TEST(StartRule, NewAndRestoredDisksReceiveAndARecentOneKeepsItsModel) {
   EXPECT_EQ(rule.checkpoint_of(3), (HeldSnapshot{280, 1}));
 }
 
+TEST(StartRule, NoStepBeforeAStopIsRepeated) {
+  const std::vector records{disk({{100, 1}, {115, kModelOnly}}), disk({{100, 1}}),
+                            disk({{100, 1}, {114, kModelOnly}})};
+  const StartRule rule(records, kRestart);
+  EXPECT_EQ(rule.step(), 115u);
+  EXPECT_FALSE(rule.is_recent(100));
+  EXPECT_EQ(receivers(rule, 3), std::vector<NodeId>{1});
+}
+
 TEST(StartRule, ABlankModelCountsOnlyAtStepZero) {
   const std::vector fresh{disk({}), running(0)}, begun{disk({}), running(1)};
   EXPECT_TRUE(receivers(StartRule(fresh, kRestart), 2).empty());
