@@ -21,7 +21,9 @@ bool Membership::follows_edges(std::unique_lock<std::mutex>& lock, const Setting
                                const ConstantsIn& own, const LocalState& local, const View& view) {
   for (const auto& [node, done] : network_.endings()) throw NeighborDone{node, done};
   const Instant now = transport_.now();
-  if (!local.has_model) {
+  // A guest gets the model only in a view or a transfer, so guests cannot begin among themselves.
+  const auto has_model = [this](NodeId i) { return state_.seat(i).has_model; };
+  if (!local.has_model || std::ranges::none_of(view.members, has_model)) {
     if (options_.door->entry().founds) return false;
     check_requests_to_stop(local, view);
     if (std::chrono::duration<double>(now - waits_since_).count() > options_.start_limit_s)

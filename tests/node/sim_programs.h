@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "node/cluster/door.h"
 #include "node/embedding/views/program_run.h"
 #include "node/simulation/sim_node.h"
 
@@ -28,13 +29,16 @@ class SimProgram {
  public:
   using Values = std::vector<double>;
   struct World {
-    World(const std::vector<std::string>& set, std::uint64_t run_seed, const LinkModel& links)
+    // hosts: of an open job, over all its time.
+    World(const std::vector<std::string>& set, std::uint64_t run_seed, const LinkModel& links,
+          NodeId hosts = 0)
         : config(configure(set)),
           experiment(make_experiment(config)),
           seed(run_seed),
           link(links),
-          counter(experiment.nodes(), network_options(config, 0, {}).limits.window),
-          network(events, link, seed, experiment.nodes(), trace, counter) {}
+          counter(std::max(hosts, experiment.nodes()),
+                  network_options(config, 0, {}).limits.window),
+          network(events, link, seed, std::max(hosts, experiment.nodes()), trace, counter) {}
     // Two builds that print the same lines have sent the same frames at the same times.
     ~World() {
       if (std::getenv("STARLING_TRACES")) std::printf("trace=%016" PRIx64 "\n", trace.hash());
@@ -109,6 +113,9 @@ class SimProgram {
   NodeId id() const { return id_; }
   std::size_t most_bytes_of_chunks() const { return pool_.allocated_bytes(); }
 
+  std::optional<Door::Options> door;      // not empty: the id is that of a host of an open job
+  const ClusterState* cluster = nullptr;  // while it is in a cluster
+  int entries = 0;                        // into an open job
   embedding::ProgramState state;
   std::string end = "running", log;  // a status, "killed", or an error
   std::uint64_t step = 0, bytes_sent = 0, control_bytes_sent = 0;
@@ -134,30 +141,63 @@ class SimProgram {
                  [this, values = values_in(answer->values.bytes)] { on_answer_(*this, values); });
   }
 
-  void live() {
+  void note(const std::string& text) {
+    log +=
+        std::to_string(std::chrono::duration<double>(transport_.now()).count()) + " " + text + "\n";
+  }
+  std::string new_instance() {
+    const std::string number = std::to_string(++world_.starts);
+    return std::string(32 - number.size(), '0') + number;
+  }
+
+  // The door is null if the ids are fixed.
+  RunStatus take_part(Door* open) {
     const Config& config = world_.config;
+    const NodeId self = open ? open->entry().seat : id_;
+    ParticipantOptions options = participant_options(config, world_.experiment, open ? 0 : id_);
+    options.self = self;
+    options.door = open;
+    options.signal = [this] { return signal_; };
+    options.log = options.warn = [this](const std::string& text) { note(text); };
+    ClusterState known = open ? ClusterState::of_open_job(self, open->entry().seats)
+                              : ClusterState(world_.experiment.graph);
+    NetworkOptions links = network_options(config, self, new_instance());
+    if (open) links.shared.clear();
+    links.job = open ? open->entry().job : 0;
+    Transport& transport = open ? static_cast<Transport&>(*open) : transport_;
+    Network network(std::move(links), known, transport);
+    const Door::Stay stay = open ? open->attach(known, network) : nullptr;
+    NetworkDriver driver(network, transport, nullptr);
+    const auto report = [this](const ParticipantReport& now) {
+      step = now.progress.step;
+      bytes_sent = now.bytes_sent.algorithm;
+      control_bytes_sent = now.control_bytes_sent;
+      transfers = now.transfers.value_or(TransferCounts{});
+    };
+    const LiveCluster parts{options,   known, network, driver,
+                            transport, pool_, report,  [](auto, auto&, auto&) {}};
+    const auto forget = [](const ClusterState** pointer) { *pointer = nullptr; };
+    const std::unique_ptr<const ClusterState*, decltype(forget)> shown(&(cluster = &known), forget);
+    return embedding::run_program(parts, state).status;
+  }
+
+  RunStatus take_part_in_open_job() {
+    door->instance = new_instance();
+    door->warn = [this](const std::string& text) { note(text); };
+    for (Door open(transport_, *door);;) try {
+        const Entry& entry = open.enter(std::nullopt, [] {});
+        ++entries;
+        note((entry.founds ? "founds as " : "joins as ") + std::to_string(entry.seat));
+        return take_part(&open);
+      } catch (const Move&) {
+        note("moves");
+      }
+  }
+
+  void live() {
     world_.counter.starts(id_);
     try {
-      ParticipantOptions options = participant_options(config, world_.experiment, id_);
-      options.signal = [this] { return signal_; };
-      options.log = options.warn = [this](const std::string& text) {
-        log += std::to_string(std::chrono::duration<double>(transport_.now()).count()) + " " +
-               text + "\n";
-      };
-      std::string instance = std::to_string(++world_.starts);
-      instance.insert(0, 32 - instance.size(), '0');
-      ClusterState cluster(world_.experiment.graph);
-      Network network(network_options(config, id_, instance), cluster, transport_);
-      NetworkDriver driver(network, transport_, nullptr);
-      const auto report = [this](const ParticipantReport& now) {
-        step = now.progress.step;
-        bytes_sent = now.bytes_sent.algorithm;
-        control_bytes_sent = now.control_bytes_sent;
-        transfers = now.transfers.value_or(TransferCounts{});
-      };
-      const LiveCluster parts{options,    cluster, network, driver,
-                              transport_, pool_,   report,  [](auto, auto&, auto&) {}};
-      end = to_string(embedding::run_program(parts, state).status);
+      end = to_string(door ? take_part_in_open_job() : take_part(nullptr));
     } catch (const NodeKilled&) {
       end = "killed";
     } catch (const std::exception& error) {
