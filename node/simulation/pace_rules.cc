@@ -87,6 +87,7 @@ void judge_farewell(const SimOutcome& outcome, const FaultPlan& plan, const Conf
   const LinkModel& link = plan.link;
   if (plan.may_lose_nodes(config.local.grace) || plan.misconfigured || !outcome.earlier.empty() ||
       !plan.firewalled.empty() || !link.slow.empty() || !plan.speeds.slow.empty() ||
+      plan.speeds.gradient_s > config.local.grace / 10 ||
       (link.bandwidth > 0 && link.bandwidth < kLeastBandwidth))
     return;
   double last_s = 0;

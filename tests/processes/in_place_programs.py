@@ -5,6 +5,7 @@ in_place_test.py starts one of them per node. Each writes JSON lines to stdout.
 
 import json
 import pathlib
+import shutil
 import sys
 import time
 
@@ -160,6 +161,8 @@ def endless():
     tell(start=x[0], step=node.step, state=state and state.decode())
     try:
         while not (FOLDER / "stop").exists():
+            if (FOLDER / f"leave-{ME}").exists():
+                return tell(code=node.close(leave=True))
             x += 1
             node.mix(x)
             tell(step=node.step, x=x[0], ids=node.mean(ME), members=node.members, size=node.size,
@@ -191,12 +194,13 @@ def checkpoints():
         try:
             with node_of(x) as node:
                 told = {"start": float(x[0]), "step": node.step, "mean": node.mean(ME)}
-                results = []
                 for _ in range(25):
                     x += 1
                     node.mix(x)
-                    results.append(float(x[0]))
-                tell(**told, results=results)
+                tell(**told)
+            if told["step"] == 0:
+                shutil.copy(FOLDER / f"run/node-{ME}/checkpoints/step-25.safetensors",
+                            FOLDER / f"saved-{ME}")
         except starling.Refused as error:
             tell(refusal=str(error))
 

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import unittest
 
+import oracles
 from embedding_test import PYTHON, Programs, require
 from harness import until
 
@@ -188,7 +189,8 @@ class InPlace(unittest.TestCase):
                 self.assertEqual((first["start"], first["step"], first["mean"]), (0, 0, 1.5))
                 self.assertEqual((again["step"], again["mean"]), (25, 1.5))
                 # In pairwise gossip, the speeds decide whose file has the most progress.
-                files = [run.told(k)[0]["results"][-1] for k in range(4)]
+                files = [oracles.read_safetensors(run.folder / f"saved-{k}")["model"][1][0]
+                         for k in range(4)]
                 self.assertIn(again["start"], files if keys is PAIRWISE else [25])
                 self.assertRegex(other["refusal"], "checkpoints/step-.*other values of x")
 

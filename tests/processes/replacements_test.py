@@ -59,6 +59,17 @@ class Replacements(unittest.TestCase):
                 self.assertGreater(self.run_.told(k + 3)[0]["start"], 0)
             self.stop()
 
+    def test_hosts_that_have_left_in_order_count_no_more(self):
+        self.job()
+        for k in range(3):
+            (self.run_.folder / f"leave-{k}").touch()
+            self.runs([k + 1, k + 2])
+            self.start([k + 3])
+            self.runs(range(k + 1, k + 4))
+        self.kill([3])
+        self.runs([4, 5])
+        self.stop()
+
     def test_four_hosts_join_at_once_and_a_replaced_one_may_return(self):
         self.job()
         self.kill([0])

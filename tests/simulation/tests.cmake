@@ -121,6 +121,16 @@ simulation_seeds(programs_lattice mixed 1..60 CONFIG programs
   SET ${pairwise_programs} --set shared.compression.codec=lattice)
 set(few_steps --set shared.stop.steps=8 --set shared.stop.gradient_norm=0)
 simulation_seeds(long_gradients slow 1..30 NODES 3..5 SET ${few_steps})
+set(long_run --set shared.stop.steps=120 --set shared.stop.gradient_norm=0
+  --set shared.topology.degree=1)
+foreach(story latecomers backups flaps hangs fetches)
+  simulation_seeds(${story} ${story} 1..30 NODES 3..6 SET ${long_run})
+  if(NOT story STREQUAL "backups")
+    simulation_seeds(programs_${story} ${story} 1..30 NODES 3..6 CONFIG programs SET --programs)
+    simulation_seeds(programs_pairwise_${story} ${story} 1..30 NODES 3..6 CONFIG programs
+      SET ${pairwise_programs})
+  endif()
+endforeach()
 simulation_seeds(gradients_of_hours "at 9000 node 2 kill restart 5" 1..1 NODES 3..3
   SET ${few_steps} --set shared.stop.steps=4 --set local.stall_limit=0 --compute-time 3000s --slow 1:2)
 simulation_seeds(growth_that_waits growth 1..30 NODES 5..7
