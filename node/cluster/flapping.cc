@@ -8,7 +8,7 @@ namespace starling::cluster {
 namespace {
 constexpr int kLossesOfAFlapper = 2, kMostLosses = 8;  // the longest pause is 256 s
 constexpr Instant kShortestPause = std::chrono::seconds(4);
-constexpr int kGracesPerLoss = 20;
+constexpr int kGracesPerLoss = 20, kCalmPerSilence = 10;
 // A second silent node alone prolongs a change of the view by one grace.
 constexpr int kGracesOfALongChange = 2;
 constexpr Instant kPatienceLasts = std::chrono::minutes(10);
@@ -18,11 +18,6 @@ int Flapping::recent_losses(const Record& record, Instant now) const {
   const Instant::rep forgiven =
       record.is_present ? (now - record.calm_since) / (kGracesPerLoss * grace_ + Instant(1)) : 0;
   return static_cast<int>(std::max<Instant::rep>(record.losses - forgiven, 0));
-}
-
-void Flapping::count_loss(Record& record, Instant now) const {
-  record.losses = std::min(recent_losses(record, now) + 1, kMostLosses);
-  record.calm_since = now;
 }
 
 void Flapping::note_present(NodeId node, Instant now) {
@@ -41,8 +36,8 @@ void Flapping::excuse(NodeId node) { records_.erase(node); }
 std::optional<Instant> Flapping::note_loss(NodeId node, Instant now) {
   if (!is_present(node)) return std::nullopt;
   Record& record = records_[node];
-  count_loss(record, now);
-  record.is_present = record.is_overdue = false;
+  record.losses = std::min(recent_losses(record, now) + 1, kMostLosses);
+  record.is_present = false;
   if (!allows_pauses_ || record.losses < kLossesOfAFlapper) return std::nullopt;
   record.lost_at = now;
   record.pause = kShortestPause * (1 << (record.losses - kLossesOfAFlapper));
@@ -66,20 +61,24 @@ void Flapping::note_change_of_view(Instant duration, Instant now) {
   patient_until_ = now + kPatienceLasts;
 }
 
+Instant Flapping::used_patience(const Record& record, Instant now) {
+  return std::max(record.sat_out - (now - record.heard_at) / kCalmPerSilence, Instant(0));
+}
+
 Instant Flapping::patience_with(NodeId node, Instant now) const {
   if (now >= patient_until_) return Instant(0);
   const auto found = records_.find(node);
-  const bool flaps =
-      found != records_.end() && recent_losses(found->second, now) >= kLossesOfAFlapper;
-  return flaps ? Instant(0) : patience_;
+  if (found == records_.end()) return patience_;
+  return std::max(patience_ - used_patience(found->second, now), Instant(0));
 }
 
-// A silence that this node has sat out counts like a loss when it is over.
 void Flapping::observe_silence(NodeId node, Instant silent, Instant now) {
-  if (now >= patient_until_ || !is_present(node)) return;
+  if (now >= patient_until_) return;
   Record& record = records_[node];
-  const bool was_overdue = std::exchange(record.is_overdue, silent > grace_);
-  if (was_overdue && !record.is_overdue) count_loss(record, now);
+  const Instant before = std::exchange(record.overdue, silent > grace_ ? silent : Instant(0));
+  if (record.overdue >= before) return;
+  record.sat_out = std::min(used_patience(record, now) + before, patience_);
+  record.heard_at = now;
 }
 
 }  // namespace starling::cluster

@@ -14,7 +14,8 @@ namespace starling::cluster {
 //   1. A node that is lost again soon stays out: for 4 s, and twice as long after each further
 //      loss. Each 20 graces that it then takes part make up for one loss.
 //   2. If the last silent node has caused a long change of the view, waiting is cheaper. The next
-//      silent ones get twice that time, unless they fall silent again and again.
+//      silent ones get twice that time. Each silence that is sat out uses up a part of it, for
+//      that node alone, and ten times as much calm time gives it back.
 //
 // Threads   with the lock of the driver.
 class Flapping {
@@ -40,11 +41,13 @@ class Flapping {
  private:
   struct Record {
     int losses = 0;
-    bool is_present = false, is_overdue = false;
+    bool is_present = false;
     Instant calm_since{0}, lost_at{0}, pause{0};
+    Instant overdue{0};               // its present silence, if that exceeds the grace
+    Instant sat_out{0}, heard_at{0};  // its earlier ones, and the end of the latest
   };
   int recent_losses(const Record& record, Instant now) const;
-  void count_loss(Record& record, Instant now) const;
+  static Instant used_patience(const Record& record, Instant now);
 
   Instant grace_;
   bool allows_pauses_ = false;

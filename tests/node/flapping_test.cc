@@ -30,6 +30,21 @@ TEST(Flapping, PausesDoubleAndCalmTimeMakesUpForLosses) {
   EXPECT_EQ(lose(16s, 100s), 0s);
 }
 
+TEST(Flapping, AfterACostlyChangeEachNodeMayUseUpTwiceThatTime) {
+  Flapping flapping(1s);
+  flapping.note_change_of_view(2s, 10s);
+  EXPECT_EQ(flapping.patience_with(3, 10s), 0s);
+  flapping.note_change_of_view(5s, 10s);
+  for (const Instant end : {20s, 30s}) {
+    flapping.observe_silence(3, 4s, end);
+    flapping.observe_silence(3, 0s, end);
+  }
+  EXPECT_EQ(flapping.patience_with(3, 30s), 3s);
+  EXPECT_EQ(flapping.patience_with(2, 30s), 10s);
+  EXPECT_EQ(flapping.patience_with(3, 100s), 10s);
+  EXPECT_EQ(flapping.patience_with(3, 1h), 0s);
+}
+
 // The exact mean, and gossip in step.
 std::vector<Keys> waiting_ways(NodeId nodes) {
   const std::string size = "shared.topology.nodes=" + std::to_string(nodes);
