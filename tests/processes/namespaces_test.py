@@ -19,7 +19,7 @@ from optimum_test import check_optimum, configuration, problem
 
 _libc = ctypes.CDLL(None, use_errno=True)
 _CLONE_NEWNET = 0x40000000
-ADDRESSES = ("10.213.7.1", "10.213.7.2", "10.213.7.3")  # private to the namespaces
+ADDRESSES = tuple(f"10.213.7.{k}" for k in range(1, 9))  # private to the namespaces
 PORT = 7700
 OPEN = {"shared.security": "none"}
 
