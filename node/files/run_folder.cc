@@ -1,7 +1,6 @@
 #include "node/files/run_folder.h"
 
 #include <fcntl.h>
-#include <pthread.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -10,17 +9,17 @@
 #include <cerrno>
 #include <filesystem>
 #include <fstream>
-#include <mutex>
 #include <nlohmann/json.hpp>
-#include <set>
 #include <sstream>
 #include <system_error>
 
 #include <utility>
+#include "node/cli/forks.h"
 #include "node/files/file.h"
 #include "node/files/safetensors.h"
 #include "topology/files/graph_file.h"
 #include "topology/files/schedule_file.h"
+#include "topology/text.h"
 
 namespace starling::files {
 
@@ -74,21 +73,15 @@ std::string topology_text(const Graph& graph, const Schedule* schedule) {
   return write_schedule(*schedule, *period);
 }
 
-// The locked folders of this process. A child of fork() lets go of them, because it may live longer
-// than its parent, as the workers of a PyTorch DataLoader do.
-std::mutex locked_folders_mutex;
-std::set<int> locked_folders;
-
-void keep_from_children(int folder) {
-  static const int handlers =
-      pthread_atfork([] { locked_folders_mutex.lock(); }, [] { locked_folders_mutex.unlock(); },
-                     [] {
-                       for (const int held : locked_folders) close(held);
-                       locked_folders_mutex.unlock();
-                     });
-  static_cast<void>(handlers);
-  const std::lock_guard lock(locked_folders_mutex);
-  locked_folders.insert(folder);
+// What write_file_atomically() leaves behind when its process is killed: NAME.PID.tmp.
+void remove_unfinished_files(const std::string& folder) {
+  std::error_code ignored;  // such a file only wastes space
+  for (const auto& entry : std::filesystem::directory_iterator(folder, ignored)) {
+    const std::string process = entry.path().stem().extension().string();
+    if (entry.path().extension() == ".tmp" && !process.empty() &&
+        number_in<pid_t>(process.substr(1)))
+      std::filesystem::remove(entry.path(), ignored);
+  }
 }
 
 }  // namespace
@@ -106,10 +99,7 @@ FolderLock::FolderLock(const std::string& folder)
 }
 
 FolderLock::~FolderLock() {
-  if (folder_ < 0) return;
-  const std::lock_guard lock(locked_folders_mutex);
-  locked_folders.erase(folder_);
-  close(folder_);
+  if (folder_ >= 0) close_kept(folder_);
 }
 
 namespace {
@@ -163,6 +153,7 @@ NodeFolder::NodeFolder(const std::string& run_path, std::uint32_t node, Metrics 
   create_folder(path_);
   lock_.emplace(path_);
   unlink(file("events").c_str());
+  for (const std::string& folder : {path_, file("checkpoints")}) remove_unfinished_files(folder);
   open_metrics(metrics == Metrics::replace);
 }
 

@@ -84,8 +84,10 @@ std::string WebPage::serve(const std::function<NodeStatus()>& status) {
     throw ConfigError(key_ + "cannot listen: " + std::strerror(error) +
                       "; choose another address, or port 0 for any free port");
   const bool is_v6 = site_.host.find(':') != std::string::npos;
-  return "http://" + (is_v6 ? "[" + site_.host + "]" : site_.host) + ":" +
-         std::to_string(server_->port()) + "/";
+  const std::string place =
+      (is_v6 ? "[" + site_.host + "]" : site_.host) + ":" + std::to_string(server_->port());
+  kept_ = std::make_unique<KeptSockets>(KeptSockets::Side::local, "tcp://" + place);
+  return "http://" + place + "/";
 }
 
 }  // namespace starling::status

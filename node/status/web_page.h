@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "node/cli/forks.h"
 #include "node/status/node_status.h"
 #include "node/status/web_module.h"
 
@@ -24,6 +25,7 @@ class WebPage {
   std::string key_;  // the beginning of messages
   WebSite site_;
   WebEntry* entry_ = nullptr;
+  std::unique_ptr<KeptSockets> kept_;
   std::unique_ptr<WebServer> server_;
 };
 

@@ -15,6 +15,7 @@
 #include <system_error>
 #include <vector>
 
+#include "node/cli/forks.h"
 #include "node/transport/name_cache.h"
 #include "node/transport/threads.h"
 #include "node/transport/zmq_transport.h"
@@ -112,8 +113,12 @@ std::optional<HostPort> host_port_in(std::string_view address) {
   return place;
 }
 
+Descriptor::Descriptor(int number) : number_(number) {
+  if (number_ >= 0) keep_from_children(number_);
+}
+
 Descriptor::~Descriptor() {
-  if (number_ >= 0) ::close(number_);
+  if (number_ >= 0) close_kept(number_);
 }
 
 Interrupt::Interrupt() : event_(::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC)) {
@@ -189,6 +194,10 @@ void TcpStream::write(std::string_view text, Deadline deadline) {
 bool TcpStream::is_readable() const {
   pollfd item{socket_.number(), POLLIN, 0};
   return poll_until({&item, 1}, deadline_in({}));
+}
+
+void TcpStream::require_receipts_within(std::chrono::milliseconds limit) {
+  set_option(socket_, IPPROTO_TCP, TCP_USER_TIMEOUT, static_cast<int>(limit.count()));
 }
 
 void TcpStream::join_with(TcpStream& other) {

@@ -28,9 +28,10 @@ struct HostPort {
 // Of SCHEME://HOST:PORT, which a path may follow. Nothing: it has another form.
 std::optional<HostPort> host_port_in(std::string_view address);
 
+// No child of fork() keeps it.
 class Descriptor {
  public:
-  explicit Descriptor(int number = -1) : number_(number) {}
+  explicit Descriptor(int number = -1);
   Descriptor(Descriptor&& other) noexcept : number_(std::exchange(other.number_, -1)) {}
   Descriptor& operator=(Descriptor&& other) noexcept {
     std::swap(number_, other.number_);
@@ -68,6 +69,8 @@ class TcpStream {
   void write(std::string_view text, Deadline deadline);
   // For a stream whose other end has nothing to say: whether it has closed or broken its silence.
   bool is_readable() const;
+  // The stream breaks if the other host confirms no written byte for so long. 0: as by default.
+  void require_receipts_within(std::chrono::milliseconds limit);
   // Passes bytes both ways until one stream ends, is interrupted, or both are idle for long.
   void join_with(TcpStream& other);
 
