@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <csignal>
+#include <cstdlib>
 #include <string>
 #include <string_view>
 
@@ -13,6 +14,7 @@
 #include "node/config/site_lines.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
+#include "node/discovery/token.h"
 #include "node/embedding/pairwise_algorithm.h"
 #include "node/experiment/objective_library.h"
 #include "node/participant/connectivity_check.h"
@@ -38,7 +40,7 @@ CliProgram describe() {
   program.name = "starling-node";
   program.usage =
       "starling-node --config FILE --id I [--meet DIR] [--out DIR] [--set KEY=VALUE]...\n"
-      "       starling-node --hub --sites FILE [--listen HOST:PORT]";
+      "       starling-node --hub [--sites FILE | --token-file FILE] [--listen HOST:PORT]";
   program.summary = "Runs one node of a cluster. Start one on each host, with the same file.";
   program.footer =
       "example: starling-node --config run.toml --id 0 --meet /shared/meet --out runs/mine\n"
@@ -49,6 +51,7 @@ CliProgram describe() {
            {"id", "I", "the id of this node (default: from srun, mpirun, ...)"},
            {"meet", "DIR", "shared folder in which the nodes find each other"},
            {"sites", "FILE", "the lines that `starling keygen --id` printed at all sites"},
+           {"token-file", "FILE", "the secret of an open job (default: STARLING_TOKEN)"},
            {"hub", "", "be no node, but connect the sites that name this host as their hub"},
            {"listen", "HOST:PORT", "where the hub listens (default: the port that the sites name)"},
            {"out", "DIR", "run folder (default: runs/<name>)"},
@@ -99,13 +102,23 @@ ParticipantOptions::Isolation parse_apart(std::string_view text, std::uint32_t n
 
 int serve_as_hub(const Arguments& arguments) {
   const auto sites = arguments.value("sites");
-  if (!sites && !arguments.has("config")) throw ConfigError("--sites FILE is missing");
+  const std::string listen = arguments.value("listen").value_or("");
+  const std::string token_file = arguments.value("token-file").value_or("");
   const auto read_book = [&] {
     return sites ? read_address_book(read_site_lines(*sites)) : load_config(arguments).nodes;
   };
   for (const int ignored : {SIGHUP, SIGPIPE, SIGTTOU}) std::signal(ignored, SIG_IGN);
-  run_hub(read_book, arguments.value("listen").value_or(""),
-          [caught = catch_signals()] { return static_cast<int>(*caught); });
+  const auto signal = [caught = catch_signals()] { return static_cast<int>(*caught); };
+  if (sites || arguments.has("config")) {
+    if (!token_file.empty())
+      throw ConfigError("a hub serves either a token or sites; remove --token-file, or the others");
+    run_hub(read_book, listen, signal);
+  } else if (!token_file.empty() || std::getenv(kTokenVariable)) {
+    run_hub_of_job(keys_of_token(token_file).public_key, listen, signal);
+  } else {
+    throw ConfigError(
+        "--sites FILE is missing; for an open job, set STARLING_TOKEN or give --token-file FILE");
+  }
   return 0;
 }
 

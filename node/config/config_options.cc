@@ -79,6 +79,8 @@ Config load_config(const Arguments& arguments, const Identity& identity) {
   ConfigSources sources;
   sources.file = *file;
   sources.set = arguments.values("set");
+  if (const auto token = arguments.value("token-file"))
+    sources.set.push_back("local.token_file=" + *token);
   sources.environment = environment_of_process();
   sources.size = identity.size;
   sources.sites = arguments.value("sites").value_or("");

@@ -73,4 +73,17 @@ void run_hub(const std::function<std::vector<NodeAddress>()>& read_book, const s
   flush_console();
 }
 
+void run_hub_of_job(const std::string& public_key, const std::string& listen,
+                    const std::function<int()>& signal) {
+  if (listen.empty()) throw ConfigError("--listen HOST:PORT is missing, such as 0.0.0.0:7000");
+  const HostPort place = place_of_hub({}, listen);
+  allow_many_connections();
+  Hub hub(place, tell_operator);
+  hub.admit_job(public_key);
+  tell_operator("listening on port " + std::to_string(place.port));
+  tell_operator("it admits the holders of the token");
+  while (signal() == 0) hub.serve(deadline_in(std::chrono::seconds(1)));
+  flush_console();
+}
+
 }  // namespace starling::participant

@@ -16,4 +16,10 @@ namespace starling::participant {
 void run_hub(const std::function<std::vector<NodeAddress>()>& read_book, const std::string& listen,
              const std::function<int()>& signal);
 
+// The same for all hosts of the open job with this public key.
+//
+// Errors    ConfigError unless `listen` is HOST:PORT; TransportError.
+void run_hub_of_job(const std::string& public_key, const std::string& listen,
+                    const std::function<int()>& signal);
+
 }  // namespace starling::participant

@@ -1,14 +1,17 @@
 #include "node/transport/hub.h"
 
+#include <algorithm>
 #include <condition_variable>
 #include <deque>
 #include <list>
 #include <mutex>
 #include <utility>
+#include <vector>
 
 #include "node/transport/curve.h"
 #include "node/transport/hub_protocol.h"
 #include "node/transport/zmq_transport.h"
+#include "topology/text.h"
 
 namespace starling::transport {
 
@@ -23,11 +26,17 @@ class Hub::Switchboard {
       for (const SharedInterrupt& connection : entry.second.joined) connection->raise();
       return true;
     });
-    for (const auto& [key, id] : sites) sites_[key].id = id;
+    for (const auto& [key, id] : sites) sites_[key].name = "site " + std::to_string(id);
+  }
+
+  void admit_job(const std::string& public_key) {
+    const std::lock_guard lock(mutex_);
+    job_key_ = public_key;
   }
 
   // Wakes every thread, which then ends.
   void close() {
+    admit_job({});
     admit({});
     const std::lock_guard lock(mutex_);
     for (const SharedInterrupt& stranger : strangers_) stranger->raise();
@@ -53,18 +62,22 @@ class Hub::Switchboard {
       const std::size_t blank = std::min(line.find(' '), line.size());
       request = line.substr(std::min(blank + 1, line.size()));
       key = signer_of(hub_protocol::signed_text(greeting, request), line.substr(0, blank));
-    } catch (const TransportError&) {
-      key.clear();
-    }
-    {
+    } catch (const TransportError&) {  // too slow, or crowded out: its key may be right
       const std::lock_guard lock(mutex_);
       strangers_.remove(interrupt);
-      if (!sites_.contains(key)) return void(say(stream, hub_protocol::kUnknown));
-      if (request == hub_protocol::kWait)
-        return add_waiting(sites_.at(key), {std::move(stream), interrupt});
+      return;
     }
+    Line line{std::move(stream), interrupt};
+    std::unique_lock lock(mutex_);
+    strangers_.remove(interrupt);
+    if (!job_key_.empty() && key == job_key_) return answer_host(lock, request, std::move(line));
+    if (!job_key_.empty() || !sites_.contains(key))
+      return void(say(line.stream, hub_protocol::kUnknown));
+    if (request == hub_protocol::kWait) return add_waiting(sites_.at(key), std::move(line));
+    if (sites_.at(key).joined.size() > 2 * sites_.size() + kSpareConnections)
+      return void(say(line.stream, hub_protocol::kBusy));
     if (request.starts_with(hub_protocol::kCall))
-      call(key, request.substr(hub_protocol::kCall.size()), {std::move(stream), interrupt});
+      call(lock, {key, request.substr(hub_protocol::kCall.size())}, std::move(line));
   }
 
   // Proxies close a silent connection, and a site notices only by silence that this host is gone.
@@ -78,8 +91,12 @@ class Hub::Switchboard {
       });
       if (!site.waiting.empty()) site.expected_until = deadline_in(kTimeToWaitAgain);
       if (deadline_in({}) > site.expected_until && std::exchange(site.is_present, false))
-        log_("site " + std::to_string(site.id) + " is gone");
+        log_(site.name + " is gone");
     }
+    if (job_key_.empty()) return;
+    std::erase_if(sites_, [](const auto& entry) {
+      return !entry.second.is_present && entry.second.joined.empty();
+    });
   }
 
  private:
@@ -91,7 +108,7 @@ class Hub::Switchboard {
     SharedInterrupt interrupt;
   };
   struct Site {
-    std::uint32_t id = 0;
+    std::string name;
     std::deque<Line> waiting;           // the newest last
     std::list<SharedInterrupt> joined;  // its calls, and those for it
     Deadline expected_until{};          // a call waits so long for its next connection
@@ -114,12 +131,12 @@ class Hub::Switchboard {
 
   // The connections of a host that has lost its power look alive, so new ones replace them.
   void add_waiting(Site& site, Line line) {
+    line.stream.require_receipts_within(2 * hub_protocol::kAliveEvery);
     say(line.stream, hub_protocol::kAlive);
     site.waiting.push_back(std::move(line));
     if (site.waiting.size() > hub_protocol::kWaitingPerSite) site.waiting.pop_front();
     site.expected_until = deadline_in(kTimeToWaitAgain);
-    if (!std::exchange(site.is_present, true))
-      log_("site " + std::to_string(site.id) + " is connected");
+    if (!std::exchange(site.is_present, true)) log_(site.name + " is connected");
     has_news_.notify_all();
   }
 
@@ -131,6 +148,7 @@ class Hub::Switchboard {
       if (!site.waiting.empty()) {
         Line line = std::move(site.waiting.back());
         site.waiting.pop_back();
+        line.stream.require_receipts_within({});  // the nodes judge their own link
         return line;
       }
       const Deadline until = std::min(latest, site.expected_until);
@@ -139,37 +157,52 @@ class Hub::Switchboard {
     return std::nullopt;
   }
 
-  // The line of the called site. Nothing: the call has failed, and the caller is told why.
-  std::optional<Line> put_through(const std::string& from, const std::string& to, Line& caller) {
-    std::unique_lock lock(mutex_);
-    if (!sites_.contains(from)) return std::nullopt;  // just removed
-    if (sites_.at(from).joined.size() > 2 * sites_.size() + kSpareConnections) {
-      say(caller.stream, hub_protocol::kBusy);
-      return std::nullopt;
+  void answer_host(std::unique_lock<std::mutex>& lock, std::string_view request, Line line) {
+    const std::string rest(request.substr(std::min(request.find(' '), request.size() - 1) + 1));
+    if (request.starts_with(hub_protocol::kHost) && hub_protocol::is_host_id(rest)) {
+      sites_[rest].name = "host " + rest;
+      add_waiting(sites_[rest], std::move(line));
+    } else if (request.starts_with(hub_protocol::kCall)) {
+      call(lock, {rest}, std::move(line));
+    } else if (request.starts_with(hub_protocol::kAny)) {
+      call(lock, {other_host(rest)}, std::move(line));
     }
-    std::optional<Line> called = take_waiting(lock, to);
-    if (!called || !sites_.contains(from) || !say(called->stream, hub_protocol::kGo)) {
-      say(caller.stream, hub_protocol::kAbsent);
-      return std::nullopt;
-    }
-    say(caller.stream, hub_protocol::kGo);
-    for (const std::string& key : {from, to}) sites_.at(key).joined.push_back(caller.interrupt);
-    return called;
   }
 
-  void call(const std::string& from, const std::string& to, Line caller) {
-    std::optional<Line> called = put_through(from, to, caller);
-    if (!called) return;
+  // Empty if there is none. A host without a waiting line is busy, or has just died.
+  std::string other_host(std::string_view turn_and_own_ids) const {
+    const auto turn = number_in<std::uint64_t>(next_word(turn_and_own_ids)).value_or(0);
+    const auto own_ids = split_words(turn_and_own_ids);
+    std::vector<std::string_view> ready, expected;
+    for (const auto& [id, host] : sites_) {
+      if (!host.is_present || std::ranges::count(own_ids, id) > 0) continue;
+      const auto is_alive = [](const Line& line) { return !line.stream.is_readable(); };
+      (std::ranges::any_of(host.waiting, is_alive) ? ready : expected).push_back(id);
+    }
+    const auto& choices = ready.empty() ? expected : ready;
+    return std::string(choices.empty() ? "" : choices[turn % choices.size()]);
+  }
+
+  // parties  the call ends with the removal of any of them; the last one is called
+  void call(std::unique_lock<std::mutex>& lock, const std::vector<std::string>& parties,
+            Line caller) {
+    std::optional<Line> called = take_waiting(lock, parties.back());
+    if (!called || !sites_.contains(parties.front()) || !say(called->stream, hub_protocol::kGo))
+      return void(say(caller.stream, hub_protocol::kAbsent));
+    say(caller.stream, hub_protocol::kGo);
+    for (const std::string& key : parties) sites_.at(key).joined.push_back(caller.interrupt);
+    lock.unlock();
     caller.stream.join_with(called->stream);
-    const std::lock_guard lock(mutex_);
-    for (const std::string& key : {from, to})
+    lock.lock();
+    for (const std::string& key : parties)
       if (sites_.contains(key)) sites_.at(key).joined.remove(caller.interrupt);
   }
 
   const std::function<void(const std::string&)> log_;
   std::mutex mutex_;
   std::condition_variable has_news_;
-  std::map<std::string, Site> sites_;     // by public key
+  std::map<std::string, Site> sites_;  // by public key; the hosts of an open job by ID
+  std::string job_key_;
   std::list<SharedInterrupt> strangers_;  // the oldest first
   Deadline next_greeting_{};
 };
@@ -180,6 +213,8 @@ Hub::Hub(const HostPort& listen, std::function<void(const std::string&)> log)
 Hub::~Hub() { board_->close(); }
 
 void Hub::admit(const std::map<std::string, std::uint32_t>& sites) { board_->admit(sites); }
+
+void Hub::admit_job(const std::string& public_key) { board_->admit_job(public_key); }
 
 void Hub::serve(Deadline deadline) {
   while (auto socket = listener_.accept(deadline, never_)) {

@@ -27,6 +27,8 @@ class Hub {
 
   // The ids of the sites, by public key. The connections of all other keys end.
   void admit(const std::map<std::string, std::uint32_t>& sites);
+  // Instead of sites: all hosts of the open job with this key. Each of them chooses its own ID.
+  void admit_job(const std::string& public_key);
   // Returns at the deadline, or earlier after a signal.
   void serve(Deadline deadline);
 

@@ -5,6 +5,9 @@
 //   hub    starling-hub-1 CHALLENGE
 //   site   SIGNATURE wait            it waits for a call
 //          SIGNATURE call KEY        it calls the site with this public key
+//          SIGNATURE host ID         a host of an open job waits under this ID
+//          SIGNATURE call ID         it calls the host with this ID
+//          SIGNATURE any N ID...     it calls number N, modulo their count, of all other hosts
 //   hub    alive                     again and again while the site waits
 //          go                        all further bytes belong to the other site
 //          absent, busy, unknown     the end
@@ -21,11 +24,24 @@
 namespace starling::transport::hub_protocol {
 
 inline constexpr std::string_view kGreeting = "starling-hub-1 ", kWait = "wait", kCall = "call ";
+inline constexpr std::string_view kHost = "host ", kAny = "any ";
 inline constexpr std::string_view kAlive = "alive", kGo = "go";
 inline constexpr std::string_view kAbsent = "absent", kBusy = "busy", kUnknown = "unknown";
 
 inline constexpr std::size_t kWaitingPerSite = 2;
 inline constexpr std::chrono::seconds kAliveEvery{10};
+
+inline constexpr std::size_t kMostIdDigits = 19;
+inline bool is_host_id(std::string_view text) {
+  return !text.empty() && text.size() <= kMostIdDigits &&
+         text.find_first_not_of("0123456789") == text.npos;
+}
+
+// Of hub://HOST:PORT/ID; empty if it has none.
+inline std::string id_in(std::string_view address) {
+  const std::size_t slash = address.find('/', std::string_view("hub://").size());
+  return std::string(slash == address.npos ? "" : address.substr(slash + 1));
+}
 
 // No entry of the cluster state begins like this, so a hub cannot have one signed.
 inline std::string signed_text(std::string_view greeting, std::string_view request) {

@@ -1,12 +1,10 @@
 #include "node/transport/tunnel.h"
 
-#include <sodium.h>
-
 #include <algorithm>
 #include <utility>
 
-#include "node/cli/error.h"
 #include "node/transport/hub_protocol.h"
+#include "node/transport/proxy_call.h"
 
 namespace starling::transport {
 
@@ -15,50 +13,18 @@ namespace {
 // Less than the time for a handshake, so that the caller learns which host has not answered.
 constexpr std::chrono::seconds kTimeToOpen{7};
 constexpr std::chrono::milliseconds kShortestPause{100}, kLongestPause{5000};
-constexpr int kMostProxyHeaders = 100;
-constexpr std::size_t kShownAnswer = 80;
 
-std::string in_base64(const std::string& text) {
-  std::string code(sodium_base64_encoded_len(text.size(), sodium_base64_VARIANT_ORIGINAL), '\0');
-  sodium_bin2base64(code.data(), code.size(), reinterpret_cast<const unsigned char*>(text.data()),
-                    text.size(), sodium_base64_VARIANT_ORIGINAL);
-  code.pop_back();
-  return code;
-}
-
-std::string quoted_answer(const std::string& line) {
-  return "it answers \"" + printable(line.substr(0, kShownAnswer)) + "\"";
-}
-
-// Source    RFC 9110, section 9.3.6; RFC 7617.
-TcpStream through_proxy(const Proxy& proxy, const HostPort& target, Deadline deadline,
-                        const SharedInterrupt& interrupt) try {
-  TcpStream stream = TcpStream::connect(proxy.address, deadline, interrupt);
-  std::string request = "CONNECT " + target.text() + " HTTP/1.1\r\nHost: " + target.text() + "\r\n";
-  if (!proxy.login.empty())
-    request += "Proxy-Authorization: Basic " + in_base64(proxy.login) + "\r\n";
-  stream.write(request + "\r\n", deadline);
-  const std::string status = stream.read_line(deadline);
-  if (!status.starts_with("HTTP/1.") || status.size() < sizeof "HTTP/1.1 20")
-    throw TransportError(quoted_answer(status) + ", which is no HTTP");
-  const std::string code = status.substr(sizeof "HTTP/1.1", 3);
-  if (code[0] != '2')
-    throw TransportError(quoted_answer(status) + " for " + target.text() +
-                         (code == "407" || code == "401"
-                              ? "; check the user in local.proxy, and local.proxy_password_file"
-                          : code == "403" ? "; it may allow only port 443, or only some hosts"
-                                          : "; does a node or a hub listen there?"));
-  for (int headers = 0; !stream.read_line(deadline).empty(); ++headers)
-    if (headers == kMostProxyHeaders) throw TransportError("its answer does not end");
-  return stream;
-} catch (const TransportError& error) {
-  throw TransportError("proxy " + proxy.address.text() + ": " + error.what());
-}
+// It ends a call as it would end at a host with another token.
+struct OtherToken : TransportError {
+  using TransportError::TransportError;
+};
 
 // All that a thread needs to reach one host.
 struct Way {
   Way(const std::string& endpoint, const ZmqOptions& options)
-      : to_hub(is_hub_address(endpoint)), proxy(options.proxy) {
+      : to_hub(is_hub_address(endpoint)),
+        is_open_job(has_common_keys(options)),
+        proxy(options.proxy) {
     const auto place = host_port_in(endpoint);
     if (!place || (to_hub && !options.keys))
       throw TransportError("cannot dial \"" + endpoint + "\"" + (place ? " without keys" : ""));
@@ -74,6 +40,8 @@ struct Way {
     try {
       if (!stream) stream = TcpStream::connect(host, deadline, interrupt);
       if (to_hub) ask_hub(*stream, request, deadline);
+    } catch (const OtherToken&) {
+      throw;
     } catch (const TransportError& error) {
       throw TransportError("hub " + host.text() + ": " + error.what());
     }
@@ -89,9 +57,15 @@ struct Way {
         sign(secret_key, signed_text(greeting, request)) + " " + std::string(request) + "\n",
         deadline);
     std::string answer = stream.read_line(deadline);
-    while (answer == kAlive && request == kWait)
+    while (answer == kAlive && (request == kWait || request.starts_with(kHost)))
       answer = stream.read_line(deadline_in(3 * kAliveEvery));
     if (answer == kGo) return;
+    if (is_open_job && answer == kUnknown)
+      throw OtherToken("hub " + host.text() + ": it has another token, or serves a file of sites");
+    if (is_open_job && answer == kAbsent)
+      throw TransportError(request.starts_with(kAny)
+                               ? "it works, but no other host waits there"
+                               : "it works, but that host is not connected to it");
     throw TransportError(answer == kAbsent ? "it works, but that site is not connected to it"
                          : answer == kUnknown
                              ? "its sites file lacks the line of this site, or removes it"
@@ -99,19 +73,20 @@ struct Way {
                                            : quoted_answer(answer));
   }
 
-  bool to_hub;
+  bool to_hub, is_open_job;
   std::optional<Proxy> proxy;
   HostPort host;
   std::string secret_key;
 };
 
-void wait_for_calls(const Way& way, const HostPort& listener, const SharedInterrupt& interrupt) {
+void wait_for_calls(const Way& way, const std::string& request, const HostPort& listener,
+                    const SharedInterrupt& interrupt) {
   Threads calls;
   std::chrono::milliseconds pause{0};
   while (!interrupt->is_raised_by(deadline_in(pause))) {
     const Deadline has_worked_by = deadline_in(kTimeToOpen + kLongestPause);
     try {
-      TcpStream caller = way.open(hub_protocol::kWait, interrupt);
+      TcpStream caller = way.open(request, interrupt);
       TcpStream node = TcpStream::connect(listener, deadline_in(kTimeToOpen), interrupt);
       calls.start([](TcpStream one, TcpStream other) { one.join_with(other); }, std::move(caller),
                   std::move(node));
@@ -129,25 +104,29 @@ bool Tunnel::is_needed(const std::string& endpoint, const ZmqOptions& options) {
   return is_hub_address(endpoint) || (options.proxy && endpoint.starts_with("tcp://"));
 }
 
-Tunnel::Tunnel(const std::string& endpoint, const std::string& key, const ZmqOptions& options) {
+Tunnel::Tunnel(const std::string& endpoint, const std::string& hub_request,
+               const ZmqOptions& options) {
   auto listener = std::make_unique<TcpListener>(HostPort{"127.0.0.1", 0});
   entrance_ = "tcp://127.0.0.1:" + std::to_string(listener->port());
-  const auto pass = [this, key, way = Way(endpoint, options)](std::unique_ptr<TcpListener> door) {
+  const auto pass = [this, hub_request,
+                     way = Way(endpoint, options)](std::unique_ptr<TcpListener> door) {
     auto socket = door->accept(deadline_in(kTimeToOpen), *interrupt_);
     door.reset();
     if (!socket) return;
     TcpStream node(std::move(*socket), interrupt_);
     try {
-      way.open(std::string(hub_protocol::kCall) + key, interrupt_).join_with(node);
+      way.open(hub_request, interrupt_).join_with(node);
     } catch (const std::runtime_error& error) {
       const std::lock_guard lock(mutex_);
-      failure_ = error.what();
+      failure_ =
+          Closure{error.what(), dynamic_cast<const OtherToken*>(&error) ? Closure::Code::handshake
+                                                                        : Closure::Code::tunnel};
     }
   };
   thread_.start(pass, std::move(listener));
 }
 
-std::optional<std::string> Tunnel::failure() const {
+std::optional<Closure> Tunnel::failure() const {
   const std::lock_guard lock(mutex_);
   return failure_;
 }
@@ -155,9 +134,17 @@ std::optional<std::string> Tunnel::failure() const {
 HubWaiting::HubWaiting(const std::string& address, const std::string& listener,
                        const ZmqOptions& options) {
   const Way way(address, options);
+  const std::string id = hub_protocol::id_in(address);
+  if (way.is_open_job && !hub_protocol::is_host_id(id))
+    throw TransportError("cannot listen on \"" + address +
+                         "\": expected hub://HOST:PORT/ID with an ID of 1 to " +
+                         std::to_string(hub_protocol::kMostIdDigits) + " digits");
+  const std::string request =
+      way.is_open_job ? std::string(hub_protocol::kHost) + id : std::string(hub_protocol::kWait);
   try {
     for (std::size_t k = 0; k < hub_protocol::kWaitingPerSite; ++k)
-      waiting_.start(wait_for_calls, way, host_port_in(listener).value_or(HostPort{}), interrupt_);
+      waiting_.start(wait_for_calls, way, request, host_port_in(listener).value_or(HostPort{}),
+                     interrupt_);
   } catch (...) {  // no thread is left; the earlier ones are joined next
     interrupt_->raise();
     throw;

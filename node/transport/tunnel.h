@@ -20,22 +20,22 @@ namespace starling::transport {
 class Tunnel {
  public:
   static bool is_needed(const std::string& endpoint, const ZmqOptions& options);
-  // key: of the node at this endpoint.
+  // hub_request  whom a hub at this endpoint must call (hub_protocol.h)
   // Errors    TransportError
-  Tunnel(const std::string& endpoint, const std::string& key, const ZmqOptions& options);
+  Tunnel(const std::string& endpoint, const std::string& hub_request, const ZmqOptions& options);
   ~Tunnel() { interrupt_->raise(); }
   Tunnel(const Tunnel&) = delete;
   Tunnel& operator=(const Tunnel&) = delete;
 
   const std::string& entrance() const { return entrance_; }  // takes one connection
   // Why it did not open. It is known before the entrance closes.
-  std::optional<std::string> failure() const;
+  std::optional<Closure> failure() const;
 
  private:
   const SharedInterrupt interrupt_ = std::make_shared<Interrupt>();
   std::string entrance_;
   mutable std::mutex mutex_;
-  std::optional<std::string> failure_;
+  std::optional<Closure> failure_;
   Threads thread_;
 };
 

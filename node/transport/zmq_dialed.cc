@@ -47,12 +47,13 @@ DialedConnection::DialedConnection(ConnectionId id, zmq::context_t& context,
   }
   try {
     if (Tunnel::is_needed(target.endpoint, options))
-      tunnel_.emplace(target.endpoint, target.server_key, options);
+      tunnel_.emplace(target.endpoint, target.hub_request, options);
   } catch (const std::runtime_error& error) {
     ending_ = Closure{std::string("cannot dial: ") + error.what()};
     return;
   }
   const std::string& endpoint = tunnel_ ? tunnel_->entrance() : target.endpoint;
+  kept_.emplace(KeptSockets::Side::remote, endpoint);
   try {
     socket_ = make_dealer(context, options, is_ipv6(endpoint), target.server_key);
     monitor_.emplace(context, socket_, kDialedEvents);
@@ -98,8 +99,7 @@ void DialedConnection::on_event(const MonitorEvent& event, TransportEvents& even
     default:
       ending_ = failed_handshake(event);
   }
-  if (auto failure = tunnel_ ? tunnel_->failure() : std::nullopt)
-    ending_ = Closure{*failure, Closure::Code::tunnel};
+  if (auto failure = tunnel_ ? tunnel_->failure() : std::nullopt) ending_ = failure;
   connection_fd_ = -1;
   pending_ = true;
 }

@@ -8,6 +8,7 @@
 #include <vector>
 #include <zmq.hpp>
 
+#include "node/cli/forks.h"
 #include "node/transport/name_cache.h"
 #include "node/transport/transport.h"
 #include "node/transport/tunnel.h"
@@ -91,6 +92,7 @@ class DialedConnection {
   bool has_common_keys_;
   Deadline earliest_timeout_;  // of the handshake
   std::optional<Tunnel> tunnel_;
+  std::optional<KeptSockets> kept_;
   zmq::socket_t socket_;
   std::optional<Monitor> monitor_;
   std::optional<Closure> ending_;

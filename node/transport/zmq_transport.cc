@@ -15,6 +15,8 @@
 #include <utility>
 #include <vector>
 
+#include "node/cli/forks.h"
+#include "node/transport/hub_protocol.h"
 #include "node/transport/tunnel.h"
 #include "node/transport/zmq_accepted.h"
 #include "node/transport/zmq_dialed.h"
@@ -87,7 +89,9 @@ class ZmqTransport::Impl {
     const std::string here = at_hub ? "tcp://127.0.0.1:*" : endpoint;
     const Bound local = is_first ? listener_.emplace(context_, options_, here).bound
                                  : listen_on(listener_->socket, here);
+    kept_.emplace_back(KeptSockets::Side::local, local.endpoint);
     if (at_hub) hubs_.emplace_back(endpoint, local.endpoint, options_);
+    if (at_hub) own_hub_ids_ += " " + hub_protocol::id_in(endpoint);
     if (at_hub && is_first) listener_->bound.endpoint = endpoint;
     listener_->pending = items_stale_ = true;
   }
@@ -120,6 +124,7 @@ class ZmqTransport::Impl {
   };
 
   DialTarget next_target(const std::string& endpoints);
+  std::string hub_request_for(const DialTarget& target);
   void forget_unused_endpoints(Instant now);
   void retire(DialedConnection& dialed);
   void rebuild_items();
@@ -134,11 +139,13 @@ class ZmqTransport::Impl {
 
   ZmqOptions options_;
   ZmqCounters counters_;
+  std::list<KeptSockets> kept_;  // the listeners close with the context
   zmq::context_t context_;
   int wake_fd_ = -1;
   std::optional<Authenticator> authenticator_;  // must exist before the listener
   std::optional<Listener> listener_;
   std::list<HubWaiting> hubs_;
+  std::string own_hub_ids_;                     // each after a space
   std::map<std::string, DialHistory> history_;  // by the argument of dial()
   NameCache names_;
   ConnectionId next_id_ = 1;
@@ -157,9 +164,10 @@ class ZmqTransport::Impl {
 
 ConnectionId ZmqTransport::Impl::dial(const std::string& endpoint) {
   const Instant deadline = steady_now() + options_.connect_timeout + options_.handshake_timeout;
+  DialTarget target = next_target(endpoint);
+  if (is_hub_address(target.endpoint)) target.hub_request = hub_request_for(target);
   const ConnectionId id = next_id_++;
-  dials_.emplace(id, std::make_unique<DialedConnection>(id, context_, options_,
-                                                        next_target(endpoint), deadline));
+  dials_.emplace(id, std::make_unique<DialedConnection>(id, context_, options_, target, deadline));
   items_stale_ = true;
   return id;
 }
@@ -180,6 +188,17 @@ DialTarget ZmqTransport::Impl::next_target(const std::string& endpoints) {
   if (!entry || entry->public_keys.empty())
     throw TransportError("cannot dial \"" + endpoints + "\": the address book has no key for it");
   return history_[endpoints].next(endpoints, addresses, entry->public_keys);
+}
+
+std::string ZmqTransport::Impl::hub_request_for(const DialTarget& target) {
+  using namespace hub_protocol;
+  if (!has_common_keys(options_)) return std::string(kCall) + target.server_key;
+  if (const std::string id = id_in(target.endpoint); !id.empty()) return std::string(kCall) + id;
+  DialHistory& history = history_[target.endpoint];
+  history.dialed_at = steady_now();
+  // A random start spreads the newcomers over the hosts.
+  if (!history.turn) secret_random(std::as_writable_bytes(std::span(&history.turn.emplace(), 1)));
+  return std::string(kAny) + std::to_string(++*history.turn) + own_hub_ids_;
 }
 
 // The hosts of an open job come and go, and each has a new address.

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <stdexcept>
@@ -31,13 +32,16 @@ std::string zmq_version();
 // Errors    false: the C library refused a setting. The program works without it.
 bool tune_malloc();
 
-// hub://HOST:PORT/ID: the node waits for its calls at this hub (hub.h).
+// hub://HOST:PORT/ID: the node waits for its calls at this hub (hub.h). With common keys, each host
+// chooses its ID, and each dial of hub://HOST:PORT reaches the next of the other hosts there.
 inline bool is_hub_address(std::string_view endpoint) { return endpoint.starts_with("hub://"); }
 
 // An HTTP proxy with the method CONNECT.
 struct Proxy {
   HostPort address;
   std::string login;  // USER:PASSWORD; empty: none
+  // The login as it is now. If this throws, the latest one still holds.
+  std::function<std::string()> read_login = {};
 };
 
 struct ZmqOptions {

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "node/transport/hub.h"
+#include "node/transport/hub_protocol.h"
 #include "node/transport/tunnel.h"
 #include "tests/node/transport_ends.h"
 
@@ -49,6 +50,7 @@ class HubThreads : public testing::Test {
   }
 
   const KeyPair sites[2] = {make_key_pair(), make_key_pair()};
+  const std::string call_to_first = std::string(hub_protocol::kCall) + sites[0].public_key;
   const HostPort place{"127.0.0.1", TcpListener({"127.0.0.1", 0}).port()};
   const std::string address = "hub://" + place.text() + "/0";
   std::atomic<int> num_connected = 0;
@@ -81,7 +83,7 @@ TEST_F(HubThreads, OfAnOpenCallEndWithTheirOwners) {
     const RawListener node;
     std::optional<HubWaiting> waiting(std::in_place, address, node.endpoint(), options_of(0));
     ASSERT_TRUE(serve_until([&] { return num_connected > 0; }));
-    std::optional<Tunnel> tunnel(std::in_place, address, sites[0].public_key, options_of(1));
+    std::optional<Tunnel> tunnel(std::in_place, address, call_to_first, options_of(1));
     const RawSocket caller(port_of(tunnel->entrance()));
     caller.write(pattern(8, 1));
     auto accepted = std::async(std::launch::async, [&] { return node.accept(); });
@@ -101,8 +103,8 @@ TEST_F(HubThreads, OfSitesEndWhileTheHubIsSilent) {
   const std::size_t descriptors = open_descriptors();
   {
     std::optional<HubWaiting> waiting(std::in_place, address, "tcp://127.0.0.1:1", options_of(0));
-    std::optional<Tunnel> unused(std::in_place, address, sites[0].public_key, options_of(1));
-    std::optional<Tunnel> tunnel(std::in_place, address, sites[0].public_key, options_of(1));
+    std::optional<Tunnel> unused(std::in_place, address, call_to_first, options_of(1));
+    std::optional<Tunnel> tunnel(std::in_place, address, call_to_first, options_of(1));
     const RawSocket caller(port_of(tunnel->entrance()));
     std::this_thread::sleep_for(50ms);
     destroy(waiting);

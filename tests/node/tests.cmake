@@ -14,7 +14,7 @@ starling_tests(experiment_tests MODULE experiment FOLDER node LABELS unit
 
 starling_tests(cluster_tests MODULE cluster FOLDER node LABELS unit
   SOURCES cluster_state_test keys_test link_test meeting_test reason_test redial_test
-    start_rule_test wire_test
+    start_rule_test token_test wire_test
   LIBRARIES starling::cluster)
 starling_tests(membership_tests MODULE cluster FOLDER node LABELS simulation
   SOURCES membership_test network_driver_test network_edge_test real_links_test soak_case_test
@@ -27,7 +27,8 @@ starling_tests(participant_tests MODULE participant FOLDER node LABELS unit
 
 # Several threads work on the same objects: ThreadSanitizer checks these.
 starling_tests(transport_tests MODULE transport FOLDER node LABELS threads
-  SOURCES encryption_test hub_threads_test zmq_accepted_test zmq_transport_test
+  SOURCES common_keys_test encryption_test hub_threads_test proxy_call_test zmq_accepted_test
+    zmq_transport_test
   LIBRARIES starling::transport cppzmq)
 starling_tests(threads_tests MODULE participant FOLDER node LABELS threads
   SOURCES changing_graphs_test contraction_monitor_live_test executor_equality_test resume_test

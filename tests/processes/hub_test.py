@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
 """Sites that only dial out meet at a hub, also through a proxy. Network namespaces need root."""
 
+import base64
 import contextlib
 import shutil
 import signal
 import socket
+import threading
 import time
 import unittest
 
@@ -88,6 +90,28 @@ class OnOneHost(unittest.TestCase):
             self.assertIn(said, text)
             self.assertNotIn("hidden", text)
         self.assertIn("--sites FILE", run("starling", "hub").stderr)
+
+    def test_a_refused_login_returns_only_with_a_new_password(self):
+        logins, proxy = [], self.enterContext(socket.create_server(("127.0.0.1", 0)))
+
+        def refuse_all():
+            with contextlib.suppress(OSError):
+                while True:
+                    with proxy.accept()[0] as caller:
+                        logins.append(base64.b64decode(caller.recv(4096).split()[-1]).decode())
+                        caller.sendall(b"HTTP/1.1 407 No\r\n\r\n")
+
+        threading.Thread(target=refuse_all, daemon=True).start()
+        meet_at(self.sites, self.address, range(3))
+        password = self.sites.folder(1) / "password"
+        password.write_text("old\n", "utf-8")
+        user = "CORP%5Cbob%40x%y"
+        self.sites.start(1, "--set", f"local.proxy=http://{user}@127.0.0.1:{proxy.getsockname()[1]}",
+                         "--set", "local.proxy_password_file=password")
+        self.sites.logged(1, "when that password has changed")
+        password.write_text("new\n", "utf-8")
+        until(lambda: len(logins) > 1, 60, "the new password")
+        self.assertEqual(logins, ["CORP\\bob@x%y:old", "CORP\\bob@x%y:new"])
 
 
 class BehindAProxy(Hosts):
