@@ -11,6 +11,9 @@ namespace starling::participant {
 
 namespace {
 
+constexpr std::size_t kMostLogBytes = 4 << 20;
+constexpr std::size_t kOldLogs = 9;  // so that automatic restarts do not erase the cause of a crash
+
 class ConsoleSink final : public spdlog::sinks::base_sink<std::mutex> {
   void sink_it_(const spdlog::details::log_msg& message) override {
     spdlog::memory_buf_t line;
@@ -24,9 +27,9 @@ class ConsoleSink final : public spdlog::sinks::base_sink<std::mutex> {
 
 std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t id,
                                          bool on_terminal, bool owns_stderr) {
-  // A full log, or that of an earlier start, becomes log.1.txt.
-  auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(folder.file("log.txt"),
-                                                                        4 << 20, 1, true);
+  // A full log, or that of an earlier start, becomes log.1.txt, and so on.
+  auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(
+      folder.file("log.txt"), kMostLogBytes, kOldLogs, true);
   auto to_stderr = std::make_shared<ConsoleSink>();
   to_stderr->set_level(!owns_stderr  ? spdlog::level::off
                        : on_terminal ? spdlog::level::info

@@ -123,10 +123,11 @@ def report(
     except OSError as error:
         complain(NAME, f"no report: {error.strerror}: '{error.filename}'")
         return False
-    if merged.get("status") == "failed" and not failures:  # only the models together show it
+    if merged.get("status") != "failed":
+        return True
+    if not failures:  # only the models together show it
         complain(NAME, merged.get("reason", "the run has failed"))
-        return False
-    return True
+    return False
 
 
 def check_nodes(given: argparse.Namespace, nodes: int) -> None:

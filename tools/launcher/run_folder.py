@@ -20,7 +20,7 @@ FILES = (
 )
 NODE_FILES = (
     "config.toml", "log.txt", "metrics.jsonl", "samples", "summary.json", "model.safetensors",
-    "contraction.safetensors", "events", "log.1.txt", "metrics.jsonl.tmp", "description.json",
+    "contraction.safetensors", "events", "metrics.jsonl.tmp", "description.json",
     "report.html",
 )
 # The first line of config.toml in a run folder; node/files/run_folder.cc writes the same.
@@ -159,7 +159,7 @@ class RunFolder:
             if entry.name == "faults":
                 _remove(entry, [*entry.glob("node-*.toml"), entry / "report.json"], remove)
             elif re.fullmatch(r"node-\d+", entry.name):
-                written = [entry / name for name in NODE_FILES]
+                written = [*(entry / name for name in NODE_FILES), *entry.glob("log.[1-9].txt")]
                 checkpoints = entry / "checkpoints"
                 if keep_checkpoints and any(checkpoints.glob("step-*.safetensors")):
                     written.remove(entry / "config.toml")  # it explains a refused checkpoint
