@@ -141,6 +141,13 @@ ProgramNode::Options options_of(const starling_options& all) {
   ProgramNode::Options options;
   options.config = text_of(all.config);
   for (const char* const* text = all.set; text && *text; ++text) options.set.emplace_back(*text);
+  const auto set = [&](const std::string& key, const char* text) {
+    if (text && *text) options.set.push_back(key + "=" + text);
+  };
+  set("local.listen", all.listen);
+  set("local.join", all.join);
+  set("local.token_file", all.token_file);
+  options.sites = text_of(all.sites);
   if (all.id) options.id = *all.id;
   options.meet = text_of(all.meet);
   options.out = text_of(all.out);

@@ -6,6 +6,7 @@
 #include "node/config/options.h"
 #include "node/files/file.h"
 #include "node/transport/curve.h"
+#include "node/transport/hex_key.h"
 #include "node/transport/zmq_transport.h"
 #include "topology/text.h"
 
@@ -107,10 +108,13 @@ NodeAddress read_node(const RawNode& raw) {
   if (node.public_key.size() > kMostKeys)
     throw ConfigError(raw.place + ": node.public_key: " + std::to_string(node.public_key.size()) +
                       " keys; expected one, or [\"old\", \"new\"] while you replace a key");
-  for (const std::string& key : node.public_key)
+  for (std::string& key : node.public_key) {
+    if (std::string of_site = key_of_hex(key); !of_site.empty()) key = std::move(of_site);
     if (!is_curve_key(key))
-      throw ConfigError(raw.place + ": node.public_key = \"" + printable(key) +
-                        "\": expected 40 characters that `starling keygen` writes");
+      throw ConfigError(
+          raw.place + ": node.public_key = \"" + printable(key) +
+          "\": expected 40 characters that `starling keygen` writes, or the 64 of a site's line");
+  }
   return node;
 }
 

@@ -7,6 +7,7 @@
 #include <nlohmann/json.hpp>
 
 #include "node/config/in_place.h"
+#include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/participant/larger_cluster.h"
 #include "node/participant/node_report.h"
@@ -19,7 +20,8 @@ Config ProgramNode::load(const Options& options) {
   sources.file = options.config;
   sources.set = options.set;
   sources.environment = environment_of_process();
-  if (!options.id) sources.size = find_identity().size;
+  sources.sites = options.sites;
+  if (!options.id && options.sites.empty()) sources.size = find_identity().size;
   const bool has_function = options.smoothness > 0;
   const bool searches =
       std::isinf(options.smoothness);  // without L, only a line search finds steps
@@ -143,7 +145,9 @@ void ProgramNode::run() {
   NodeEnd end;
   try {
     Config config = load_for_run();
-    const Identity identity = options_.id ? Identity{} : find_identity();
+    const Identity identity = options_.id              ? Identity{}
+                              : options_.sites.empty() ? find_identity()
+                                                       : Identity{owner_of_secret(config), {}};
     if (!options_.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id))
       config =
           sized_by_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number);

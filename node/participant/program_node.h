@@ -26,7 +26,7 @@ class ProgramNode {
     std::string config;            // a TOML file; empty: none
     std::vector<std::string> set;  // "KEY=VALUE"
     std::optional<std::uint32_t> id;
-    std::string meet, out;
+    std::string meet, out, sites;
     starling_precision precision = STARLING_FLOAT64;
     std::uint64_t dimension = 0;
     double smoothness = 0, convexity = 0;  // of a function; smoothness 0: no function

@@ -22,7 +22,7 @@ import sys
 import tempfile
 import time
 import weakref
-from typing import Any, Callable, Iterator, Mapping, NamedTuple, Optional, Union
+from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple, Optional, Union
 
 from . import _job, _library
 from ._library import Vector, library
@@ -86,6 +86,11 @@ class Node:
             writes their current model to x.
     id      the number of this node; None: srun, mpirun, torchrun and others tell it
     meet    a shared folder in which the nodes find each other, instead of an address book
+    sites   a file with the lines of `starling keygen --id`, instead of id and meet
+    listen  "HOST:PORT", at which other hosts can join. With listen or join, the job is open: it
+            has no id, no number of nodes and no meet, and gossips pairwise.
+    join    the address of any member of an open job, or a list of such addresses
+    token_file  the secret of an open job, from `starling token`; None: STARLING_TOKEN has it
     out     the run folder; None: runs/<name>
     set     values that override the file: {"shared.mixing.steps": 1}
     start   "equal": all nodes bring the same x; "mean": x becomes their mean; an id: x becomes
@@ -108,10 +113,11 @@ class Node:
     _counts_passes = False
 
     def __init__(self, config, x, *, id=None, meet=None, out=None, set={}, start="equal",
-                 state=None, graph=None):
+                 state=None, graph=None, sites=None, listen=None, join=None, token_file=None):
         if state is not None and not callable(state):
             raise Refused(f"state is a {type(state).__name__}; expected a function")
         more = _start_options(start) | {"gives_state": state is not None}
+        more |= _place_options(sites, listen, join, token_file)
         self._open(config, _vector(x), id, meet, out, set, graph, **more)
         self._state = state
 
@@ -144,6 +150,8 @@ class Node:
         except BaseException:
             self._destroy()
             raise
+        if more.get("sites") and "shared.topology.file" not in _settings_of(options):
+            self._configuration[1]["shared.topology.nodes"] = self.size
         self._choose_seed()
 
     def _choose_seed(self) -> None:
@@ -374,12 +382,12 @@ class Node:
 
     @property
     def id(self):
-        """The number of this node."""
+        """The number of this node. In an open job, it may change when parts of the job meet."""
         return library.starling_id(self._node) if self._free.alive else self._last[0]
 
     @property
     def size(self):
-        """The number of configured nodes."""
+        """The number of configured nodes; in an open job, that of its present members."""
         return library.starling_size(self._node) if self._free.alive else self._last[1]
 
     @property
@@ -521,6 +529,19 @@ def _options(config: Any, values: Mapping[str, object], node_id: Optional[int],
     )
 
 
+def _place_options(sites: Any, listen: Any = None, join: Any = None,
+                   token_file: Any = None) -> dict[str, Optional[bytes]]:
+    if not (listen is None or isinstance(listen, str)):
+        raise Refused(f'listen is a {type(listen).__name__}; expected the text "HOST:PORT"')
+    if join is not None and not isinstance(join, str):
+        addresses = list(join) if isinstance(join, Iterable) else [join]
+        if not all(isinstance(address, str) for address in addresses):
+            raise Refused('join: expected the text "HOST:PORT", or a list of such texts')
+        join = ",".join(addresses)
+    given = {"sites": sites, "listen": listen, "join": join, "token_file": token_file}
+    return {name: None if text is None else os.fsencode(text) for name, text in given.items()}
+
+
 def _start_options(start: Union[str, int]) -> dict[str, int]:
     if start in ("equal", "mean"):
         return {"start": _library.START_MEAN if start == "mean" else _library.START_EQUAL}
@@ -529,13 +550,18 @@ def _start_options(start: Union[str, int]) -> dict[str, int]:
     raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')
 
 
-def settings(config: Any, set: Mapping[str, object] = {}, *,
-             id: Optional[int] = None) -> dict[str, Any]:
+def settings(config: Any, set: Mapping[str, object] = {}, *, id: Optional[int] = None,
+             sites: Any = None, listen: Optional[str] = None, join: Any = None,
+             token_file: Any = None) -> dict[str, Any]:
     """The text of each key for a Node with these arguments, and whether it mixes "in_place".
 
     Errors  Refused
     """
-    options = _options(config, set, id, type=4)
+    place = _place_options(sites, listen, join, token_file)
+    return _settings_of(_options(config, set, id, type=4, **place))
+
+
+def _settings_of(options: _library.Options) -> dict[str, Any]:
     text = ctypes.create_string_buffer(library.starling_settings(options, None, 0) + 1)
     library.starling_settings(options, text, len(text))
     found: dict[str, Any] = json.loads(text.value)
@@ -584,7 +610,7 @@ def minimize(fun, x0, config, *, jac=True, smoothness=None, convexity=0.0, **nod
                 |grad f(x) - grad f(y)| <= smoothness |x - y|. Their target is
                 shared.stop.gradient_norm, by default 1e-8 (float32: 1e-4).
     convexity   with smoothness: mu >= 0, f(x) - mu/2 |x|^2 is convex
-    node        id, meet, out, set and graph, as for Node
+    node        id, meet, sites, out, set and graph, as for Node
     """
     import numpy
 
@@ -606,10 +632,10 @@ def minimize(fun, x0, config, *, jac=True, smoothness=None, convexity=0.0, **nod
 
 class _FunctionNode(Node):
     def __init__(self, config, x, smoothness, convexity, *, id=None, meet=None, out=None, set={},
-                 graph=None):
+                 graph=None, sites=None):
         self._x = _vector(x)
         self._open(config, self._x, id, meet, out, set, graph, smoothness=smoothness,
-                   convexity=convexity)
+                   convexity=convexity, **_place_options(sites))
 
     def evaluate(self, fun, x):
         """Evaluates fun wherever the node needs it. At the end, x is the minimum."""

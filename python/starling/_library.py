@@ -35,6 +35,10 @@ class Options(ctypes.Structure):
         ("start", ctypes.c_int),
         ("start_node", ctypes.c_uint32),
         ("gives_state", ctypes.c_uint64),
+        ("sites", ctypes.c_char_p),
+        ("listen", ctypes.c_char_p),
+        ("join", ctypes.c_char_p),
+        ("token_file", ctypes.c_char_p),
     ]
 
 
@@ -137,10 +141,12 @@ def _load():
 library = _load()
 
 
-def ids(function: Callable[..., int], node: int, most: int) -> list[int]:
+def ids(function: Callable[..., int], node: int, expected: int) -> list[int]:
     """The result of starling_members() or a function like it."""
-    found = (ctypes.c_uint32 * most)()
-    return list(found[: function(node, found, most)])
+    found = (ctypes.c_uint32 * expected)()
+    while (count := function(node, found, len(found))) > len(found):  # hosts have joined
+        found = (ctypes.c_uint32 * count)()
+    return list(found[:count])
 
 
 def close_at_exit(node: int) -> bool:

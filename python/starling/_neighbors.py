@@ -75,7 +75,8 @@ def _like(x: Any, values: Any) -> Any:
 
 
 def _id(node: Node, key: Any, what: str) -> int:
-    if not (isinstance(key, numbers.Integral) and 0 <= int(key) < node.size):
+    if not (isinstance(key, numbers.Integral)
+            and (0 <= int(key) < node.size or int(key) in node.members)):
         raise Refused(f"{what} names the node {key!r}; expected an id from 0 to {node.size - 1}")
     return int(key)
 

@@ -56,7 +56,8 @@ class ModelNode(LeadFront, Node):
             with host.meeting or contextlib.nullcontext():
                 super().__init__(config, host.stream.read(), **place.options)
             try:
-                joining.begin_first(host, start, steps)
+                with host.at_start():
+                    joining.begin_first(host, start, steps)
             except BaseException:
                 super().close(leave=True)
                 raise
@@ -191,7 +192,8 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     steps       those that this process has made before, by its own checkpoint; if `start` is an
                 id, the process with the most steps takes the place of that node
     group       the process group whose ranks hold copies of the model, if it is not wrapped in DDP
-    node        id, meet, out and set, as for starling.Node; torchrun needs none of them
+    node        id, meet, sites, listen, join, token_file, out and set, as for starling.Node;
+                torchrun needs none of them
     Errors      Refused, Lost; optimizer.step() raises Ended when another node has ended the run
     """
     place = Place(config, node, slow_links)

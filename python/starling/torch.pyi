@@ -1,4 +1,4 @@
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import TracebackType
 from typing import Any, Protocol, TypeAlias, overload
 
@@ -75,5 +75,7 @@ def attach(model: _Models, optimizer: _Optimizers | None, config: _Path | None =
            slow_links: bool = False, weight: float = 1.0, start: _Start = "equal",
            stateful: Sequence[_Stateful] = ..., steps: int | None = None,
            group: torch.distributed.ProcessGroup | None = None, id: int | None = ...,
-           meet: _Path | None = ..., out: _Path | None = ...,
+           meet: _Path | None = ..., out: _Path | None = ..., sites: _Path | None = ...,
+           listen: str | None = ..., join: str | Iterable[str] | None = ...,
+           token_file: _Path | None = ...,
            set: Mapping[str, object] = ...) -> ModelNode | FurtherModel: ...

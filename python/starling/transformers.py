@@ -18,17 +18,19 @@ def _checkpoint_of(args: Any, state: Any) -> pathlib.Path:
     return pathlib.Path(args.output_dir, f"checkpoint-{state.global_step}")
 
 
-def _file_in(checkpoint: pathlib.Path, node: int) -> pathlib.Path:
+def _file_in(checkpoint: pathlib.Path, node: int | str) -> pathlib.Path:
     return checkpoint / f"starling-{node}.pt"
 
 
-def _saved_state(args: Any, state: Any, node: int) -> Any:
+def _saved_state(args: Any, state: Any, node: int | None) -> Any:
     """Trainer does not tell a callback from which folder it has resumed."""
     given = args.resume_from_checkpoint
     for folder in (given, _checkpoint_of(args, state)):
-        if state.global_step > 0 and isinstance(folder, (str, pathlib.Path)) \
-                and (file := _file_in(pathlib.Path(folder), node)).is_file():
-            return torch.load(file, map_location="cpu", weights_only=True, mmap=True)
+        if state.global_step > 0 and isinstance(folder, (str, pathlib.Path)):
+            name = _file_in(pathlib.Path(), "*" if node is None else node).name
+            if files := list(pathlib.Path(folder).glob(name)):
+                newest = max(files, key=lambda file: file.stat().st_mtime)
+                return torch.load(newest, map_location="cpu", weights_only=True, mmap=True)
     return None
 
 

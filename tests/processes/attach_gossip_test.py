@@ -4,17 +4,61 @@
 import os
 import signal
 import unittest
+from unittest import mock
 
 import torch_environment
 
 torch_environment.enter()
 
-import torch  # noqa: E402 (in the Python that has torch)
+import starling.torch  # noqa: E402 (in the Python that has torch)
+import torch  # noqa: E402
 from harness import until  # noqa: E402
+from sites import Sites  # noqa: E402
+from starling._torch.place import Place  # noqa: E402
 from torch_jobs import Job, Replicas, attach, network, sgd, train, values  # noqa: E402
 
 ONE_PEER = {"shared.topology.kind": "hypercube_exchange", "shared.mixing.steps": 1}
 PAIRWISE = {"shared.synchrony.mode": "pairwise"}
+
+
+class OpenPlace(Job):
+    LAUNCHER = {"MASTER_ADDR": "127.0.0.1", "MASTER_PORT": "1", "RANK": "1", "WORLD_SIZE": "4"}
+
+    def test_a_launcher_has_no_say_and_slow_links_get_the_pairwise_codec(self):
+        config = self.folder / "run.toml"
+        config.write_text('[local]\njoin = "127.0.0.1:7"\n', "utf-8")
+        for file, options, variables in ((None, {"listen": "127.0.0.1:7"}, {}),
+                                         (None, {"join": ["127.0.0.1:7"]}, {}),
+                                         (None, {"set": {"local.join": "127.0.0.1:7"}}, {}),
+                                         (None, {}, {"STARLING_LOCAL_JOIN": "127.0.0.1:7"}),
+                                         (config, {}, {})):
+            with self.subTest(options), mock.patch.dict(os.environ, self.LAUNCHER | variables):
+                place = Place(file, options, slow_links=True)
+                place.choose_replica(leads=True)
+                self.assertIsNone(place.meeting())
+                self.assertEqual((place.options["id"], place.options["meet"]), (None, None))
+                self.assertNotIn("shared.topology.nodes", place.options["set"])
+                self.assertEqual(place.options["set"]["shared.compression.codec"], "lattice")
+        self.assertFalse(Place(config, {"set": {"local.join": ""}}, slow_links=False).is_open)
+
+    def test_sites_train_under_a_launcher_without_its_store(self):
+        sites = Sites(self, 2)
+        for me, address in enumerate(sites.free_addresses(2)):
+            sites.keygen(me, "--listen", address)
+        sites.send_lines(range(2))
+
+        def work(me):
+            os.chdir(sites.folder(me))
+            os.environ.update(self.LAUNCHER)
+            model = network()
+            optimizer = sgd(model)
+            with starling.torch.attach(model, optimizer, sites="sites.txt",
+                                       set={"local.grace": 30}) as node:
+                train(model, optimizer, node.id, range(3))
+            return values(model)
+
+        for state in self.run_all(2, work):
+            self.assert_close(state, Replicas(network(), 2).run(3, 1), 1e-6)
 
 
 class Gossip(Job):

@@ -102,6 +102,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(attach_ranks_debian attach_ranks_test.py SLOW PYTORCH PARTS slow
     ENVIRONMENT STARLING_TEST_TORCH_PYTHON=/usr/bin/python3)
   starling_process_test(job job_test.py)
+  starling_process_test(operation operation_test.py)
   starling_process_test(minimize minimize_test.py)
   starling_process_test(in_place in_place_test.py)
   starling_process_test(examples examples_test.py PARTS pytorch)

@@ -10,9 +10,9 @@ from torch.optim import lr_scheduler
 
 from .. import Ended, Lost, Refused, _checked, _job
 from ..torch import FurtherModel, ModelNode, attach
-from . import torchrun
 from .host import Host, open_places
 from .notices import say
+from .place import Place
 from .saving import misfit
 from .training import _SCHEDULERS
 
@@ -36,7 +36,8 @@ class Run:
 
     ranks      the processes among which the framework averages each gradient
     steps      those of the checkpoint that the framework has loaded
-    saved      by the id of the node: its state() in that checkpoint, or None
+    saved      by the id of the node: its state() in that checkpoint, or None. The id is None in an
+               open job, where a host that returns gets any free one.
     total      the progress at which the training ends, or None
     limit      the steps for which the framework has planned; may be infinite
     has_moved  the process does not continue its checkpoint, but at node.optimizer_steps
@@ -44,9 +45,10 @@ class Run:
     """
 
     def __init__(self, framework: str, ranks: int, model: Any, optimizer: Any, config: Any,
-                 options: Mapping[str, Any], *, steps: int, saved: Callable[[int], Any],
+                 options: Mapping[str, Any], *, steps: int, saved: Callable[[int | None], Any],
                  total: float | None, limit: float) -> None:
-        if ranks > 1 and options.get("id") is None and torchrun.replica_by_variable() is None:
+        place = Place(config, options, slow_links=False)
+        if ranks > 1 and place.claim()[0] is None:
             raise Refused(f"{framework} already averages each gradient over {ranks} processes; "
                           "call starling.torch.hide_other_hosts() or hide_launcher() first in the "
                           "program, or pass the number of this host as id")
@@ -54,7 +56,7 @@ class Run:
         node: Any = attach(model, optimizer, config, **options, steps=steps)
         self.node = node
         self._ranks, self._total, self._limit = ranks, total, limit
-        state = _fitting(node, saved(node.id) or None, steps)
+        state = _fitting(node, saved(None if place.is_open else node.id) or None, steps)
         # The framework may count more steps than the optimizer, if GradScaler has skipped some.
         node.load_state_dict(state and {**state, "steps": steps})
         self.has_moved = node.joined_state is not None or node.optimizer_steps > steps

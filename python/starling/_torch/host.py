@@ -83,8 +83,10 @@ class Host:
         self.received: list[Any] = []
         self.earlier_mixes, self.in_step, self.admits, self.is_new = 0, False, True, False
         self.marks, self.assumed_progress = Marks(), 0
+        self._is_alone = False
         self._overlaps = overlap or first.rhythm.fragments > 1
-        self.can = Abilities(settings(config, place.options["set"], id=place.options["id"]))
+        self.can = Abilities(settings(config, place.options["set"], id=place.options["id"],
+                                      **place.keywords))
         first.slots = first.team.slots(caches=self.can.carries_all)
         if not self.can.means:
             self._refuse_options(slow_links, start)
@@ -167,11 +169,23 @@ class Host:
         """Node.mean(). If the others mix meanwhile, this process has skipped steps, and it counts
         from their mix on. Otherwise it could miss all later mixes in the same way."""
         self.stream.receive()
+        if self._is_alone:
+            return value
         before = self.node.step
         result = self.door.marked_mean(value, weight, channel, mark)
         if self.node.step != before:
             self.first.rhythm.restart(self.mixes)
         return result
+
+    @contextlib.contextmanager
+    def at_start(self) -> Iterator[None]:
+        """For the means in which the processes of a job agree on their start. An open job has no
+        such moment, and the others are in no such call. There, this process only asks itself."""
+        self._is_alone = self.place.is_open
+        try:
+            yield
+        finally:
+            self._is_alone = False
 
     @contextlib.contextmanager
     def without_joiners(self) -> Iterator[None]:

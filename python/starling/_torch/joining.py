@@ -21,6 +21,8 @@ from .tensors import Role
 
 def begin_first(host: Host, start: str | int, steps: int | None) -> None:
     """Right after the node has opened."""
+    if host.place.is_open and not isinstance(start, str):  # the first host, whatever its id
+        start = host.node.id
     host.received = host.door.take_joined_state()
     if host.received:
         host.earlier_mixes, host.is_new = host.received[0]["earlier_mixes"], True

@@ -6,7 +6,7 @@ import tomllib
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
-from .. import Refused
+from .. import Refused, _place_options
 from . import torchrun
 from .notices import say
 
@@ -28,6 +28,7 @@ _SLOW_AND_WAITING = Usual(4, 2, True, {"shared.compression.codec": "sparse",
 # slow get this much grace, and no mix waits for a host that is silent.
 _SLOW_AND_PAIRWISE = Usual(keys={"shared.compression.codec": "lattice", "local.grace_max": 300})
 _MODE = "shared.synchrony.mode"
+_PLACE_KEYWORDS = ("sites", "listen", "join", "token_file")
 # The other keys of these sections belong to one codec or one outer optimizer.
 _CHOICES = ("shared.compression.codec", "shared.outer.kind")
 
@@ -38,6 +39,10 @@ def _keys_of(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
         nested = isinstance(value, dict)
         keys |= _keys_of(value, f"{prefix}{key}.") if nested else {prefix + key: value}
     return keys
+
+
+def _variable_of(key: str) -> str:
+    return "STARLING_" + key.upper().replace(".", "_")
 
 
 def _read(config: Any) -> dict[str, Any]:
@@ -53,7 +58,9 @@ def _read(config: Any) -> dict[str, Any]:
 class Place:
     """Where a node meets the others, and with which settings.
 
-    options  the keywords of starling.Node
+    options   the keywords of starling.Node
+    is_open   hosts join by address
+    needs_id  False: the job or the secret key gives the id, and no launcher has a say
     """
 
     def __init__(self, config: Any, options: Mapping[str, Any], slow_links: bool) -> None:
@@ -61,39 +68,52 @@ class Place:
         self.options["set"] = dict(options.get("set") or {})
         self._given = _read(config) | self.options["set"]
         self._name = str(self._given.get("shared.name", "starling"))
-        mode = self.options["set"].get(_MODE) or os.environ.get(
-            "STARLING_SHARED_SYNCHRONY_MODE", self._given.get(_MODE))
-        is_pairwise = str(mode).strip("\"'") == "pairwise"
+        self.keywords = {name: self.options.get(name) for name in _PLACE_KEYWORDS}
+        named = _place_options(**self.keywords)
+        doors = tuple(named[name] or self._text_of("local." + name) for name in ("listen", "join"))
+        self.is_open = any(doors)
+        self.needs_id = not (self.is_open or named["sites"])
+        is_pairwise = self._text_of(_MODE) == "pairwise" or self.is_open
         self.usual = Usual() if not slow_links else \
             _SLOW_AND_PAIRWISE if is_pairwise else _SLOW_AND_WAITING
         self._add_defaults(self.usual.keys)
         meet = self.options["meet"]
         where = os.path.abspath(meet) if meet else (config and os.path.abspath(config), self._name)
         # Two nodes cannot have the same address.
-        self.address = (os.getpid(), self.options["id"], where)
+        own = self.options["id"] if self.needs_id else \
+            (doors, self._text_of("local.secret_key_file"), str(self.options.get("out")))
+        self.address = (os.getpid(), own, where)
         self.shared = {key: value for key, value in (self._given | self.options["set"]).items()
                        if key.startswith("shared.")}
         has_book = any(key == "node" or key.startswith("nodes.") for key in self._given)
-        self._uses_store = meet is None and not has_book and torchrun.is_launcher()
+        self._uses_store = self.needs_id and meet is None and not has_book \
+            and torchrun.is_launcher()
         self.seconds = float(self._given.get("local.start_limit", 60))
+
+    def _text_of(self, key: str) -> str:
+        """As the library ranks the sources: `set`, the environment, the file."""
+        outside = os.environ.get(_variable_of(key), self._given.get(key, ""))
+        return str(self.options["set"].get(key, outside)).strip("\"'")
 
     def _add_defaults(self, defaults: Mapping[str, object]) -> None:
         replaced = tuple(key.rpartition(".")[0] + "." for key in _CHOICES
                          if key in self._given and self._given[key] != defaults.get(key))
         for key, value in defaults.items():
-            variable = "STARLING_" + key.upper().replace(".", "_")
-            is_given = key in self._given or key.startswith("local.") and variable in os.environ
+            is_given = key in self._given \
+                or key.startswith("local.") and _variable_of(key) in os.environ
             if not is_given and not key.startswith(replaced):
                 self.options["set"][key] = value
 
     def claim(self) -> list[Any]:
         """The id and the mesh that this process names. The ranks of a replica compare them."""
-        given = self.options["id"]
+        given = self.options["id"] if self.needs_id else 0  # all ranks of a group share one node
         return [torchrun.replica_by_variable() if given is None else int(given),
                 repr((self.address[2], self._name))]
 
     def choose_replica(self, leads: bool) -> None:
         """For all ranks of a replica with one node. Errors: Lost, Refused."""
+        if not self.needs_id:
+            return
         if self.claim()[0] is not None:
             is_alone = self.options["id"] is None and os.environ.get("STARLING_SIZE") == "1"
         elif torchrun.is_launcher():
@@ -119,7 +139,8 @@ class Place:
         """Whether the run folder is of a job in which each shard had a mesh of its own."""
         out = self.options.get("out")
         folder = pathlib.Path(out, "shard-0") if out else pathlib.Path(f"runs/{self._name}-shard-0")
-        return bool(self._given.get("shared.membership.checkpoint_every")) and folder.is_dir()
+        return self.needs_id and bool(self._given.get("shared.membership.checkpoint_every")) \
+            and folder.is_dir()
 
     def choose_shard(self, shard: int, shards: int) -> None:
         """Equal shards of all replicas form a mesh of their own. Errors: Lost, Refused."""

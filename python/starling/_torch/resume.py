@@ -28,7 +28,9 @@ _RANKS_DIFFER = ("the ranks of this replica have loaded checkpoints of different
 
 
 def _counts_of_all(host: Host, own: Sequence[int]) -> dict[int, list[int]]:
-    """By the id of each member."""
+    """By the id of each member that starts with this one."""
+    if host.place.is_open:
+        return {host.node.id: [int(count) for count in own]}
     table = torch.zeros(host.node.size, 1 + len(own), dtype=torch.float64, device="cpu")
     table[host.node.id] = torch.tensor([1, *own], dtype=torch.float64, device="cpu")
     return {node: [round(count / share) for count in counts]
@@ -122,7 +124,8 @@ def load(host: Host, replica: Replica, state: Mapping[str, Any] | None) -> None:
         if host.can.means:
             state = _most_advanced(host, replica, state, is_fresh)
     if state is not None:
-        restore(host, replica, state)
+        with host.at_start():
+            restore(host, replica, state)
     elif is_fresh and replica is host.first:
         host.stream.write()  # the program may have loaded an older model since attach()
 
