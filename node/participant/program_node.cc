@@ -7,12 +7,26 @@
 #include <nlohmann/json.hpp>
 
 #include "node/config/in_place.h"
+#include "node/config/open_job.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/participant/larger_cluster.h"
 #include "node/participant/node_report.h"
 
 namespace starling::participant {
+
+namespace {
+
+// A launcher has a say only if nothing else gives the id.
+Identity identity_of(const Config& config, const ProgramNode::Options& options) {
+  if (is_open(config) && options.id)
+    throw ConfigError("id: a host of an open job gets its id when it joins; remove it");
+  if (is_open(config)) return {Identity::Value{}, {}};
+  if (options.id) return {};
+  return options.sites.empty() ? find_identity() : Identity{owner_of_secret(config), {}};
+}
+
+}  // namespace
 
 Config ProgramNode::load(const Options& options) {
   const std::string precision = options.precision == STARLING_FLOAT32 ? "float32" : "float64";
@@ -105,7 +119,8 @@ HostProgram ProgramNode::figures_host(bool counts_steps) {
   HostProgram host;
   host.on_view_start = [this](const ViewStart& start) {
     const std::lock_guard lock(mutex_);
-    figures_.size = start.settings.topology.nodes;
+    figures_.id = start.seat.value_or(figures_.id);
+    figures_.size = start.seat ? start.view.size() : start.settings.topology.nodes;
     figures_.members = start.view.members;
     figures_.step = start.step;
     figures_.status = "running";
@@ -145,9 +160,7 @@ void ProgramNode::run() {
   NodeEnd end;
   try {
     Config config = load_for_run();
-    const Identity identity = options_.id              ? Identity{}
-                              : options_.sites.empty() ? find_identity()
-                                                       : Identity{owner_of_secret(config), {}};
+    const Identity identity = identity_of(config, options_);
     if (!options_.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id))
       config =
           sized_by_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number);
