@@ -14,6 +14,7 @@
 #include "node/config/options.h"
 #include "node/config/proxy.h"
 #include "node/config/site_lines.h"
+#include "node/config/token_text.h"
 #include "node/files/file.h"
 #include "topology/text.h"
 
@@ -153,6 +154,10 @@ Config load_config(const ConfigSources& sources) {
                              entries_from(sources.program_defaults, "the program"),
                              entries_from(site_defaults, "--sites")})
     for (const RawEntry& entry : with_new_names(source, config.warnings)) {
+      if (contains_token(entry.value.text))
+        throw ConfigError(printable(entry.key) +
+                          " holds a token, but settings appear in logs; put the token into "
+                          "STARLING_TOKEN, or into the file that local.token_file names");
       if (entry.key == kObjectiveKind && !sources.program.empty()) {
         if (entry.value.text == sources.program) continue;
         throw ConfigError(printable(entry.place) + ": " + entry.key +

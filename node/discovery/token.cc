@@ -9,6 +9,7 @@
 #include <span>
 
 #include "node/cli/error.h"
+#include "node/config/token_text.h"
 #include "node/discovery/keys.h"
 #include "node/files/file.h"
 
@@ -16,15 +17,13 @@ namespace starling::discovery {
 
 namespace {
 
-constexpr std::string_view kTokenPrefix = "stl1_", kHexDigits = "0123456789abcdef";
 constexpr std::size_t kRandomDigits = 48, kChecksumDigits = 8;
-constexpr std::size_t kTellingDigits = 16;  // no name of a file or a host has so many by chance
 constexpr std::uint64_t kMaxTokenFileBytes = 4096;
 
 std::string with_checksum(std::string body) {
   std::uint64_t word = secure_word(body);
-  for (std::size_t k = 0; k < kChecksumDigits; ++k, word /= kHexDigits.size())
-    body += kHexDigits[word % kHexDigits.size()];
+  for (std::size_t k = 0; k < kChecksumDigits; ++k, word /= kTokenDigits.size())
+    body += kTokenDigits[word % kTokenDigits.size()];
   return body;
 }
 
@@ -74,16 +73,8 @@ std::string make_token() {
   secret_random(random);
   std::string body(kTokenPrefix);
   for (const std::byte byte : random)
-    body += kHexDigits[std::to_integer<std::size_t>(byte) % kHexDigits.size()];
+    body += kTokenDigits[std::to_integer<std::size_t>(byte) % kTokenDigits.size()];
   return with_checksum(body);
-}
-
-bool contains_token(std::string_view text) {
-  for (std::size_t at = 0; (at = text.find(kTokenPrefix)) != text.npos;) {
-    text.remove_prefix(at + kTokenPrefix.size());
-    if (std::min(text.find_first_not_of(kHexDigits), text.size()) >= kTellingDigits) return true;
-  }
-  return false;
 }
 
 KeyPair keys_of_token(const std::string& token_file) {

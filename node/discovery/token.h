@@ -1,7 +1,6 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 
 #include "node/transport/curve.h"
 
@@ -12,9 +11,6 @@ namespace starling::discovery {
 inline constexpr const char* kTokenVariable = "STARLING_TOKEN";
 
 std::string make_token();
-
-// Whether a text has a token in it, also a damaged one. No message may show such a text.
-bool contains_token(std::string_view text);
 
 // The key pair that all holders of a token share.
 //

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "node/cli/error.h"
+#include "node/config/token_text.h"
 #include "node/transport/hex_key.h"
 #include "tests/node/temporary_folder.h"
 
