@@ -152,6 +152,8 @@ class Node:
             raise
         if more.get("sites") and "shared.topology.file" not in _settings_of(options):
             self._configuration[1]["shared.topology.nodes"] = self.size
+        self._configuration[1].update({f"local.{name}": os.fsdecode(more[name])
+                                       for name in ("listen", "join") if more.get(name)})
         self._choose_seed()
 
     def _choose_seed(self) -> None:
@@ -408,6 +410,9 @@ class Node:
     def graph(self):
         """The Graph with which the run has begun. The rule "auto" means "metropolis" here."""
         if self._graph is None:
+            if any(map(settings(*self._configuration, id=0).get, ("local.listen", "local.join"))):
+                raise Refused("an open job has no fixed graph; see node.neighbors, and give "
+                              "neighbor_mix() weights of your own")
             self._graph = Graph._configured(*self._configuration)
         return self._graph
 

@@ -8,6 +8,8 @@ import pathlib
 import signal
 import socket
 import stat
+import threading
+import time
 import unittest
 
 from harness import Node, programs, run, scratch, until
@@ -135,6 +137,94 @@ class Places(Processes):
                 self.assertEqual(self.run_all(2, work, open_node), [(True, True, 0.5)] * 2)
 
 
+def serve_as_proxy(server, target, calls):
+    """Puts each call for the target through."""
+    def copy(source, sink):
+        with contextlib.suppress(OSError):
+            while data := source.recv(1 << 16):
+                sink.sendall(data)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def put_through(caller):
+        with caller, contextlib.suppress(OSError):
+            calls.append(caller.recv(4096))
+            if calls[-1].startswith(f"CONNECT {target} ".encode()):
+                with socket.create_connection(target.split(":")) as called:
+                    caller.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+                    threading.Thread(target=copy, args=(called, caller), daemon=True).start()
+                    copy(caller, called)
+
+    with contextlib.suppress(OSError):
+        while True:
+            threading.Thread(target=put_through, args=server.accept()[:1], daemon=True).start()
+
+
+class OpenJobs(Processes):
+    HOSTS = 3
+
+    def setUp(self):
+        super().setUp()
+        self.sites = Sites(self, 0)
+        self.address, = self.sites.free_addresses(1)
+        self.token, self.other_token = self.folder / "token", self.folder / "other"
+        for file in self.token, self.other_token:
+            self.assertEqual(run("starling", "token", "--out", file).returncode, 0)
+
+    def host(self, me, keys, door):
+        """Trains until each host has the work of all."""
+        x = np.zeros(self.HOSTS)
+        with starling.Node(None, x, token_file=self.token, set=keys | {"local.start_limit": 180},
+                           **door) as node:
+            while not all(os.path.exists(f"mixed-{k}") for k in range(self.HOSTS)):
+                x[me] += 1
+                node.mix(x)
+                if x.all() and node.size == self.HOSTS:
+                    tell(f"mixed-{me}")
+                time.sleep(0.01)
+            node.finish(x)
+        return x.tolist()
+
+    def expect_one_job(self, address):
+        """The last host reaches only a proxy, and through that only this address."""
+        proxy, calls = self.enterContext(socket.create_server(("127.0.0.1", 0))), []
+        behind = {"local.proxy": f"http://127.0.0.1:{proxy.getsockname()[1]}"}
+        hosts = [self.start(self.host, 0, {}, {"listen": address}),
+                 self.start(self.host, 1, {}, {"join": address}),
+                 self.start(self.host, 2, behind, {"join": [address]})]
+        threading.Thread(target=serve_as_proxy, args=(proxy, self.address, calls),
+                         daemon=True).start()
+        models = [host() for host in hosts]
+        self.assertEqual(models, [models[0]] * self.HOSTS)
+        self.assertTrue(calls)
+
+    def test_a_host_behind_a_proxy_takes_part(self):
+        self.expect_one_job(self.address)
+
+    def test_hosts_meet_at_a_hub_that_refuses_another_token(self):
+        def stranger():
+            with self.assertRaisesRegex(starling.Refused, "another token"):
+                starling.Node(None, np.zeros(self.HOSTS), join="hub://" + self.address,
+                              token_file=self.other_token)
+
+        hub = Node(-1, [programs() / "starling", "hub", "--listen", self.address, "--token-file",
+                        self.token], self.sites.root / "hub", self.sites.processes)
+        until(lambda: "holders of the token" in hub.errors(), 60, "the hub", hub.errors)
+        self.start(stranger)()
+        self.expect_one_job("hub://" + self.address)
+        hub.signal(signal.SIGTERM)
+        self.sites.finish([hub])
+        self.assertNotIn(self.token.read_text("utf-8")[5:15], hub.errors())
+
+    def test_a_token_in_the_wrong_place_is_not_shown(self):
+        token = self.token.read_text("utf-8").strip()
+        for wrong in ({"token_file": token}, {"join": token}, {"listen": token + ":7"},
+                      {"set": {"local.token": token}}, {"set": {"shared.name": token}}):
+            with self.assertRaisesRegex(starling.Refused, "STARLING_TOKEN") as raised:
+                starling.Node(None, np.zeros(1), **{"join": self.address, **wrong})
+            self.assertNotIn(token[5:15], str(raised.exception))
+
+
 class Leftovers(Processes):
     def test_restarts_keep_the_log_of_a_crash_and_remove_its_unfinished_files(self):
         def work(crashes):
@@ -169,9 +259,8 @@ class Leftovers(Processes):
 
 
 class Token(unittest.TestCase):
-    def test_a_file_is_private_and_starts_a_hub(self):
+    def test_a_file_is_private_and_never_replaced(self):
         self.assertRegex(run("starling", "token").stdout, r"^stl1_[0-9a-f]{56}\n$")
-        sites = Sites(self, 0)
         file = scratch(self) / "token"
         made = run("starling", "token", "--out", file)
         token = file.read_text("utf-8")
@@ -179,13 +268,6 @@ class Token(unittest.TestCase):
         self.assertEqual(run("starling", "token", "--out", file).returncode, 2)
         self.assertEqual(file.read_text("utf-8"), token)
         self.assertIn("--listen", run("starling", "hub", "--token-file", file).stderr)
-        address, = sites.free_addresses(1)
-        hub = Node(-1, [programs() / "starling", "hub", "--listen", address, "--token-file", file],
-                   sites.root / "hub", sites.processes)
-        until(lambda: "holders of the token" in hub.errors(), 60, "the hub", hub.errors)
-        hub.signal(signal.SIGTERM)
-        sites.finish([hub])
-        self.assertNotIn(token[5:15], hub.errors())
 
 
 if __name__ == "__main__":

@@ -90,7 +90,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(after_the_end after_the_end_test.py)
   starling_process_test(embedding embedding_test.py PARTS pytorch slow)
   foreach(script attach_test.py attach_gossip_test.py attach_life_test.py attach_mistakes_test.py
-      attach_resume_test.py attach_rounding_test.py frameworks_test.py)
+      attach_open_test.py attach_resume_test.py attach_rounding_test.py frameworks_test.py)
     string(REPLACE _test.py "" name ${script})
     starling_process_test(${name} ${script} PYTORCH)
     starling_process_test(${name}_debian ${script} SLOW PYTORCH

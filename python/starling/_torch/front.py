@@ -96,8 +96,10 @@ class LeadFront(Front):
         """Continues a job. All processes call it, those without a checkpoint with None.
 
         The file with the most progress gives its model to all processes. One that has joined a
-        running job keeps what it has received. Errors: Ended, Lost, Refused.
+        running job keeps what it has received, unless the job is open, gossips pairwise, and is
+        behind that file. Errors: Ended, Lost, Refused.
         """
-        with self._host.turn("load_state_dict()"), self._host.without_joiners():
-            resume.load(self._host, self._replica, state)
-            self._host.door.choose_seed()
+        host = self._host
+        with host.turn("load_state_dict()"), host.without_joiners(), host.at_start():
+            resume.load(host, self._replica, state)
+            host.door.choose_seed()

@@ -72,6 +72,8 @@ class Host:
     is_new         this process has joined, and has not yet averaged its buffers
     assumed_progress  by attach(steps=...), where the progress of the node cannot shrink. The node
                    learns it with the first step, since load_state_dict() may know better.
+    own_training   what the program had loaded into its optimizers before it joined, until its first
+                   step. load_state_dict() may yet find that its file is ahead of the job.
     Errors         Refused
     """
 
@@ -83,6 +85,7 @@ class Host:
         self.received: list[Any] = []
         self.earlier_mixes, self.in_step, self.admits, self.is_new = 0, False, True, False
         self.marks, self.assumed_progress = Marks(), 0
+        self.own_training = b""
         self._is_alone = False
         self._overlaps = overlap or first.rhythm.fragments > 1
         self.can = Abilities(settings(config, place.options["set"], id=place.options["id"],
@@ -154,6 +157,11 @@ class Host:
         return self.node.step + self.earlier_mixes
 
     @property
+    def may_lead(self) -> bool:
+        """Whether a running job comes to this process if that loads a model with more progress."""
+        return self.place.is_open and not self.can.waits
+
+    @property
     def is_sharded(self) -> bool:
         return bool(self.crew and self.crew.is_sharded)
 
@@ -180,8 +188,10 @@ class Host:
     @contextlib.contextmanager
     def at_start(self) -> Iterator[None]:
         """For the means in which the processes of a job agree on their start. An open job has no
-        such moment, and the others are in no such call. There, this process only asks itself."""
-        self._is_alone = self.place.is_open
+        such moment, and the others are in no such call. There, this process only asks itself,
+        unless it already steps together with them."""
+        is_in_step = self.can.waits and self.first.training.has_stepped
+        self._is_alone = self.place.is_open and not is_in_step
         try:
             yield
         finally:
@@ -198,7 +208,7 @@ class Host:
 
     def after_step(self) -> None:
         with self.turn("a step", assemble=False):
-            steps = self.first.training.steps
+            steps, self.own_training = self.first.training.steps, b""
             if not self.can.waits and self.door.is_open() and (
                     self.assumed_progress or self.door.own_steps != steps):
                 self.door.resume(self.assumed_progress, steps)

@@ -21,14 +21,15 @@ from .tensors import Role
 
 def begin_first(host: Host, start: str | int, steps: int | None) -> None:
     """Right after the node has opened."""
-    if host.place.is_open and not isinstance(start, str):  # the first host, whatever its id
-        start = host.node.id
     host.received = host.door.take_joined_state()
+    leads = _lead_if_ahead(host, steps or 0)
     if host.received:
         host.earlier_mixes, host.is_new = host.received[0]["earlier_mixes"], True
+        if host.may_lead and (steps or any(one.state for one in host.first.training.optimizers)):
+            host.own_training = pack(host.first.team.state())
     host.first.rhythm.restart(host.mixes)
     host.first.training.steps = host.first.rhythm.steps_before(host.mixes)
-    if not host.received and host.node.step > 0:
+    if not (host.received or leads) and host.node.step > 0:
         _continue_checkpoint(host)
     elif not host.received:
         if steps is not None:
@@ -40,6 +41,16 @@ def begin_first(host: Host, start: str | int, steps: int | None) -> None:
     if steps and host.door.has_joined:
         name_unused_steps(host, steps)
     host.door.choose_seed()
+
+
+def _lead_if_ahead(host: Host, steps: int) -> bool:
+    """If this process alone has made more steps than the job, the job continues from its model."""
+    if not (host.may_lead and host.first.weight and steps > host.node.progress):
+        return False
+    host.received, host.door.has_joined = [], False
+    host.door.resume(steps, steps)
+    host.door.import_kept(host.stream.read(), None)
+    return True
 
 
 def _continue_checkpoint(host: Host) -> None:
@@ -55,6 +66,8 @@ def begin_further(host: Host, replica: Replica, start: str | int) -> None:
     """A tensor that it shares with an earlier model travels with that one."""
     if len(host.replicas) == MODELS:
         raise Refused(f"a node mixes at most {MODELS} models; attach a list of models")
+    if host.place.is_open and not isinstance(start, str):
+        start = min(host.node.members)
     known = {id(slot.source()) for other in host.replicas for slot in other.slots}
     replica.slots = [slot for slot in replica.team.slots(caches=False)
                      if id(slot.source()) not in known]

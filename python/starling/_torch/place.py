@@ -73,7 +73,7 @@ class Place:
         doors = tuple(named[name] or self._text_of("local." + name) for name in ("listen", "join"))
         self.is_open = any(doors)
         self.needs_id = not (self.is_open or named["sites"])
-        is_pairwise = self._text_of(_MODE) == "pairwise" or self.is_open
+        is_pairwise = self._text_of(_MODE) in (("pairwise", "") if self.is_open else ("pairwise",))
         self.usual = Usual() if not slow_links else \
             _SLOW_AND_PAIRWISE if is_pairwise else _SLOW_AND_WAITING
         self._add_defaults(self.usual.keys)
@@ -132,8 +132,9 @@ class Place:
         return replicas
 
     def folder_of(self, node: int) -> pathlib.Path:
-        """Where this node keeps its log."""
-        return pathlib.Path(self.options.get("out") or f"runs/{self._name}", f"node-{node}")
+        """For a file of this node. In an open job, node-K belongs to no id, so it lies beside."""
+        run = pathlib.Path(self.options.get("out") or f"runs/{self._name}")
+        return run / (f"of-node-{node}" if self.is_open else f"node-{node}")
 
     def has_checkpoints_of_shards(self) -> bool:
         """Whether the run folder is of a job in which each shard had a mesh of its own."""

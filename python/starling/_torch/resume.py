@@ -5,6 +5,9 @@ travel as exact means, the only call of a node that reaches all members.
 
 Where mixes wait, all processes have one count of steps. Elsewhere a slow one has fewer steps, but
 perhaps the newest model. Then only the model travels to a process that has a file of its own.
+
+The hosts of an open job start one by one, so they compare no files. A host whose file is ahead of
+the job gives that model to its node, and the other nodes then come to this one.
 """
 
 import zlib
@@ -23,15 +26,15 @@ from .side import CHUNK
 from .tensors import bytes_of, reshard
 
 _UNTOLD_SHARE = 50
+_SEATS = 1024  # the ids of an open job
 _RANKS_DIFFER = ("the ranks of this replica have loaded checkpoints of different steps; load one "
                  "step on all of them, or none")
 
 
 def _counts_of_all(host: Host, own: Sequence[int]) -> dict[int, list[int]]:
     """By the id of each member that starts with this one."""
-    if host.place.is_open:
-        return {host.node.id: [int(count) for count in own]}
-    table = torch.zeros(host.node.size, 1 + len(own), dtype=torch.float64, device="cpu")
+    ids = _SEATS if host.place.is_open else host.node.size
+    table = torch.zeros(ids, 1 + len(own), dtype=torch.float64, device="cpu")
     table[host.node.id] = torch.tensor([1, *own], dtype=torch.float64, device="cpu")
     return {node: [round(count / share) for count in counts]
             for node, (share, *counts) in enumerate(host.mean(table, 1.0).tolist()) if share}
@@ -58,7 +61,7 @@ def follow_most_steps(host: Host, steps: int, start: str | int) -> str | int:
     team.training.steps = steps
     if not team.ranks_agree():
         raise Refused(_RANKS_DIFFER)
-    if not host.can.means or isinstance(start, str):
+    if not host.can.means or isinstance(start, str) or host.place.is_open:
         return start
     counts = {k: own for k, (own,) in _counts_of_all(host, [steps]).items()}
     leader = max(counts, key=lambda k: (counts[k], k == start))
@@ -95,11 +98,15 @@ def name_unused_steps(host: Host, steps: int) -> None:
             "all processes again")
 
 
+def _progress_in(host: Host, state: Any) -> int:
+    """0 for anything that is no state."""
+    is_state = isinstance(state, Mapping) and isinstance(state.get("steps"), int)
+    return progress_of(host, state) if is_state else 0
+
+
 def _keep_if_ahead(host: Host, state: Any) -> None:
     """The program will soon overwrite the file of a state that the running job does not use."""
-    if not (isinstance(state, Mapping) and isinstance(state.get("steps"), int)):
-        return
-    own, job = progress_of(host, state), host.node.progress
+    own, job = _progress_in(host, state), host.node.progress
     # This process may have died before the others heard of its last steps.
     if own <= job + job // _UNTOLD_SHARE + 2 * host.first.rhythm.every * host.node.size:
         return
@@ -115,7 +122,9 @@ def load(host: Host, replica: Replica, state: Mapping[str, Any] | None) -> None:
     reshard(replica.models)
     host.stream.receive()
     is_fresh = not replica.training.has_stepped
-    if is_fresh and (host.door.has_joined or host.node.step > 0 and not host.can.means):
+    has_model_of_job = host.door.has_joined or host.node.step > 0 and not host.can.means
+    leads = host.may_lead and _progress_in(host, state) > host.node.progress
+    if is_fresh and has_model_of_job and not leads:
         if replica is host.first:
             _keep_if_ahead(host, state)
         state = None
@@ -124,8 +133,9 @@ def load(host: Host, replica: Replica, state: Mapping[str, Any] | None) -> None:
         if host.can.means:
             state = _most_advanced(host, replica, state, is_fresh)
     if state is not None:
-        with host.at_start():
-            restore(host, replica, state)
+        if host.own_training:
+            replica.team.load(unpack(host.own_training), 0)
+        restore(host, replica, state)
     elif is_fresh and replica is host.first:
         host.stream.write()  # the program may have loaded an older model since attach()
 
@@ -179,7 +189,8 @@ def _most_advanced(host: Host, replica: Replica, state: Mapping[str, Any] | None
     training, waits = replica.training, host.can.waits
     files = _files_of_all(host, replica, state, is_fresh)
     leader = max(files, key=lambda k: files[k][:3])
-    best, own = files[leader], files[host.node.id]
+    best = files[leader]
+    own = files[host.node.id] if len(files) > 1 else best  # in an open job, the id may change
 
     def is_behind(file: _File) -> bool:
         return file[1:4] != best[1:4] or not waits and file.progress < best.progress

@@ -1,0 +1,176 @@
+#!/usr/bin/env python3
+"""starling.torch.attach() in an open job: hosts arrive one by one, with or without a file."""
+
+import os
+import pathlib
+import signal
+import socket
+import time
+import unittest
+from unittest import mock
+
+import torch_environment
+
+torch_environment.enter()
+
+import starling.torch  # noqa: E402 (in the Python that has torch)
+import torch  # noqa: E402
+from harness import run, until  # noqa: E402
+from torch_jobs import Job, network, train, values  # noqa: E402
+
+EXACT = {"shared.synchrony.mode": "bsp"}
+FAR = 1_000_000  # steps that no test makes
+
+
+def adam_steps(optimizer) -> int:
+    return int(max((entries["step"] for entries in optimizer.state.values()), default=0))
+
+
+def trained(steps: int):
+    """A model that no new host has, and its optimizer."""
+    model = network(seed=7)
+    optimizer = torch.optim.Adam(model.parameters(), lr=1e-3)
+    train(model, optimizer, 0, range(steps))
+    return model, optimizer
+
+
+def tell(name: str, text: object = "") -> None:
+    pathlib.Path(name + ".new").write_text(str(text), "utf-8")
+    os.replace(name + ".new", name)
+
+
+def train_until(model, optimizer, condition) -> None:
+    while not condition():
+        train(model, optimizer, 0, [0])
+        time.sleep(0.005)
+
+
+class OpenJob(Job):
+    def setUp(self):
+        super().setUp()
+        token = run("starling", "token").stdout.strip()
+        self.enterContext(mock.patch.dict(os.environ, STARLING_TOKEN=token))
+        holder = self.enterContext(socket.socket())  # keeps the port from other tests
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        self.address = f"127.0.0.1:{holder.getsockname()[1]}"
+
+    def attach(self, name: str, model, optimizer, keys={}, **options):
+        """The host "first" listens, and the others join it."""
+        door = {"listen" if name == "first" else "join": self.address}
+        return starling.torch.attach(model, optimizer, out=f"disk-{name}-{os.getpid()}", **door,
+                                     set={"local.start_limit": 180, **keys}, **options)
+
+    def heard(self, name: str) -> str:
+        until((self.folder / name).exists, 60, name)
+        return (self.folder / name).read_text("utf-8")
+
+    def host(self, name: str, hosts: int, keys={}):
+        """Tells when it has trained among so many hosts, in a job of some age."""
+        model = network(seed=os.getpid())
+        optimizer = torch.optim.Adam(model.parameters(), lr=1e-3)
+        with self.attach(name, model, optimizer, keys, start=0) as node:
+            node.load_state_dict(None)
+            arrival = values(model), adam_steps(optimizer)
+            train_until(model, optimizer, lambda: node.size >= hosts and node.progress > 20)
+            tell(name, os.getpid())
+            train_until(model, optimizer, lambda: os.path.exists("enough"))
+        return values(model), arrival, node.progress
+
+    def finish(self, hosts) -> list:
+        (self.folder / "enough").touch()
+        results = [host() for host in hosts]
+        self.assert_one_model([result[0] for result in results])
+        return results
+
+    def test_a_newcomer_gets_model_and_optimizer_in_both_ways(self):
+        def resting_first(keys):
+            model, optimizer = trained(5)
+            with self.attach("first", model, optimizer, keys) as node:
+                train(model, optimizer, 0, range(30))
+                before = values(model)
+                optimizer.param_groups[0]["lr"] = 0
+                tell("first")
+                train_until(model, optimizer, lambda: os.path.exists("enough"))
+                self.assertRaisesRegex(starling.Refused, "no fixed graph", lambda: node.graph)
+            return values(model), before
+
+        for keys in {}, EXACT:
+            with self.subTest(keys):
+                self.setUp()
+                first = self.start(resting_first, keys)
+                self.heard("first")
+                second = self.start(self.host, "second", 2, keys)
+                self.heard("second")
+                (_, before), (_, (arrived, steps), _) = self.finish([first, second])
+                self.assert_close(arrived, before, 1e-6)
+                self.assertGreaterEqual(steps, 35)
+
+    def test_the_first_host_is_killed_and_returns_with_its_old_command(self):
+        names = ("first", "second", "third")
+        hosts = [self.start(self.host, name, 3) for name in names]
+        pid, *_ = (int(self.heard(name)) for name in names)
+        os.kill(pid, signal.SIGKILL)
+        self.assertIsNone(hosts[0]())
+        (self.folder / "first").unlink()
+        hosts[0] = self.start(self.host, "first", 3)
+        self.heard("first")
+        self.assertEqual(len({progress for *_, progress in self.finish(hosts)}), 1)
+
+    def blank_first(self):
+        """Its model changes only by gossip."""
+        model = network()
+        optimizer = torch.optim.Adam(model.parameters(), lr=0)
+        with self.attach("first", model, optimizer) as node:
+            train_until(model, optimizer, lambda: node.progress > 20)
+            tell("first")
+            train_until(model, optimizer, lambda: node.progress >= FAR or os.path.exists("enough"))
+            tell("followed")
+            train_until(model, optimizer, lambda: os.path.exists("enough"))
+        return values(model),
+
+    def with_file(self, progress: int | None, steps: int | None):
+        """progress: of the file of its node, if it has one."""
+        model, optimizer = trained(5)
+        own, state = values(model), None
+        optimizer.param_groups[0]["lr"] = 0
+        if progress is not None:
+            with starling.torch.attach(model, optimizer, listen="127.0.0.1:" + self.free_port(),
+                                       out="earlier") as node:
+                state = node.state_dict() | {"progress": progress, "steps": 5}
+        with self.attach("second", model, optimizer, steps=steps) as node:
+            node.load_state_dict(state)
+            arrival = values(model), adam_steps(optimizer)
+            tell("second")
+            train_until(model, optimizer, lambda: os.path.exists("enough"))
+        return values(model), own, arrival
+
+    @staticmethod
+    def free_port() -> str:
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            return str(server.getsockname()[1])
+
+    def test_the_job_comes_to_a_host_whose_file_is_ahead(self):
+        for progress, steps in (FAR, None), (FAR, 5), (None, FAR):
+            with self.subTest(progress=progress, steps=steps):
+                self.setUp()
+                first = self.start(self.blank_first)
+                self.heard("first")
+                second = self.start(self.with_file, progress, steps)
+                self.heard("followed")
+                _, (final, own, (_, optimizer_steps)) = self.finish([first, second])
+                self.assert_close(final, own, 1e-6)
+                self.assertEqual(optimizer_steps, 5)
+
+    def test_a_file_that_is_behind_changes_nothing(self):
+        first = self.start(self.blank_first)
+        self.heard("first")
+        second = self.start(self.with_file, 10, 5)
+        self.heard("second")
+        _, (final, _, (_, optimizer_steps)) = self.finish([first, second])
+        self.assert_close(final, values(network()), 1e-6)
+        self.assertGreater(optimizer_steps, 20)
+
+
+if __name__ == "__main__":
+    unittest.main()
