@@ -78,8 +78,9 @@ class Tutorials(unittest.TestCase):
     @label("pytorch")
     def test_pytorch_with_a_kill_and_a_return(self):
         # On a busy machine, a slow node is not dead.
-        *_, returned, ended = self.follow(
-            "tutorials/pytorch.md", environment(torch_python()) | {"STARLING_LOCAL_GRACE": "5"})
+        variables = environment(torch_python()) | {"STARLING_LOCAL_GRACE": "5"}
+        del variables["STARLING_LOCAL_BIND"]  # the first host names its port
+        *_, returned, ended = self.follow("tutorials/pytorch.md", variables)
         self.assertGreaterEqual(int(re.search(r"progress (\d+)", returned)[1]), 200)
         results = re.findall(r"bias (\S+): .* accuracy (\S+)%", ended)
         self.assertEqual(results, [results[0]] * 3)
