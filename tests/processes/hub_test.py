@@ -105,8 +105,8 @@ class OnOneHost(unittest.TestCase):
         meet_at(self.sites, self.address, range(3))
         password = self.sites.folder(1) / "password"
         password.write_text("old\n", "utf-8")
-        user = "CORP%5Cbob%40x%y"
-        self.sites.start(1, "--set", f"local.proxy=http://{user}@127.0.0.1:{proxy.getsockname()[1]}",
+        user, port = "CORP%5Cbob%40x%y", proxy.getsockname()[1]
+        self.sites.start(1, "--set", f"local.proxy=http://{user}@127.0.0.1:{port}",
                          "--set", "local.proxy_password_file=password")
         self.sites.logged(1, "when that password has changed")
         password.write_text("new\n", "utf-8")

@@ -63,8 +63,8 @@ class Places(Processes):
                 node.mix(x)
                 node.finish(x)
                 found = node.id, node.size, node.graph.nodes, x.tolist()
-            best = starling.minimize(lambda y: ((y - me) @ (y - me), 2 * (y - me)), np.zeros(2), None,
-                                     sites=pathlib.Path("sites.txt"), set=PATIENT, out="minimum")
+            best = starling.minimize(lambda y: ((y - me) @ (y - me), 2 * (y - me)), np.zeros(2),
+                                     None, sites=pathlib.Path("sites.txt"), set=PATIENT, out="fit")
             return found, best.x.round(4).tolist()
 
         self.assertEqual(self.run_all(3, work, self.sites_of(3)),
@@ -72,13 +72,13 @@ class Places(Processes):
 
     def test_node_tables_take_the_keys_of_sites(self):
         sites = self.sites_of(2, at_hub=True)
-        book = "".join('[[node]]\nid = {}\nlisten = "{}"\npublic_key = "{}"\n'.format(*line.split()[1:4])
-                       for line in sites.lines.values())
+        table = '[[node]]\nid = {}\nlisten = "{}"\npublic_key = "{}"\n'
+        book = "".join(table.format(*line.split()[1:4]) for line in sites.lines.values())
 
         def work(me):
             os.chdir(sites.folder(me))
             pathlib.Path("book.toml").write_text("shared.topology.nodes = 2\n" + book, "utf-8")
-            own = {"config": "book.toml", "id": 0} if me == 0 else {"config": None, "sites": "sites.txt"}
+            own = ({"config": "book.toml", "id": 0}, {"config": None, "sites": "sites.txt"})[me]
             keys = PATIENT | {"local.secret_key_file": "site.secret"}
             with starling.Node(x=np.zeros(1), set=keys, **own) as node:
                 return node.mean(me)
@@ -123,7 +123,8 @@ class Places(Processes):
             return open_node
 
         def by_ipc(me):
-            book = "".join(f'[[node]]\nid = {i}\nlisten = "ipc://{self.folder}/{i}"\n' for i in (0, 1))
+            book = "".join(f'[[node]]\nid = {i}\nlisten = "ipc://{self.folder}/{i}"\n'
+                           for i in (0, 1))
             pathlib.Path(f"{me}.toml").write_text("shared.topology.nodes = 2\n" + book, "utf-8")
             return starling.Node(f"{me}.toml", np.zeros(1), id=me, set=PATIENT)
 
@@ -239,7 +240,8 @@ class Leftovers(Processes):
         first()
         folder = self.folder / "run/node-0"
         log = (folder / "log.txt").read_text("utf-8")
-        unfinished = [folder / "checkpoints/step-5.safetensors.123.tmp", folder / "status.json.7.tmp"]
+        unfinished = [folder / "checkpoints/step-5.safetensors.123.tmp",
+                      folder / "status.json.7.tmp"]
         of_user = [folder / "checkpoints/notes.tmp", folder / "notes.old.tmp"]
         for file in unfinished + of_user:
             file.touch()
@@ -250,7 +252,8 @@ class Leftovers(Processes):
 
     def test_a_run_without_a_survivor_fails(self):
         config = self.folder / "run.toml"
-        config.write_text('[shared]\nobjective.kind = "reference_quadratic"\nalgorithm.kind = "dgd_atc"\n')
+        config.write_text('[shared]\nobjective.kind = "reference_quadratic"\n'
+                          'algorithm.kind = "dgd_atc"\n')
         for nodes in (1, 3):
             kills = [word for i in range(nodes) for word in ("--kill", f"{i}@50")]
             done = run("starling", "run", "--config", config, "--nodes", nodes, *kills, "--out",

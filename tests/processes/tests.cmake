@@ -103,6 +103,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
     ENVIRONMENT STARLING_TEST_TORCH_PYTHON=/usr/bin/python3)
   starling_process_test(job job_test.py)
   starling_process_test(operation operation_test.py)
+  starling_process_test(random_faults random_faults_test.py SLOW)
   starling_process_test(minimize minimize_test.py)
   starling_process_test(in_place in_place_test.py)
   starling_process_test(examples examples_test.py PARTS pytorch)
