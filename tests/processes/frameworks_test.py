@@ -21,7 +21,7 @@ torch_environment.enter()
 
 import starling.torch  # noqa: E402 (in the Python that has torch)
 import torch  # noqa: E402
-from harness import ROOT, patience, skip, until  # noqa: E402
+from harness import ROOT, patience, run, skip, until  # noqa: E402
 from torch_jobs import (WAYS, Job, Replicas, attach, loss_of, network, place,  # noqa: E402
                         refusal, sgd, train, values)
 
@@ -596,6 +596,38 @@ class Clock:
             self.assert_close(seen.start[2], self.model_in("saved-1/checkpoint-3"), 1e-6)
             self.assertEqual([seen.adam, seen.steps], [steps + len(seen.rates)] * 2)
             self.assertLessEqual(seen.rates[0], 0.005)
+
+    def test_an_open_job_continues_from_the_checkpoint_of_a_host_that_joins(self):
+        token = self.folder / "token"
+        self.assertEqual(run("starling", "token", "--out", token).returncode, 0)
+        address = f"127.0.0.1:{free_port()}"
+        common = {"total": 30, "token_file": token, "set": {"local.start_limit": 180}}
+        self.start(lambda: self.watch(1, 30, {"listen": address, **common}, save_at=20))()
+
+        def with_empty_disk():
+            def pace(node, model):
+                if node.optimizer_steps == 2:
+                    (self.folder / "begun").touch()
+                    wait_for(node, lambda: node.progress >= 20 and node.size == 2)
+                    (self.folder / "followed").touch()
+
+            return self.watch(0, 30, {"listen": address, **common}, pace)
+
+        def with_checkpoint():
+            def note(node, model):
+                if not model.seen.rows:
+                    model.seen.start = node.optimizer_steps, values(model.network)
+                    wait_for(node, (self.folder / "followed").exists)
+
+            return self.watch(1, 30, {"join": address, **common}, note, resume=20)
+
+        first = self.start(with_empty_disk)
+        until((self.folder / "begun").exists, 60, "the first host")
+        seen = self.start(with_checkpoint)()
+        self.assert_one_model([seen.model, first().model])
+        self.assert_close(seen.start, (20, self.model_in("saved-1/checkpoint-20")), 1e-6)
+        self.assertEqual(seen.adam, 20 + len(seen.rates))
+        self.assertGreaterEqual(seen.progress, 30)
 
 
 class TrainerClock(Clock, Job):
