@@ -343,7 +343,8 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
       lasting.folder ? *lasting.folder : lasting.folder.emplace(options.out, options.id);
   const bool on_terminal = !program && !options.progress_lines && NodeReport::on_terminal();
   auto& log = lasting.log;
-  if (!log) log = make_log(folder, lasting.folder_id, on_terminal, !program);
+  const std::string name = open ? "starling" : "node " + std::to_string(options.id);
+  if (!log) log = make_log(folder, name, on_terminal, !program);
   for (const std::string& text : config.warnings) log->debug("{}", text);
   for (const std::string& text : resumption.warnings) log->warn("{}", text);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));

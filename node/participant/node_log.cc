@@ -25,7 +25,7 @@ class ConsoleSink final : public spdlog::sinks::base_sink<std::mutex> {
 
 }  // namespace
 
-std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t id,
+std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, const std::string& name,
                                          bool on_terminal, bool owns_stderr) {
   // A full log, or that of an earlier start, becomes log.1.txt, and so on.
   auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(
@@ -34,8 +34,7 @@ std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t
   to_stderr->set_level(!owns_stderr  ? spdlog::level::off
                        : on_terminal ? spdlog::level::info
                                      : spdlog::level::warn);
-  auto log = std::make_shared<spdlog::logger>("node " + std::to_string(id),
-                                              spdlog::sinks_init_list{to_file, to_stderr});
+  auto log = std::make_shared<spdlog::logger>(name, spdlog::sinks_init_list{to_file, to_stderr});
   log->set_pattern("%Y-%m-%dT%H:%M:%S.%e %n: %v");
   // On a terminal, a message replaces the progress line.
   to_stderr->set_pattern(on_terminal ? "\r\033[K%n: %v" : "%n: %v");

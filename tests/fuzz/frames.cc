@@ -89,6 +89,8 @@ void run_messages(Bytes input) {
       return check_body(bytes, decode_part);
     case 'p':
       return check_body(bytes, decode_probe);
+    case 'v':
+      return check_body(bytes, decode_visit);
     case 'b':
       return check_beat(bytes);
     default:

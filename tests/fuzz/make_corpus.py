@@ -109,6 +109,17 @@ BODIES = {
             {"id": 1, "samples": 12, "view": 9, "age": 4, "record": RECORD},
         ],
     },
+    "visit": {
+        "kind": 4, "instance": "0123", "address": "tcp://10.0.0.5:7000", "failed": 0,
+        "standing": [True, 1200, False], "founds": True, "part": [9, 16777217, 0, 2],
+        "shared": {"shared.seed": "1"}, "offered": 1, "refusal": "",
+        "seats": [[0, [16777217, False, 1, True, "tcp://10.0.0.5:7000"]],
+                  [1, [16777300, False, 0, False, "hub://hub.example:443/5"]]],
+    },
+    "state_with_seats": {
+        "edges": [], "nodes": [], "late": False, "tickets": [[1, 16777300]],
+        "seats": [[1, [16777300, True, 0, False, ""]]],
+    },
     "done": {"step": 120, "code": 4, "status": "failed", "reason": "lost node 5"},
 }
 

@@ -77,7 +77,10 @@ TEST_P(OpenJobWays, TheLastHostKeepsTheWorkAndTheJobGrowsAgain) {
     Process& last = any_of(job, draw);
     for (Process* process : job.living())
       if (process != &last) process->program->kill(draw.below(2) == 0);
-    job.run(draw.below(2) == 0 ? 0 : 15);
+    if (draw.below(2) == 0) {
+      job.run(15);
+      EXPECT_TRUE(says(last, "has lost all others")) << job.logs();
+    }
     const std::uint64_t progress = last.progress(), steps = last.steps;
     const Values before = last.program->model_at_answer;
     for (int i = 0; i < 4; ++i) job.start({last.host});

@@ -30,8 +30,6 @@ def tell(node, step, x, **more):
 
 def main():
     x, step = np.zeros(SIZE), 0
-    KEYWORDS.setdefault("set", {}).update({f"local.{key}": KEYWORDS.pop(key) for key in ("listen", "join", "token_file") if key in KEYWORDS})  # TEMP
-    if isinstance(KEYWORDS["set"].get("local.join"), list): KEYWORDS["set"]["local.join"] = ",".join(KEYWORDS["set"]["local.join"])  # TEMP
     with starling.Node(None, x, **KEYWORDS) as node:
         while not asked_to_finish:
             time.sleep(STEP_S)

@@ -17,7 +17,7 @@ from built_package import FOLDER, load
 from harness import DATA, ROOT, Node, end, heart, label, programs, run, scratch, skip, toml, until
 from namespaces_test import ADDRESSES, Hosts
 
-load("numpy")
+_, np = load("numpy")
 PROGRAM = pathlib.Path(__file__).resolve().with_name("open_host.py")
 WAYS = ({}, {"shared.synchrony.mode": "bsp"})
 
@@ -80,7 +80,7 @@ class Job:
                     self.case.fail(f"host {host.id} has failed before {what}\n{logs()}")
             return condition()
 
-        return until(is_true, 59, what, logs)
+        return until(is_true, 59, what, logs)  # TEMP
 
     def until_all_mix(self, hosts):
         """Each of them has the work of each."""
@@ -274,6 +274,9 @@ class Namespaces(Hosts):
         names = job.folder / "names"
         with_names = ["sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', names]
 
+        def status_of(pod):
+            return run("starling", "status", pod.disk / "run").stdout
+
         def scale_to(sides):
             names.write_text("".join(f"{ADDRESSES[side]} {service['metadata']['name']}\n"
                                      for side in sides))
@@ -284,7 +287,7 @@ class Namespaces(Hosts):
                 job.launch([programs().absolute() / node["command"][0], *words, "--progress=json"],
                            before=["ip", "netns", "exec", self.names[side], *with_names])
             job.until(lambda: len(job.living()) == len(sides) and all(
-                len(pod.progress().get("members", [])) == len(sides) for pod in job.living()),
+                f" {len(sides)} of {len(sides)} nodes" in status_of(pod) for pod in job.living()),
                 f"a job of {len(sides)} pods")
 
         scale_to(range(2))
@@ -292,6 +295,7 @@ class Namespaces(Hosts):
         before = job.hosts[3].step()
         scale_to(range(3, 4))
         scale_to(range(3, 5))
+        self.assertRegex("".join(map(status_of, job.living())), r"node 0 \(id \d in the job\): ")
         job.hosts[4].signal(signal.SIGINT)
         job.expect_exit(job.hosts, 0)
         self.assertGreater(job.hosts[4].step(), before)
@@ -324,7 +328,9 @@ class Commands(unittest.TestCase):
         return {name: values for name, (_, values) in models[0].items()}
 
     def test_nodes_reach_the_optimum_although_the_first_one_is_replaced(self):
-        job, keys = Job(self), self.CONFIG | {"shared.objective.data": str(self.HEART)}
+        job = Job(self)
+        keys = self.CONFIG | {"shared.objective.data": str(self.HEART),
+                              "shared.objective.scale": "none", "shared.objective.intercept": False}
         x = self.train(job, keys, keys)["x"]
         exact = ("algorithm.kind=newton", "algorithm.step_size=auto", "stop.steps=auto",
                  "topology.kind=complete", "topology.nodes=1")
@@ -341,7 +347,8 @@ class Commands(unittest.TestCase):
         for file, part in zip(files, (rows[:100], rows[100:])):
             file.write_text("".join(part))
         model = self.train(job, *(keys | {"local.data": str(file)} for file in files))
-        print(model)
+        columns = zip(*oracles.read_libsvm(files[0])[0])
+        np.testing.assert_allclose(model["training.deviation"], list(map(np.std, columns)), 1e-9)
 
 
 if __name__ == "__main__":

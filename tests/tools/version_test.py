@@ -25,7 +25,8 @@ class Version(unittest.TestCase):
 
     def test_the_citation_and_the_image_have_this_version(self):
         for name, pattern in (("CITATION.cff", rf"^version: {NUMBER}"),
-                              ("examples/deploy/kubernetes.yaml", rf"/starling:{NUMBER}")):
+                              ("examples/deploy/kubernetes.yaml", rf"/starling:{NUMBER}"),
+                              ("examples/deploy/kubernetes-open.yaml", rf"/starling:{NUMBER}")):
             self.assertEqual(set(versions_in(name, pattern)), {VERSION}, name)
 
     def test_the_manual_names_the_packages_of_this_version(self):

@@ -82,7 +82,11 @@ void print_details(std::ostream& out, const Json& state) {
 std::string status_text(const NodeClient& node, bool details, bool with_hosts) {
   const Json &state = node.state, &phase = state.at("phase");
   std::ostringstream out;
-  out << "node " << node.id << ": ";
+  out << "node " << node.id;
+  // In an open job, the number of a folder is not the id.
+  if (const Json id = state.value("id", Json()); id.is_number_unsigned() && id != node.id)
+    out << " (id " << id << " in the job)";
+  out << ": ";
   if (phase == "ended") {
     const std::string reason = text_of(state.value("reason", ""));
     if (reason.empty())

@@ -143,7 +143,7 @@ void ProgramContext::announce_view(Lock& lock, const View& view, const RunParame
   const SharedModel& model = *program.model;
   if (program.inner) program.inner->use(view, parameters);
   membership.set_step(model.mixes());
-  if (cluster.options.door && result.views.size() > 1) result.views.pop_back();
+  if (cluster.options.door) forget_view(view);
   result.views.push_back({view.members, model.mixes()});
   const auto seat = cluster.options.door ? std::optional(cluster.options.self) : std::nullopt;
   const Unlocked unlocked(cluster.driver, lock);

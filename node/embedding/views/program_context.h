@@ -42,9 +42,10 @@ struct ProgramContext {
   void await_view();  // again and again between two views; errors as above
 
   // --- in an open job (program_moves.cc)
-  void enter_job();        // before the way enters
-  void tell_door() const;  // how far this host is
-  void part_if_loaded();   // Errors: Move.
+  void enter_job();                    // before the way enters
+  void tell_door() const;              // how far this host is
+  void forget_view(const View& next);  // the latest one of the result, unless it is the first
+  void part_if_loaded();               // Errors: Move.
 
   // Once: takes the start values of an inner program, and the state that a neighbor has given.
   void take_start();

@@ -34,6 +34,15 @@ void ProgramContext::tell_door() const {
                                program.makes_last_mean});
 }
 
+void ProgramContext::forget_view(const View& next) {
+  if (result.views.empty()) return;
+  if (next.size() == 1 && result.views.back().members.size() > 1)
+    notify(
+        "this host has lost all others, and goes on alone; if they are only cut off, it joins "
+        "them again when it reaches one");
+  if (result.views.size() > 1) result.views.pop_back();
+}
+
 // Gossip would only average this model with the others. So they must come to this host instead.
 void ProgramContext::part_if_loaded() {
   const std::uint64_t progress = std::exchange(program.loaded_progress, 0);
