@@ -3,8 +3,6 @@
 #include <spdlog/sinks/base_sink.h>
 #include <spdlog/sinks/rotating_file_sink.h>
 
-#include <filesystem>
-#include <fstream>
 #include <mutex>
 
 #include "node/participant/console.h"
@@ -13,19 +11,8 @@ namespace starling::participant {
 
 namespace {
 
-constexpr std::uintmax_t kMostLogBytes = 4 << 20;
-
-// Automatic restarts must not erase the cause of the first crash. If this fails, or the old file is
-// full, the log of the last start replaces it.
-void append_to_old_log(const std::string& last, const std::string& old) {
-  std::error_code error;
-  const std::uintmax_t last_bytes = std::filesystem::file_size(last, error);
-  if (error || last_bytes == 0) return;
-  const std::uintmax_t old_bytes = std::filesystem::file_size(old, error);
-  if (error || old_bytes + last_bytes > kMostLogBytes) return;
-  std::ofstream file(old, std::ios::app);
-  if (file << std::ifstream(last).rdbuf() << std::flush) std::filesystem::remove(last, error);
-}
+constexpr std::size_t kMostLogBytes = 4 << 20;
+constexpr std::size_t kOldLogs = 9;  // so that automatic restarts do not erase the cause of a crash
 
 class ConsoleSink final : public spdlog::sinks::base_sink<std::mutex> {
   void sink_it_(const spdlog::details::log_msg& message) override {
@@ -38,18 +25,16 @@ class ConsoleSink final : public spdlog::sinks::base_sink<std::mutex> {
 
 }  // namespace
 
-std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, std::uint32_t id,
+std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, const std::string& name,
                                          bool on_terminal, bool owns_stderr) {
-  append_to_old_log(folder.file("log.txt"), folder.file("log.1.txt"));
-  // A full log, or that of an earlier start, becomes log.1.txt.
-  auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(folder.file("log.txt"),
-                                                                        kMostLogBytes, 1, true);
+  // A full log, or that of an earlier start, becomes log.1.txt, and so on.
+  auto to_file = std::make_shared<spdlog::sinks::rotating_file_sink_mt>(
+      folder.file("log.txt"), kMostLogBytes, kOldLogs, true);
   auto to_stderr = std::make_shared<ConsoleSink>();
   to_stderr->set_level(!owns_stderr  ? spdlog::level::off
                        : on_terminal ? spdlog::level::info
                                      : spdlog::level::warn);
-  auto log = std::make_shared<spdlog::logger>("node " + std::to_string(id),
-                                              spdlog::sinks_init_list{to_file, to_stderr});
+  auto log = std::make_shared<spdlog::logger>(name, spdlog::sinks_init_list{to_file, to_stderr});
   log->set_pattern("%Y-%m-%dT%H:%M:%S.%e %n: %v");
   // On a terminal, a message replaces the progress line.
   to_stderr->set_pattern(on_terminal ? "\r\033[K%n: %v" : "%n: %v");

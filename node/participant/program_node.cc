@@ -8,11 +8,25 @@
 
 #include "node/config/in_place.h"
 #include "node/config/open_job.h"
+#include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/participant/newcomers.h"
 #include "node/participant/node_report.h"
 
 namespace starling::participant {
+
+namespace {
+
+// A launcher has a say only if nothing else gives the id.
+Identity identity_of(const Config& config, const ProgramNode::Options& options) {
+  if (is_open(config) && options.id)
+    throw ConfigError("id: a host of an open job gets its id when it joins; remove it");
+  if (is_open(config)) return {Identity::Value{}, {}};
+  if (options.id) return {};
+  return options.sites.empty() ? find_identity() : Identity{owner_of_secret(config), {}};
+}
+
+}  // namespace
 
 Config ProgramNode::load(const Options& options) {
   const std::string precision = options.precision == STARLING_FLOAT32 ? "float32" : "float64";
@@ -20,7 +34,8 @@ Config ProgramNode::load(const Options& options) {
   sources.file = options.config;
   sources.set = options.set;
   sources.environment = environment_of_process();
-  if (!options.id) sources.size = find_identity().size;
+  sources.sites = options.sites;
+  if (!options.id && options.sites.empty()) sources.size = find_identity().size;
   const bool has_function = options.smoothness > 0;
   const bool searches =
       std::isinf(options.smoothness);  // without L, only a line search finds steps
@@ -145,11 +160,7 @@ void ProgramNode::run() {
   NodeEnd end;
   try {
     Config config = load_for_run();
-    if (is_open(config) && options_.id)
-      throw ConfigError("id: a host of an open job gets its id when it joins; remove it");
-    const Identity identity = is_open(config) ? Identity{Identity::Value{}, {}}
-                              : options_.id   ? Identity{}
-                                              : find_identity();
+    const Identity identity = identity_of(config, options_);
     MeetingBook book{{config.shared.topology.nodes, {}}};
     if (!options_.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id))
       book = enter_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number,

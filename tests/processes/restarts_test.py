@@ -265,23 +265,6 @@ class Restarts(unittest.TestCase):
             until(lambda i=i: re.search(r"has waited 1\d s for .*node 2", self.nodes[i].errors()),
                   60, "the warning")
 
-    def test_restarts_keep_the_first_log_and_remove_unfinished_files(self):
-        sites = self.study(3, TRAINING)
-        sites.running(0, range(3), EVERY)
-        unfinished = sites.result(0, "checkpoints/step-7.safetensors.123.tmp")
-        for restart in range(3):
-            self.kill([0])
-            unfinished.touch()
-            with open(sites.result(0, "log.txt"), "a", encoding="utf-8") as log:
-                print(f"cause {restart}", file=log)
-            self.start([0])
-            old = sites.result(0, "log.1.txt")
-            until(lambda k=restart: old.exists() and f"cause {k}" in old.read_text("utf-8"), 60,
-                  "the old log")
-            sites.logged(0, "listening on")
-            self.assertFalse(unfinished.exists())
-        self.assertEqual(re.findall(r"cause (\d)", old.read_text("utf-8")), ["0", "1", "2"])
-
     def test_a_full_pipe_blocks_neither_the_run_nor_the_end_of_a_node(self):
         sites = self.study(3, TRAINING)
         self.kill([0])

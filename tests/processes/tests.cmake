@@ -90,7 +90,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(after_the_end after_the_end_test.py)
   starling_process_test(embedding embedding_test.py PARTS pytorch slow)
   foreach(script attach_test.py attach_gossip_test.py attach_life_test.py attach_mistakes_test.py
-      attach_resume_test.py attach_rounding_test.py frameworks_test.py)
+      attach_open_test.py attach_resume_test.py attach_rounding_test.py frameworks_test.py)
     string(REPLACE _test.py "" name ${script})
     starling_process_test(${name} ${script} PYTORCH)
     starling_process_test(${name}_debian ${script} SLOW PYTORCH
@@ -102,6 +102,9 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(attach_ranks_debian attach_ranks_test.py SLOW PYTORCH PARTS slow
     ENVIRONMENT STARLING_TEST_TORCH_PYTHON=/usr/bin/python3)
   starling_process_test(job job_test.py)
+  starling_process_test(open_job open_job_test.py PARTS slow)
+  starling_process_test(operation operation_test.py)
+  starling_process_test(random_faults random_faults_test.py SLOW)
   starling_process_test(minimize minimize_test.py)
   starling_process_test(in_place in_place_test.py)
   starling_process_test(replacements replacements_test.py)
