@@ -8,6 +8,8 @@ namespace starling::cluster {
 namespace {
 constexpr int kLossesOfAFlapper = 2, kMostLosses = 8;  // the longest pause is 256 s
 constexpr Instant kShortestPause = std::chrono::seconds(4);
+// A node that fails connects once more, to say why.
+constexpr Instant kOneLoss = std::chrono::seconds(1);
 constexpr int kGracesPerLoss = 20, kCalmPerSilence = 10;
 // A second silent node alone prolongs a change of the view by one grace.
 constexpr int kGracesOfALongChange = 2;
@@ -36,10 +38,11 @@ void Flapping::excuse(NodeId node) { records_.erase(node); }
 std::optional<Instant> Flapping::note_loss(NodeId node, Instant now) {
   if (!is_present(node)) return std::nullopt;
   Record& record = records_[node];
-  record.losses = std::min(recent_losses(record, now) + 1, kMostLosses);
+  const bool is_new = record.losses == 0 || now - record.lost_at >= kOneLoss;
+  record.losses = std::min(recent_losses(record, now) + (is_new ? 1 : 0), kMostLosses);
   record.is_present = false;
+  if (is_new) record.lost_at = now;
   if (!allows_pauses_ || record.losses < kLossesOfAFlapper) return std::nullopt;
-  record.lost_at = now;
   record.pause = kShortestPause * (1 << (record.losses - kLossesOfAFlapper));
   return record.pause;
 }

@@ -216,7 +216,7 @@ void Membership::warn_of_long_wait(const View& view, double limit_s) {
   if (transport_.now() - waits_since_ > kNotableWait && !std::exchange(reported_long_wait_, true)) {
     std::string text =
         (has_model_ ? "the run stands still: " : "no start yet: ") + describe_missing(view);
-    if (!has_all(view) && !lacks_nodes(view)) text += describe_undecided(view);
+    if (has_model_ && !has_all(view) && !lacks_nodes(view)) text += describe_undecided(view);
     options_.warn(text);
     options_.on_long_wait(text);
   }

@@ -22,6 +22,7 @@ TEST(Flapping, PausesDoubleAndCalmTimeMakesUpForLosses) {
     return flapping.note_loss(3, lost).value_or(0s);
   };
   EXPECT_EQ(lose(0s, 1s), 0s);
+  EXPECT_EQ(lose(1100ms, 1200ms), 0s) << "it is the same loss";
   EXPECT_EQ(lose(2s, 3s), 4s);
   EXPECT_TRUE(flapping.pause_of(3, 6s));
   EXPECT_FALSE(flapping.pause_of(3, 7s) || flapping.pause_of(2, 6s));

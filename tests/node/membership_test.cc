@@ -209,13 +209,13 @@ TEST_F(Membership, AnEdgeThatIsOnlyLateIsNotCalledUnreachable) {
   }
 }
 
-TEST_F(Membership, AWarningNamesWhoIsMissingAfterHalfAMinute) {
+TEST_F(Membership, AWarningNamesWhoIsMissingAfterTenSeconds) {
   options_.customize = [](NodeId, std::uint32_t, ParticipantOptions& node) {
     node.start_limit_s = 100;
   };
-  plan_.start_s[3] = 25;
+  plan_.start_s[3] = 5;
   expect_not_in(run("", {}).nodes[0].log, "no start yet");
-  plan_.start_s[3] = 45;
+  plan_.start_s[3] = 15;
   const SimEnding end = run("", {}).nodes[0];
   EXPECT_EQ(end.code, 0);
   expect_in(end.log, "no start yet: node 3 is missing");

@@ -125,7 +125,7 @@ set(long_run --set shared.stop.steps=120 --set shared.stop.gradient_norm=0
   --set shared.topology.degree=1)
 foreach(story latecomers backups flaps hangs fetches)
   simulation_seeds(${story} ${story} 1..30 NODES 3..6 SET ${long_run})
-  if(NOT story STREQUAL "backups")
+  if(NOT story MATCHES "backups|fetches")
     simulation_seeds(programs_${story} ${story} 1..30 NODES 3..6 CONFIG programs SET --programs)
     simulation_seeds(programs_pairwise_${story} ${story} 1..30 NODES 3..6 CONFIG programs
       SET ${pairwise_programs})
@@ -225,6 +225,19 @@ simulation_bug(one_node_gets_repair_calls crashes 3..8 305..800 --set shared.top
 simulation_bug(death_noticed_late crashes)
 simulation_bug(torn_checkpoint_accepted outages 3..10 220..700)
 simulation_bug(first_part_sent_again crashes)
+function(bug_against_rule name rule)
+  simulation_bug(${name} ${ARGN})
+  set_property(TEST simulation.finds_${name} PROPERTY PASS_REGULAR_EXPRESSION "${rule}")
+endfunction()
+bug_against_rule(blank_disk_votes "restart: .* although" latecomers 3..7 1..100 ${long_run})
+bug_against_rule(better_checkpoint_deleted "restart: .* not kept" latecomers 3..7 1..100
+  ${long_run})
+bug_against_rule(later_book_ignored "growth: " backups 3..7 1..100 ${long_run})
+bug_against_rule(flapper_admitted_at_once "standstill: " flaps 3..7 1..100 ${long_run})
+bug_against_rule(long_wait_not_named "waits: " hangs 3..7 1..100 ${long_run})
+bug_against_rule(last_frame_lost "farewell: " delays 3..7 1..100 ${long_run})
+bug_against_rule(slowest_node_sets_the_step "steps: " crashes 3..7 1..500 ${long_run})
+bug_against_rule(parts_of_two_copies_joined "transfer: " fetches 5..6 1..100 ${long_run})
 simulation_bug(old_request_repeated ${simulation}/old_request.faults 4..4 1..40)
 
 add_test(NAME simulation.programs_find_reply_lost
