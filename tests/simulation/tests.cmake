@@ -290,4 +290,18 @@ set_tests_properties(simulation.finds_adopted_rows_replace_own PROPERTIES
   ENVIRONMENT STARLING_BUG=adopted_rows_replace_own
   PASS_REGULAR_EXPRESSION "faults=1 .*VIOLATED.*optimum: ")
 
+function(soak_bug name rule first)
+  add_test(NAME simulation.soak_finds_${name}
+    COMMAND starling-sim-with-bugs --soak 60 --seeds ${first}..5000 --first-failure)
+  set_tests_properties(simulation.soak_finds_${name} PROPERTIES LABELS slow TIMEOUT 7200
+    WORKING_DIRECTORY ${PROJECT_SOURCE_DIR} ENVIRONMENT STARLING_BUG=${name}
+    PASS_REGULAR_EXPRESSION "${rule}: ")
+endfunction()
+soak_bug(better_checkpoint_deleted restart 133)
+soak_bug(later_book_ignored growth 14)
+soak_bug(long_wait_not_named waits 112)
+soak_bug(long_gradient_not_announced alive 42)
+soak_bug(slowest_node_sets_the_step steps 13)
+soak_bug(parts_of_two_copies_joined transfer 161)
+
 include(${simulation}/mutants/tests.cmake)

@@ -32,6 +32,7 @@ class CaseDraw {
     case_.preset =
         one_of({"cuts", "crashes", "crashes", "outages", "switches", "mixed", "mixed", "lies",
                 "swizzles", "broken", "firewalls", "distant", "growth", "disks", "books"});
+    if (case_.seed % kSeedsPerCalmRun == 1) case_.preset = "delays";
     if (case_.seed % kSeedsPerLongRun == 0)
       case_.preset = kLongPresets[case_.seed / kSeedsPerLongRun % std::size(kLongPresets)];
     case_.nodes = static_cast<NodeId>(3 + stream_.below(SoakData::kSites - 2));
@@ -54,7 +55,7 @@ class CaseDraw {
 
  private:
   using Values = std::vector<std::string>;
-  static constexpr std::uint64_t kSeedsPerProgram = 4, kSeedsPerLongRun = 7;
+  static constexpr std::uint64_t kSeedsPerProgram = 4, kSeedsPerLongRun = 7, kSeedsPerCalmRun = 50;
   static constexpr std::uint64_t kSlowSteps = 6;
   // These take minutes of virtual time, and take turns.
   static constexpr const char* kLongPresets[] = {"slow",  "latecomers", "backups",
@@ -187,7 +188,7 @@ class CaseDraw {
     maybe(0.15, "shared.membership.min_nodes", {"1", "2", std::to_string(case_.nodes - 1)});
     maybe(has_story() ? 1 : 0.5, "shared.membership.checkpoint_every", {"3", "10"});
     maybe(0.1, "shared.membership.resume", {"exact"});
-    maybe(0.5, "local.hold_limit", {"30"});
+    maybe(0.5, "local.hold_limit", {has_story() ? "90" : "30"});  // longer than any absence
     maybe(is_slow() ? 0 : 0.1, "local.stall_limit", {"0", "60"});
   }
 
