@@ -121,6 +121,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
 void Membership::offer_model(std::span<const std::byte> model, std::uint64_t step) {
   if (!donor_.needs_copy()) return;
   if (!options_.model_for_guests) {
+    if (donor_.has_copy_of(step)) return donor_.reuse_copy();
     donor_.keep({model.begin(), model.end()}, step, transport_.now());
     options_.on_transfer(model, false);
   } else if (auto instead = options_.model_for_guests()) {

@@ -13,6 +13,9 @@ class ModelDonor {
   // Whether keep() should be called at the start of the next step, when x is complete.
   bool needs_copy() const { return needs_copy_; }
   void keep(std::vector<std::byte> model, std::uint64_t step, Instant now);
+  // A guest tells two copies apart by their steps, but x also changes within a step.
+  bool has_copy_of(std::uint64_t step) const { return !model_.empty() && step_ == step; }
+  void reuse_copy() { needs_copy_ = false; }
   void drop_unused_copy(Instant now);
   void outdate_before(std::uint64_t step) { needs_copy_ |= step_ < step; }
   void add_request(const NetworkUpdate::Ask& request, Instant now);

@@ -42,7 +42,7 @@ bool hit_only(const FaultPlan& plan, NodeId node) {
 }
 
 // The pauses of a node that flaps double, so it is lost about six times in 100 s. Each loss costs
-// up to two graces and two steps, and a repair edge may take one grace per node.
+// up to two graces, two steps and two gradients, and a repair edge may take one grace per node.
 void judge_standstill(const SimEnding& end, const FaultPlan& plan, const Config& config,
                       SimVerdict& verdict) {
   constexpr double kLosses = 8, kLongest_s = 120;
@@ -52,10 +52,15 @@ void judge_standstill(const SimEnding& end, const FaultPlan& plan, const Config&
     return;
   const double usual_s = usual_step_s(end), grace_s = config.local.grace;
   double lost_s = 0;
-  for (std::size_t k = 1; k < end.steps.size(); ++k)
-    if (const double more = end.steps[k].at_s - end.steps[k - 1].at_s - usual_s; more > grace_s / 2)
-      lost_s += more;
-  if (lost_s > kLosses * 2 * (grace_s + usual_s) + end.configured * grace_s)
+  for (std::size_t k = 1; k < end.steps.size(); ++k) {
+    const double from_s = end.steps[k - 1].at_s, to_s = end.steps[k].at_s;
+    const auto begins = [&](const SimView& view) {
+      return from_s < view.at_s && view.at_s <= to_s;
+    };
+    if (std::ranges::any_of(end.views, begins)) lost_s += std::max(to_s - from_s - usual_s, 0.0);
+  }
+  if (lost_s >
+      kLosses * 2 * (grace_s + usual_s + plan.speeds.gradient_s) + end.configured * grace_s)
     verdict.violations.push_back("standstill: node " + std::to_string(plan.faults[0].node) +
                                  " alone has stopped " + name_of(end) + " for " +
                                  std::to_string(lost_s) + " s");

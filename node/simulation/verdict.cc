@@ -140,6 +140,7 @@ class Judge {
     if (reference_.allows(end.code) || end.result.status == RunStatus::left) return {};
     // The node was asked to leave while it waited for others. Before the start, all end with it.
     if (lost && node_left_ && mentions(end, "stopped by a signal")) return {};
+    if (lost && mentions(end, "has removed node " + std::to_string(end.node))) return {};
     const bool allowed = lost && (!enough_ || no_view_began(outcome_) || missed_the_end(end) ||
                                   left_behind(end, outcome_, reference_));
     return allowed && (mentions(end, "node") || mentions(end, "link") ||
