@@ -82,9 +82,11 @@ void ModelFetch::receive(const NetworkUpdate::Part& part, Network& network, Inst
     model_.clear();
     model_.reserve(std::min(part.total, kMostReserved));
     step_ = part.step;
+    donor_instance_ = network.instance_of(part.from);
   }
   if (part.offset != model_.size()) return;
-  if (part.step != step_) return begin(part.from, network, now);
+  if (part.step != step_ || network.instance_of(part.from) != donor_instance_)
+    return begin(part.from, network, now);
   model_.insert(model_.end(), part.bytes.begin(), part.bytes.end());
   requested_at_ = now;
   complete_ = model_.size() == part.total;

@@ -48,6 +48,7 @@ class ModelFetch {
   bool awaits_trainer(const Network& network, NodeId donor, Instant now);
 
   std::optional<NodeId> donor_;
+  std::string donor_instance_;  // after a restart, it may have another x of the same step
   std::set<NodeId> asked_;
   std::optional<Instant> first_poll_at_;
   std::vector<std::byte> model_;

@@ -161,6 +161,7 @@ class Network final : public TransportEvents {
   Instant moved_at() const { return moved_at_; }
   // When the last DATA frame of this neighbor arrived, and whether it says that it waits itself.
   std::pair<Instant, bool> last_data_of(NodeId peer) const;
+  const std::string& instance_of(NodeId peer) const { return edge_to(peer)->peer_instance; }
   Instant round_trip(NodeId peer) const { return edge_to(peer)->gauge.round_trip(); }
 
   // --- nodes that must wait
