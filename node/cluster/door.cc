@@ -43,6 +43,12 @@ std::string difference_of(const std::map<std::string, std::string>& caller,
   return "";
 }
 
+// A number for the address without its port. Two machines may get the same, which costs only time.
+NodeId machine_of(const std::string& address) {
+  const std::string first = address.substr(0, address.find(' '));
+  return static_cast<NodeId>(secure_word(first.substr(0, first.rfind(':'))) % kSeats);
+}
+
 std::string seconds_in(Instant span) {
   return std::to_string(std::chrono::round<std::chrono::seconds>(span).count()) + " s";
 }
@@ -50,7 +56,12 @@ std::string seconds_in(Instant span) {
 }  // namespace
 
 Door::Door(Transport& transport, Options options)
-    : transport_(transport), options_(std::move(options)), leads_(transport, options_.join) {}
+    : transport_(transport),
+      options_(std::move(options)),
+      leads_(transport, options_.join),
+      flapping_(options_.grace) {
+  flapping_.allow_pauses(true);
+}
 
 std::uint64_t Door::draw() { return secure_word(options_.instance + std::to_string(++num_draws_)); }
 
@@ -101,7 +112,7 @@ bool Door::has_waited_to_found(Instant since) const {
 // A member that says "wait" renews the limit.
 void Door::name_wait(Instant since, bool& has_warned) const {
   const bool is_promised = now() - met_better_at_ < kLongWait && met_better_at_ > Instant(0);
-  const std::string why = is_promised    ? "the members still give their model to other hosts"
+  const std::string why = is_promised && !delay_.empty() ? delay_
                           : has_met_any_ ? "no host has begun the job; one must pass listen="
                                          : "no member answers: " + leads_.describe();
   if (!may_found() && now() - std::max(since, met_better_at_) > options_.start_limit)
@@ -164,6 +175,7 @@ void Door::knock() {
   });
   if (next_ || (network_ && !is_inside())) return;
   if (network_) leads_.follow(*state_, network_->missing_seats());
+  if (network_) count_losses();
   const auto hosts = static_cast<Instant::rep>(network_ ? state_->listed().size() : 0);
   const Instant pause = network_ ? std::max(kBetweenKnocksOfHost, hosts * kBetweenKnocksOfPart)
                         : knocks_.empty() ? Instant(0)
@@ -171,6 +183,21 @@ void Door::knock() {
   if (at - knocked_at_ < pause) return;
   knocked_at_ = at;
   if (const auto address = leads_.take()) knocks_[transport_.dial(*address)] = {*address, at};
+}
+
+// In pairwise gossip, a loss costs nothing, and rented hosts may die often.
+void Door::count_losses() {
+  std::map<std::uint64_t, NodeId> lost = std::exchange(machines_, {});
+  if (!standing_.needs_view) return;
+  for (const NodeId i : state_->listed()) {
+    if (std::ranges::binary_search(network_->missing_seats(), i)) continue;
+    const Seat& seat = state_->seat(i);
+    if (auto known = lost.extract(seat.ticket))
+      machines_.insert(std::move(known));
+    else
+      flapping_.note_present(machines_[seat.ticket] = machine_of(seat.address), now());
+  }
+  for (const auto& [ticket, machine] : lost) flapping_.note_loss(machine, now());
 }
 
 Visit Door::own_visit(Visit::Kind kind) const {
@@ -214,6 +241,7 @@ std::optional<Visit> Door::meet(const Visit& other, const std::string& address) 
   }
   has_met_any_ = true;
   if (other.kind == Kind::wait) met_better_at_ = now();
+  if (!knocks) delay_ = other.refusal;
   if (next_ || (network_ && !is_inside())) return answer(Kind::wait);
   if (network_ && other.job == entry_.job && state_->seat(other.seat).belongs_to(other.ticket)) {
     if (other.kind != Kind::member) return answer(Kind::member);
@@ -236,21 +264,32 @@ std::optional<Visit> Door::compare(const Visit& other, const std::string& addres
   if (is_behind && (other.may_found || other.standing.has_model)) met_better_at_ = now();
   has_met_worse_ |= !is_behind;
   const bool may_invite = !is_behind && network_ && !standing_.has_ended;
-  if (auto invitation = may_invite ? invitation_for(other, address) : std::nullopt)
-    return invitation;
+  const std::string delay = may_invite ? reason_to_wait(other) : "";
+  if (may_invite && delay.empty()) return invitation_for(other, address);
   if (other.kind != Kind::knock) return std::nullopt;
-  return may_invite ? own_visit(Kind::wait) : own;
+  Visit answer = own_visit(may_invite ? Kind::wait : Kind::answer);
+  answer.refusal = delay;
+  return answer;
+}
+
+std::string Door::reason_to_wait(const Visit& other) const {
+  if (standing_.is_busy) return "the members are taking their last mean";
+  if (const auto pause = flapping_.pause_of(machine_of(other.address), now());
+      pause && standing_.needs_view)
+    return "the members go on without this machine for " + seconds_in(*pause) +
+           ", because they have lost its hosts again and again";
+  const auto members = static_cast<std::size_t>(std::ranges::count_if(
+      state_->listed(), [this](NodeId i) { return state_->seat(i).has_model; }));
+  const bool has_room = state_->listed().size() - members < std::max(members, kLeastNewcomers);
+  return has_room ? "" : "the members still give their model to other hosts";
 }
 
 // Other doors may offer the same seat at this moment. A host that has lost such a race draws its
 // next seat from more and more free ones.
-std::optional<Visit> Door::invitation_for(const Visit& other, const std::string& address) {
+Visit Door::invitation_for(const Visit& other, const std::string& address) {
   std::vector<NodeId> members, free;
   std::ranges::copy_if(state_->listed(), std::back_inserter(members),
                        [this](NodeId i) { return state_->seat(i).has_model; });
-  const std::size_t newcomers = state_->listed().size() - members.size();
-  if (standing_.is_busy || newcomers >= std::max(members.size(), kLeastNewcomers))
-    return std::nullopt;
   const std::size_t choices = std::size_t{1} << std::min(other.failed_entries, kMostSeatDoublings);
   for (NodeId i = 0; i < kSeats && free.size() < choices; ++i)
     if (!state_->seat(i).is_taken()) free.push_back(i);

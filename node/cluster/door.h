@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "node/cluster/flapping.h"
 #include "node/cluster/leads.h"
 #include "node/cluster/network.h"
 
@@ -49,7 +50,7 @@ class Door final : public Transport, TransportEvents {
     bool may_found = false;                     // it begins a job if it finds none
     bool keeps_model = false;                   // in memory, when it moves
     std::map<std::string, std::string> shared;  // must be equal on all hosts
-    Instant start_limit{0};
+    Instant start_limit{0}, grace{0};
     std::function<void(const std::string&)> warn = [](const std::string&) {};
   };
   Door(Transport& transport, Options options);
@@ -103,19 +104,23 @@ class Door final : public Transport, TransportEvents {
   bool has_waited_to_found(Instant since) const;
   void name_wait(Instant since, bool& has_warned) const;
   void knock();
+  void count_losses();
   Visit own_visit(Visit::Kind kind) const;
   void tell(ConnectionId connection, const Visit& visit);
   // Returns the answer; nothing: the visit is over. address: empty if the other host has dialed.
   std::optional<Visit> meet(const Visit& other, const std::string& address);
   std::optional<Visit> compare(const Visit& other, const std::string& address);
-  std::optional<Visit> invitation_for(const Visit& other, const std::string& address);
+  std::string reason_to_wait(const Visit& other) const;  // empty: none
+  Visit invitation_for(const Visit& other, const std::string& address);
   void accept(const Visit& invitation, const std::string& address);
   std::uint64_t draw();
 
   Transport& transport_;
   const Options options_;
   Leads leads_;
-  TransportEvents* events_ = nullptr;  // of the network, during poll()
+  Flapping flapping_;                         // by machine, because each process is a new host
+  std::map<std::uint64_t, NodeId> machines_;  // of the members, by ticket
+  TransportEvents* events_ = nullptr;         // of the network, during poll()
   ClusterState* state_ = nullptr;
   Network* network_ = nullptr;
   std::set<ConnectionId> of_network_;
@@ -129,7 +134,7 @@ class Door final : public Transport, TransportEvents {
   Instant met_better_at_{0};
   std::uint32_t num_failed_entries_ = 0;
   std::uint64_t num_draws_ = 0;
-  std::string refusal_, ending_;  // the latest ones that other hosts have told
+  std::string refusal_, ending_, delay_;  // the latest ones that other hosts have told
 };
 
 }  // namespace starling::cluster

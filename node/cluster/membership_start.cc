@@ -245,7 +245,7 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   warn_of_revealed_rows(view, start.step);
   report_detours(view, started_id_ == 0 && !has_model_);
   network_.begin_view(view.id);
-  network_.flapping().allow_pauses(!needs_all_nodes() && !is_open());  // seats change hands
+  network_.flapping().allow_pauses(!needs_all_nodes());
   view_ = view;
   started_id_ = view.id;
   is_only_listener_ = view.size() > 2 && others_only_dial(view);

@@ -63,7 +63,8 @@ struct Standing {
   bool has_model = false;
   std::uint64_t progress = 0;
   bool has_ended = false;
-  bool is_busy = false;  // a newcomer would make its last mean begin again
+  bool is_busy = false;     // a newcomer would make its last mean begin again
+  bool needs_view = false;  // so each host that comes or dies makes its program wait
 };
 
 // What a host says at the door of an open job.
@@ -85,7 +86,7 @@ struct Visit {
   std::map<std::string, std::string> shared{};  // of a knock
   NodeId offered = 0;                           // of an invitation
   Seats seats{};                                // the same
-  std::string refusal{};
+  std::string refusal{};                        // or the reason to wait
 };
 
 // A greeting is the first message that needs packets of full size.

@@ -48,6 +48,7 @@ bool Network::merge_seat(NodeId id, const Seat& seat) {
 // The link stays, because streams refer to it.
 void Network::forget_holder(NodeId seat) {
   seating_->forget(seat);
+  flapping_.excuse(seat);
   Edge* const edge = edge_to(seat);
   if (!edge || edge->ticket == 0) return;
   stop_dialing(*edge);

@@ -69,8 +69,11 @@ Door::Options completed(Door::Options options, const Config& config, const std::
     options.join.push_back(listen);
   options.may_found = !listen.empty();
   options.shared.merge(shared_values(config));
-  options.start_limit =
-      std::chrono::duration_cast<Instant>(std::chrono::duration<double>(config.local.start_limit));
+  const auto span_of = [](double seconds) {
+    return std::chrono::duration_cast<Instant>(std::chrono::duration<double>(seconds));
+  };
+  options.start_limit = span_of(config.local.start_limit);
+  options.grace = span_of(config.local.grace);
   return options;
 }
 

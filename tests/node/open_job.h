@@ -54,6 +54,7 @@ class OpenJob {
     door.may_found = join.empty();
     door.keeps_model = true;
     door.start_limit = seconds_of(world.config.local.start_limit);
+    door.grace = seconds_of(world.config.local.grace);
     return process;
   }
   void start_hosts(NodeId count) {

@@ -20,6 +20,13 @@ class OpenJobWays : public testing::TestWithParam<const char*> {
 INSTANTIATE_TEST_SUITE_P(All, OpenJobWays, testing::Values("pairwise", "bsp"),
                          [](const auto& way) { return way.param; });
 
+// A case lasts long, so it runs for a fifth of the usual seeds.
+void for_some_seeds(const std::function<void(std::uint64_t, RandomStream&)>& test) {
+  for_each_seed([&](std::uint64_t seed, RandomStream& draw) {
+    if (seed % 5 == 1) test(seed, draw);
+  });
+}
+
 bool becomes_whole(OpenJob& job, double seconds) {
   return job.run_until([&] { return job.is_whole(); }, seconds);
 }
@@ -40,7 +47,7 @@ void replace_a_host(OpenJob& job, RandomStream& draw) {
 }
 
 TEST_P(OpenJobWays, HostsThatStartAtOnceAllMixAlsoBehindFirewalls) {
-  for_each_seed([](std::uint64_t seed, RandomStream&) {
+  for_some_seeds([](std::uint64_t seed, RandomStream&) {
     OpenJob job(seed, way());
     job.start_hosts(7);
     for (const NodeId host : {4, 5, 6}) job.world.network.add_firewall(host);
@@ -56,7 +63,7 @@ TEST_P(OpenJobWays, HostsThatStartAtOnceAllMixAlsoBehindFirewalls) {
 }
 
 TEST_P(OpenJobWays, NewcomersMayJoinByAnyMemberAtOnce) {
-  for_each_seed([](std::uint64_t seed, RandomStream& draw) {
+  for_some_seeds([](std::uint64_t seed, RandomStream& draw) {
     OpenJob job(seed, way());
     job.start_hosts(4);
     ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
@@ -69,7 +76,7 @@ TEST_P(OpenJobWays, NewcomersMayJoinByAnyMemberAtOnce) {
 }
 
 TEST_P(OpenJobWays, TheLastHostKeepsTheWorkAndTheJobGrowsAgain) {
-  for_each_seed([](std::uint64_t seed, RandomStream& draw) {
+  for_some_seeds([](std::uint64_t seed, RandomStream& draw) {
     OpenJob job(seed, way());
     job.start_hosts(6);
     ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
@@ -95,7 +102,7 @@ TEST_P(OpenJobWays, TheLastHostKeepsTheWorkAndTheJobGrowsAgain) {
 }
 
 TEST_P(OpenJobWays, TheFirstHostRestartsWithItsOldCommandAndAnEmptyDisk) {
-  for_each_seed([](std::uint64_t seed, RandomStream& draw) {
+  for_some_seeds([](std::uint64_t seed, RandomStream& draw) {
     OpenJob job(seed, way());
     job.start_hosts(4);
     ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
@@ -113,7 +120,7 @@ TEST_P(OpenJobWays, TheFirstHostRestartsWithItsOldCommandAndAnEmptyDisk) {
 }
 
 TEST_P(OpenJobWays, PartsThatMeetAgainContinueFromTheOneThatIsAhead) {
-  for_each_seed([](std::uint64_t seed, RandomStream&) {
+  for_some_seeds([](std::uint64_t seed, RandomStream&) {
     OpenJob job(seed, way());
     job.start_hosts(7);
     ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
@@ -134,7 +141,7 @@ TEST_P(OpenJobWays, PartsThatMeetAgainContinueFromTheOneThatIsAhead) {
 }
 
 TEST_P(OpenJobWays, AHostThatHasSleptTakesTheModelOfTheOthers) {
-  for_each_seed([](std::uint64_t seed, RandomStream& draw) {
+  for_some_seeds([](std::uint64_t seed, RandomStream& draw) {
     OpenJob job(seed, way());
     job.start_hosts(5);
     ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
@@ -164,7 +171,7 @@ TEST_P(OpenJobWays, AHostThatComesAfterTheEndIsTold) {
 }
 
 TEST_P(OpenJobWays, AllThatHaveTrainedEndWithOneModelWhileHostsAreReplaced) {
-  for_each_seed([](std::uint64_t seed, RandomStream& draw) {
+  for_some_seeds([](std::uint64_t seed, RandomStream& draw) {
     OpenJob job(seed, way());
     job.total = 1500;
     job.start_hosts(6);
@@ -183,6 +190,42 @@ TEST_P(OpenJobWays, AllThatHaveTrainedEndWithOneModelWhileHostsAreReplaced) {
       EXPECT_EQ(process.last, first.last) << "host " << process.host << "\n" << job.logs();
     }
   });
+}
+
+// The process lives longer than it needs to join, and its successor is back within the grace.
+void crash_again_and_again(OpenJob& job, NodeId host) {
+  job.start({0}, host);
+  job.world.after(0.4, [&job, host, &process = job.processes.back()] {
+    process.program->kill();
+    job.world.after(0.1, [&job, host] { crash_again_and_again(job, host); });
+  });
+}
+
+TEST_P(OpenJobWays, AHostThatKeepsCrashingStopsNeitherTheStepsNorTheEnd) {
+  OpenJob job(1, way());
+  job.start_hosts(3);
+  ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
+  crash_again_and_again(job, 9);
+  job.run(60);
+  EXPECT_GT(static_cast<double>(job.processes[0].steps) * job.step_s, 30);
+  job.total = 0;
+  EXPECT_TRUE(job.run_until([&] { return !job.processes[0].lives(); }, 30)) << job.logs();
+  EXPECT_EQ(job.processes[0].last.size(), job.size);
+}
+
+TEST_P(OpenJobWays, AHostThatKeepsFreezingDoesNotStopTheOthers) {
+  for (const double seconds : {1.2, 2.5, 5.0}) {
+    OpenJob job(1, way());
+    job.start_hosts(4);
+    ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
+    while (job.world.seconds() < 120) {
+      job.processes[3].program->freeze(seconds);
+      job.run(seconds + 0.3);
+    }
+    EXPECT_GT(static_cast<double>(job.processes[0].steps) * job.step_s, 60) << seconds;
+    ASSERT_TRUE(becomes_whole(job, 300)) << job.logs();
+    job.finish();
+  }
 }
 
 // Host 0 may die, but returns, so that parts can always find each other by a given address.
@@ -209,7 +252,7 @@ void add_random_fault(OpenJob& job, RandomStream& draw) {
 }
 
 TEST_P(OpenJobWays, AfterAnyFaultsOnePartRemainsWhichIsAtLeastAsFarAsEachHostWas) {
-  for_each_seed([](std::uint64_t seed, RandomStream& draw) {
+  for_some_seeds([](std::uint64_t seed, RandomStream& draw) {
     OpenJob job(seed, way());
     job.step_s = 0.2;
     job.start_hosts(4);
@@ -230,7 +273,7 @@ TEST_P(OpenJobWays, AfterAnyFaultsOnePartRemainsWhichIsAtLeastAsFarAsEachHostWas
 }
 
 TEST(OpenJob, AMeanIsThatOfTheHostsThatAreThere) {
-  for_each_seed([](std::uint64_t seed, RandomStream&) {
+  for_some_seeds([](std::uint64_t seed, RandomStream&) {
     OpenJob job(seed);
     std::size_t means = 1;
     job.asks_for_mean = [&](const Process& process) { return process.means.size() < means; };

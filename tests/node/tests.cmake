@@ -42,9 +42,8 @@ target_compile_definitions(executor_equality_large_test PRIVATE STARLING_LARGE_D
 starling_tests(program_tests MODULE embedding FOLDER node LABELS simulation
   SOURCES flapping_test one_job_test pair_gossip_test pinned_bits_test program_faults_test
     program_mixing_test robust_gossip_test step_gossip_test wait_advice_test
-  SWEEPS PairGossipPace LIBRARIES starling::simulation starling::embedding starling::xxhash)
-starling_tests(open_job_tests MODULE embedding FOLDER node LABELS simulation
-  SOURCES open_job_test LIBRARIES starling::simulation starling::embedding)
+  SWEEPS OpenJobAtScale PairGossipPace
+  LIBRARIES starling::simulation starling::embedding starling::xxhash)
 starling_tests(change_coder_tests MODULE embedding FOLDER node LABELS unit
   SOURCES change_coder_test job_news_test pair_codec_test pair_peers_test
     sparse_oracle_test streaming_copy_test

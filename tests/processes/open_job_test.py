@@ -80,7 +80,7 @@ class Job:
                     self.case.fail(f"host {host.id} has failed before {what}\n{logs()}")
             return condition()
 
-        return until(is_true, 59, what, logs)  # TEMP
+        return until(is_true, 60, what, logs)
 
     def until_all_mix(self, hosts):
         """Each of them has the work of each."""

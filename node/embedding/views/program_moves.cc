@@ -27,11 +27,17 @@ void ProgramContext::enter_job() {
              .mixes = entry.founds || has_own_pace ? history.mixes : 0};
 }
 
+bool ProgramContext::needs_view() const {
+  const Wish wish = program.calls->wish();
+  return !program.way->has_own_pace() || (wish && wish->kind != Kind::mix) || program.stop_at ||
+         program.says_goodbye;
+}
+
 void ProgramContext::tell_door() const {
   if (!cluster.options.door || !program.has_seat) return;
   cluster.options.door->stand({true, program.clock->progress(),
                                program.calls->has_finished() || program.stop_at.has_value(),
-                               program.makes_last_mean});
+                               program.makes_last_mean, needs_view()});
 }
 
 void ProgramContext::forget_view(const View& next) {

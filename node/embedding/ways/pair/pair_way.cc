@@ -278,8 +278,7 @@ class PairWay final : public Way {
     options.wants_view = [this, &program, founds = options.door->entry().founds] {
       if (!program.has_seat) return founds;
       context_->look_for_end(std::nullopt);
-      const Wish wish = calls_.wish();
-      return (wish && wish->kind != Kind::mix) || program.stop_at || program.says_goodbye;
+      return context_->needs_view();
     };
     options.on_late_view = [this, &program](Lock& lock, const View& view, RunParameters known) {
       program.clock->begin_view({view.members});
