@@ -117,6 +117,49 @@ class OpenJob(Job):
         self.heard("first")
         self.assertEqual(len({progress for *_, progress in self.finish(hosts)}), 1)
 
+    def test_a_replacement_begins_at_the_steps_of_the_others_and_joins_their_means(self):
+        def measuring(name, value):
+            model = network()
+            optimizer = torch.optim.SGD(model.parameters(), lr=0.01)
+            with self.attach(name, model, optimizer) as node:
+                arrival = node.optimizer_steps
+                while not os.path.exists("enough"):
+                    train(model, optimizer, 0, [0])
+                    time.sleep(0.005)
+                    if node.optimizer_steps % 5 == 0:
+                        tell(f"{name} has {node.mean(value):g}", node.optimizer_steps)
+                        tell(f"{name} runs", os.getpid())
+            return values(model), arrival
+
+        first, second = self.start(measuring, "first", 0), self.start(measuring, "second", 2)
+        self.heard("second has 1")
+        os.kill(int(self.heard("second runs")), signal.SIGKILL)
+        second()
+        later = int(self.heard("second has 1")) + 100
+        until(lambda: int(self.heard("first has 0")) > later + 10, 60, "steps alone")
+        third = self.start(measuring, "third", 4)
+        self.heard("third has 2")
+        self.heard("first has 2")
+        self.assertGreater(self.finish([first, third])[1][1], later)
+
+    def test_the_ranks_of_a_host_share_its_node(self):
+        def on_both(holds):
+            torch.distributed.all_reduce(count := torch.tensor(int(holds)))
+            return count == 2
+
+        def rank(name, number):
+            torch.distributed.init_process_group("gloo", f"file://{os.getcwd()}/group-{name}",
+                                                 rank=number, world_size=2)
+            model = torch.nn.parallel.DistributedDataParallel(network())
+            optimizer = torch.optim.SGD(model.parameters(), lr=0.01)
+            with self.attach(name, model, optimizer) as node:
+                node.load_state_dict(None)
+                train_until(model, optimizer, lambda: on_both(node.size == 2))
+            return values(model), node.id
+
+        ranks = [self.start(rank, name, k) for name in ("first", "second") for k in range(2)]
+        self.assertEqual([node for _, node in self.finish(ranks)], [0, 0, 1, 1])
+
     def blank_first(self):
         """Its model changes only by gossip."""
         model = network()

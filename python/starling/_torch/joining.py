@@ -120,10 +120,12 @@ def _take(host: Host, replica: Replica, state: dict[str, Any]) -> None:
         marks.used, marks.calls = state["metrics"]
     if is_first and not host.can.waits:
         marks.first = int(marks.used and state["in_step"])
-        if host.door.own_steps:  # this id has trained before
-            lag = host.door.own_steps - state["training"]["steps"]
+        # In an open job, the steps of this id are those of another host, perhaps of long ago.
+        own_steps = 0 if host.place.is_open else host.door.own_steps
+        if own_steps:  # this id has trained before
+            lag = own_steps - state["training"]["steps"]
             rhythm.restart(mix)
-        if host.door.own_steps and marks.used:  # repeats its last step, and the means after it
+        if own_steps and marks.used:  # repeats its last step, and the means after it
             lag, marks.calls, marks.first = lag - 1, host.door.own_mark, 1
     elif is_first and marks.used and (state["in_step"] or lag > 0):
         if lag >= 0:  # repeats the last step, to reach the means that follow it
