@@ -93,8 +93,8 @@ struct ZmqCounters {
 // Copies    Heads and payloads below 8 KiB are copied. Larger payloads stay where libzmq put them.
 // Strangers Their number, their time, and the size and number of their messages are limited.
 // Keys      A connection is accepted only if it proves a key of the address book. A dialed node
-//           receives nothing before it proves its key. With common keys, any endpoint may be dialed,
-//           and a host with another token gives Closure::Code::handshake.
+//           receives nothing before it proves its key. With common keys, any endpoint may be
+//           dialed, and a host with another token gives Closure::Code::handshake.
 // Addresses dial() takes one endpoint, or several of one node separated by spaces. Each failed dial
 //           switches to the next endpoint, and then to the next key of the node. A name stands
 //           for all its addresses; dials fail until its first lookup has ended (name_cache.h).
