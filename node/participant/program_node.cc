@@ -10,7 +10,7 @@
 #include "node/config/open_job.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
-#include "node/participant/larger_cluster.h"
+#include "node/participant/newcomers.h"
 #include "node/participant/node_report.h"
 
 namespace starling::participant {
@@ -161,9 +161,11 @@ void ProgramNode::run() {
   try {
     Config config = load_for_run();
     const Identity identity = identity_of(config, options_);
+    MeetingBook book{{config.shared.topology.nodes, {}}};
     if (!options_.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id))
-      config =
-          sized_by_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number);
+      book = enter_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number,
+                           [this] { return signal_.load(); });
+    if (book.ids != config.shared.topology.nodes) config = with_nodes(config, book.ids);
     const std::uint32_t nodes = config.shared.topology.nodes;
     const Identity::Value id = require_id(options_.id, identity, nodes);
     {
@@ -176,6 +178,7 @@ void ProgramNode::run() {
     live.id = id.number;
     live.id_source = id.source;
     live.meet = options_.meet;
+    live.book = book;
     live.out = options_.out.empty() ? "runs/" + config.shared.name : options_.out;
     live.signal = [this] { return signal_.load(); };
     live.reload = [this] { return load_for_run(); };

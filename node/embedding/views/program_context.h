@@ -42,9 +42,10 @@ struct ProgramContext {
   void await_view();  // again and again between two views; errors as above
 
   // --- in an open job (program_moves.cc)
-  void enter_job();        // before the way enters
-  void tell_door() const;  // how far this host is
-  void part_if_loaded();   // Errors: Move.
+  void enter_job();                    // before the way enters
+  void tell_door() const;              // how far this host is
+  void forget_view(const View& next);  // the latest one of the result, unless it is the first
+  void part_if_loaded();               // Errors: Move.
 
   // Once: takes the start values of an inner program, and the state that a neighbor has given.
   void take_start();
@@ -57,6 +58,7 @@ struct ProgramContext {
   Laggards own_laggards() const;  // the work of this program, and the slowest link of this node
   // This node has made a mix: counts it, answers the program, and writes a checkpoint if it is due.
   void end_mix(Lock& lock, const Laggards& of_all);
+  void write_last_checkpoint(bool ends_with_all) const;  // without the lock
   void answer(Lock& lock);
   void advance_inner(Lock& lock);
   void notify(const std::string& text);  // a warning that the program should see, too
