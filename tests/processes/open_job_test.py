@@ -14,7 +14,7 @@ import unittest
 
 import oracles
 from built_package import FOLDER, load
-from harness import DATA, ROOT, Node, end, heart, label, programs, run, scratch, skip, toml, until
+from harness import DATA, ROOT, Node, end, label, programs, run, scratch, skip, toml, until
 from namespaces_test import ADDRESSES, Hosts
 
 _, np = load("numpy")
@@ -59,7 +59,8 @@ class Job:
 
     def start(self, token=None, before=(), disk=None, **keywords):
         keywords = json.dumps({"set": self.keys, **keywords})
-        return self.launch([sys.executable, PROGRAM, len(self.hosts), keywords], token, before, disk)
+        command = [sys.executable, PROGRAM, len(self.hosts), keywords]
+        return self.launch(command, token, before, disk)
 
     def start_node(self, config, *words, disk=None):
         file = self.folder / "run.toml"
@@ -195,8 +196,8 @@ class Replacements(unittest.TestCase):
                 time.sleep(max(0, began + 2 * (turn + 1) - time.monotonic()))
             status = pathlib.Path(f"/proc/{stays.pid}/status").read_text()
             after, seconds = stays.progress(), time.monotonic() - began
-            return [*((after[key] - before[key]) / seconds for key in ("progress", "control_bytes")),
-                    int(re.search(r"VmRSS:\s+(\d+)", status)[1]) / 1024]
+            rates = [(after[key] - before[key]) / seconds for key in ("progress", "control_bytes")]
+            return [*rates, int(re.search(r"VmRSS:\s+(\d+)", status)[1]) / 1024]
 
         start()
         job.until_all_mix(job.hosts)
