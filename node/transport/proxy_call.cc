@@ -160,7 +160,7 @@ std::vector<std::string> schemes_in(const std::string& challenges) {
   return schemes;
 }
 
-std::string advice_on_login(const std::string& challenges, bool has_login) {
+std::string advice_on_login(const std::string& challenges, const std::string& login) {
   const std::vector<std::string> schemes = schemes_in(challenges);
   const auto is_basic = [](const std::string& one) {
     return ::strcasecmp(one.c_str(), "Basic") == 0;
@@ -172,8 +172,10 @@ std::string advice_on_login(const std::string& challenges, bool has_login) {
            ", but Starling has only Basic; ask for that, or dial through a local proxy that "
            "translates the login";
   }
-  return "; check the user in local.proxy, and local.proxy_password_file" +
-         std::string(has_login ? "; this process tries again when that password has changed" : "");
+  std::string advice = "; check the user in local.proxy, and local.proxy_password_file";
+  if (login.ends_with(' ') || login.ends_with('\t')) advice += ", whose line ends with a blank";
+  if (!login.empty()) advice += "; this process tries again when that password has changed";
+  return advice;
 }
 
 }  // namespace
@@ -201,7 +203,7 @@ TcpStream through_proxy(const Proxy& proxy, const HostPort& target, Deadline dea
   const bool wants_login = answer.code == kLoginRequired || answer.code == kUnauthorized;
   const std::string failure =
       quoted_answer(answer.status) + " for " + target.text() +
-      (wants_login                 ? advice_on_login(answer.challenges, account != nullptr)
+      (wants_login                 ? advice_on_login(answer.challenges, login)
        : answer.code == kForbidden ? "; it may allow only port 443, or only some hosts"
                                    : "; does a node or a hub listen there?");
   if (account) account->record(login, true, wants_login ? failure : "");

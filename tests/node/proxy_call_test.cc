@@ -87,6 +87,13 @@ TEST_F(ProxyCall, SendsARefusedLoginOnceUntilThePasswordChanges) {
   EXPECT_EQ(num_calls, 4);
 }
 
+TEST_F(ProxyCall, NamesABlankAfterARefusedPassword) {
+  set(answer, kRefusal + "\r\n");
+  EXPECT_EQ(call().find("blank"), std::string::npos);
+  set(password, "first ");
+  EXPECT_NE(call().find("ends with a blank"), std::string::npos);
+}
+
 TEST_F(ProxyCall, IsRepeatedAfterOtherFailures) {
   for (const char* failure : {"HTTP/1.1 503 Later\r\n\r\n", "HTTP/1.0 403 No\r\n\r\n", ""}) {
     set(answer, failure);
