@@ -85,7 +85,7 @@ class ModelNode(LeadFront, Node):
         """The steps of the optimizers of all hosts. All ranks of a replica read the same number."""
         crew = self._host.crew
         return crew.figures["progress"] if crew and crew.figures and not crew.call \
-            else max(super().progress, self._host.assumed_progress)
+            else max(super().progress, self._host.assumed_progress, self._host.loaded_progress)
 
     def _follows_clock(self) -> bool:
         return any(replica.training.follows_clock for replica in self._host.replicas)

@@ -183,6 +183,7 @@ class OpenJob(Job):
                 state = node.state_dict() | {"progress": progress, "steps": 5}
         with self.attach("second", model, optimizer, steps=steps) as node:
             node.load_state_dict(state)
+            self.assertGreaterEqual(node.progress, progress or steps)
             arrival = values(model), adam_steps(optimizer)
             tell("second")
             train_until(model, optimizer, lambda: os.path.exists("enough"))

@@ -72,6 +72,8 @@ class Host:
     is_new         this process has joined, and has not yet averaged its buffers
     assumed_progress  by attach(steps=...), where the progress of the node cannot shrink. The node
                    learns it with the first step, since load_state_dict() may know better.
+    loaded_progress  of a model with which this process leads an open job. The node shows it only
+                   when it has left its part, and a step must not tell it to that part before.
     own_training   what the program had loaded into its optimizers before it joined, until its first
                    step. load_state_dict() may yet find that its file is ahead of the job.
     Errors         Refused
@@ -85,7 +87,7 @@ class Host:
         self.received: list[Any] = []
         self.earlier_mixes, self.in_step, self.admits, self.is_new = 0, False, True, False
         self.marks, self.assumed_progress = Marks(), 0
-        self.own_training = b""
+        self.loaded_progress, self.own_training = 0, b""
         self._is_alone = False
         self._overlaps = overlap or first.rhythm.fragments > 1
         self.can = Abilities(settings(config, place.options["set"], id=place.options["id"],

@@ -47,7 +47,7 @@ def _lead_if_ahead(host: Host, steps: int) -> bool:
     """If this process alone has made more steps than the job, the job continues from its model."""
     if not (host.may_lead and host.first.weight and steps > host.node.progress):
         return False
-    host.received, host.door.has_joined = [], False
+    host.received, host.door.has_joined, host.loaded_progress = [], False, steps
     host.door.resume(steps, steps)
     host.door.import_kept(host.stream.read(), None)
     return True

@@ -85,7 +85,7 @@ def assume_progress(host: Host, steps: int) -> None:
     if host.can.waits:
         progress = max(counts) * len(counts)
     else:
-        progress, host.assumed_progress = 0, sum(counts)
+        progress, host.assumed_progress = 0, 0 if host.may_lead else sum(counts)
     host.door.resume(progress, host.first.training.steps)
 
 

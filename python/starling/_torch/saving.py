@@ -81,6 +81,7 @@ def restore(host: Host, replica: Replica, state: Mapping[str, Any]) -> None:
         host.stream.restore(state["stream"])
         host.door.resume(progress_of(host, state), state["steps"])
         host.assumed_progress = 0
+        host.loaded_progress = progress_of(host, state) if host.may_lead else 0
         if host.can.in_place:
             host.door.import_kept(host.stream.vector, state["kept"])
     replica.note_model()
