@@ -151,6 +151,7 @@ void Door::stand(const Standing& standing) {
 
 void Door::part(std::uint64_t progress) {
   standing_ = {true, progress};
+  has_stood_ = true;
   next_.reset();
   throw Move{};
 }

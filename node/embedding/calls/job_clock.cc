@@ -182,6 +182,7 @@ void JobClock::move_to(NodeId seat, std::uint64_t progress) {
 
 std::uint64_t JobClock::take_resumed() {
   const std::lock_guard lock(mutex_);
+  shown_ = std::max(shown_, resumed_);
   return std::exchange(resumed_, 0);
 }
 
