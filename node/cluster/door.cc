@@ -230,12 +230,14 @@ std::optional<Visit> Door::meet(const Visit& other, const std::string& address) 
     return answer(Kind::member);
   }
   if (other.kind == Kind::refusal) {
-    const std::string text = address + " refuses this host: " + other.refusal;
-    if (std::exchange(refusal_, text) != text && entry_.job != 0) options_.warn(text);
+    note_refusal(address + " refuses this host: " + other.refusal);
     return std::nullopt;
   }
   if (const std::string difference = knocks ? difference_of(other.shared, options_.shared) : "";
       !difference.empty()) {
+    if (other.job != 0)
+      note_refusal("a running job with this token calls this host, but cannot take it: " +
+                   difference_of(options_.shared, other.shared));
     Visit refusal = own_visit(Kind::refusal);
     refusal.refusal = difference;
     return refusal;
@@ -244,15 +246,27 @@ std::optional<Visit> Door::meet(const Visit& other, const std::string& address) 
   if (other.kind == Kind::wait) met_better_at_ = now();
   if (!knocks) delay_ = other.refusal;
   if (next_ || (network_ && !is_inside())) return answer(Kind::wait);
-  if (network_ && other.job == entry_.job && state_->seat(other.seat).belongs_to(other.ticket)) {
-    if (other.kind != Kind::member) return answer(Kind::member);
-    leads_.rest(address, other.ticket, other.hosts);
-    if (std::ranges::binary_search(network_->missing_seats(), other.seat))
-      network_->introduce(other.seat, address, true);
-    return std::nullopt;
+  // Two hosts are in one part only if both think so: one that has slept has given up nobody yet.
+  // A later ticket may be news on its way, so the host that has knocked decides.
+  if (network_ && other.job == entry_.job) {
+    const Seat& seat = state_->seat(other.seat);
+    const bool is_holder = seat.belongs_to(other.ticket);
+    if (knocks && (is_holder || seat.ticket < other.ticket)) return own_visit(Kind::member);
+    if (other.kind == Kind::member && is_holder) {
+      leads_.rest(address, other.ticket, other.hosts);
+      if (std::ranges::binary_search(network_->missing_seats(), other.seat))
+        network_->introduce(other.seat, address, true);
+      return std::nullopt;
+    }
   }
   if (other.kind == Kind::invitation) accept(other, address);
-  return knocks || other.kind == Kind::answer ? compare(other, address) : std::nullopt;
+  if (other.kind == Kind::invitation || other.kind == Kind::wait) return std::nullopt;
+  return compare(other, address);
+}
+
+// It ends a host that has never been in the job.
+void Door::note_refusal(const std::string& text) {
+  if (std::exchange(refusal_, text) != text && entry_.job != 0) warning_ = text;
 }
 
 std::optional<Visit> Door::compare(const Visit& other, const std::string& address) {
@@ -267,7 +281,7 @@ std::optional<Visit> Door::compare(const Visit& other, const std::string& addres
   const bool may_invite = !is_behind && network_ && !standing_.has_ended;
   const std::string delay = may_invite ? reason_to_wait(other) : "";
   if (may_invite && delay.empty()) return invitation_for(other, address);
-  if (other.kind != Kind::knock) return std::nullopt;
+  if (other.kind == Kind::answer) return std::nullopt;
   Visit answer = own_visit(may_invite ? Kind::wait : Kind::answer);
   answer.refusal = delay;
   return answer;
@@ -343,6 +357,14 @@ void Door::poll(Instant timeout, TransportEvents& events) {
   knock();
 }
 
+// After a sleep, the knocks of many members arrive at once. Each would offer this host a seat.
+bool Door::takes_turn(ConnectionId connection) {
+  if (caller_ != 0 && now() - called_at_ < kHeadStart) return false;
+  caller_ = connection;
+  called_at_ = now();
+  return true;
+}
+
 // The host that reads the last frame of a visit closes it, so that this frame is not lost.
 void Door::received(ConnectionId connection, ReceivedBytes head, ReceivedBytes payload) {
   const DecodedFrame frame =
@@ -355,6 +377,8 @@ void Door::received(ConnectionId connection, ReceivedBytes head, ReceivedBytes p
   const auto visit = is_sound ? decode_visit(frame.payload) : std::nullopt;
   const std::string address = knock == knocks_.end() ? "" : knock->second.address;
   if (visit) leads_.answer(address);
+  if (visit && visit->kind == Visit::Kind::knock && visit->job != 0 && !takes_turn(connection))
+    return tell(connection, own_visit(Visit::Kind::wait));
   if (const auto answer = visit ? meet(*visit, address) : std::nullopt)
     return tell(connection, *answer);
   if (!visit) leads_.fail(address, {"its answer is unreadable; it may have another version"});
@@ -368,6 +392,7 @@ void Door::opened(ConnectionId connection) {
 }
 
 void Door::closed(ConnectionId connection, const Closure& closure) {
+  if (connection == caller_) caller_ = 0;
   if (const auto knock = knocks_.extract(connection))
     return leads_.fail(knock.mapped().address, closure);
   if (of_network_.erase(connection) > 0) events_->closed(connection, closure);

@@ -7,6 +7,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "node/cluster/flapping.h"
@@ -51,6 +52,7 @@ class Door final : public Transport, TransportEvents {
     bool keeps_model = false;                   // in memory, when it moves
     std::map<std::string, std::string> shared;  // must be equal on all hosts
     Instant start_limit{0}, grace{0};
+    // While this host has no seat.
     std::function<void(const std::string&)> warn = [](const std::string&) {};
   };
   Door(Transport& transport, Options options);
@@ -74,6 +76,7 @@ class Door final : public Transport, TransportEvents {
   [[noreturn]] void part(std::uint64_t progress);
   // Errors    Move; LostError if a part that is ahead has ended.
   void check();
+  std::string take_warning() { return std::exchange(warning_, {}); }  // for the user; empty: none
 
   Instant now() const override { return transport_.now(); }
   ConnectionId dial(const std::string& endpoint) override;
@@ -105,8 +108,10 @@ class Door final : public Transport, TransportEvents {
   void name_wait(Instant since, bool& has_warned) const;
   void knock();
   void count_losses();
+  bool takes_turn(ConnectionId connection);
   Visit own_visit(Visit::Kind kind) const;
   void tell(ConnectionId connection, const Visit& visit);
+  void note_refusal(const std::string& text);
   // Returns the answer; nothing: the visit is over. address: empty if the other host has dialed.
   std::optional<Visit> meet(const Visit& other, const std::string& address);
   std::optional<Visit> compare(const Visit& other, const std::string& address);
@@ -125,7 +130,8 @@ class Door final : public Transport, TransportEvents {
   Network* network_ = nullptr;
   std::set<ConnectionId> of_network_;
   std::map<ConnectionId, Knock> knocks_;
-  Instant looked_at_{0}, knocked_at_{0};
+  ConnectionId caller_ = 0;  // the member whose visit is under way
+  Instant looked_at_{0}, knocked_at_{0}, called_at_{0};
 
   Standing standing_;  // of the model that this host has, in memory or on its disk
   Entry entry_;
@@ -134,6 +140,7 @@ class Door final : public Transport, TransportEvents {
   Instant met_better_at_{0};
   std::uint32_t num_failed_entries_ = 0;
   std::uint64_t num_draws_ = 0;
+  std::string warning_;
   std::string refusal_, ending_, delay_;  // the latest ones that other hosts have told
 };
 

@@ -542,6 +542,8 @@ def _place_options(sites: Any, listen: Any = None, join: Any = None,
         addresses = list(join) if isinstance(join, Iterable) else [join]
         if not all(isinstance(address, str) for address in addresses):
             raise Refused('join: expected the text "HOST:PORT", or a list of such texts')
+        if not addresses and not listen:
+            raise Refused("join is empty; give the address of a member, or listen= to begin a job")
         join = ",".join(addresses)
     given = {"sites": sites, "listen": listen, "join": join, "token_file": token_file}
     return {name: None if text is None else os.fsencode(text) for name, text in given.items()}

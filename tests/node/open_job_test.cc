@@ -146,11 +146,11 @@ TEST_P(OpenJobWays, AHostThatHasSleptTakesTheModelOfTheOthers) {
     job.start_hosts(5);
     ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
     job.run(2);
-    const double seconds = 30 * draw.uniform();
+    const double seconds = 30 * draw.uniform() * draw.uniform();
     const Process& sleeper = any_of(job, draw);
     sleeper.program->freeze(seconds);
     job.run(seconds + 0.5);
-    ASSERT_TRUE(becomes_whole(job, 30)) << job.logs();
+    ASSERT_TRUE(becomes_whole(job, 2.5)) << seconds << " s\n" << job.logs();
     job.run(1);
     job.finish();
     for (const Process& process : job.processes)
@@ -324,6 +324,21 @@ TEST(OpenJob, AHostWithAnotherConfigurationIsRefusedAndDisturbsNobody) {
             "tcp://0:1 refuses this host: configurations differ: shared.seed is 2 here, and not "
             "set there");
   EXPECT_EQ(job.processes[0].program->cluster->listed().size(), 2);
+}
+
+TEST(OpenJob, AFirstHostThatReturnsWithAnotherConfigurationLearnsOfTheJob) {
+  OpenJob job(1);
+  job.start_hosts(2);
+  ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
+  job.processes[0].program->kill();
+  job.run(5);
+  const Process& first = job.start({}, 0);
+  first.program->door->shared["shared.seed"] = "2";
+  job.run(3);
+  EXPECT_EQ(first.program->end,
+            "a running job with this token calls this host, but cannot take it: configurations "
+            "differ: shared.seed is 2 here, and not set there");
+  EXPECT_TRUE(says(job.processes[1], "tcp://0:1 refuses this host")) << job.logs();
 }
 
 // Per second and host. A host that has lost all neighbors still makes steps, but no transfers.

@@ -44,7 +44,7 @@ struct ProgramContext {
   // --- in an open job (program_moves.cc)
   void enter_job();                    // before the way enters
   bool needs_view() const;             // pairwise mixes do not
-  void tell_door() const;              // how far this host is
+  void tell_door();                    // how far this host is
   void forget_view(const View& next);  // the latest one of the result, unless it is the first
   void part_if_loaded();               // Errors: Move.
 

@@ -33,8 +33,9 @@ bool ProgramContext::needs_view() const {
          program.says_goodbye;
 }
 
-void ProgramContext::tell_door() const {
+void ProgramContext::tell_door() {
   if (!cluster.options.door || !program.has_seat) return;
+  if (const std::string text = cluster.options.door->take_warning(); !text.empty()) notify(text);
   cluster.options.door->stand({true, program.clock->progress(),
                                program.calls->has_finished() || program.stop_at.has_value(),
                                program.makes_last_mean, needs_view()});
@@ -42,7 +43,8 @@ void ProgramContext::tell_door() const {
 
 void ProgramContext::forget_view(const View& next) {
   if (result.views.empty()) return;
-  if (next.size() == 1 && result.views.back().members.size() > 1)
+  if (next.size() == 1 && settings.membership.min_nodes <= 1 &&
+      result.views.back().members.size() > 1)
     notify(
         "this host has lost all others, and goes on alone; if they are only cut off, it joins "
         "them again when it reaches one");
