@@ -130,7 +130,7 @@ Door::Stay Door::attach(ClusterState& state, Network& network) {
   return Stay(this);
 }
 
-void Door::detach() {
+void Door::end_stay() {
   num_failed_entries_ = state_->seat(entry_.seat).has_model ? 0 : num_failed_entries_ + 1;
   for (const NodeId i : state_->listed())
     if (i != entry_.seat && state_->seat(i).has_model) leads_.miss(state_->seat(i));

@@ -65,7 +65,7 @@ class Door final : public Transport, TransportEvents {
   const Entry& entry() const { return entry_; }
   // Serves the network of that entry until the result ends, which closes its connections.
   struct Leave {
-    void operator()(Door* door) const { door->detach(); }
+    void operator()(Door* door) const { door->end_stay(); }
   };
   using Stay = std::unique_ptr<Door, Leave>;
   Stay attach(ClusterState& state, Network& network);
@@ -101,7 +101,7 @@ class Door final : public Transport, TransportEvents {
   void opened(ConnectionId connection) override;
   void closed(ConnectionId connection, const Closure& closure) override;
 
-  void detach();
+  void end_stay();
   bool is_inside() const { return network_ && state_->seat(entry_.seat).has_model && !next_; }
   bool may_found() const;
   bool has_waited_to_found(Instant since) const;

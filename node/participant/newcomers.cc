@@ -43,9 +43,10 @@ void Newcomers::set_view(std::vector<NodeId> members) {
 
 void Newcomers::poll(const Config& running, LargerCluster& larger) {
   if (larger.digest() != 0) return;
-  std::unique_lock lock(mutex_);
-  const std::vector<NodeId> members = members_;
-  lock.unlock();
+  const std::vector<NodeId> members = [this] {
+    const std::lock_guard lock(mutex_);
+    return members_;
+  }();
   ++polls_;
   if (members.empty() && book_.number > 0) ask_to_join(folder_, self_);  // it may take a while
   if (!members.empty() && members[0] == self_) write_next_book(running, members);

@@ -68,16 +68,8 @@ class Hub::Switchboard {
       return;
     }
     Line line{std::move(stream), interrupt};
-    std::unique_lock lock(mutex_);
-    strangers_.remove(interrupt);
-    if (!job_key_.empty() && key == job_key_) return answer_host(lock, request, std::move(line));
-    if (!job_key_.empty() || !sites_.contains(key))
-      return void(say(line.stream, hub_protocol::kUnknown));
-    if (request == hub_protocol::kWait) return add_waiting(sites_.at(key), std::move(line));
-    if (sites_.at(key).joined.size() > 2 * sites_.size() + kSpareConnections)
-      return void(say(line.stream, hub_protocol::kBusy));
-    if (request.starts_with(hub_protocol::kCall))
-      call(lock, {key, request.substr(hub_protocol::kCall.size())}, std::move(line));
+    const Parties parties = take_request(key, request, line);
+    if (!parties.empty()) call(parties, std::move(line));
   }
 
   // Proxies close a silent connection, and a site notices only by silence that this host is gone.
@@ -107,6 +99,8 @@ class Hub::Switchboard {
     TcpStream stream;
     SharedInterrupt interrupt;
   };
+  // Of a call, which ends with the removal of any of them. The last one is called.
+  using Parties = std::vector<std::string>;
   struct Site {
     std::string name;
     std::deque<Line> waiting;           // the newest last
@@ -157,16 +151,31 @@ class Hub::Switchboard {
     return std::nullopt;
   }
 
-  void answer_host(std::unique_lock<std::mutex>& lock, std::string_view request, Line line) {
+  // Those of a call; empty for any other request, which this answers.
+  Parties take_request(const std::string& key, std::string_view request, Line& line) {
+    const std::lock_guard lock(mutex_);
+    strangers_.remove(line.interrupt);
+    if (!job_key_.empty() && key == job_key_) return take_request_of_host(request, line);
+    if (!job_key_.empty() || !sites_.contains(key))
+      say(line.stream, hub_protocol::kUnknown);
+    else if (request == hub_protocol::kWait)
+      add_waiting(sites_.at(key), std::move(line));
+    else if (sites_.at(key).joined.size() > 2 * sites_.size() + kSpareConnections)
+      say(line.stream, hub_protocol::kBusy);
+    else if (request.starts_with(hub_protocol::kCall))
+      return {key, std::string(request.substr(hub_protocol::kCall.size()))};
+    return {};
+  }
+
+  Parties take_request_of_host(std::string_view request, Line& line) {
     const std::string rest(request.substr(std::min(request.find(' '), request.size() - 1) + 1));
+    if (request.starts_with(hub_protocol::kCall)) return {rest};
+    if (request.starts_with(hub_protocol::kAny)) return {other_host(rest)};
     if (request.starts_with(hub_protocol::kHost) && hub_protocol::is_host_id(rest)) {
       sites_[rest].name = "host " + rest;
       add_waiting(sites_[rest], std::move(line));
-    } else if (request.starts_with(hub_protocol::kCall)) {
-      call(lock, {rest}, std::move(line));
-    } else if (request.starts_with(hub_protocol::kAny)) {
-      call(lock, {other_host(rest)}, std::move(line));
     }
+    return {};
   }
 
   // Empty if there is none. A host without a waiting line is busy, or has just died.
@@ -183,17 +192,24 @@ class Hub::Switchboard {
     return std::string(choices.empty() ? "" : choices[turn % choices.size()]);
   }
 
-  // parties  the call ends with the removal of any of them; the last one is called
-  void call(std::unique_lock<std::mutex>& lock, const std::vector<std::string>& parties,
-            Line caller) {
+  // The line of the called site. Nothing: the call has failed, and the caller is told so.
+  std::optional<Line> put_through(const Parties& parties, Line& caller) {
+    std::unique_lock lock(mutex_);
     std::optional<Line> called = take_waiting(lock, parties.back());
-    if (!called || !sites_.contains(parties.front()) || !say(called->stream, hub_protocol::kGo))
-      return void(say(caller.stream, hub_protocol::kAbsent));
+    if (!called || !sites_.contains(parties.front()) || !say(called->stream, hub_protocol::kGo)) {
+      say(caller.stream, hub_protocol::kAbsent);
+      return std::nullopt;
+    }
     say(caller.stream, hub_protocol::kGo);
     for (const std::string& key : parties) sites_.at(key).joined.push_back(caller.interrupt);
-    lock.unlock();
+    return called;
+  }
+
+  void call(const Parties& parties, Line caller) {
+    std::optional<Line> called = put_through(parties, caller);
+    if (!called) return;
     caller.stream.join_with(called->stream);
-    lock.lock();
+    const std::lock_guard lock(mutex_);
     for (const std::string& key : parties)
       if (sites_.contains(key)) sites_.at(key).joined.remove(caller.interrupt);
   }

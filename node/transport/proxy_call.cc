@@ -37,20 +37,13 @@ class Account {
   // The login for the next call. It waits while another call tries it.
   std::string await_login(const Proxy& proxy, Deadline deadline, const Interrupt& interrupt) {
     const std::string current = current_login(proxy);
-    std::unique_lock lock(mutex_);
-    if (!current.empty()) use(current);
-    for (Deadline now; refusal_.empty(); lock.lock()) {
-      now = deadline_in({});
-      if (now < trusted_until_) return login_;
-      if (now >= on_trial_until_) {
-        on_trial_until_ = now + kTrialTime;
-        return login_;
-      }
-      lock.unlock();
+    if (const std::lock_guard lock(mutex_); !current.empty()) use(current);
+    for (;;) {
+      const Deadline now = deadline_in({});
+      if (auto login = take_login(now)) return *login;
       if (now >= deadline) throw TransportError("no answer in time");
       if (interrupt.is_raised_by(now + kLookEvery)) throw TransportError("interrupted");
     }
-    throw TransportError(refusal_);
   }
 
   // After each call. refusal: empty unless the proxy has refused this login.
@@ -72,6 +65,16 @@ class Account {
     return proxy.read_login ? proxy.read_login() : std::string();
   } catch (const ConfigError&) {
     return {};
+  }
+
+  // Nothing: another call is trying it.
+  std::optional<std::string> take_login(Deadline now) {
+    const std::lock_guard lock(mutex_);
+    if (!refusal_.empty()) throw TransportError(refusal_);
+    if (now < trusted_until_) return login_;
+    if (now < on_trial_until_) return std::nullopt;
+    on_trial_until_ = now + kTrialTime;
+    return login_;
   }
 
   void use(const std::string& login) {

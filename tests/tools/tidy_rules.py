@@ -46,8 +46,8 @@ MAY_DETACH = (
 )
 MAY_UNLOCK = (
     "consensus/objectives/hogwild.cc",  # the locks of all cache lines of a row
+    "node/cli/forks.cc",  # the handlers of fork()
     "node/cluster/network_driver.h",  # Unlocked, the scope for all others
-    "node/files/run_folder.cc",  # the handlers of fork()
 )
 
 # The fields of a contract comment. Each begins its own line.
