@@ -63,6 +63,7 @@ class Subcommands(Commands):
             f"node {alone} --meet meet --progress json": '"step"',
             f"check {alone}": "configuration OK",
             "keygen --nodes 2 --output keys": "public_keys.toml",
+            "token": r"^stl1_[0-9a-f]{56}\n",
             "graph inspect ring --nodes 5": "spectral_gap",
             "predict run/node-0/model.safetensors rows.libsvm": r"([-+]?1\n){270}",
             "evaluate run/node-0/model.safetensors rows.libsvm": "accuracy",
@@ -73,7 +74,7 @@ class Subcommands(Commands):
             "completion bash": "_starling",
             "help keys": "shared.algorithm.kind",
         }
-        expected["hub --help"] = "--hub --sites FILE"  # it would run for ever
+        expected["hub --help"] = r"--hub \[--sites FILE"  # it would run for ever
         self.assertEqual({command.split()[0] for command in expected},
                          set(self.call(starling, "complete", "").stdout.split()))
         for command, pattern in expected.items():
