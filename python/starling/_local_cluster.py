@@ -32,6 +32,9 @@ _DAY = 86400  # seconds, the most that these keys accept
 _ON_ONE_HOST = {"local.bind": "tcp://127.0.0.1:*", "local.grace": _DAY, "local.grace_max": _DAY}
 _WAIT_FOR_CAUSE = 5.0  # seconds; a node that has closed the run may be about to raise or return
 _RETURNED, _RAISED = b"r", b"e"  # the first byte of a report
+# What PyTorch says in a fork, and the earlier call that is the reason.
+_NOT_AFTER_FORK = {"autograd's threading in combination with fork": "called backward()",
+                   "in forked subprocess": "used a GPU"}
 
 
 class NodeFailed(RuntimeError):
@@ -230,6 +233,10 @@ def _has_ended(children: list[Child], graph: Graph) -> bool:
 
 def _raise(failure: _Failure, id: int, returned: list[int], graph: Graph) -> NoReturn:
     cause = NodeFailed(f"{_name(id, graph)} has failed:\n\n{failure.trace}", id)
+    hints = [f"this process has {call} before starling.run(), and on a host with a GPU, PyTorch "
+             "then forbids that in the forks that are the nodes; start Python again, and do it "
+             "only after the last run(), or inside a run()"
+             for text, call in _NOT_AFTER_FORK.items() if text in failure.trace]
     if failure.is_end and returned:
         early = ", ".join(_name(other, graph) for other in returned)
         raise NodeFailed(f"{early} returned early: {_name(id, graph)} has made a further call, "
@@ -239,8 +246,10 @@ def _raise(failure: _Failure, id: int, returned: list[int], graph: Graph) -> NoR
         error.node = id
         error.add_note(f"raised on {_name(id, graph)}")
     except Exception:
-        raise cause from None
-    raise error from cause
+        error = cause
+    for hint in hints:
+        error.add_note(hint)
+    raise error from (None if error is cause else cause)
 
 
 def _result(child: Child, id: int, graph: Graph) -> Any:

@@ -3,12 +3,19 @@
 import contextlib
 import signal
 import threading
+import traceback
 from collections.abc import Iterator
 from typing import Any
 
 # With these, programs are asked to save their model.
 _SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2,
             signal.SIGALRM)
+
+
+def is_in_handler() -> bool:
+    """Whether a function that handles one of these signals has called this."""
+    codes = [getattr(signal.getsignal(number), "__code__", None) for number in _SIGNALS]
+    return any(frame.f_code in codes for frame, _ in traceback.walk_stack(None))
 
 
 @contextlib.contextmanager

@@ -58,6 +58,7 @@ class ModelNode(LeadFront, Node):
             try:
                 with host.at_start():
                     joining.begin_first(host, start, steps)
+                team.equalize_peers()
             except BaseException:
                 super().close(leave=True)
                 raise
@@ -153,6 +154,7 @@ class FurtherModel(LeadFront):
         """Called after each step of the optimizer. Errors: Ended, Lost, Refused."""
         with self._host.turn("a step", assemble=False):
             if self._replica.note_step():
+                self._team.require_copies()
                 self._replica.side.mix(self.weight)
                 self._replica.rhythm.restart(self._replica.rhythm.mix + 1)
 

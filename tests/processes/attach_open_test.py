@@ -13,10 +13,13 @@ import torch_environment
 
 torch_environment.enter()
 
-import starling.torch  # noqa: E402 (in the Python that has torch)
+import gpu_host  # noqa: E402 (in the Python that has torch)
+import starling.torch  # noqa: E402
 import torch  # noqa: E402
 from harness import run, until  # noqa: E402
 from torch_jobs import Job, network, train, values  # noqa: E402
+
+gpu_host.install()
 
 EXACT = {"shared.synchrony.mode": "bsp"}
 FAR = 1_000_000  # steps that no test makes

@@ -10,13 +10,16 @@ import torch_environment
 
 torch_environment.enter()
 
-import starling  # noqa: E402 (in the Python that has torch)
+import gpu_host  # noqa: E402 (in the Python that has torch)
+import starling  # noqa: E402
 import torch  # noqa: E402
 import torch.distributed as dist  # noqa: E402
 from harness import label, skip, until  # noqa: E402
 from torch.nn.parallel import DistributedDataParallel  # noqa: E402
 from torch_jobs import (WAYS, Job, Replicas, attach, network, refusal, sgd, train,  # noqa: E402
                         values)
+
+gpu_host.install()
 
 HAS_FSDP2 = torch.__version__ >= "2.6"
 if HAS_FSDP2:

@@ -11,9 +11,12 @@ import torch_environment
 
 torch_environment.enter()
 
-import torch  # noqa: E402 (in the Python that has torch)
+import gpu_host  # noqa: E402 (in the Python that has torch)
+import torch  # noqa: E402
 from harness import ROOT, until  # noqa: E402
 from torch_jobs import WAYS, Job, attach, network, refusal, sgd, train, values  # noqa: E402
+
+gpu_host.install()
 
 DILOCO = {"shared.outer.kind": "nesterov"}
 

@@ -12,7 +12,7 @@ import torch
 
 from .. import Ended, Lost, Node
 from .host import Host
-from .packing import mapped, tensors_in
+from .packing import fetched, mapped, tensors_in
 from .replica import Replica
 from .team import is_told
 from .tensors import reshard
@@ -47,6 +47,8 @@ def _end(host: Host, replica: Replica, leave: bool, end: bool, together: bool) -
         try:
             if together or not host.crew:
                 reshard(replica.models)
+                if host.crew:
+                    replica.team.require_copies(all_anew=True)
                 host.stream.apply()
             if agrees:
                 _agree(host, replica, last)
@@ -92,6 +94,7 @@ def _average_copies_of_model(replica: Replica, weight: float) -> None:
     averaged: list[torch.Tensor] = []
 
     def chosen(tensor: torch.Tensor, _: Any) -> torch.Tensor:
+        tensor = fetched(tensor)
         if tensor.is_floating_point() and not tensor.is_sparse and tensor.isfinite().all():
             averaged.append(tensor.detach().to("cpu", copy=True).contiguous())
             return averaged[-1]

@@ -195,7 +195,8 @@ class Watch:
     """
 
     def __init__(self, slots: Mapping[int, Slot]) -> None:
-        self._slots = {k: slot for k, slot in slots.items() if api_of(local(slot.source()))}
+        self._slots = {k: slot for k, slot in slots.items()
+                       if api_of(local(slot.source())) and not slot.is_spread}
         self._before = {k: slot.values().clone() for k, slot in self._slots.items()}
         flags = pinned_bytes(len(self._slots)).zero_().split(1) if self._slots else ()
         self._flags = dict(zip(self._slots, flags))

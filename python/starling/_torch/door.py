@@ -6,16 +6,30 @@ private, and lends them to the rest of this package.
 
 import ctypes
 import dataclasses
-from collections.abc import Callable, Mapping
+import mmap
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import torch
 
 from .. import _PAUSE, Node, Refused
 from .._library import BUSY, Kept, Vector, library
-from .packing import unpack
+from .packing import Source, unpack
 
 FIGURES = ("id", "size", "members", "step", "progress", "reports", "seed")
+_BLOCK_BYTES = 1 << 22
+
+
+def _consumed(memory: memoryview) -> Iterator[memoryview]:
+    """Its blocks. The pages of each return to the system as soon as the next one is asked for."""
+    address = ctypes.addressof(ctypes.c_char.from_buffer(memory))
+    skipped, advise = -address % mmap.PAGESIZE, ctypes.CDLL(None).madvise
+    yield memory[:skipped]
+    for begin in range(skipped, len(memory), _BLOCK_BYTES):
+        yield memory[begin:begin + _BLOCK_BYTES]
+        if begin + _BLOCK_BYTES <= len(memory):
+            advise(ctypes.c_void_p(address + begin), ctypes.c_size_t(_BLOCK_BYTES),
+                   mmap.MADV_DONTNEED)
 
 
 @dataclasses.dataclass
@@ -61,7 +75,8 @@ class Door:
 
     def take_joined_state(self) -> list[Any]:
         """What a neighbor has offered, if this process has joined. The node then forgets it."""
-        received = unpack(state) if (state := self.lent_state()) else []
+        state = self.lent_state()
+        received = unpack(Source(_consumed(state), len(state))) if state else []
         library.starling_forget_joined_state(self.handle())
         self.has_joined = bool(received)
         return received

@@ -82,6 +82,8 @@ class Follower(Front):
         if self._crew.is_sharded:
             reshard(self._team.models)
             self._follow("state_dict()")
+        else:
+            self._crew.end_saving()
         return {"format": FORMAT, "steps": self.optimizer_steps}
 
     def load_state_dict(self, state: Mapping[str, Any] | None) -> None:

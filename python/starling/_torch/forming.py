@@ -5,13 +5,13 @@ from typing import Any
 
 import torch
 
-from .. import Refused
 from . import torchrun
+from .copies import Copies
 from .notices import say
 from .place import Place
 from .ranks import Channel, group_of, meet
 from .team import Crew, Team
-from .tensors import is_sharded, reshard, sample_of, shard_of, slots_of
+from .tensors import reshard, shard_of, slots_of
 from .training import Training
 
 
@@ -22,27 +22,26 @@ def team_of(models: Sequence[torch.nn.Module], training: Training, place: Place,
     group = group_of(models, given)
     if group is None:
         return Team(models, training)
-    copied = [one for model in models for one in model.parameters() if not is_sharded(one)]
-    own = [*place.claim(), sample_of(copied), place.has_checkpoints_of_shards()]
+    copies = Copies(models, len(group.ranks))
+    own = [*place.claim(), place.has_checkpoints_of_shards(), copies.marks()]
     answers, store = meet(group, own, place.seconds)
-    ids, meshes, samples, had_shards = (set(column) for column in zip(*answers))
+    *claims, marks = zip(*answers)
+    ids, meshes, had_shards = map(set, claims)
     if group.is_sharded and any(had_shards):
         say("the run folder has checkpoints for each shard, so each shard keeps its own cluster, "
             "and the ranks of a host may return at different steps; a new folder avoids this")
         place.choose_shard(*shard_of(slots_of(models, caches=False)))
         return Team(models, training)
+    if len(meshes) > 1 and not group.is_sharded and not copies.are_equal(marks):
+        return Team(models, training)  # a model that is split by hand
+    copies.require_equal(marks)
     if not group.is_sharded:
-        if len(samples) > 1 and len(ids) + len(meshes) > 2:  # a model that is split by hand
-            return Team(models, training)
-        if len(samples) > 1:
-            raise Refused("the ranks of this replica hold different parameters; expected copies, "
-                          "as of DDP, or shards of FSDP2")
         is_whole_job = ids == {None} and torchrun.is_launcher() \
             and torchrun.world_size() == len(group.ranks)
         if is_whole_job and group.leads:
             say("DDP already averages each gradient over all workers of torchrun; call "
                 "starling.torch.hide_other_hosts() first, or pass the number of this host as id")
         if is_whole_job or len(ids) > 1:
-            return Team(models, training, copies=group)
+            return Team(models, training, peers=Channel(group, store))
     place.choose_replica(group.leads)
-    return Team(models, training, Crew(group, Channel(group, store)))
+    return Team(models, training, Crew(Channel(group, store)))

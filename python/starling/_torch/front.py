@@ -89,8 +89,13 @@ class LeadFront(Front):
 
     def state_dict(self) -> dict[str, Any]:
         """For a checkpoint of this process. It waits for a mix in flight. Errors: Ended, Lost."""
-        with self._host.turn("state_dict()", needed=self._host.is_sharded):
-            return saving.saved(self._host, self._replica)
+        host = self._host
+        try:
+            with host.turn("state_dict()", needed=host.is_sharded):
+                return saving.saved(host, self._replica)
+        finally:
+            if host.crew and not host.is_sharded:
+                host.crew.end_saving()
 
     def load_state_dict(self, state: Mapping[str, Any] | None) -> None:
         """Continues a job. All processes call it, those without a checkpoint with None.
@@ -103,3 +108,4 @@ class LeadFront(Front):
         with host.turn("load_state_dict()"), host.without_joiners(), host.at_start():
             resume.load(host, self._replica, state)
             host.door.choose_seed()
+        self._team.equalize_peers()

@@ -102,6 +102,8 @@ class Host:
         if self.can.slices and first.rhythm.fragments == 1 and flat.size >= LARGE:
             self._overlaps = True
             self.stream.use_slices(Slices(self.node, flat.size))
+        if self.crew:
+            self.crew.may_wait = self._overlaps or not self.can.plain
         check_outer_momentum(self.can.momentum, self._overlaps or self.can.holds_back)
         inside = set(carried)
         self.add(first, [slot for slot in first.slots if self.can.means and slot not in inside],
@@ -230,6 +232,7 @@ class Host:
 
     def _mix(self) -> None:
         first, rhythm = self.first, self.first.rhythm
+        first.team.require_copies()
         self.stream.apply()
         if self.can.means and self.mixes % rhythm.fragments == 0:
             if self.can.waits:
@@ -243,13 +246,14 @@ class Host:
             self.node.mix(self.stream.read(), weight=first.weight)
             self.stream.write()
         rhythm.restart(mix + 1)
-        first.team.equalize_copies()
+        first.team.equalize_peers()
 
     def release(self) -> None:
         """After the end of the node."""
         for replica in self.replicas:
             replica.training.unhook()
         self.stream.free()
+        self.first.team.leave_peers()
         if open_places.get(self.place.address) is self:
             del open_places[self.place.address]
         if self.meeting:

@@ -1,6 +1,8 @@
 """Says why a job does not mix, or does not learn, although no call has failed."""
 
+import contextlib
 import logging
+import threading
 import warnings
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
@@ -13,11 +15,29 @@ from .tensors import is_sharded, local
 _MOST_LATE_MOMENTUM = 0.5  # docs/reference/pytorch.md has the losses
 _DEPTH = 4  # of the containers in which an optimizer may keep master weights
 _COMPARED = 2  # parameters
+LONG_WAIT = 10.0  # seconds
 
 
 def say(text: str) -> None:
     """For what may be intended. As a warning, it could end a program with -W error."""
     logging.getLogger("starling").warning("starling: %s", text)
+
+
+def name_long_wait(rank: int, call: str) -> None:
+    say(f"rank {rank} has waited {LONG_WAIT:g} s in {call} for another rank; all ranks must make "
+        "the same calls, and as many steps")
+
+
+@contextlib.contextmanager
+def naming_long_wait(rank: int, call: str) -> Iterator[None]:
+    timer = threading.Timer(LONG_WAIT, name_long_wait, [rank, call])
+    timer.daemon = True
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        timer.join()
 
 
 def check_outer_momentum(momentum: float, arrives_late: bool) -> None:

@@ -3,12 +3,17 @@
     8 bytes   the length of the JSON text, little-endian
     JSON      the state; each container and tensor is [kind, ...]
     the rest  the bytes of the tensors, in the order of the text
+
+The state of an optimizer is larger than its model. So both directions take one tensor at a time.
 """
 
 import collections
+import dataclasses
+import io
+import itertools
 import json
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any
 
 import torch
@@ -17,6 +22,7 @@ from .. import Refused
 from .tensors import bytes_of, is_sharded, local
 
 _SEQUENCES = {"list": list, "tuple": tuple, "set": set}
+_LENGTH_BYTES = 8
 
 
 class Foreign:
@@ -30,15 +36,58 @@ class Shard:
         self.values = values
 
 
-def pack(state: Any) -> bytes:
-    blocks = []
+@dataclasses.dataclass
+class Distant:
+    """Stands for a tensor that other ranks hold, until its values are needed."""
+
+    shape: torch.Size
+    dtype: torch.dtype
+    fetch: Callable[[], torch.Tensor]
+
+
+def fetched(tensor: torch.Tensor | Distant) -> torch.Tensor:
+    return tensor.fetch() if isinstance(tensor, Distant) else tensor
+
+
+class Source:
+    """Reads `left` bytes that come in blocks of any size. It asks for a block when it needs it."""
+
+    def __init__(self, blocks: Iterable[Any], size: int) -> None:
+        self.blocks, self.left, self._rest = iter(blocks), size, memoryview(b"")
+
+    def require(self, size: int) -> int:
+        if size > self.left:
+            raise ValueError("the data ends too early")
+        return size
+
+    def fill(self, buffer: Any) -> Any:
+        """Writes the next bytes to the buffer, and returns it."""
+        empty = memoryview(buffer)
+        self.left -= self.require(len(empty))
+        while empty:
+            self._rest = self._rest or memoryview(next(self.blocks))
+            count = min(len(empty), len(self._rest))
+            empty[:count] = self._rest[:count]
+            empty, self._rest = empty[count:], self._rest[count:]
+        return buffer
+
+
+def _size_of(shape: Iterable[int], dtype: torch.dtype) -> int:
+    return math.prod(shape) * torch.empty(0, dtype=dtype, device="cpu").element_size()
+
+
+def source_of(state: Any) -> Source:
+    """The bytes of the state. Its tensors must not change until they have been read."""
+    tensors: list[torch.Tensor | Distant] = []
+
+    def block_of(tensor: torch.Tensor) -> Any:
+        return bytes_of(tensor.to_dense() if tensor.is_sparse else tensor).numpy()
 
     def encode(value: Any) -> Any:
-        if isinstance(value, torch.Tensor):
-            values = local(value)
-            sparse = values.is_sparse
-            blocks.append(bytes_of(values.to_dense() if sparse else values).numpy())
-            kind = "shard" if is_sharded(value) else "sparse" if sparse else "tensor"
+        if isinstance(value, (torch.Tensor, Distant)):
+            tensors.append(values := value if isinstance(value, Distant) else local(value))
+            kind = "shard" if is_sharded(value) else \
+                "sparse" if getattr(values, "is_sparse", False) else "tensor"
             return [kind, str(values.dtype).removeprefix("torch."), list(values.shape)]
         if isinstance(value, dict):
             kind = "counter" if isinstance(value, collections.Counter) else "dict"
@@ -51,24 +100,28 @@ def pack(state: Any) -> bytes:
         return value if isinstance(value, (type(None), bool, int, float, str)) else ["foreign"]
 
     text = json.dumps(encode(state)).encode()
-    return b"".join([len(text).to_bytes(8, "little"), text, *blocks])
+    head = len(text).to_bytes(_LENGTH_BYTES, "little") + text
+    return Source(itertools.chain([head], (block_of(fetched(one)) for one in tensors)),
+                  len(head) + sum(_size_of(one.shape, one.dtype) for one in tensors))
 
 
-def unpack(data: bytes | bytearray | memoryview) -> Any:
-    """Errors: Refused if pack() has not written these bytes."""
-    import numpy
+def pack(state: Any) -> bytes:
+    data = io.BytesIO()  # it grows in place, and getvalue() makes no copy
+    data.writelines(source_of(state).blocks)
+    return data.getvalue()
 
-    at = 8 + int.from_bytes(data[:8], "little")
+
+def unpack(data: bytes | Source) -> Any:
+    """Errors: Refused if these are not the bytes of a state."""
+    source = data if isinstance(data, Source) else Source([data], len(data))
 
     def read_tensor(name: str, shape: list[int]) -> torch.Tensor:
-        nonlocal at
         dtype = vars(torch)[name]
-        size = math.prod(shape) * torch.empty(0, dtype=dtype).element_size()
-        if not 0 <= size <= len(data) - at:
-            raise ValueError("a tensor is longer than the data")
-        tensor = torch.empty(shape, dtype=dtype)
-        bytes_of(tensor).numpy()[:] = numpy.frombuffer(data, numpy.uint8, size, at)
-        at += size
+        if min(shape, default=0) < 0:
+            raise ValueError("a tensor has a negative size")
+        source.require(_size_of(shape, dtype))
+        tensor = torch.empty(shape, dtype=dtype, device="cpu")
+        source.fill(bytes_of(tensor).numpy())
         return tensor
 
     def decode(value: Any) -> Any:
@@ -87,18 +140,21 @@ def unpack(data: bytes | bytearray | memoryview) -> Any:
         return Foreign() if kind == "foreign" else _SEQUENCES[kind](map(decode, content[0]))
 
     try:
-        return decode(json.loads(bytes(data[8:at])))
-    except (ValueError, TypeError, LookupError, RuntimeError) as error:
+        length = int.from_bytes(source.fill(bytearray(_LENGTH_BYTES)), "little")
+        return decode(json.loads(source.fill(bytearray(source.require(length)))))
+    except Refused:  # by the source
+        raise
+    except (ValueError, TypeError, LookupError, RecursionError) as error:
         raise Refused(f"the state of the other processes is unreadable ({error!r}); "
-                      "all processes must use starling.torch of one release") from None
+                      "all processes must use starling.torch of one release") from error
 
 
-def mapped(state: Any, function: Callable[[torch.Tensor, Any], Any], like: Any = None) -> Any:
+def mapped(state: Any, function: Callable[[Any, Any], Any], like: Any = None) -> Any:
     """The state, with function(tensor, other) in the place of each tensor.
 
     like  a similar state; `other` is the tensor that it has at this place, or on the way there
     """
-    if isinstance(state, torch.Tensor):
+    if isinstance(state, (torch.Tensor, Distant)):
         return function(state, like if isinstance(like, torch.Tensor) else None)
     if isinstance(like, (list, tuple)):
         like = dict(enumerate(like))
@@ -119,14 +175,34 @@ def tensors_in(state: Any) -> list[torch.Tensor]:
     return found
 
 
-def completed(received: Any, own: Any) -> Any:
-    """The received state, with this process's own object wherever one did not travel."""
+def _on_own_device(received: Any, own: Any) -> Any:
+    are_plain = all(isinstance(one, torch.Tensor) and not is_sharded(one) for one in (received, own))
+    return received.to(own.device) if are_plain else received
+
+
+def as_own_setting(received: Any, own: Any) -> Any:
+    """A learning rate may be a number in one process, and a tensor on a GPU in another."""
+    is_number = received.numel() == 1 if isinstance(received, torch.Tensor) \
+        else isinstance(received, (int, float))
+    if is_number and isinstance(own, torch.Tensor) and own.numel() == 1:
+        return torch.full_like(own, float(received))
+    if is_number and isinstance(received, torch.Tensor) and isinstance(own, (int, float)):
+        return received.item()
+    return _on_own_device(received, own)
+
+
+def completed(received: Any, own: Any, fitted: Callable[[Any, Any], Any] = _on_own_device) -> Any:
+    """The received state, with this process's own object wherever one did not travel.
+
+    fitted  gives any other value the form that it has in this process
+    """
     if isinstance(received, Foreign):
         return own
     if type(received) is dict:
         known = own if isinstance(own, dict) else {}
-        return {key: completed(item, known.get(key)) for key, item in received.items()}
+        return {key: completed(item, known.get(key), fitted) for key, item in received.items()}
     if type(received) in (list, tuple):
         fits = isinstance(own, (list, tuple)) and len(own) == len(received)
-        return type(received)(map(completed, received, own if fits else [None] * len(received)))
-    return received
+        return type(received)(completed(item, own[k] if fits else None, fitted)
+                              for k, item in enumerate(received))
+    return fitted(received, own)

@@ -7,18 +7,22 @@ import datetime
 import json
 import os
 import pickle
-from collections.abc import Iterator, Sequence
+import time
+from collections.abc import Sequence
 from typing import Any
 
 import torch
 import torch.distributed as dist
 
 from .. import Lost
+from . import notices
 from .tensors import is_sharded
 
 _INLINE_BYTES = 1024  # of a message that needs only one broadcast
 # A death closes the connections at once. So no rank is lost because its program takes a while.
 _PATIENCE = datetime.timedelta(days=7)
+_KEPT_NOTES = 64  # no rank is so many turns behind the first one
+_TAGS = 1 << 31
 
 _meetings: collections.Counter[tuple[int, ...]] = collections.Counter()
 
@@ -27,7 +31,7 @@ class RankLost(Lost):
     """A replica cannot continue without one of its ranks, but the other replicas can."""
 
 
-def _ranks_of(group: Any) -> list[int]:
+def ranks_of(group: Any) -> list[int]:
     return [dist.get_global_rank(group, k) for k in range(dist.get_world_size(group))]
 
 
@@ -43,13 +47,11 @@ class Group:
     def leads(self) -> bool:
         return dist.get_rank() == self.ranks[0]
 
-    def broadcast(self, tensor: torch.Tensor) -> None:
-        """From the first rank, on the device of the tensor."""
-        dense = tensor.contiguous()
-        for axis in self.axes:
-            dist.broadcast(dense, min(_ranks_of(axis)), group=axis)
-        if dense is not tensor:
-            tensor.copy_(dense)
+    def includes_lead(self, tensor: Any) -> bool:
+        """Whether this rank holds the tensor together with the first one, or is that."""
+        if self.leads or not is_sharded(tensor):
+            return self.leads
+        return self.ranks[0] in tensor.device_mesh.mesh.flatten().tolist()
 
 
 def group_of(models: Sequence[torch.nn.Module], given: Any) -> Group | None:
@@ -58,63 +60,100 @@ def group_of(models: Sequence[torch.nn.Module], given: Any) -> Group | None:
     meshes = [parameter.device_mesh for parameter in parameters if is_sharded(parameter)]
     copies = [module.process_group for model in models for module in model.modules()
               if isinstance(module, torch.nn.parallel.DistributedDataParallel)]
-    found = [(_ranks_of(group), [group]) for group in (*copies, given) if group is not None]
+    found = [(ranks_of(group), [group]) for group in (*copies, given) if group is not None]
     if mesh := max(meshes, key=lambda one: one.size(), default=None):
         found.append((mesh.mesh.flatten().tolist(), [mesh.get_group(k) for k in range(mesh.ndim)]))
     ranks, axes = max(found, key=lambda pair: len(pair[0]), default=([], []))
+    if len(axes) > 1 and len(ranks) == dist.get_world_size():
+        axes = [dist.group.WORLD]  # one collective instead of one for each axis
     return Group(tuple(sorted(ranks)), axes, bool(meshes)) if meshes or len(ranks) > 1 else None
+
+
+def _default_store() -> Any:
+    world = dist.group.WORLD
+    if hasattr(world, "get_group_store"):
+        return world.get_group_store()
+    return dist.distributed_c10d._get_default_store()  # older releases have no public way
 
 
 def meet(group: Group, own: Any, seconds: float) -> tuple[list[Any], Any]:
     """What each rank has given, and a store that only these ranks use. Errors: Lost."""
     _meetings[group.ranks] += 1
     name = (os.environ.get("TORCHELASTIC_RESTART_COUNT"), group.ranks, _meetings[group.ranks])
-    store = dist.PrefixStore(f"starling/{name}", dist.distributed_c10d._get_default_store())
+    store = dist.PrefixStore(f"starling/{name}", _default_store())
     store.set(str(dist.get_rank()), json.dumps(own))
-    for rank in group.ranks:
-        try:
-            store.wait([str(rank)], datetime.timedelta(seconds=seconds))
-        except RuntimeError:
-            raise Lost(f"rank {rank} holds this model, too, but has not called attach() within "
-                       f"local.start_limit = {seconds:g} s; all ranks of a replica call it. To "
-                       "mix one rank alone, attach model.module") from None
+    limit = time.monotonic() + seconds
+    with notices.naming_long_wait(dist.get_rank(), "attach()"):
+        for rank in group.ranks:
+            try:
+                store.wait([str(rank)], datetime.timedelta(seconds=seconds, milliseconds=1))
+            except RuntimeError as error:
+                if time.monotonic() < limit:  # the store has failed
+                    raise
+                raise Lost(f"rank {rank} holds this model, too, but has not called attach() within "
+                           f"local.start_limit = {seconds:g} s; all ranks of a replica call it. To "
+                           "mix one rank alone, attach model.module") from error
     return [json.loads(store.get(str(rank))) for rank in group.ranks], store
-
-
-@contextlib.contextmanager
-def losing_ranks() -> Iterator[None]:
-    try:
-        yield
-    except RuntimeError as error:
-        # Only the allocator has a type for this. A driver or NCCL raises a plain RuntimeError.
-        if isinstance(error, torch.cuda.OutOfMemoryError) or "out of memory" in str(error):
-            raise
-        raise RankLost(f"another rank of this replica has ended or left ({error})") from None
 
 
 class Channel:
     """Connects the ranks in host memory, so that no message makes a GPU wait.
 
+    Unlike a process group of the program, it has no timeout, and it notices a death at once.
     Messages are pickled: the ranks of one process group trust each other. Errors: RankLost.
+
+    rank  the position of this one in the group
+    call  what the program does, for the notice of a long wait
     """
 
     def __init__(self, group: Group, store: Any) -> None:
-        self._rank = group.ranks.index(dist.get_rank())
-        with losing_ranks():
-            self._gloo: Any = dist.ProcessGroupGloo(store, self._rank, len(group.ranks), _PATIENCE)
+        self.group, self._global_rank, self.call = group, dist.get_rank(), "attach()"
+        self.rank = group.ranks.index(self._global_rank)
+        self._notes: collections.deque[list[Any]] = collections.deque(maxlen=_KEPT_NOTES)
+        with notices.naming_long_wait(self._global_rank, self.call):
+            self._gloo: Any = dist.ProcessGroupGloo(store, self.rank, len(group.ranks), _PATIENCE)
 
-    def _connection(self) -> Any:
+    def _run(self, operation: str, *arguments: Any) -> None:
         if self._gloo is None:
             raise RankLost("this rank has left its replica")
-        return self._gloo
+        work = getattr(self._gloo, operation)(*arguments)
+        try:
+            with contextlib.suppress(RuntimeError):  # the second wait repeats a real error
+                work.wait(datetime.timedelta(seconds=notices.LONG_WAIT))
+            if not work.is_completed():
+                notices.name_long_wait(self._global_rank, self.call)
+            work.wait()
+        except RuntimeError as error:
+            raise RankLost(f"another rank of this replica has ended or left ({error})") from error
+        finally:
+            del work  # in a traceback, it would keep the connections open
 
     def broadcast(self, tensor: torch.Tensor) -> None:
-        with losing_ranks():
-            self._connection().broadcast([tensor]).wait()
+        self._run("broadcast", [tensor])
 
     def sum(self, tensor: torch.Tensor) -> None:
-        with losing_ranks():
-            self._connection().allreduce([tensor]).wait()
+        self._run("allreduce", [tensor])
+
+    def sum_at_lead(self, tensor: torch.Tensor) -> None:
+        self._run("reduce", [tensor])
+
+    def leave_note(self, number: int) -> None:
+        """From the first rank. It does not wait, and nobody has to take the note.
+
+        This and await_note() leave it to the next message to report a rank that has gone.
+        """
+        note = torch.zeros(1, device="cpu", dtype=torch.uint8)
+        self._notes.append([])
+        for rank in range(1, len(self.group.ranks)) if self._gloo is not None else ():
+            with contextlib.suppress(RuntimeError):
+                self._notes[-1].append(self._gloo.send([note], rank, number % _TAGS))
+
+    def await_note(self, number: int) -> None:
+        note = torch.zeros(1, device="cpu", dtype=torch.uint8)
+        if self._gloo is not None:
+            with notices.naming_long_wait(self._global_rank, self.call), \
+                    contextlib.suppress(RuntimeError):
+                self._gloo.recv([note], 0, number % _TAGS).wait()
 
     def send(self, message: Any) -> None:
         """From the first rank."""
@@ -138,4 +177,5 @@ class Channel:
 
     def close(self) -> None:
         """The other ranks notice it in their next call."""
+        self._notes.clear()
         self._gloo = None

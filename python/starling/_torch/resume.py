@@ -19,7 +19,7 @@ import torch
 from .. import Refused
 from .host import Host
 from .notices import say
-from .packing import pack, unpack
+from .packing import Source, source_of, unpack
 from .replica import Replica
 from .saving import misfit, progress_of, restore
 from .side import CHUNK
@@ -40,15 +40,26 @@ def _counts_of_all(host: Host, own: Sequence[int]) -> dict[int, list[int]]:
             for node, (share, *counts) in enumerate(host.mean(table, 1.0).tolist()) if share}
 
 
-def _broadcast(host: Host, state: Any) -> Any:
-    """Gives all processes the state of the one that has one. bfloat16 holds each byte exactly."""
-    weight = float(state is not None)
-    data = bytearray(pack(state))
-    size = host.mean(len(data), weight)
-    data = data if weight else bytearray(int(size))
-    for part in torch.frombuffer(data, dtype=torch.uint8).split(CHUNK):
-        part.copy_(host.mean(part.to(torch.bfloat16), weight))
-    return state if weight else unpack(data)
+def _broadcast(host: Host, state: Any, needs: bool) -> Any:
+    """The state of the one process that has one; None unless this process needs it.
+
+    It passes in chunks, and bfloat16 holds each byte exactly.
+    """
+    given = None if state is None else source_of(state)
+    size = int(host.mean(given.left if given else 0, float(given is not None)))
+
+    def chunk(begin: int) -> Any:
+        part = torch.zeros(min(CHUNK, size - begin), dtype=torch.uint8, device="cpu")
+        if given:
+            given.fill(part.numpy())
+        return part.copy_(host.mean(part.to(torch.bfloat16), float(given is not None))).numpy()
+
+    chunks = map(chunk, range(0, size, CHUNK))
+    if needs:
+        return unpack(Source(chunks, size))
+    for _ in chunks:
+        pass
+    return None
 
 
 def _say_who_leads(own: int, most: int, leader: int) -> None:
@@ -70,7 +81,8 @@ def follow_most_steps(host: Host, steps: int, start: str | int) -> str | int:
     lacking = [k for k, own in counts.items()
                if own < counts[leader] and (host.can.waits or not own)]
     if lacking:
-        state = _broadcast(host, team.state() if host.node.id == leader else None)
+        state = _broadcast(host, team.state() if host.node.id == leader else None,
+                           host.node.id in lacking)
         if host.node.id in lacking:
             team.load(state, 0)
             _say_who_leads(steps, counts[leader], leader)
@@ -207,9 +219,10 @@ def _most_advanced(host: Host, replica: Replica, state: Mapping[str, Any] | None
         if host.node.id == leader:
             training.steps = best.steps
             given = [state, replica.team.state() if any(map(lacks_training, behind)) else None]
-        theirs, their_training = _broadcast(host, given)
+        received = _broadcast(host, given, is_behind(own))
     if not is_behind(own):
         return state and {**state, "progress": best.progress}
+    theirs, their_training = received
     if lacks_training(own):
         replica.team.load(their_training, 0)
         _say_who_leads(max(own.steps, 0), best.steps, leader)

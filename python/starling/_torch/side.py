@@ -12,7 +12,7 @@ import torch
 
 from .. import Refused
 from .device import Lane, Watch
-from .tensors import HALF, Flat, Role, Slot, bytes_of, write_unbiased
+from .tensors import HALF, Flat, Role, Slot, bytes_of, listed, write_unbiased
 
 CHUNK = 1 << 22  # values in one mean; this bounds the memory
 _TINY = 1e-20  # a weight that counts only if all others are as small
@@ -50,8 +50,7 @@ class Side:
         return [k for k, slot in enumerate(self._slots) if slot.role in roles]
 
     def _names(self, indices: Sequence[int]) -> str:
-        more = f" and {len(indices) - 3} more tensors" if len(indices) > 3 else ""
-        return ", ".join(self._slots[k].name for k in indices[:3]) + more
+        return listed([self._slots[k] for k in indices])
 
     def _means(self, numbers: Iterable[float], first: bool = False) -> list[float]:
         values = torch.tensor(list(numbers), dtype=torch.float64, device="cpu")
@@ -210,8 +209,7 @@ class Side:
                 self._mean(values, float(source), False)
                 part.copy_(values)
             for slot, block in zip(group, data.split([len(block) for block in blocks])):
-                with slot.changing() as tensor:
-                    tensor.copy_(block.clone().view(tensor.dtype).view(tensor.shape))
+                slot.assign(block.clone().view(slot.source().dtype).view(slot.shape))
 
     def state(self) -> dict[str, Any]:
         """For a joining process: what its program cannot have built, and checksums of the rest."""
@@ -258,8 +256,7 @@ class Side:
     def restore(self, state: dict[str, Any]) -> None:
         for k, values in state["values"].items():
             if values.shape == self._slots[k].shape:
-                with self._slots[k].changing() as own:
-                    own.copy_(values)
+                self._slots[k].assign(values)
                 self._digests[k] = self._slots[k].digest()
         self._start_moving(state["moving"])
         self._start_watching()

@@ -77,7 +77,7 @@ class Stream:
     def send(self, fragment: int, weight: float) -> None:
         """Starts the mix of a fragment. Requires: apply() has ended the one before."""
         self._choose(fragment)
-        self._flat.read(self._part, self._begin)
+        self._lane.read(self._flat, self._part, self._begin)
         self._mixing = self._start(weight)
 
     def receive(self) -> None:
@@ -93,8 +93,9 @@ class Stream:
         """Adds what the last mix has changed. Meanwhile the model has moved on."""
         if self._mixing is not None and self._fragments == 1:
             self._door.await_mix()  # a signal handler may call receive() meanwhile
-        if self._mixing is not None and self._fragments == 1:
+        if self._mixing is not None and self._fragments == 1 and not self._flat.is_spread:
             # The model holds its own change for a moment, so the result needs no further memory.
+            # Shards would pass between the ranks once more for that.
             with self._writing():
                 mixing, self._mixing = self._mixing, None
                 self._flat.write(self._part, add=-1, seed=self.mixes())
@@ -106,7 +107,7 @@ class Stream:
         if self._change is not None:
             change, self._change = self._change, None
             with self._writing():
-                self._flat.write(change, self._begin, add=1, seed=self.mixes())
+                self._lane.write(self._flat, change, self._begin, add=1, seed=self.mixes())
 
     def saved(self) -> dict[str, Any]:
         """Copies of the model and of the change that apply() would add. Requires: receive()."""
@@ -218,4 +219,7 @@ class DeviceStream(Stream):
 
 
 def stream_of(flat: Flat, dtype: torch.dtype, fragments: int, door: Door) -> Stream:
-    return (DeviceStream if is_on_device(flat) else Stream)(flat, dtype, fragments, door)
+    """A thread cannot collect shards beside the collectives of the program, and the GPU of the
+    first rank has no room for them. So they go to host memory at once, bucket by bucket."""
+    kind = DeviceStream if is_on_device(flat) and not flat.is_spread else Stream
+    return kind(flat, dtype, fragments, door)

@@ -3,29 +3,27 @@
 With a node in each rank, the ranks would be admitted, lost and mixed at different moments. So only
 the first rank, the lead, has a node. It sees whole tensors, as if the model were not sharded, and
 makes all decisions. Each call of the program is a *turn*: the other ranks carry out the orders of
-the lead, such as to gather a tensor, until it ends the turn with the result or the error.
+the lead, such as to collect some values, until it ends the turn with the result or the error.
 """
 
 import contextlib
 import functools
-import threading
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, TypeVar, cast
 
 import torch
-import torch.distributed as dist
 
 from .. import Ended, Lost, Refused
-from .._signals import later_signals
+from .._signals import is_in_handler, later_signals
+from .copies import Copies
 from .door import Door
-from .notices import say
-from .packing import completed, mapped
-from .ranks import Channel, Group, losing_ranks
-from .tensors import HALF, Slot, is_sharded, local, slots_of, write_unbiased
+from .packing import Distant, completed, mapped
+from .passage import Passage, portions
+from .ranks import Channel
+from .tensors import Change, Slot, bytes_of, is_sharded, reals, slots_of
 from .training import Training
 
 _ERRORS = {kind.__name__: kind for kind in (Ended, Lost, Refused)}
-_LONG_WAIT = 10.0  # seconds
 _Method = TypeVar("_Method", bound=Callable[..., Any])
 
 
@@ -34,22 +32,17 @@ def is_told(error: BaseException) -> bool:
     return type(error) in _ERRORS.values()
 
 
-def _distributed(whole: torch.Tensor, like: Any) -> Any:
-    """The values of the lead, sharded as `like`."""
-    from torch.distributed.tensor import distribute_tensor
-
-    with losing_ranks():
-        return distribute_tensor(whole.to(like.device), like.device_mesh, like.placements)
-
-
 class Crew:
     """The ranks around one node, and the turn that they are in.
 
-    teams  one for each attach()
+    teams     one for each attach()
+    may_wait  whether state_dict() of the lead can wait for another host
     """
 
-    def __init__(self, group: Group, channel: Channel) -> None:
-        self.group, self.channel = group, channel
+    def __init__(self, channel: Channel) -> None:
+        self.group, self.channel = channel.group, channel
+        self.may_wait = False
+        self._turns = self._noted = 0  # those that are done, now and at the latest note
         self.teams: list[Team] = []
         self.call: str | None = None  # on the lead, during a turn
         self.result: Any = None  # likewise: what the others receive at its end
@@ -62,19 +55,31 @@ class Crew:
 
     def assemble(self, call: str) -> None:
         """Before a call that a program may make on one rank by mistake."""
-        timer = threading.Timer(_LONG_WAIT, say, [
-            f"rank {dist.get_rank()} has waited {_LONG_WAIT:g} s in {call} for another rank; all "
-            "ranks of a replica must make this call"])
-        timer.daemon = True
-        timer.start()
-        try:
-            if self.group.leads:
-                self.channel.send((call, "idle"))
-            else:
-                self._next(call)
-        finally:
-            timer.cancel()
-            timer.join()
+        self.channel.call = call
+        if self.group.leads:
+            self.channel.send((call, "idle"))
+        else:
+            self._next(call)
+
+    def end_saving(self) -> None:
+        """After state_dict() outside a turn. The others stay until the lead has its state, or they
+        would wait in a collective of the program, which has a timeout. But the lead does not wait
+        for them, because a program may save on that rank alone."""
+        if not self.may_wait or self._noted == self._turns:
+            return
+        if self.group.leads:
+            self.channel.leave_note(self._turns)
+        elif is_in_handler():  # the lead may need this rank before it can run its own handler
+            return
+        else:
+            self.channel.call = "state_dict()"
+            self.channel.await_note(self._turns)
+        self._noted = self._turns
+
+    def _end_turn(self) -> None:
+        self._turns += 1
+        for team in self.teams:
+            team.lent.clear()
 
     @contextlib.contextmanager
     def leaving_on_failure(self, leave: Callable[[], None]) -> Iterator[None]:
@@ -92,7 +97,7 @@ class Crew:
         with self.leaving_on_failure(door.abort):
             if assemble:
                 self.assemble(call)
-            self.call, self.result = call, None
+            self.call, self.channel.call, self.result = call, call, None
             try:
                 yield
             except BaseException as error:
@@ -102,7 +107,8 @@ class Crew:
             else:
                 steps = [team.training.steps for team in self.teams]
                 self.figures = door.figures()
-                self.tell("done", (self.result, self.figures, steps))
+                self.tell("done", (self.result, self.figures, steps), self.may_wait)
+                self._end_turn()
             finally:
                 self.call = None
 
@@ -111,6 +117,7 @@ class Crew:
 
     def follow(self, call: str) -> Any:
         """On the others. Errors: those of the lead; Refused if it makes another call."""
+        self.channel.call = call
         while True:
             with contextlib.ExitStack() as stack:
                 kind, *content = self._next(call)
@@ -121,6 +128,8 @@ class Crew:
                     getattr(Team, method).__wrapped__(self.teams[team], *arguments)
                     kind, *content = self._next(call)
             if kind == "done":
+                self.may_wait = content[1]
+                self._end_turn()
                 return content[0]
             if kind == "error":
                 name, text = content
@@ -151,19 +160,23 @@ def _on_all_ranks(method: _Method) -> _Method:
 class Team:
     """The models and optimizers of one attach(), on all ranks of their replica.
 
-    crew    None: this process has a node of its own
-    copies  ranks with a node each, whose models must stay equal all the same
+    crew   None: this process has a node of its own
+    peers  connects ranks with a node each, whose models must stay equal all the same
+    lent   the sharded tensors of state() in this turn, by numbers below those of the slots
     """
 
     def __init__(self, models: Sequence[torch.nn.Module], training: Training,
-                 crew: Crew | None = None, copies: Group | None = None) -> None:
-        self.models, self.training, self.crew, self._copies = models, training, crew, copies
+                 crew: Crew | None = None, peers: Channel | None = None) -> None:
+        self.models, self.training, self.crew, self._peers = models, training, crew, peers
         self.is_sharded = self.closed = False
         self.saved_steps: int | None = None  # of the checkpoint that this rank has named
+        self.lent: dict[int, torch.Tensor] = {}
+        if channel := crew.channel if crew else peers:
+            self._channel, self._passage = channel, Passage(channel)
+            self._copies = Copies(models, len(channel.group.ranks))
         if crew:
             self._slots = {slot.number: slot for slot in slots_of(models, caches=True)}
             self.is_sharded = any(is_sharded(slot.source()) for slot in self._slots.values())
-            self._group, self._channel = crew.group, crew.channel
             crew.teams.append(self)
 
     def slots(self, caches: bool) -> list[Slot]:
@@ -175,48 +188,67 @@ class Team:
             raise Refused("close(leave=True, end=True): choose one of them")
         self.training.unhook()
 
-    def equalize_copies(self) -> None:
-        """Gossip or a codec gives each node another result, which DDP would never notice."""
-        if self._copies is None:
-            return
-        begin = 0
-        for parameter in (one for model in self.models for one in model.parameters()):
-            if parameter.requires_grad:
-                own = local(parameter)
-                values = (own.float() if own.dtype in HALF else own).contiguous()
-                dist.all_reduce(values, group=self._copies.axes[0])
-                values.div_(len(self._copies.ranks))
-                if own.dtype in HALF:
-                    wide, values = values.view(-1), torch.empty_like(values, dtype=own.dtype)
-                    write_unbiased(values.view(-1), wide, self.training.steps, begin)
-                    begin += len(wide)
-                own.copy_(values)
+    def leave_peers(self) -> None:
+        if self._peers:
+            self._peers.close()
+
+    def equalize_peers(self) -> None:
+        """Gossip or a codec gives each node another result, which DDP would never notice. This also
+        keeps a rank out of the collectives of DDP while another one waits for a host."""
+        if self._peers:
+            self._copies.average(self._peers, self.training.steps)
+            self._peers.call = "a step"
 
     def agree(self, progress: int) -> int:
         """Ranks with a node each must leave their loop at one step."""
-        if self._copies is None:
+        if self._peers is None or self.closed:
             return progress
-        most = local(next(self.models[0].parameters())).new_tensor(progress, dtype=torch.int64)
-        dist.all_reduce(most, dist.ReduceOp.MAX, group=self._copies.axes[0])
-        return int(most)
+        return max(count for count, in self._of_ranks([progress]))
+
+    def _of_ranks(self, numbers: Sequence[int]) -> list[list[int]]:
+        table = torch.zeros(len(self._channel.group.ranks), len(numbers), dtype=torch.int64,
+                            device="cpu")
+        table[self._channel.rank] = table.new_tensor(numbers)
+        self._channel.sum(table)
+        return list(table.tolist())
+
+    def require_copies(self, all_anew: bool = False) -> None:
+        """Before a mix. Errors: Refused if it would overwrite a parameter of another rank."""
+        if self.crew or self._peers:
+            self._copies.require_equal(self._marks(all_anew))
 
     @_on_all_ranks
-    def gather(self, number: int) -> torch.Tensor:
-        with torch.no_grad(), losing_ranks():
-            whole: torch.Tensor = self._slots[number].source().detach().full_tensor()
-            return whole
+    def _marks(self, all_anew: bool) -> Any:
+        return self._copies.exchange(self._channel, all_anew)
+
+    def _tensor(self, number: int) -> Any:
+        return self.lent[number] if number < 0 else self._slots[number].source()
+
+    def read(self, spans: Sequence[tuple[int, slice]], part: torch.Tensor) -> None:
+        for some, place in portions(spans, part.element_size()):
+            part[place].copy_(self._collect(some, part.dtype))
+
+    def write(self, spans: Sequence[tuple[int, slice]], part: torch.Tensor, change: Change) -> None:
+        for some, place in portions(spans, part.element_size()):
+            self._spread(some, part.dtype, change.at(place.start), values=part[place])
+
+    def whole(self, number: int) -> torch.Tensor:
+        """In host memory."""
+        like = self._tensor(number)
+        whole = torch.empty(like.shape, dtype=like.dtype, device="cpu")
+        part = reals(whole).view(-1)
+        self.read([(number, slice(0, len(part)))], part)
+        return whole
 
     @_on_all_ranks
-    def spread(self, number: int, *, values: torch.Tensor | None = None) -> None:
-        source = self._slots[number].source()
-        own = local(source)
-        with losing_ranks():
-            if not is_sharded(source):
-                return self._group.broadcast(own)
-            whole = own.new_empty(source.shape) if values is None else values
-            if source.device_mesh.size() < len(self._group.ranks):
-                self._group.broadcast(whole)
-            own.copy_(local(_distributed(whole, source)))
+    def _collect(self, spans: Sequence[tuple[int, slice]], dtype: torch.dtype) -> torch.Tensor:
+        return self._passage.collect([(self._tensor(k), inside) for k, inside in spans], dtype)
+
+    @_on_all_ranks
+    def _spread(self, spans: Sequence[tuple[int, slice]], dtype: torch.dtype, change: Change, *,
+                values: torch.Tensor | None = None) -> None:
+        self._passage.spread([(self._tensor(k), inside) for k, inside in spans], dtype, change,
+                             values)
 
     @_on_all_ranks
     def skip(self, steps: int) -> None:
@@ -227,28 +259,27 @@ class Team:
         """Whether all ranks have loaded files of one step, as far as that shows."""
         if self.crew is None:
             return True
-        table = torch.zeros(2, len(self._group.ranks), dtype=torch.float64, device="cpu")
-        me = self._group.ranks.index(dist.get_rank())
-        table[0, me] = self.training.fingerprint()
-        table[1, me] = 0 if self.saved_steps is None else 1 + self.saved_steps
-        self._channel.sum(table)
-        fingerprints, steps = table.tolist()
+        fingerprints, steps = zip(*self._of_ranks([
+            self.training.fingerprint(), 0 if self.saved_steps is None else 1 + self.saved_steps]))
         return len(set(fingerprints)) == 1 and set(steps) <= {0, steps[0]}
 
     def state(self, stateful_only: bool = False) -> dict[str, Any]:
-        """Training.state() with whole tensors."""
+        """Training.state(). A sharded tensor is Distant, and can be fetched during this turn."""
         if self.is_sharded:
-            return self._whole_state(stateful_only)
+            return self._lend_state(stateful_only)
         return self.training.state(stateful_only)
 
     @_on_all_ranks
-    def _whole_state(self, stateful_only: bool) -> dict[str, Any]:
-        def whole(tensor: Any, _: Any) -> Any:
-            tensor = tensor.detach().full_tensor() if is_sharded(tensor) else tensor
-            return tensor.cpu() if self._group.leads else None
+    def _lend_state(self, stateful_only: bool) -> dict[str, Any]:
+        def lend(tensor: Any, _: Any) -> Any:
+            if not is_sharded(tensor):
+                return tensor
+            if any(placement.is_partial() for placement in tensor.placements):
+                return tensor.detach().full_tensor()  # such as a statistic of each column
+            self.lent[number := -1 - len(self.lent)] = tensor
+            return Distant(tensor.shape, tensor.dtype, functools.partial(self.whole, number))
 
-        with losing_ranks():
-            return dict(mapped(self.training.state(stateful_only), whole))
+        return dict(mapped(self.training.state(stateful_only), lend))
 
     def load(self, state: dict[str, Any], lag: int | None) -> None:
         """Training.load() on all ranks. lag = None: only the stateful objects."""
@@ -269,13 +300,26 @@ class Team:
               tensors: Iterator[torch.Tensor] | None = None) -> None:
         """One tensor at a time, so that a rank never holds more than its shards."""
         def fetch(tensor: torch.Tensor, like: Any) -> Any:
-            if tensor.is_meta:
-                tensor = next(tensors) if tensors else torch.empty_like(tensor, device="cpu")
-                self._channel.broadcast(tensor)
-            fits = like is not None and is_sharded(like) and like.shape == tensor.shape
-            return _distributed(tensor, like) if fits else tensor
+            if not tensor.is_meta:
+                return tensor
+            values = next(tensors) if tensors else None
+            fits = like is not None and like.shape == tensor.shape
+            if fits and is_sharded(like):
+                return self._sharded(tensor, like, values)
+            values = torch.empty_like(tensor, device="cpu") if values is None else values
+            self._channel.broadcast(bytes_of(values))
+            return values.to(like.device) if fits and like.dim() else values
 
         self._load_here(mapped(outlines, fetch, self.training.layout()), lag)
+
+    def _sharded(self, outline: torch.Tensor, like: Any, values: torch.Tensor | None) -> Any:
+        """The values of the lead, sharded as `like`."""
+        result = torch.zeros_like(like.detach(), dtype=outline.dtype)
+        real = reals(outline)
+        for spans, place in portions([(result, slice(0, real.numel()))], real.element_size()):
+            self._passage.spread(spans, real.dtype, Change(),
+                                 None if values is None else reals(values).view(-1)[place])
+        return result
 
     def _load_here(self, state: dict[str, Any], lag: int | None) -> None:
         if lag is not None:

@@ -7,7 +7,7 @@ import itertools
 import struct
 import zlib
 from collections.abc import Iterator, Sequence
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import torch
 
@@ -16,6 +16,7 @@ from .. import Refused
 HALF = (torch.bfloat16, torch.float16)
 _AVERAGED = (*HALF, torch.float32, torch.float64, torch.complex64, torch.complex128)
 _SAMPLED_TENSORS, _SAMPLED_VALUES = 8, 1024
+_NAMED = 3  # tensors in one message
 # Values that are rounded at once. A processor needs them in its cache; a GPU needs few calls.
 _PIECE_ON_HOST, _PIECE_ON_DEVICE = 1 << 16, 1 << 20
 
@@ -52,9 +53,39 @@ def sample_of(tensors: Sequence[torch.Tensor]) -> int:
                                for tensor in chosen))
 
 
-def _reals(values: torch.Tensor) -> torch.Tensor:
+def reals(values: torch.Tensor) -> torch.Tensor:
     """Two real numbers for a complex one."""
     return torch.view_as_real(values) if values.is_complex() else values
+
+
+def _rows(tensor: torch.Tensor, inside: slice) -> tuple[torch.Tensor, slice]:
+    """A view that covers this range of the flattened real values, and the range in that view.
+
+    Flattening copies a tensor in a format such as channels_last, so only these rows take part.
+    """
+    values = reals(tensor)
+    if values.is_contiguous():
+        return values, inside
+    width = values[0].numel()
+    first = inside.start // width
+    return values[first:-(-inside.stop // width)], \
+        slice(inside.start - first * width, inside.stop - first * width)
+
+
+def range_of(tensor: torch.Tensor, inside: slice) -> torch.Tensor:
+    """Of the flattened real values. It may or may not be a copy."""
+    rows, inside = _rows(tensor, inside)
+    return rows.reshape(-1)[inside]
+
+
+@contextlib.contextmanager
+def changing_range(tensor: torch.Tensor, inside: slice) -> Iterator[torch.Tensor]:
+    """As range_of(). What the block writes to it reaches the tensor."""
+    rows, inside = _rows(tensor, inside)
+    dense = rows.contiguous()
+    yield dense.view(-1)[inside]
+    if dense is not rows:
+        rows.copy_(dense)
 
 
 def _rounded(wide: torch.Tensor, dtype: torch.dtype, noise: torch.Tensor) -> torch.Tensor:
@@ -72,14 +103,15 @@ def _rounded(wide: torch.Tensor, dtype: torch.dtype, noise: torch.Tensor) -> tor
 
 
 def write_unbiased(half: torch.Tensor, values: torch.Tensor, seed: int, begin: int, *,
-                   add: int = 0) -> None:
+                   add: int = 0, offsets: torch.Tensor | None = None) -> None:
     """Copies a vector to one of a half type, or adds it `add` times, with stochastic rounding.
 
     The noise is a random linear function of the position, and so independent for any two values.
     It does not depend on the device, or on how a vector is divided.
 
-    seed   equal in all processes that need equal bits, and another one in each mix
-    begin  the position of the first value
+    seed     equal in all processes that need equal bits, and another one in each mix
+    begin    the position of the first value
+    offsets  the position of each value, from `begin` on, if they have gaps
     """
     slope, offset = struct.unpack_from("<II", hashlib.sha256(f"{seed} {add}".encode()).digest())
     most = _PIECE_ON_HOST if half.device.type == "cpu" else _PIECE_ON_DEVICE
@@ -88,9 +120,33 @@ def write_unbiased(half: torch.Tensor, values: torch.Tensor, seed: int, begin: i
         wide = values[first:first + len(own)].float().to(own.device)
         if add:
             wide = own.float().add_(wide, alpha=add)
-        noise = torch.arange(len(own), out=own.new_empty(len(own), dtype=torch.int64))
-        noise.mul_(slope).add_((offset + slope * (begin + first)) % 2**32).bitwise_and_(2**32 - 1)
+        if offsets is None:
+            start, noise = begin + first, own.new_empty(len(own), dtype=torch.int64)
+            torch.arange(len(own), out=noise, device=own.device)
+        else:
+            start, noise = begin, offsets[first:first + most].to(own.device, copy=True)
+        noise.mul_(slope).add_((offset + slope * start) % 2**32).bitwise_and_(2**32 - 1)
         own.copy_(_rounded(wide, own.dtype, noise))
+
+
+class Change(NamedTuple):
+    """How values enter a model: as a copy, or added `add` times. See write_unbiased()."""
+
+    begin: int = 0
+    add: int = 0
+    seed: int = 0
+
+    def at(self, offset: int) -> "Change":
+        return Change(self.begin + offset, self.add, self.seed)
+
+    def apply(self, own: torch.Tensor, values: torch.Tensor,
+              offsets: torch.Tensor | None = None) -> None:
+        if own.dtype in HALF and (self.add or values.dtype != own.dtype):
+            write_unbiased(own, values, self.seed, self.begin, add=self.add, offsets=offsets)
+        elif self.add:
+            own.add_(values.to(own.device), alpha=self.add)
+        else:
+            own.copy_(values)
 
 
 def _is_dense(tensor: torch.Tensor) -> bool:
@@ -98,11 +154,17 @@ def _is_dense(tensor: torch.Tensor) -> bool:
 
 
 class Holders(Protocol):
-    """The ranks that hold copies or shards of a model."""
+    """The ranks that hold copies or shards of a model.
 
-    def gather(self, number: int) -> torch.Tensor: ...
+    spans  the numbers of slots, each with a range of its real values; together they fill the part
+    """
 
-    def spread(self, number: int, *, values: torch.Tensor) -> None: ...
+    def read(self, spans: Sequence[tuple[int, slice]], part: torch.Tensor) -> None: ...
+
+    def write(self, spans: Sequence[tuple[int, slice]], part: torch.Tensor,
+              change: Change) -> None: ...
+
+    def whole(self, number: int) -> torch.Tensor: ...
 
 
 class Slot:
@@ -115,7 +177,7 @@ class Slot:
     def __init__(self, name: str, module: torch.nn.Module, key: str, number: int,
                  holders: Holders | None) -> None:
         self.name, self._module, self._key = name, module, key
-        self.number, self._holders = number, holders
+        self.number, self.holders = number, holders
         # A parameter is kept, because FSDP puts other tensors in its place for a while.
         self._parameter = module._parameters.get(key)
         self.is_parameter = self._parameter is not None
@@ -144,7 +206,7 @@ class Slot:
     @property
     def shape(self) -> torch.Size:
         source = self.source()
-        return torch.Size((source if self._holders else local(source)).shape)
+        return torch.Size((source if self.holders else local(source)).shape)
 
     @property
     def size(self) -> int:
@@ -156,22 +218,32 @@ class Slot:
         dtype: torch.dtype = self.source().dtype
         return {torch.complex64: torch.float32, torch.complex128: torch.float64}.get(dtype, dtype)
 
+    @property
+    def is_spread(self) -> bool:
+        """Whether other ranks hold some of the values."""
+        return self.holders is not None and is_sharded(self.source())
+
     def values(self) -> torch.Tensor:
-        """They may or may not be a copy."""
-        if self._holders and is_sharded(self.source()):
-            return self._holders.gather(self.number)
+        """They may or may not be a copy. Those of several ranks are in host memory."""
+        if self.holders and self.is_spread:
+            return self.holders.whole(self.number)
         return local(self.source())
 
-    @contextlib.contextmanager
-    def changing(self) -> Iterator[torch.Tensor]:
-        """What the block writes to these values reaches the model on all ranks."""
-        values = self.values()
-        yield values
-        if self._holders:
-            self._holders.spread(self.number, values=values)
+    def assign(self, values: torch.Tensor) -> None:
+        """On all ranks."""
+        if self.holders is None:
+            local(self.source()).copy_(values)
+        else:
+            part = reals(values.to(self.source().dtype)).reshape(-1)
+            self.holders.write([(self.number, slice(0, self.size))], part, Change())
 
     def digest(self) -> int:
         return zlib.crc32(bytes_of(self.values()).numpy())
+
+
+def listed(slots: Sequence[Slot]) -> str:
+    more = f" and {len(slots) - _NAMED} more tensors" if len(slots) > _NAMED else ""
+    return ", ".join(slot.name for slot in slots[:_NAMED]) + more
 
 
 def slots_of(models: Sequence[torch.nn.Module], caches: bool,
@@ -221,6 +293,8 @@ class Flat:
         self._slots = slots
         self._sizes = [slot.size for slot in slots]
         self.size = sum(self._sizes)
+        self._holders = slots[0].holders if slots else None
+        self.is_spread = any(slot.is_spread for slot in slots)
         self._variances = [slot for slot in slots
                            if slot.role is Role.STATISTIC and slot.name.endswith("running_var")]
 
@@ -236,10 +310,16 @@ class Flat:
                 yield slot, slice(first - offset, last - offset), slice(first, last)
             offset += size
 
+    def _spans(self, begin: int, count: int) -> list[tuple[int, slice]]:
+        return [(slot.number, inside) for slot, inside, _ in self.pieces(begin, count)]
+
     def read(self, part: torch.Tensor, begin: int = 0) -> torch.Tensor:
         """Fills the part with the values from `begin` on, and returns it."""
+        if self._holders and self.is_spread:
+            self._holders.read(self._spans(begin, len(part)), part)
+            return part
         for slot, inside, piece in self.pieces(begin, len(part)):
-            part[piece].copy_(_reals(slot.values()).reshape(-1)[inside])
+            part[piece].copy_(range_of(slot.values(), inside))
         return part
 
     def write(self, part: torch.Tensor, begin: int = 0, *, add: int = 0, seed: int = 0) -> None:
@@ -247,19 +327,12 @@ class Flat:
 
         seed  see write_unbiased()
         """
+        change = Change(begin, add, seed)
+        if self._holders:
+            return self._holders.write(self._spans(begin, len(part)), part, change)
         for slot, inside, piece in self.pieces(begin, len(part)):
-            with slot.changing() as values:
-                tensor = _reals(values)
-                dense = tensor.contiguous()  # a copy for formats such as channels_last
-                if dense.dtype in HALF and (add or part.dtype != dense.dtype):
-                    write_unbiased(dense.view(-1)[inside], part[piece], seed, begin + piece.start,
-                                   add=add)
-                elif add:
-                    dense.view(-1)[inside].add_(part[piece].to(dense.device), alpha=add)
-                else:
-                    dense.view(-1)[inside].copy_(part[piece])
-                if dense is not tensor:
-                    tensor.copy_(dense)
+            with changing_range(slot.values(), inside) as own:
+                change.at(piece.start).apply(own, part[piece])
 
     @contextlib.contextmanager
     def keeping_valid(self) -> Iterator[None]:
@@ -269,8 +342,8 @@ class Flat:
             yield
         finally:
             for slot, old in zip(self._variances, before):
-                with slot.changing() as now:
-                    now.copy_(torch.where(now < 0, old, now))
+                now = slot.values()
+                slot.assign(torch.where(now < 0, old, now))
 
 
 def vector_type(slots: Sequence[Slot], half: bool, most: float) -> torch.dtype:

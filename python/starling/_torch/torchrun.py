@@ -15,6 +15,8 @@ from typing import Any
 import torch.distributed
 
 from .. import Lost, Refused
+from .gpus import keep_own_gpu, local_rank
+from .notices import naming_long_wait
 
 _NEEDED = ("MASTER_ADDR", "MASTER_PORT", "RANK", "WORLD_SIZE")
 _HIDDEN = (*_NEEDED, "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "TORCHELASTIC_RUN_ID")
@@ -23,28 +25,32 @@ _REPLACED = (*_NEEDED, "TORCHELASTIC_USE_AGENT_STORE")
 _HOST_SECONDS = 600.0  # for the workers of one host to import their modules
 _hidden: dict[str, str] = {}
 _servers: list[Any] = []
+_device: list[int] = []  # what hide_launcher() has returned
 
 
 def hide_launcher() -> int:
     """Hides torchrun from Accelerate, Trainer and Lightning, which would average each gradient.
 
     Each process then trains on its own, and only Starling connects them. Call this first in the
-    program. Returns the local rank, which tells the process its GPU. Without torchrun, it is 0.
+    program. If torchrun, srun or mpirun has started several workers on this host, each then sees
+    only its own GPU. Returns the number of that device: 0, or the local rank if it is not of CUDA.
     """
+    if "LOCAL_RANK" not in _hidden:
+        _device[:] = [keep_own_gpu()]
     if all(name in os.environ for name in _NEEDED):
         _hidden.update({name: os.environ.pop(name) for name in _HIDDEN if name in os.environ})
         os.environ.update(STARLING_ID=_hidden["RANK"], STARLING_SIZE=_hidden["WORLD_SIZE"])
-    return int(_variable("LOCAL_RANK") or 0)
+    return _device[0]
 
 
 def hide_other_hosts() -> int:
     """Makes the workers of torchrun on this host look like a job of their own.
 
     DDP and FSDP2 then work inside each host, and only Starling connects the hosts. Call this first
-    in the program. Returns the local rank. Without torchrun, it is 0. Errors: Lost.
+    in the program. Returns the local rank. Without a launcher, it is 0. Errors: Lost.
     """
     if _hidden or not all(name in os.environ for name in (*_NEEDED, *_OF_HOSTS)):
-        return int(_variable("LOCAL_RANK") or 0)
+        return _device[0] if _device else local_rank()[0]
     _hidden.update({name: os.environ.get(name, "") for name in _REPLACED})
     rank, host, workers, hosts = (os.environ[name] for name in _OF_HOSTS)
     store = _store(_HOST_SECONDS)
@@ -54,10 +60,11 @@ def hide_other_hosts() -> int:
             _servers.append(torch.distributed.TCPStore(
                 "127.0.0.1", 0, is_master=True, wait_for_workers=False, multi_tenant=True))
             store.set(key, str(_servers[0].port))
-        port = store.get(key).decode()
+        with naming_long_wait(int(_variable("RANK")), "hide_other_hosts()"):
+            port = store.get(key).decode()
     except RuntimeError as error:
         raise Lost(f"the first worker of this host has not called hide_other_hosts(): {error}") \
-            from None
+            from error
     os.environ.update(RANK=rank, WORLD_SIZE=workers, GROUP_RANK="0", GROUP_WORLD_SIZE="1",
                       MASTER_ADDR="127.0.0.1", MASTER_PORT=port,
                       TORCHELASTIC_USE_AGENT_STORE="False")
@@ -93,12 +100,13 @@ def _store(seconds: float) -> Any:
     host, port = _variable("MASTER_ADDR"), int(_variable("MASTER_PORT"))
     serves = _variable("RANK") == "0" and _variable("TORCHELASTIC_USE_AGENT_STORE") != "True"
     try:
-        return torch.distributed.TCPStore(
-            host, port, is_master=serves, timeout=datetime.timedelta(seconds=seconds),
-            wait_for_workers=False, multi_tenant=True)
+        with naming_long_wait(int(_variable("RANK")), "its call to the store of torchrun"):
+            return torch.distributed.TCPStore(
+                host, port, is_master=serves, timeout=datetime.timedelta(seconds=seconds),
+                wait_for_workers=False, multi_tenant=True)
     except (RuntimeError, TimeoutError) as error:
         raise Lost(f"no answer from the store of torchrun at {host}:{port} ({error}); "
-                   "check MASTER_ADDR, or pass meet=FOLDER") from None
+                   "check MASTER_ADDR, or pass meet=FOLDER") from error
 
 
 def replica_of(shard: int, seconds: float) -> tuple[int, int]:
@@ -109,10 +117,11 @@ def replica_of(shard: int, seconds: float) -> tuple[int, int]:
     store, rank = _store(seconds), int(_variable("RANK"))
     try:
         store.set(f"starling/shard/{rank}", str(shard))
-        ranks = [other for other in range(int(_variable("WORLD_SIZE")))
-                 if int(store.get(f"starling/shard/{other}")) == shard]
+        with naming_long_wait(rank, "attach()"):
+            ranks = [other for other in range(int(_variable("WORLD_SIZE")))
+                     if int(store.get(f"starling/shard/{other}")) == shard]
     except RuntimeError as error:
-        raise Lost(f"not all workers of torchrun have called attach(): {error}") from None
+        raise Lost(f"not all workers of torchrun have called attach(): {error}") from error
     return ranks.index(rank), len(ranks)
 
 

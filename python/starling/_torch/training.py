@@ -11,13 +11,16 @@ from torch.optim import lr_scheduler
 
 from .. import Refused
 from .hooks import hook, parameters_of, watch_others
-from .packing import Shard, completed, pack
+from .notices import say
+from .packing import Shard, as_own_setting, completed, pack
 
 _SCHEDULERS = (
     getattr(lr_scheduler, "LRScheduler", lr_scheduler._LRScheduler),
     lr_scheduler.ReduceLROnPlateau,
 )
 _FOLLOWS = -1  # as the pace of a scheduler that follows the progress of the job
+# These options choose how an optimizer computes on its device, and not what.
+_OF_THE_DEVICE = ("fused", "capturable", "foreach", "differentiable")
 
 
 def _inner(optimizer: Any) -> Any:
@@ -25,6 +28,21 @@ def _inner(optimizer: Any) -> Any:
     while "param_groups" not in vars(optimizer) and hasattr(optimizer, "optimizer"):
         optimizer = optimizer.optimizer
     return optimizer
+
+
+def _instances(kinds: set[type], older: Sequence[Any]) -> list[Any]:
+    """All objects of these types.
+
+    The collector hides what gc.freeze() has frozen. If it hides one of the `older` objects, this
+    thaws all for the search, and freezes them again.
+    """
+    referrers = gc.get_referrers(*kinds, *map(type, older))
+    if not {*map(id, older)} <= {*map(id, referrers)} and gc.get_freeze_count():
+        gc.collect()  # garbage would stay forever
+        gc.unfreeze()
+        referrers = gc.get_referrers(*kinds)
+        gc.freeze()
+    return [item for item in referrers if type(item) in kinds]
 
 
 def _position(scheduler: Any) -> int:
@@ -205,7 +223,7 @@ class Training:
         while unseen:
             kinds.add(unseen[-1])
             unseen += unseen.pop().__subclasses__()
-        found = [item for item in gc.get_referrers(*kinds) if type(item) in kinds]
+        found = _instances(kinds, self.optimizers)
         parts = {id(part) for item in found for part in getattr(item, "_schedulers", ())}
         result = []
         for optimizer in self.optimizers:
@@ -290,7 +308,7 @@ class Training:
                 _advance(scheduler, position + per_step * (lacks + lag) if per_step
                          else position * self.steps // max(state["steps"], 1))
                 continue
-            scheduler.load_state_dict(completed(received, scheduler.state_dict()))
+            scheduler.load_state_dict(completed(received, scheduler.state_dict(), as_own_setting))
             if per_step == _FOLLOWS:
                 self._followers.add(id(scheduler))
             elif per_step is None:
@@ -301,6 +319,16 @@ class Training:
                 ends = _skip_epochs(scheduler, ends, state["steps"] + 1 - lacks,
                                     state["steps"] + lag)
             self._ends[id(scheduler)] = list(ends)
+        self._name_schedulers_at_home(state, own)
+
+    def _name_schedulers_at_home(self, state: dict[str, Any], unmatched: Sequence[Any]) -> None:
+        """Any scheduler leaves initial_lr in the groups, also one that is not of PyTorch."""
+        is_foreign = not (state["schedulers"] or self.stateful) and any(
+            "initial_lr" in group for one in self.optimizers for group in one.param_groups)
+        if state["steps"] and (unmatched or is_foreign):
+            name = type(unmatched[0]).__name__ if unmatched else "the scheduler"
+            say(f"{name} has received no state from the other processes, so the learning rates may "
+                "differ; make it before attach() in all of them, or pass it in stateful")
 
     def _restore_rates(self, scheduler: Any, rates: list[list[dict[str, Any]]]) -> None:
         """Once for each optimizer."""
@@ -340,4 +368,8 @@ def _load_optimizer(optimizer: Any, received: dict[str, Any] | None) -> None:
             if isinstance(value, Shard):
                 entries[key] = torch.zeros_like(parameters[index], dtype=value.values.dtype)
                 entries[key].to_local().copy_(value.values)
-    optimizer.load_state_dict(completed(received, own))
+    groups = completed(received["param_groups"], own["param_groups"], as_own_setting)
+    groups = [{key: value for key, value in theirs.items() if key not in _OF_THE_DEVICE}
+              | {key: mine[key] for key in _OF_THE_DEVICE if key in mine}
+              for theirs, mine in zip(groups, own["param_groups"])]
+    optimizer.load_state_dict(completed(received, own) | {"param_groups": groups})

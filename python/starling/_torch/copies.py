@@ -1,0 +1,105 @@
+"""Finds the parameters that several ranks hold, but with different values.
+
+A replica has one value of each parameter, so a mix would overwrite all but one of them. The experts
+of a mixture are such parameters if DDP or FSDP2 ignores them. They may even begin equal. So the
+ranks compare checksums in attach(), and again before each mix. A checksum is computed on the device
+of its tensor, and costs less than a step of the optimizer.
+"""
+
+import itertools
+import zlib
+from collections.abc import Sequence
+
+import torch
+
+from .. import Refused
+from .passage import Passage, portions
+from .ranks import Channel
+from .shares import Share
+from .tensors import Change, Slot, changing_range, listed, local, range_of, slots_of
+
+_PIECE_ON_HOST, _PIECE_ON_DEVICE = 1 << 16, 1 << 21  # values that are summed at once
+_WORDS = {1: torch.uint8, 2: torch.int16}  # by the bytes of a value; larger ones count in int32
+_SCRAMBLE = 2654435761  # 2^32 over the golden ratio
+
+# Of one parameter on one rank: checksums of its shape, of which share it is, and of its values.
+Mark = Sequence[int]
+
+
+def _checksums(slots: Sequence[Slot]) -> list[int]:
+    """Sums of the bits, with another odd factor for each position. It waits once per device."""
+    factors: dict[torch.device, torch.Tensor] = {}
+    sums: dict[torch.device, torch.Tensor] = {}
+    for k, slot in enumerate(slots):
+        own = local(slot.source())
+        most = _PIECE_ON_HOST if own.device.type == "cpu" else _PIECE_ON_DEVICE
+        if own.device not in sums:
+            sums[own.device] = own.new_zeros(len(slots), dtype=torch.int64)
+            steps = own.new_ones(2 * most, dtype=torch.int64).cumsum_(0)
+            factors[own.device] = steps.mul_(_SCRAMBLE).bitwise_and_(2**32 - 1).bitwise_or_(1)
+        total = sums[own.device][k]
+        for first in range(0, slot.size, most):
+            values = range_of(own, slice(first, min(first + most, slot.size))).contiguous()
+            words = values.view(_WORDS.get(values.element_size(), torch.int32))
+            total.mul_(_SCRAMBLE).add_((factors[own.device][:len(words)] * words).sum())
+    return [sum(column) for column in zip(*(one.tolist() for one in sums.values()))]
+
+
+class Copies:
+    """The parameters of this rank. Errors: Refused for one that cannot travel."""
+
+    def __init__(self, models: Sequence[torch.nn.Module], ranks: int) -> None:
+        self._slots = [slot for slot in slots_of(models, caches=False) if slot.is_parameter]
+        shares = [Share(slot.source(), slot.name) for slot in self._slots]
+        self._marks = [[zlib.crc32(repr(one).encode()) for one in (slot.source().shape,
+                                                                   share.indices)] + [0]
+                       for slot, share in zip(self._slots, shares)]
+        self._copied = [k for k, share in enumerate(shares) if share.parts < ranks]
+        self._versions: dict[int, int] = {}
+
+    def marks(self, all_anew: bool = True) -> list[list[int]]:
+        """all_anew  False: a frozen parameter keeps its checksum unless PyTorch has seen a write"""
+        sources = {k: self._slots[k].source() for k in self._copied}
+        stale = [k for k, one in sources.items()
+                 if all_anew or one.requires_grad or one._version != self._versions.get(k)]
+        for k, checksum in zip(stale, _checksums([self._slots[k] for k in stale])):
+            self._marks[k][-1], self._versions[k] = checksum, sources[k]._version
+        return self._marks
+
+    def exchange(self, channel: Channel, all_anew: bool = False) -> list[list[Mark]]:
+        """The marks of each rank."""
+        table = torch.zeros(len(channel.group.ranks), len(self._marks), 3, dtype=torch.int64,
+                            device="cpu")
+        table[channel.rank] = table.new_tensor(self.marks(all_anew)).view(-1, 3)
+        channel.sum(table)
+        return list(table.tolist())
+
+    def differing(self, of_ranks: Sequence[Sequence[Mark]]) -> list[Slot]:
+        found = []
+        for slot, *marks in itertools.zip_longest(self._slots, *of_ranks):
+            if slot and (None in marks or len({mark[0] for mark in marks}) > 1
+                         or len({mark[1] for mark in marks}) < len(set(map(tuple, marks)))):
+                found.append(slot)
+        return found
+
+    def are_equal(self, of_ranks: Sequence[Sequence[Mark]]) -> bool:
+        return len(set(map(len, of_ranks))) == 1 and not self.differing(of_ranks)
+
+    def require_equal(self, of_ranks: Sequence[Sequence[Mark]]) -> None:
+        if not self.are_equal(of_ranks):
+            names = listed(self.differing(of_ranks)) or "this rank has fewer"
+            raise Refused(f"the ranks of this replica hold different parameters ({names}), and a "
+                          "mix would overwrite them; shard them as one DTensor over all ranks, or "
+                          "attach only the modules that the ranks share")
+
+    def average(self, channel: Channel, seed: int) -> None:
+        """Those that differ."""
+        begin, passage = 0, Passage(channel)
+        for slot in self.differing(self.exchange(channel)):
+            own, wide = local(slot.source()), torch.promote_types(slot.real_type, torch.float32)
+            for _, inside in portions([(own, slice(0, slot.size))], torch.finfo(wide).bits // 8):
+                with changing_range(own, inside) as values:
+                    passage.sum(total := values.to(wide, copy=True))
+                    Change(begin + inside.start, seed=seed).apply(
+                        values, total.div_(len(channel.group.ranks)))
+            begin += slot.size

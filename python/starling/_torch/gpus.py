@@ -1,0 +1,62 @@
+"""Gives each worker of a host its own GPU.
+
+A framework that sees no launcher takes the first GPU, and Trainer even takes all of them. The only
+choice that all frameworks obey is the list of visible devices. The driver reads that list once,
+when a process first asks it anything, so this must happen early.
+"""
+
+import ctypes
+import os
+import re
+import warnings
+
+import torch
+
+# The variables with the rank on this host, and with the number of such ranks. Slurm comes last,
+# because the other launchers may run inside it.
+_LAUNCHERS = (("LOCAL_RANK", "LOCAL_WORLD_SIZE"),
+              ("OMPI_COMM_WORLD_LOCAL_RANK", "OMPI_COMM_WORLD_LOCAL_SIZE"),
+              ("MV2_COMM_WORLD_LOCAL_RANK", "MV2_COMM_WORLD_LOCAL_SIZE"),
+              ("MPI_LOCALRANKID", "MPI_LOCALNRANKS"),
+              ("SLURM_LOCALID", "SLURM_STEP_TASKS_PER_NODE"))
+_ONE_ON_EACH_HOST = re.compile(r"1(\(x\d+\))?")
+
+
+def local_rank() -> tuple[int, bool]:
+    """Also whether other workers share this host."""
+    for rank, count in _LAUNCHERS:
+        if (text := os.environ.get(rank, "")).isdecimal():
+            is_alone = int(text) == 0 and _ONE_ON_EACH_HOST.fullmatch(os.environ.get(count, "1"))
+            return int(text), not is_alone
+    return 0, False
+
+
+def _has_driver_started() -> bool:
+    """torch.cuda.is_available() starts it, but torch.cuda.is_initialized() does not show that."""
+    if torch.cuda.is_initialized():
+        return True
+    try:
+        driver = ctypes.CDLL("libcuda.so.1", os.RTLD_NOLOAD)
+    except OSError:
+        return False
+    return bool(driver.cuDeviceGetCount(ctypes.byref(ctypes.c_int())) == 0)  # fails before cuInit
+
+
+def keep_own_gpu() -> int:
+    """Hides those of the other workers. Returns the number of this one's device afterwards."""
+    rank, shares_host = local_rank()
+    if not shares_host:
+        return rank
+    name = "HIP_VISIBLE_DEVICES" if "HIP_VISIBLE_DEVICES" in os.environ else "CUDA_VISIBLE_DEVICES"
+    gpus = os.environ[name].split(",") if name in os.environ \
+        else [str(k) for k in range(torch.cuda.device_count() or rank + 1)]
+    own = rank % len(gpus)
+    if len(gpus) > 1 and _has_driver_started():
+        warnings.warn("starling: CUDA has started before hide_launcher(), so Trainer and Lightning "
+                      "would put all workers on the first GPU; call it before any use of "
+                      "torch.cuda, and before the import of the framework", stacklevel=3)
+        torch.cuda.set_device(own)
+        return own
+    os.environ[name] = gpus[own]
+    getattr(torch.cuda.device_count, "cache_clear", lambda: None)()  # PyTorch 1 keeps the count
+    return 0 if torch.cuda.device_count() else rank

@@ -1,0 +1,126 @@
+"""Which values of a DTensor this rank holds, so that a range of them can move without the rest.
+
+Each placement cuts the indices of one dimension. The local tensor has all combinations of the
+indices that remain, in ascending order. So any range of the whole, flattened tensor meets one range
+of the local one. With FSDP2 alone its values are also neighbors in the whole; with tensor
+parallelism they have gaps.
+
+Source  Shard and _StridedShard in torch/distributed/tensor/placement_types.py
+"""
+
+import bisect
+import math
+from collections.abc import Iterator, Sequence
+from typing import Any, NamedTuple
+
+import torch
+
+from .. import Refused
+from .tensors import is_sharded, local
+
+_MOST_OFFSETS = 1 << 20  # in one run; each takes 8 bytes on the device, a few times
+
+
+class Run(NamedTuple):
+    """Local values, and where they lie in a range of the whole tensor.
+
+    offsets  of each value, from `first` on; None: they have no gaps
+    """
+
+    own: slice
+    first: int
+    offsets: torch.Tensor | None
+
+    def read(self, piece: torch.Tensor) -> torch.Tensor:
+        rest = piece[self.first:]
+        return rest[:self.own.stop - self.own.start] if self.offsets is None else rest[self.offsets]
+
+    def write(self, piece: torch.Tensor, values: torch.Tensor) -> None:
+        if self.offsets is None:
+            self.read(piece).copy_(values)
+        else:
+            piece[self.first:][self.offsets] = values.to(piece.device, piece.dtype)
+
+
+def _chunk(indices: Sequence[int], count: int, k: int) -> Sequence[int]:
+    """As torch.chunk(): the last ones may be short or empty."""
+    size = -(-len(indices) // count)
+    return indices[k * size:(k + 1) * size]
+
+
+def _cut(indices: Sequence[int], placement: Any, count: int, k: int) -> Sequence[int]:
+    if (earlier := int(getattr(placement, "split_factor", 1))) == 1:
+        return _chunk(indices, count, k)
+    return [index for part in range(earlier)
+            for index in _chunk(_chunk(indices, earlier, part), count, k)]
+
+
+class Share:
+    """Of a DTensor, or all of another tensor. A complex value counts as two real ones.
+
+    indices   for each dimension
+    parts     the number of different shares
+    is_first  among the ranks of the mesh that hold this share
+    Errors    Refused for placements that it does not know
+    """
+
+    def __init__(self, tensor: Any, name: str = "a tensor") -> None:
+        self.indices: list[Sequence[int]] = [range(size) for size in tensor.shape]
+        self.parts, self.is_first = 1, True
+        if is_sharded(tensor) and not self._place(tensor):
+            raise Refused(f"{name} has the placements {tensor.placements} and the local shape "
+                          f"{list(local(tensor).shape)}; expected shards or copies as "
+                          "distribute_tensor() makes them, on a mesh with this rank")
+        self._shape = [*tensor.shape, 2 if tensor.is_complex() else 1]
+        self.indices.append(range(self._shape[-1]))
+
+    def _place(self, tensor: Any) -> bool:
+        mesh = tensor.device_mesh
+        if (coordinate := mesh.get_coordinate()) is None:
+            return False
+        for axis, (placement, k) in enumerate(zip(tensor.placements, coordinate)):
+            if placement.is_replicate():
+                self.is_first &= k == 0
+            elif hasattr(placement, "dim"):
+                self.parts *= (count := mesh.size(axis))
+                self.indices[placement.dim] = _cut(self.indices[placement.dim], placement, count, k)
+            else:
+                return False
+        shape, own = [len(indices) for indices in self.indices], local(tensor)
+        return shape == list(own.shape) or math.prod(shape) == own.numel() == 0
+
+    def _count_before(self, position: int) -> int:
+        """Of the local values."""
+        count, whole, own = 0, math.prod(self._shape), math.prod(map(len, self.indices))
+        for size, indices in zip(self._shape, self.indices) if own else ():
+            whole, own = whole // size, own // len(indices)
+            index, position = divmod(position, whole)
+            k = bisect.bisect_left(indices, index)
+            count += k * own
+            if k == len(indices) or indices[k] != index:
+                break
+        return count
+
+    def _position(self, number: Any, tables: Sequence[Any]) -> Any:
+        """In the whole tensor, of the local value with this number, or of a tensor of numbers."""
+        position, stride = 0, 1
+        for size, indices in zip(reversed(self._shape), reversed(tables)):
+            position = position + indices[number % len(indices)] * stride
+            number, stride = number // len(indices), stride * size
+        return position
+
+    def runs(self, inside: slice, device: torch.device) -> Iterator[Run]:
+        """The local values in this range of the whole tensor."""
+        begin, end = self._count_before(inside.start), self._count_before(inside.stop)
+        if begin == end:
+            return
+        first, last = (self._position(k, self.indices) for k in (begin, end - 1))
+        if last - first == end - 1 - begin:
+            yield Run(slice(begin, end), first - inside.start, None)
+            return
+        tables = [torch.tensor(indices, dtype=torch.int64, device=device)
+                  for indices in self.indices]
+        for start in range(begin, end, _MOST_OFFSETS):
+            stop = min(start + _MOST_OFFSETS, end)
+            positions = self._position(torch.arange(start, stop, device=device), tables)
+            yield Run(slice(start, stop), 0, positions - inside.start)
