@@ -282,12 +282,19 @@ int starling_state_wanted(const starling_node* node) {
 }
 
 int starling_offer_state(starling_node* node, const void* state, size_t bytes) {
+  return starling_offer_state_part(node, state, bytes, 0, bytes);
+}
+
+int starling_offer_state_part(starling_node* node, const void* part, size_t bytes, size_t offset,
+                              size_t total) {
   if (!node->in_place || getpid() != node->process)
     return call_in_place(node, "a state for other processes",
                          [](MixingNode&) { return Status::ok; });
   try {  // another thread may be in a call, so success must not touch the text of the error
-    node->in_place->offer_state({static_cast<const std::byte*>(state), bytes});
-    return STARLING_OK;
+    if (node->in_place->offer_state({static_cast<const std::byte*>(part), bytes}, offset, total))
+      return STARLING_OK;
+    node->error = "a part of a state must follow the one before it, and end within the total";
+    return STARLING_REFUSED;
   } catch (const std::exception& error) {
     node->error = error.what();
     return STARLING_FAILED;

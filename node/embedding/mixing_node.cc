@@ -227,11 +227,15 @@ void MixingNode::count_step(double weight) {
   if (!program_.in_lockstep) program_.slot.wake_node();  // for the news
 }
 
-void MixingNode::offer_state(std::span<const std::byte> state) {
-  std::vector<std::byte> copy;
-  copy.reserve(state.size() + sizeof(std::uint64_t));  // for its hash
-  copy.assign(state.begin(), state.end());
-  program_.slot.offer_state(std::move(copy));
+bool MixingNode::offer_state(std::span<const std::byte> part, std::size_t offset,
+                             std::size_t total) {
+  const std::lock_guard lock(offered_mutex_);
+  if (offset == 0) offered_.clear();
+  if (offset != offered_.size() || offset > total || part.size() > total - offset) return false;
+  offered_.reserve(total + sizeof(std::uint64_t));  // for its hash
+  offered_.insert(offered_.end(), part.begin(), part.end());
+  if (offered_.size() == total) program_.slot.offer_state(std::exchange(offered_, {}));
+  return true;
 }
 
 const std::vector<std::byte>* MixingNode::joined_state() const {

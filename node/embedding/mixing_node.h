@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -60,7 +61,8 @@ class MixingNode final : public ProgramNode {
   Status start_export(std::byte* vectors, std::function<void(const KeptCounts&)> on_done);
   Status start_import(const std::byte* vectors, const KeptCounts& counts);
   bool state_wanted() const { return program_.slot.state_wanted(); }
-  void offer_state(std::span<const std::byte> state);
+  // Returns false unless the part begins a state of `total` bytes, or continues it.
+  bool offer_state(std::span<const std::byte> part, std::size_t offset, std::size_t total);
   // Null unless this process has joined a run.
   const std::vector<std::byte>* joined_state() const;
   void forget_joined_state();
@@ -80,6 +82,8 @@ class MixingNode final : public ProgramNode {
   const Extras extras_;
   Storage start_;
   ProgramState program_;
+  std::mutex offered_mutex_;
+  std::vector<std::byte> offered_;  // the parts of a state so far
   std::uint32_t kept_vectors_ = 0;  // the program reads these two after the first answer
   bool takes_weights_ = true;
   bool pending_ = true;               // a request is submitted, and its answer not fetched yet

@@ -291,8 +291,11 @@ class Node:
     def offer_state(self) -> None:
         """Gives state() to a process that waits to join. Every mix does this, too."""
         if self._state and self in _open_nodes and library.starling_state_wanted(self._node):
-            state = bytes(self._state())
-            self._check(library.starling_offer_state(self._node, state, len(state)))
+            self._offer(self._state())
+
+    def _offer(self, state: Any) -> None:
+        data = bytes(state)
+        self._check(library.starling_offer_state(self._node, data, len(data)))
 
     @property
     def joined_state(self) -> Optional[bytes]:

@@ -108,6 +108,7 @@ def _load():
         ("start_import", ctypes.c_int, (node, ctypes.POINTER(Kept))),
         ("state_wanted", ctypes.c_int, (node,)),
         ("offer_state", ctypes.c_int, (node, node, size)),
+        ("offer_state_part", ctypes.c_int, (node, node, size, size, size)),
         ("joined_state", node, (node, ctypes.POINTER(size))),
         ("forget_joined_state", None, (node,)),
         ("settings", size, (ctypes.POINTER(Options), ctypes.c_char_p, size)),

@@ -96,6 +96,9 @@ class ModelNode(LeadFront, Node):
             with self._host.turn("offer_state()", needed=self._host.is_sharded):
                 super().offer_state()
 
+    def _offer(self, state: Any) -> None:
+        self._check(self._host.door.offer(state))
+
     def close(self, *, leave: bool = False, end: bool = False) -> int:
         """Waits for the processes that still train, and leaves one model in all of them.
 

@@ -98,6 +98,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   endforeach()
   starling_process_test(attach_job attach_job_test.py PYTORCH)
   starling_process_test(attach_device attach_device_test.py PYTORCH)
+  starling_process_test(attach_gpu_host attach_gpu_host_test.py PYTORCH)
   starling_process_test(attach_ranks attach_ranks_test.py PYTORCH PARTS slow)
   starling_process_test(attach_ranks_debian attach_ranks_test.py SLOW PYTORCH PARTS slow
     ENVIRONMENT STARLING_TEST_TORCH_PYTHON=/usr/bin/python3)

@@ -13,7 +13,8 @@ from typing import Any
 import torch
 
 from .. import _PAUSE, Node, Refused
-from .._library import BUSY, Kept, Vector, library
+from .._library import BUSY, OK, Kept, Vector, library
+from .._signals import later_signals
 from .packing import Source, unpack
 
 FIGURES = ("id", "size", "members", "step", "progress", "reports", "seed")
@@ -72,6 +73,18 @@ class Door:
     def resume(self, progress: int, own_steps: int) -> None:
         """With the progress 0, that of the job stays."""
         library.starling_resume(self.handle(), progress, own_steps)
+
+    def offer(self, state: Source) -> int:
+        """One tensor at a time, so that only the node holds a copy. Returns a status."""
+        import numpy
+
+        offset, status = 0, OK
+        with later_signals():  # a handler might offer another state in between
+            for block in (numpy.frombuffer(one, numpy.uint8) for one in state.blocks if len(one)):
+                status = status or library.starling_offer_state_part(
+                    self.handle(), block.ctypes.data, len(block), offset, state.left)
+                offset += len(block)
+        return status
 
     def take_joined_state(self) -> list[Any]:
         """What a neighbor has offered, if this process has joined. The node then forgets it."""

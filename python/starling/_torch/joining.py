@@ -13,7 +13,7 @@ from typing import Any
 from .. import Refused
 from .host import MODELS, Host
 from .notices import name_unequal_every
-from .packing import pack
+from .packing import Source, pack, source_of
 from .replica import Replica
 from .resume import assume_progress, follow_most_steps, name_unused_steps
 from .tensors import Role
@@ -96,9 +96,9 @@ def _begin_latest(host: Host, start: str | int) -> None:
         name_unequal_every(*every)
 
 
-def offered(host: Host) -> bytes:
+def offered(host: Host) -> Source:
     """One entry for each call of attach()."""
-    return pack([
+    return source_of([
         {"side": replica.side.state(), "training": replica.team.state(),
          "rhythm": (replica.rhythm.mix, replica.rhythm.since),
          "every": (replica.rhythm.every, replica.rhythm.fragments),
