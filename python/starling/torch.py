@@ -237,6 +237,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
             raise Refused("a second attach() at the place of an open node needs the same settings, "
                           "without overlap, fragments, codec or outer optimizer; attach both at "
                           "once: attach([first, second], [first_optimizer, second_optimizer], ...)")
+        team.require_copies()
         training.steps = steps or 0
         if start not in ("equal", "mean", *range(host.node.size)):
             raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')

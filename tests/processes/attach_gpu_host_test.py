@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """What differs on a host with several GPUs, each with a stand-in for the hardware."""
 
+import ctypes
 import gc
 import logging
 import os
@@ -41,6 +42,7 @@ from torch.distributed.tensor.placement_types import _StridedShard  # noqa: E402
 gpu_host.install()
 
 ALONE = {"shared.topology.kind": "path"}
+M_MMAP_THRESHOLD = -3  # of mallopt()
 
 
 def join_ranks(name, rank, ranks=2, backend="gloo"):
@@ -323,6 +325,7 @@ class State(Job):
             return 1024 * int(re.search(r"VmHWM:\s+(\d+)", status)[1]) / (4 * size)
 
         def work(me, returns):
+            ctypes.CDLL(None).mallopt(M_MMAP_THRESHOLD, 1 << 17)  # freed memory must not count
             torch.optim.Adam([torch.ones(1)]).step()
             before = copies()
             model = nn.ParameterList(torch.ones(size // 32) for _ in range(32))
