@@ -1,7 +1,7 @@
 """A GPU for tests that counts memory and collectives. Its tensors have no values.
 
-So a model of any size fits. The ranks run one after the other: the first one records its orders, and
-another one then carries them out. fake_device.py checks the rules of streams instead.
+So a model of any size fits. The ranks run one after the other: the first one records its orders,
+and another one then carries them out. fake_device.py checks the rules of streams instead.
 """
 
 import contextlib

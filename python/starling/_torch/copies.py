@@ -6,7 +6,6 @@ ranks compare checksums in attach(), and again before each mix. A checksum is co
 of its tensor, and costs less than a step of the optimizer.
 """
 
-import itertools
 import zlib
 from collections.abc import Sequence
 
@@ -24,6 +23,7 @@ _SCRAMBLE = 2654435761  # 2^32 over the golden ratio
 
 # Of one parameter on one rank: checksums of its shape, of which share it is, and of its values.
 Mark = Sequence[int]
+_MISSING = (-1, -1, -1)
 
 
 def _checksums(slots: Sequence[Slot]) -> list[int]:
@@ -76,9 +76,10 @@ class Copies:
 
     def differing(self, of_ranks: Sequence[Sequence[Mark]]) -> list[Slot]:
         found = []
-        for slot, *marks in itertools.zip_longest(self._slots, *of_ranks):
-            if slot and (None in marks or len({mark[0] for mark in marks}) > 1
-                         or len({mark[1] for mark in marks}) < len(set(map(tuple, marks)))):
+        for k, slot in enumerate(self._slots):
+            marks = {tuple(of_rank[k]) if k < len(of_rank) else _MISSING for of_rank in of_ranks}
+            shapes, shares, _ = map(set, zip(*marks))
+            if len(shapes) > 1 or len(shares) < len(marks):
                 found.append(slot)
         return found
 

@@ -176,8 +176,9 @@ def tensors_in(state: Any) -> list[torch.Tensor]:
 
 
 def _on_own_device(received: Any, own: Any) -> Any:
-    are_plain = all(isinstance(one, torch.Tensor) and not is_sharded(one) for one in (received, own))
-    return received.to(own.device) if are_plain else received
+    if all(isinstance(one, torch.Tensor) and not is_sharded(one) for one in (received, own)):
+        return received.to(own.device)
+    return received
 
 
 def as_own_setting(received: Any, own: Any) -> Any:
