@@ -175,7 +175,8 @@ def install(bucket_bytes=_device.BUCKET_BYTES):
     """For the rest of this process."""
     def pinned_bytes(count):
         gpu.counts["pinned bytes"] += 1 << (count - 1).bit_length()
-        return tracked(Pinned, torch.zeros(count, dtype=torch.uint8), Memory(gpu.host))
+        memory = torch.zeros(count, dtype=torch.uint8, device="cpu")
+        return tracked(Pinned, memory, Memory(gpu.host))
 
     _device.BUCKET_BYTES, _device.pinned_bytes = bucket_bytes, pinned_bytes
     _device.api_of = lambda tensor: gpu if isinstance(tensor, OnDevice) else None
