@@ -58,6 +58,7 @@ class ModelNode(LeadFront, Node):
             try:
                 with host.at_start():
                     joining.begin_first(host, start, steps)
+                team.equalize_peers()
             except BaseException:
                 super().close(leave=True)
                 raise
@@ -94,6 +95,9 @@ class ModelNode(LeadFront, Node):
         if self._host.admits and not self._host.stream.is_carrier():
             with self._host.turn("offer_state()", needed=self._host.is_sharded):
                 super().offer_state()
+
+    def _offer(self, state: Any) -> None:
+        self._check(self._host.door.offer(state))
 
     def close(self, *, leave: bool = False, end: bool = False) -> int:
         """Waits for the processes that still train, and leaves one model in all of them.
@@ -153,6 +157,7 @@ class FurtherModel(LeadFront):
         """Called after each step of the optimizer. Errors: Ended, Lost, Refused."""
         with self._host.turn("a step", assemble=False):
             if self._replica.note_step():
+                self._team.require_copies()
                 self._replica.side.mix(self.weight)
                 self._replica.rhythm.restart(self._replica.rhythm.mix + 1)
 
@@ -232,6 +237,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
             raise Refused("a second attach() at the place of an open node needs the same settings, "
                           "without overlap, fragments, codec or outer optimizer; attach both at "
                           "once: attach([first, second], [first_optimizer, second_optimizer], ...)")
+        team.require_copies()
         training.steps = steps or 0
         if start not in ("equal", "mean", *range(host.node.size)):
             raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')
