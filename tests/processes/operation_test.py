@@ -253,12 +253,14 @@ class Leftovers(Processes):
     def test_a_run_without_a_survivor_fails(self):
         config = self.folder / "run.toml"
         config.write_text('[shared]\nobjective.kind = "reference_quadratic"\n'
-                          'algorithm.kind = "dgd_atc"\n')
+                          'algorithm.kind = "dgd_atc"\nmembership.min_nodes = 1\n')
         for nodes in (1, 3):
-            kills = [word for i in range(nodes) for word in ("--kill", f"{i}@50")]
+            # In turn: a node that loses the last frames of the others would miss a common step.
+            kills = [word for i in range(nodes) for word in ("--kill", f"{i}@{20 * (i + 1)}")]
             done = run("starling", "run", "--config", config, "--nodes", nodes, *kills, "--out",
                        self.folder / f"run-{nodes}")
             self.assertEqual(done.returncode, 1, done.stderr)
+            self.assertEqual(done.stderr.count("as asked"), nodes, done.stderr)
 
 
 class Token(unittest.TestCase):
