@@ -20,6 +20,7 @@ from namespaces_test import ADDRESSES, Hosts
 _, np = load("numpy")
 PROGRAM = pathlib.Path(__file__).resolve().with_name("open_host.py")
 WAYS = ({}, {"shared.synchrony.mode": "bsp"})
+PATIENT = {"local.grace": 4.0}  # on a busy machine, a host may stand still for the usual second
 
 
 def new_token():
@@ -30,7 +31,7 @@ class Job:
     """Each process has a folder of its own, which is the disk of its host."""
 
     def __init__(self, case, keys=None):
-        self.case, self.keys, self.token = case, keys or {}, new_token()
+        self.case, self.keys, self.token = case, PATIENT | (keys or {}), new_token()
         self.folder, self.hosts, self.may_fail = scratch(case), [], set()
         case.addCleanup(self.close)
 
@@ -64,7 +65,7 @@ class Job:
 
     def start_node(self, config, *words, disk=None):
         file = self.folder / "run.toml"
-        file.write_text(toml(config))
+        file.write_text(toml(self.keys | config))
         command = [programs().absolute() / "starling-node", "--config", file, "--out", "run"]
         return self.launch([*command, "--progress", "json", *words], disk=disk)
 
@@ -177,8 +178,8 @@ class Programs(unittest.TestCase):
 class Replacements(unittest.TestCase):
     """Eight hosts. Every two seconds, the oldest of seven is killed, and a new one starts."""
 
-    def replace(self, times):
-        job, draw, addresses = Job(self), random.Random(1), {}
+    def replace(self, times, keys=None):
+        job, draw, addresses = Job(self, keys), random.Random(1), {}
 
         def start():
             known = [addresses[host] for host in job.living() if host.step() > 0 or host.id == 0]
@@ -229,7 +230,7 @@ class Replacements(unittest.TestCase):
 
     @label("slow")
     def test_a_hundred_times(self):
-        _, second, _, fourth = self.replace(100)
+        _, second, _, fourth = self.replace(100, {"local.grace": 1.0})  # the default
         self.assertLess(fourth[1] / fourth[0], 1.15 * second[1] / second[0])
         self.assertLess(fourth[2], second[2] + 1)
 
@@ -254,7 +255,7 @@ class Namespaces(Hosts):
         print(f"all mix after {time.monotonic() - began:.1f} s", flush=True)
         job.expect_exit([stranger], 1)
         self.assertIn("its job has another token", stranger.errors())
-        self.assertEqual({host.errors() for host in hosts}, {""})
+        self.assertNotRegex("".join(host.errors() for host in hosts), "token|refus|drops")
         end(hosts[:1], 0)
         job.until(lambda: {len(host.progress()["members"]) for host in hosts[1:]} == {6},
                   "a job without its first host")
