@@ -287,6 +287,28 @@ class State(Job):
                              [mine.get("fused"), mine.get("foreach"), False])
             self.assertEqual((type(group["lr"]), group["lr"]), (type(mine["lr"]), 0.5**5))
 
+    def test_a_fused_optimizer_with_channels_last_makes_the_step_of_the_giver(self):
+        def made(layout):
+            torch.manual_seed(1)
+            weight = nn.Parameter(torch.randn(5, 3, 3, 3).contiguous(memory_format=layout))
+            return weight, torch.optim.Adam([weight], fused=True)
+
+        def step(weight, optimizer, gradient):
+            weight.grad = torch.empty_like(weight).copy_(gradient)
+            optimizer.step()
+
+        def work(_):
+            giver, taker = made(torch.contiguous_format), made(torch.channels_last)
+            first, second = torch.randn(2, 5, 3, 3, 3)
+            step(*giver, first)
+            taker[0].data.copy_(giver[0])
+            Training([taker[1]], []).load(unpack(pack(Training([giver[1]], []).state())), 0)
+            for one in (giver, taker):
+                step(*one, second)
+            return float((giver[0] - taker[0]).detach().abs().max())
+
+        self.assertLess(self.run_all(1, work)[0], 1e-6)
+
     def test_a_stateful_object_keeps_its_device(self):
         item = mock.Mock(state_dict=lambda: {"shadow": [torch.ones(2, device="meta")]})
         state = Training([], []).state() | {"stateful": [{"shadow": [torch.ones(2)]}]}

@@ -350,6 +350,14 @@ def _state_of(optimizer: Any) -> dict[str, Any] | None:
     return None if hasattr(optimizer, "consolidate_state_dict") else optimizer.state_dict()
 
 
+def _in_layout_of(parameter: torch.Tensor, value: torch.Tensor) -> torch.Tensor:
+    """A fused optimizer pairs values by their place in memory, also with channels_last."""
+    is_dense = parameter.layout == value.layout == torch.strided
+    if not is_dense or parameter.shape != value.shape or parameter.is_contiguous():
+        return value
+    return torch.empty_like(parameter.detach(), dtype=value.dtype, device=value.device).copy_(value)
+
+
 def _load_optimizer(optimizer: Any, received: dict[str, Any] | None) -> None:
     own = _state_of(optimizer)
     if own is None or received is None:
@@ -368,6 +376,8 @@ def _load_optimizer(optimizer: Any, received: dict[str, Any] | None) -> None:
             if isinstance(value, Shard):
                 entries[key] = torch.zeros_like(parameters[index], dtype=value.values.dtype)
                 entries[key].to_local().copy_(value.values)
+            elif type(value) is torch.Tensor:
+                entries[key] = _in_layout_of(parameters[index], value)
     groups = completed(received["param_groups"], own["param_groups"], as_own_setting)
     groups = [{key: value for key, value in theirs.items() if key not in _OF_THE_DEVICE}
               | {key: mine[key] for key in _OF_THE_DEVICE if key in mine}
