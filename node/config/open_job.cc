@@ -18,7 +18,8 @@ std::string with_scheme(std::string_view address) {
 void require_address(const Config& config, const char* key, const std::string& endpoint) {
   const auto parsed = parse_endpoint(endpoint + (is_hub_address(endpoint) ? "/0" : ""));
   if (!parsed || parsed->ipc)
-    throw ConfigError(shown(config, key) + "expected HOST:PORT or hub://HOST:PORT");
+    throw ConfigError(shown(config, key) +
+                      "expected HOST:PORT or hub://HOST:PORT, with a port from 1 to 65535");
 }
 
 [[noreturn]] void refuse_in_open_job(const Config& config, const std::string& key,

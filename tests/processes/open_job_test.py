@@ -166,7 +166,8 @@ class Programs(unittest.TestCase):
                     ({"set": {"shared.seed": 7}}, "shared.seed is 7 here"),
                     ({"id": 1}, "gets its id when it joins"),
                     ({"set": {"shared.topology.kind": "ring"}}, "follow the hosts"),
-                    ({"join": "nowhere"}, "expected HOST:PORT")]
+                    ({"join": "nowhere"}, "expected HOST:PORT"),
+                    ({"join": "127.0.0.1:99999"}, "a port from 1 to 65535")]
         hosts = [job.start(**{"join": address} | keywords) for keywords, _ in mistakes]
         job.may_fail.update(hosts)
         job.expect_exit(hosts, 1)
@@ -255,7 +256,8 @@ class Namespaces(Hosts):
         print(f"all mix after {time.monotonic() - began:.1f} s", flush=True)
         job.expect_exit([stranger], 1)
         self.assertIn("its job has another token", stranger.errors())
-        self.assertNotRegex("".join(host.errors() for host in hosts), "token|refus|drops")
+        said = [line for host in hosts for line in host.errors().splitlines()]
+        self.assertEqual([line for line in said if "has waited" not in line], [])
         end(hosts[:1], 0)
         job.until(lambda: {len(host.progress()["members"]) for host in hosts[1:]} == {6},
                   "a job without its first host")
