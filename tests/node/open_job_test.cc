@@ -62,6 +62,19 @@ TEST_P(OpenJobWays, HostsThatStartAtOnceAllMixAlsoBehindFirewalls) {
   });
 }
 
+TEST_P(OpenJobWays, HostsJoinOverLinksThatAreLongerThanAStep) {
+  for (const NodeId hosts : {2, 5}) {
+    OpenJob job(1, way(), links_of(0.1, 250e3));
+    job.size = 2000;
+    job.step_s = 0.02;
+    job.start_hosts(hosts);
+    ASSERT_TRUE(becomes_whole(job, 20)) << job.logs();
+    job.run(5);
+    const Values model = job.finish();
+    for (const Process& process : job.processes) EXPECT_GT(model[process.host], 0);
+  }
+}
+
 TEST_P(OpenJobWays, NewcomersMayJoinByAnyMemberAtOnce) {
   for_some_seeds([](std::uint64_t seed, RandomStream& draw) {
     OpenJob job(seed, way());

@@ -150,8 +150,9 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
     const Peers::Status from = peers_.status(j);
     const bool crosses =
         pair.request && overlap(pair.request->part, part) && options_.self < from.id;
-    const bool declines =
-        crosses || copies_ || !from.is_member || is_busy(codec.reply_bytes(part.count));
+    // A copy changes nothing here. Over a long link, every request for one would cross.
+    const bool declines = (crosses && !request.wants_copy) || copies_ || !from.is_member ||
+                          is_busy(codec.reply_bytes(part.count));
     pair.service = {part, request.number, request.wants_copy};
     if (declines) decline(j);
   }
