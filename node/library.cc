@@ -23,6 +23,7 @@
 #include "node/status/node_status.h"
 
 using starling::embedding::JobClock;
+using starling::embedding::Message;
 using starling::embedding::MixingNode;
 using starling::embedding::NeighborCall;
 using starling::embedding::ValueType;
@@ -99,14 +100,33 @@ size_t copy_ids(const std::vector<uint32_t>& all, uint32_t* ids, size_t capacity
 
 // Returns what is wrong with the list; empty: nothing.
 std::string read_weights(const starling_weight* list, size_t count,
-                         std::optional<NeighborCall::Weights>& weights) {
+                         NeighborCall::Weights& weights) {
   if (!list) return "";
-  weights.emplace();
+  weights.by_id.emplace();
   for (const auto& [id, weight] : std::span(list, count)) {
     if (!std::isfinite(weight))
       return "the weight of node " + std::to_string(id) + " is not finite";
-    if (!weights->emplace(id, weight).second)
+    if (!weights.by_id->emplace(id, weight).second)
       return "node " + std::to_string(id) + " has two weights in one list";
+  }
+  return "";
+}
+
+// The same for messages. Their values still belong to the program.
+std::string read_messages(std::span<const starling_message> messages, NeighborCall& call) {
+  constexpr std::uint64_t kMostCount = std::uint64_t{1} << 56;  // whose bytes cannot overflow
+  for (const starling_message& given : messages) {
+    const ValueType type = type_of(given.type);
+    if (type == ValueType::float64 && given.type != STARLING_DOUBLE)
+      return "type = " + std::to_string(given.type) + ": expected a starling_type";
+    Message message{type,
+                    {{static_cast<const std::byte*>(given.values),
+                      std::min(given.count, kMostCount) * size_of(type)},
+                     nullptr},
+                    {given.shape, given.shape + given.dimensions}};
+    if (given.id == STARLING_ALL ? std::exchange(call.for_all, message).has_value()
+                                 : !call.for_each.emplace(given.id, message).second)
+      return "two messages have the id " + std::to_string(given.id);
   }
   return "";
 }
@@ -118,16 +138,25 @@ int start_neighbor_call(starling_node* node, const starling_neighbor_call& given
           : "neighbor calls";
   return call_in_place(node, what, [&](MixingNode& n) {
     const starling_neighbor_call all = completed(given);
-    if (type_of(all.type) == ValueType::float64 && all.type != STARLING_DOUBLE)
-      return n.refuse("type = " + std::to_string(all.type) + ": expected a starling_type");
     NeighborCall made;
     made.name = all.name ? all.name : mixes ? "neighbor_mix" : "neighbor_values";
-    made.type = type_of(all.type);
-    made.count = all.count;
     made.mixes = mixes;
-    std::string mistake = read_weights(all.give, all.give_count, made.give);
+    made.waits = !(all.flags & STARLING_NO_WAIT);
+    made.has_free_messages = all.messages || !made.waits;
+    made.keeps_lost = all.flags & STARLING_KEEP_LOST;
+    made.is_round = all.flags & STARLING_NEXT_ROUND;
+    made.give.is_loose = all.flags & STARLING_LOOSE_GIVE;
+    made.take.is_loose = all.flags & STARLING_LOOSE_TAKE;
+    if (all.flags >= 2 * STARLING_LOOSE_TAKE)
+      return n.refuse("flags = " + std::to_string(all.flags) + ": this library does not know one");
+    if (mixes && made.has_free_messages)
+      return n.refuse("a mix always waits, and takes no list of messages");
+    const starling_message only{STARLING_ALL, all.type, all.count, all.values, nullptr, 0, 0};
+    std::string mistake = read_messages(
+        all.messages ? std::span(all.messages, all.message_count) : std::span(&only, 1), made);
+    if (mistake.empty()) mistake = read_weights(all.give, all.give_count, made.give);
     if (mistake.empty()) mistake = read_weights(all.take, all.take_count, made.take);
-    return mistake.empty() ? n.start_neighbor_call(std::move(made), all.values) : n.refuse(mistake);
+    return mistake.empty() ? n.start_neighbor_call(std::move(made)) : n.refuse(mistake);
   });
 }
 
@@ -255,7 +284,29 @@ size_t starling_senders(const starling_node* node, uint32_t* ids, size_t capacit
 }
 
 const void* starling_received(const starling_node* node, uint32_t sender) {
-  return node->in_place ? node->in_place->received_from(sender) : nullptr;
+  return starling_received_message(node, sender).values;
+}
+
+starling_message starling_received_message(const starling_node* node, uint32_t sender) {
+  const Message* const found = node->in_place ? node->in_place->received_from(sender) : nullptr;
+  if (!found) return {sender, STARLING_DOUBLE, 0, nullptr, nullptr, 0, 0};
+  starling_type type = STARLING_DOUBLE;
+  for (const starling_type other : {STARLING_FLOAT, STARLING_HALF, STARLING_BFLOAT16})
+    if (type_of(other) == found->type) type = other;
+  const auto now = Message::Clock::now();
+  return {sender,
+          type,
+          found->count(),
+          found->values.bytes.data(),
+          found->shape.data(),
+          found->shape.size(),
+          std::chrono::duration<double>(now - found->made_at.value_or(now)).count()};
+}
+
+starling_position starling_call_position(const starling_node* node) {
+  if (!node->in_place || getpid() != node->process) return {};
+  const auto [calls, round, changed_at] = node->in_place->position();
+  return {calls, round, changed_at};
 }
 
 uint32_t starling_kept_vectors(const starling_node* node) {

@@ -10,7 +10,7 @@ namespace starling::cluster {
 
 void Link::begin_view(std::uint64_t view) {
   if (std::exchange(view_, view) == view) return;
-  std::erase_if(streams_, [](const auto& entry) { return entry.first != kPairs; });
+  std::erase_if(streams_, [](const auto& entry) { return !outlives_views(entry.first); });
   finished_here_ = announced_finished_ = finished_there_ = 0;
   active_ = true;
 }
@@ -21,7 +21,7 @@ void Link::activate(std::uint32_t first_stream) {
   std::erase_if(streams_, [&](const auto& entry) { return entry.first < first_stream; });
 }
 
-void Link::drop_streams() { streams_.erase(streams_.begin(), streams_.lower_bound(kPairs)); }
+void Link::drop_streams() { streams_.erase(streams_.begin(), streams_.lower_bound(kNewest)); }
 
 bool Link::is_open(std::uint32_t stream) const {
   const auto found = streams_.find(stream);
@@ -195,13 +195,17 @@ std::vector<Greeting::Expected> Link::expected() const {
 void Link::resume(const Greeting& peer) {
   finished_there_ = std::max(finished_there_, peer.finished_streams);
   for (auto& [number, stream] : streams_)
-    if (number != kPairs) continue_at(stream, number, peer.expected);
+    if (!outlives_views(number)) continue_at(stream, number, peer.expected);
 }
 
-void Link::resume_pairs(const Greeting& peer, bool knows_us) {
-  if (const auto found = streams_.find(kPairs); found != streams_.end())
-    continue_at(found->second, kPairs,
-                std::span(peer.expected).first(knows_us ? peer.expected.size() : 0));
+void Link::resume_process(const Greeting& peer, bool knows_us) {
+  const auto expected = std::span(peer.expected).first(knows_us ? peer.expected.size() : 0);
+  for (auto& [number, stream] : streams_)
+    if (outlives_views(number)) continue_at(stream, number, expected);
+}
+
+void Link::forget_process() {
+  std::erase_if(streams_, [](const auto& entry) { return outlives_views(entry.first); });
 }
 
 void Link::continue_at(Stream& stream, std::uint32_t number,
@@ -225,7 +229,7 @@ bool Link::all_sent() const {
 // Half a window. A neighbor waits as soon as it knows of no taken parcel among its last two.
 // A node whose replies are not acknowledged counts as busy.
 std::uint32_t Link::unacknowledged_limit(std::uint32_t stream) const {
-  if (stream == kPairs) return 1;
+  if (stream == kPairs || stream == kNewest) return 1;
   const std::uint32_t half =
       std::max(std::min({limits_.window, peer_window_, limits_.first_window}) / 2, 1u);
   return stream == kParcels ? std::min(half, kParcelsInFlight) : half;

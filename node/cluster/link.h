@@ -59,7 +59,12 @@ class Link {
   static constexpr std::uint32_t kParcels = UINT32_MAX;
   // The transfers of pairwise gossip. This stream lasts as long as the processes at both ends.
   static constexpr std::uint32_t kPairs = UINT32_MAX - 1;
-  static bool is_endless(std::uint32_t stream) { return stream >= kPairs; }
+  // The same holds for neighbor calls that wait, and for those that do not.
+  static constexpr std::uint32_t kCalls = UINT32_MAX - 2, kNewest = UINT32_MAX - 3;
+  static bool is_endless(std::uint32_t stream) { return stream >= kNewest; }
+  static bool outlives_views(std::uint32_t stream) {
+    return is_endless(stream) && stream != kParcels;
+  }
 
   NodeId peer() const { return peer_; }
   const CostShares& data_bytes() const { return data_bytes_; }  // sent in DATA frames
@@ -94,9 +99,9 @@ class Link {
   void begin_session() { session_sent_ = session_received_ = 0; }
   // Continues at the positions that the neighbor expects.
   void resume(const Greeting& peer);
-  // The same for kPairs. knows_us: the positions of the neighbor are about this process.
-  void resume_pairs(const Greeting& peer, bool knows_us);
-  void forget_pairs() { streams_.erase(kPairs); }  // the neighbor is another process
+  // The same for streams that outlive views. knows_us: its positions are about this process.
+  void resume_process(const Greeting& peer, bool knows_us);
+  void forget_process();  // the neighbor is another one
   void set_peer_window(std::uint32_t window) { peer_window_ = std::max(window, 1u); }
   // Lets the positions in flight follow the product of bandwidth and delay, within the credit.
   void fit_window(Instant now, Instant round_trip);

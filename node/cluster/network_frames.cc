@@ -130,16 +130,16 @@ void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
   edge.link.count_data_frame();
   edge.data_at = edge.silence.last_frame_at();
   edge.data_received += head.bytes().size() + payload.bytes().size();
-  if (frame.header.stream != Link::kPairs && frame.header.view != expected_view_) {
+  const bool is_of_view = !Link::outlives_views(frame.header.stream);
+  if (is_of_view && frame.header.view != expected_view_) {
     if (verify(frame, head.bytes()) != FrameError::none)
       return end_session(edge.link.peer(), "a bad checksum");
     return count_drop(kOfAnotherView);
   }
   if (const char* error = edge.link.receive(frame, std::move(head), std::move(payload)))
     return end_session(edge.link.peer(), error);
-  if (edge.spared && has_model_ &&
-      frame.header.stream !=
-          Link::kPairs) {  // the peer has begun this view, so it knows all about it
+  // The peer has begun this view, so it knows all about it.
+  if (edge.spared && has_model_ && is_of_view) {
     edge.spared = false;
     if (state_.generation() == start_generation_) edge.start_version = start_version_;
   }

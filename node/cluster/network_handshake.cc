@@ -297,9 +297,9 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   if (edge.peer_instance != peer.instance) {
     update_.audit.push_back("node " + std::to_string(peer.id) +
                             " has connected: " + transport_.describe(connection));
-    edge.link.forget_pairs();
+    edge.link.forget_process();
   }
-  edge.link.resume_pairs(peer, peer.knows == options_.instance);
+  edge.link.resume_process(peer, peer.knows == options_.instance);
   edge.peer_instance = peer.instance;
   edge.peer_nonce = peer.nonce;
   edge.link.set_peer_window(peer.window);

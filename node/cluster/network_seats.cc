@@ -53,7 +53,7 @@ void Network::forget_holder(NodeId seat) {
   if (!edge || edge->ticket == 0) return;
   stop_dialing(*edge);
   drop_session(*edge, "the host is gone");
-  edge->link.forget_pairs();
+  edge->link.forget_process();
   static_cast<PeerState&>(*edge) = PeerState(options_, seat);
   edge->is_repair = true;
 }

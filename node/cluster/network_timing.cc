@@ -100,7 +100,8 @@ void Network::ping(Edge& edge) {
 
 void Network::on_beat(Edge& edge, const DecodedFrame& frame) {
   const FrameHeader& header = frame.header;
-  if (header.view == expected_view_ || header.stream == Link::kPairs) edge.link.acknowledge(header);
+  if (header.view == expected_view_ || Link::outlives_views(header.stream))
+    edge.link.acknowledge(header);
   if (done_ && (header.flags & kFlagDoneAcknowledged)) edge.done_acknowledged = true;
   if (header.flags & kFlagPing) send(edge, FrameType::BEAT, {}, edge.link.first_open(), kFlagPong);
   if (header.flags & kFlagPong) edge.gauge.end_ping(transport_.now());

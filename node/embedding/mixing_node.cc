@@ -1,7 +1,5 @@
 #include "node/embedding/mixing_node.h"
 
-#include <xxhash.h>
-
 #include <cmath>
 #include <csignal>
 #include <utility>
@@ -49,7 +47,10 @@ MixingNode::Status MixingNode::wait(void* x, std::chrono::milliseconds limit) {
   const std::optional<Answer> answer = program_.slot.take_answer();
   auto call = std::exchange(open_call_, nullptr);
   if (!answer) return call ? name_closers(end_status()) : end_status();
-  if (!answer->refusal.empty()) return refuse(answer->refusal);
+  if (!answer->refusal.empty()) {
+    refuse(answer->refusal);
+    return call && call->is_missed ? Status::missed : Status::refused;
+  }
   if (call) return end_neighbor_call(std::move(call), x);
   const std::span<const std::byte> result = answer->values.bytes;
   copy_part_of_vector(result, {static_cast<std::byte*>(x), result.size()}, result.size());
@@ -119,29 +120,29 @@ MixingNode::Status MixingNode::start_finish(const void* x, double weight) {
   return submit({Kind::finish, 0, 0, options_.dimension, extras_.type}, x, weight);
 }
 
-MixingNode::Status MixingNode::start_neighbor_call(NeighborCall call, const void* values) {
+MixingNode::Status MixingNode::start_neighbor_call(NeighborCall call) {
   if (const auto status = why_not_now()) return name_closers(*status);
-  if (const auto most = most_mean_values(options_.dimension); call.count == 0 || call.count > most)
-    return refuse("a neighbor call with " + std::to_string(call.count) +
-                  " values: expected from 1 to " + std::to_string(most));
   const NodeId self = figures().id;
   // A call with a weight for a lost neighbor takes place. Otherwise the nodes that learn of a loss
   // early would be one call behind the others.
   if (const auto stranger = call.stranger(self, program_.slot.ever_neighbors()))
     return refuse("node " + std::to_string(*stranger) + " is no neighbor of node " +
                   std::to_string(self) + ", which has links to " + name_nodes(neighbors()));
-  const std::span bytes(static_cast<const std::byte*>(values), call.count * size_of(call.type));
-  if (const auto at = find_not_finite(call.type, bytes))
-    return refuse("x[" + std::to_string(*at) + "] is not finite; it would spread to the neighbors");
+  if (const std::string mistake = call.copy_values(most_mean_values(options_.dimension));
+      !mistake.empty())
+    return refuse(mistake);
   last_call_.reset();
-  call.values = copy_of(bytes);
-  const Collective collective{.kind = Kind::neighbors,
-                              .count = call.count,
-                              .type = call.type,
-                              .name = XXH3_64bits(call.name.data(), call.name.size())};
   auto shared = std::make_shared<NeighborCall>(std::move(call));
-  open_call_ = shared;
-  program_.slot.submit({.collective = collective, .call = std::move(shared)});
+  if (shared->waits) {
+    program_.slot.submit({.call = shared});
+  } else if (program_.newest_values.swap(*shared, neighbors())) {
+    program_.slot.answer({});
+    program_.slot.wake_node();
+  } else {
+    return refuse("calls that do not wait may have at most " +
+                  std::to_string(NewestValues::kMostNames) + " different tags");
+  }
+  open_call_ = std::move(shared);
   pending_ = true;
   return Status::ok;
 }
@@ -150,12 +151,12 @@ MixingNode::Status MixingNode::start_neighbor_call(NeighborCall call, const void
 MixingNode::Status MixingNode::end_neighbor_call(std::shared_ptr<const NeighborCall> call,
                                                  void* x) {
   last_call_ = std::move(call);
+  if (!last_call_->waits) return Status::ok;
   const NodeId self = figures().id;
-  std::vector<NodeId> heard;
-  for (const auto& [id, from] : last_call_->received) heard.push_back(id);
-  if (const auto gone = last_call_->stranger(self, heard)) {
+  if (const auto gone = last_call_->lost(self)) {
     refuse("the link to node " + std::to_string(*gone) +
-           " is lost; the other nodes have completed this call without it");
+           " is lost; the other nodes have completed this call without it; with keep_lost, its "
+           "weight would stay here");
     return Status::lost;
   }
   if (const auto silent = last_call_->silent_source())
@@ -174,15 +175,14 @@ MixingNode::Status MixingNode::name_closers(Status status) {
 std::vector<NodeId> MixingNode::senders() const {
   std::vector<NodeId> ids;
   if (!last_call_) return ids;
-  for (const auto& [id, from] : last_call_->received)
-    if (from.share != 0) ids.push_back(id);
+  for (const auto& [id, from] : last_call_->received) ids.push_back(id);
   return ids;
 }
 
-const std::byte* MixingNode::received_from(NodeId id) const {
+const Message* MixingNode::received_from(NodeId id) const {
   if (!last_call_) return nullptr;
   const auto found = last_call_->received.find(id);
-  return found == last_call_->received.end() ? nullptr : found->second.values.bytes.data();
+  return found == last_call_->received.end() ? nullptr : &found->second.message;
 }
 
 std::uint32_t MixingNode::kept_vectors() const { return opened_ ? kept_vectors_ : 0; }
@@ -210,7 +210,10 @@ MixingNode::Status MixingNode::close(bool leave, std::chrono::milliseconds limit
       signal_ = leave ? SIGTERM : SIGINT;
     program_.slot.wake_node();
   }
-  return program_.slot.wait_for_finish(limit) ? Status::ok : Status::busy;
+  if (!program_.slot.wait_for_finish(limit)) return Status::busy;
+  // A program far from a mismatch may have completed its last call.
+  if (exit_code() == cli::exit_code(ExitCode::usage)) refuse(program_.mismatch);
+  return Status::ok;
 }
 
 MixingNode::Status MixingNode::end(std::chrono::milliseconds limit) {

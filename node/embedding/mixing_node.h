@@ -51,10 +51,11 @@ class MixingNode final : public ProgramNode {
   // A mark for a program that does not number its means; 0: none.
   std::uint64_t next_mark() const { return last_mark_ ? *last_mark_ + 1 : 0; }
   Status start_finish(const void* x, double weight);
-  Status start_neighbor_call(NeighborCall call, const void* values);  // copies the values
+  Status start_neighbor_call(NeighborCall call);  // copies the values
+  CountedCalls::Position position() const { return program_.neighbor_calls.position(); }
   std::vector<NodeId> neighbors() const { return program_.slot.neighbors(); }
   // What this neighbor has sent in the latest neighbor call; null: nothing.
-  const std::byte* received_from(NodeId id) const;
+  const Message* received_from(NodeId id) const;
   std::vector<NodeId> senders() const;
   std::uint32_t kept_vectors() const;
   // on_done runs on the thread of the node, before wait() returns.

@@ -20,7 +20,7 @@ namespace starling::participant {
 class ProgramNode {
  public:
   // As starling_status in include/starling/starling.h.
-  enum class Status { ok = 0, failed = 1, refused = 2, lost = 4, ended = 5, busy = 6 };
+  enum class Status { ok = 0, failed = 1, refused = 2, lost = 4, ended = 5, busy = 6, missed = 7 };
 
   struct Options {
     std::string config;            // a TOML file; empty: none

@@ -59,7 +59,7 @@ std::optional<FrameHeader> header_of(std::span<const std::byte> head) {
 
 // The stream of pairwise transfers outlives views.
 std::pair<std::uint64_t, std::uint32_t> stream_of(const FrameHeader& header) {
-  return {header.stream == Link::kPairs ? 0 : header.view, header.stream};
+  return {Link::outlives_views(header.stream) ? 0 : header.view, header.stream};
 }
 
 }  // namespace

@@ -47,7 +47,8 @@ class Refused(ValueError):
     """A mistake in the configuration or in a call."""
 
 
-_ERRORS = {_library.REFUSED: Refused, _library.LOST: Lost, _library.ENDED: Ended}
+_ERRORS = {_library.REFUSED: Refused, _library.LOST: Lost, _library.ENDED: Ended,
+           _library.MISSED: Refused}
 
 
 def _vector(array, kind=None, writable=True):
@@ -104,7 +105,8 @@ class Node:
     _leaves_at_exit = False
     _state = None
     _graph = None
-    _graph_rounds = 0  # the calls of neighbor_mix() with the weights of the graph
+    _may_be_misplaced = False  # it has joined a run, and does not know which call is next
+    _last_error = ""
     _advice_due = 0.0
     _passed_on: Mapping[str, Any] = {}
     _loops = False  # over steps()
@@ -137,7 +139,7 @@ class Node:
             out=None if out is None else os.fsencode(out),
             **more,
         )
-        self._kind, self._in_flight = x.kind, None
+        self._kind, self._in_flight, self._links_of_rounds = x.kind, None, {}
         self._node = library.starling_open(options, x.address)
         if not self._node:
             raise MemoryError
@@ -155,6 +157,7 @@ class Node:
         self._configuration[1].update({f"local.{name}": os.fsdecode(more[name])
                                        for name in ("listen", "join") if more.get(name)})
         self._choose_seed()
+        self._may_be_misplaced = self.calls > 0
 
     def _choose_seed(self) -> None:
         """At the start of a job, it does not depend on the steps that faster hosts have made."""
@@ -248,33 +251,41 @@ class Node:
         for name, value in _checked(_job.numbers_in, numbers).items():
             self._check(library.starling_report(self._node, name, value))
 
-    def neighbor_values(self, x: Any, *, to: Any = None) -> dict[int, Any]:
+    def neighbor_values(self, x: Any, *, to: Any = None, tag: Any = None,
+                        wait: bool = True) -> dict[int, Any]:
         """Sends x to the neighbors, and returns what they have sent, as {id: values}.
 
-        As for each neighbor call, all nodes must make it with the same shape and type. Otherwise
-        the run ends, and Refused lists the calls of all. It is no step of the run.
+        All nodes must make the same neighbor calls. Otherwise the run ends, and Refused lists the
+        calls of all. Each waits only for the nodes that send to it, and is no step of the run.
 
-        x       a number, or anything that numpy turns into an array of real numbers
+        x       a number, an array of any shape, or {id: such a value} for each target. The values
+                may be infinite.
         to      the neighbors that get x; None: all, or on a directed graph its targets
+        tag     a text or a number that tells equal calls apart
+        wait    False: returns the newest value of each neighbor that has sent one with this tag;
+                see `ages`. Such a call waits for nobody, and need not be made by all.
         Errors  Ended, Lost, Refused
         """
-        return _neighbors.fetch(self, x, to)
+        return _neighbors.fetch(self, x, to, tag, wait)
 
-    def neighbor_mix(self, x: Any, weights: Any = None, *, to: Any = None) -> Any:
+    def neighbor_mix(self, x: Any, weights: Any = None, *, to: Any = None, tag: Any = None,
+                     keep_lost: bool = False) -> Any:
         """One gossip step: returns sum_j weights[j] x_j over this node and its neighbors.
 
-        The result is a new array, or a float for a number. The weights apply as they are, and may
-        differ in each call.
+        The result is a new array, or a float for a number. Shape and type must be equal on all
+        nodes. The weights apply as they are, and may differ in each call.
 
-        weights  {id: weight} with an entry for this node, or its row of W, or all of W. None: the
-                 W of `graph`; on a schedule, each such call takes the next round.
-        to       the neighbors that get x; None: those that W names, else as for neighbor_values()
-        Errors   Ended; Refused for the weight of a node that is no neighbor, or that sends nothing;
-                 Lost for that of a lost neighbor, after the call has taken place
+        weights    {id: weight} with an entry for this node, or its row of W, or all of W. None:
+                   the W of `graph`; on a schedule, each such call takes the next `round`.
+        to         the neighbors that get x; None: those that W names, else as for neighbor_values()
+        keep_lost  the weight of a lost neighbor stays with this node
+        Errors     Ended; Refused for the weight of a node that is no neighbor, or that sends
+                   nothing; Lost for that of a lost neighbor, after the call has taken place
         """
-        return _neighbors.mix(self, x, weights, to)
+        return _neighbors.mix(self, x, weights, to, tag, keep_lost)
 
-    def neighbor_push(self, x: Any, shares: Any) -> Any:
+    def neighbor_push(self, x: Any, shares: Any, *, tag: Any = None,
+                      keep_lost: bool = False) -> Any:
         """One step of push-sum: gives shares[j] x to node j, and returns the sum of what it gets.
 
         A node need not know who sends to it. The sum over all nodes stays if the shares of each
@@ -283,7 +294,35 @@ class Node:
         shares  {id: share} with the share that this node keeps, or its column of W
         Errors  as for neighbor_mix()
         """
-        return _neighbors.push(self, x, shares)
+        return _neighbors.push(self, x, shares, tag, keep_lost)
+
+    @property
+    def ages(self) -> dict[int, float]:
+        """By id: the seconds since each value of the latest call with wait=False was given."""
+        return _neighbors.ages(self) if self._free.alive else {}
+
+    @property
+    def calls(self) -> int:
+        """The number of the next call. It counts neighbor calls that wait, means and finish(),
+        also those before this program joined."""
+        return self._position().calls
+
+    @property
+    def round(self) -> int:
+        """The round of `graph` that the next neighbor_mix() without weights takes."""
+        return self._position().round
+
+    @property
+    def changed_at(self) -> int:
+        """The present members take part in all calls from this number on; 0: they always have.
+
+        It is equal on all nodes, and each knows it before that call.
+        """
+        return self._position().changed_at
+
+    def _position(self) -> _library.Position:
+        self._may_be_misplaced = False
+        return library.starling_call_position(self._node) if self._free.alive else self._last[7]
 
     def _require_x(self) -> None:
         """Raises Refused if this node was opened without a vector."""
@@ -338,7 +377,8 @@ class Node:
         run ends at once in every mode.
 
         Returns the exit code of starling-node: 0 for success, and 1 if an exception has left the
-        `with` block of this node.
+        `with` block of this node. Raises Refused if neighbor calls have not matched, and no call
+        of this program has said so.
         """
         if leave and end:
             raise Refused("close(leave=True, end=True): choose one of them")
@@ -349,13 +389,16 @@ class Node:
                 self._while_waiting()
             self._advice_due = 0.0
             self._pass_on_advice()
+            text = library.starling_error(self._node).decode()
             self._release(library.starling_exit_code(self._node))
+            if self._exit_code == _library.REFUSED and text not in ("", self._last_error):
+                raise Refused(text)
         return self._exit_code
 
     def _release(self, exit_code: int, **stats: str) -> None:
         """Frees the node and keeps what the program may still ask for."""
         self._last = (self.id, self.size, self.members, self.step, self.stats() | stats,
-                      library.starling_progress(self._node), self.reports)
+                      library.starling_progress(self._node), self.reports, self._position())
         self._exit_code = exit_code
         self._destroy()
 
@@ -373,7 +416,8 @@ class Node:
         if self in _open_nodes:
             self._release(1, status="failed")
         elif self._free.alive:  # after a fork, asking for figures could wait for a lock forever
-            self._last, self._exit_code = (None, None, [], None, {"status": "failed"}, 0, {}), 1
+            self._last = (None, None, [], None, {"status": "failed"}, 0, {}, _library.Position())
+            self._exit_code = 1
             self._destroy()
 
     def __enter__(self):
@@ -454,15 +498,15 @@ class Node:
         if not self._free.alive:
             raise Ended("the program has closed this node")
         if status != _library.OK:
-            text = library.starling_error(self._node).decode()
-            raise _ERRORS.get(status, RuntimeError)(text)
+            self._last_error = library.starling_error(self._node).decode()
+            raise _ERRORS.get(status, RuntimeError)(self._last_error)
 
     def _start(self, function, owner, *arguments):
         self._check(_library.OK)
         self._check(function(self._node, *arguments))
         self._in_flight = owner  # the node reads these values until the mix is complete
 
-    def _wait(self, vector):
+    def _wait(self, vector, may_miss=False):
         self._check(_library.OK)
         self.offer_state()
         # Between two calls, Python handles Ctrl-C.
@@ -470,8 +514,11 @@ class Node:
         while (status := wait(self._node, vector.address, _PAUSE)) == _library.BUSY:
             self._while_waiting()
         self._in_flight = None
+        if may_miss and status == _library.MISSED:
+            return False
         self._check(status)
         self._pass_on_advice()
+        return True
 
     def _while_waiting(self) -> None:
         self.offer_state()

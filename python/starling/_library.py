@@ -5,7 +5,9 @@ import os
 import pathlib
 from collections.abc import Callable
 
-OK, FAILED, REFUSED, LOST, ENDED, BUSY = 0, 1, 2, 4, 5, 6
+OK, FAILED, REFUSED, LOST, ENDED, BUSY, MISSED = 0, 1, 2, 4, 5, 6, 7
+KEEP_LOST, NO_WAIT, NEXT_ROUND, LOOSE_GIVE, LOOSE_TAKE = 1, 2, 4, 8, 16
+ALL = 2**32 - 1
 
 HALF, BFLOAT16 = 2, 0x102
 START_EQUAL, START_MEAN, START_NODE = 0, 1, 2
@@ -59,6 +61,26 @@ class Weight(ctypes.Structure):
     _fields_ = [("id", ctypes.c_uint32), ("weight", ctypes.c_double)]
 
 
+class Message(ctypes.Structure):
+    """starling_message in starling.h."""
+
+    _fields_ = [
+        ("id", ctypes.c_uint32),
+        ("type", ctypes.c_int),
+        ("count", ctypes.c_uint64),
+        ("values", ctypes.c_void_p),
+        ("shape", ctypes.POINTER(ctypes.c_uint64)),
+        ("dimensions", ctypes.c_size_t),
+        ("age", ctypes.c_double),
+    ]
+
+
+class Position(ctypes.Structure):
+    """starling_position in starling.h."""
+
+    _fields_ = [(name, ctypes.c_uint64) for name in ("calls", "round", "changed_at")]
+
+
 class NeighborCall(ctypes.Structure):
     """starling_neighbor_call in starling.h."""
 
@@ -72,6 +94,9 @@ class NeighborCall(ctypes.Structure):
         ("take", ctypes.POINTER(Weight)),
         ("take_count", ctypes.c_size_t),
         ("name", ctypes.c_char_p),
+        ("flags", ctypes.c_uint64),
+        ("messages", ctypes.POINTER(Message)),
+        ("message_count", ctypes.c_size_t),
     ]
 
 
@@ -101,7 +126,8 @@ def _load():
         ("start_neighbor_mix", ctypes.c_int, (node, ctypes.POINTER(NeighborCall))),
         ("start_neighbor_values", ctypes.c_int, (node, ctypes.POINTER(NeighborCall))),
         ("senders", size, (node, ctypes.POINTER(ctypes.c_uint32), size)),
-        ("received", node, (node, ctypes.c_uint32)),
+        ("received_message", Message, (node, ctypes.c_uint32)),
+        ("call_position", Position, (node,)),
         ("weights", size, (ctypes.POINTER(Options), count, ctypes.c_char_p, size)),
         ("kept_vectors", ctypes.c_uint32, (node,)),
         ("start_export", ctypes.c_int, (node, ctypes.POINTER(Kept))),

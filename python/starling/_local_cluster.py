@@ -188,7 +188,8 @@ def _be_node(function: Callable[[LocalNode], object], place: _Place, id: int,
         while True:
             signal.pause()
     report(_RETURNED + pickled)  # before the close, so that the parent can explain an Ended
-    node.close()
+    with contextlib.suppress(Refused):  # a node that has made the wrong call reports it
+        node.close()
 
 
 def _failure(error: BaseException) -> _Failure:

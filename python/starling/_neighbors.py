@@ -1,62 +1,87 @@
 """The neighbor calls of a Node: turns arrays and weights into a starling_neighbor_call."""
 
+import array
 import ctypes
+import logging
 import numbers
-from collections.abc import Iterable, Mapping
-from typing import Any
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, NamedTuple
 
 from . import Node, Refused, _library
-from ._library import NeighborCall, Vector, Weight, library
+from ._library import Message, NeighborCall, Vector, Weight, library
 
 Weights = dict[int, float]
 
+_MOST_MISSED = 64  # calls of the others that a returning program lets pass before its first one
+_KEPT_ROUNDS = 64  # as in Graph
+_DTYPES = {_library.HALF: "f2", 4: "f4", 8: "f8"}
 
-def fetch(node: Node, x: Any, to: Iterable[int] | None) -> dict[int, Any]:
+
+class _Links(NamedTuple):
+    """The lists of a call as the library takes them, and what its flags say about them."""
+
+    give: Any
+    take: Any
+    flags: int = 0
+
+
+def fetch(node: Node, x: Any, to: Iterable[int] | None, tag: object, wait: bool) -> dict[int, Any]:
+    if not isinstance(x, Mapping):
+        arrays = {_library.ALL: _array(x)}
+    elif to is not None:
+        raise Refused("x has a message for each target, so leave out `to`")
+    else:
+        arrays = {_id(node, other, "x"): _array(value) for other, value in x.items()}
+        _require_edges(node, dict.fromkeys(arrays, 1.0), "x")
+    shapes = [(ctypes.c_uint64 * values.ndim)(*values.shape) for values in arrays.values()]
+    messages = (Message * (len(arrays) + 1))(*(
+        Message(other, values.itemsize, values.size, values.ctypes.data, shape, values.ndim)
+        for (other, values), shape in zip(arrays.items(), shapes)))
+    links = _links(node, None, to)
+    _call(node, library.starling_start_neighbor_values, "neighbor_values", tag, None, lambda: links,
+          0 if wait else _library.NO_WAIT, messages, len(arrays))
+    return {message.id: _unpacked(message, x, arrays.get(_library.ALL))
+            for message in _received(node)}
+
+
+def mix(node: Node, x: Any, weights: Any, to: Iterable[int] | None, tag: object,
+        keep_lost: bool) -> Any:
     import numpy
 
-    values = _array(x)
-    _call(node, library.starling_start_neighbor_values, "neighbor_values", values,
-          _targets(node, to), None)
-    found = {}
-    for sender in _library.ids(library.starling_senders, node._node, node.size):
-        copy = numpy.empty_like(values)
-        ctypes.memmove(copy.ctypes.data, library.starling_received(node._node, sender), copy.nbytes)
-        found[sender] = _like(x, copy)
-    return found
-
-
-def mix(node: Node, x: Any, weights: Any, to: Iterable[int] | None) -> Any:
-    import numpy
-
-    values, me = _array(x), node.id
+    values, to = _array(x), None if to is None else list(to)
     if weights is None:
-        graph, round = node.graph, node._graph_rounds
-        take = graph._rows(round)[graph._checked(me)]
-        to = graph.targets(me, round) if to is None else to
-    elif isinstance(weights, Mapping) or numpy.ndim(weights) != 2:
+        return _mixed(node, "neighbor_mix", tag, x, values, lambda: _next_round(node, to), keep_lost)
+    if isinstance(weights, Mapping) or numpy.ndim(weights) != 2:
         take = _by_id(node, weights, "weights")
     else:
         matrix = numpy.asarray(weights.toarray() if hasattr(weights, "toarray") else weights)
         if matrix.shape != (node.size, node.size):
             raise Refused(f"weights has the shape {matrix.shape}, but there are {node.size} nodes")
-        take = _by_id(node, matrix[me], "weights")
-        to = matrix[:, me].nonzero()[0].tolist() if to is None else to
-    _require_edges(node, take, "weights")
-    _call(node, library.starling_start_neighbor_mix, "neighbor_mix", values, _targets(node, to),
-          take, is_round=weights is None)
-    return _like(x, values)
+        take = _by_id(node, matrix[node.id], "weights")
+        to = matrix[:, node.id].nonzero()[0].tolist() if to is None else to
+    links = _links(node, take, to)
+    return _mixed(node, "neighbor_mix", tag, x, values, lambda: links, keep_lost)
 
 
-def push(node: Node, x: Any, shares: Any) -> Any:
+def push(node: Node, x: Any, shares: Any, tag: object, keep_lost: bool) -> Any:
     values, give = _array(x), _by_id(node, shares, "shares")
     _require_edges(node, give, "shares")
-    _call(node, library.starling_start_neighbor_mix, "neighbor_push", values, give, None)
-    return _like(x, values)
+    links = _Links(_list(give), _list(_sources(node)), _library.LOOSE_TAKE)
+    return _mixed(node, "neighbor_push", tag, x, values, lambda: links, keep_lost)
 
 
 def meet(node: Node, name: str) -> None:
-    """Waits for all members, which must be in a call of this name. No values travel."""
-    _call(node, library.starling_start_neighbor_values, name, _array(0), {node.id: 1}, None)
+    """Waits for all members, which must be in a call of this name."""
+    _call(node, library.starling_start_neighbor_values, name, None, None,
+          lambda: _Links(None, None), 0, (Message * 1)(), 0)
+    node.mean(0)
+
+
+def ages(node: Node) -> dict[int, float]:
+    return {message.id: message.age for message in _received(node)}
+
+
+# --- values
 
 
 def _array(x: Any) -> Any:
@@ -70,8 +95,31 @@ def _array(x: Any) -> Any:
     return numpy.array(values, f"f{values.itemsize if keeps_type else 8}", order="C")
 
 
+def _received(node: Node) -> list[Message]:
+    return [library.starling_received_message(node._node, sender)
+            for sender in _library.ids(library.starling_senders, node._node, node.size)]
+
+
+def _unpacked(message: Message, x: Any, own: Any) -> Any:
+    """own: the array that this node has sent to all, or None."""
+    import numpy
+
+    if message.type not in _DTYPES:
+        raise Refused(f"node {message.id} has sent bfloat16, which numpy does not have")
+    values = numpy.empty(message.count, _DTYPES[message.type])
+    ctypes.memmove(values.ctypes.data, message.values, values.nbytes)
+    if message.dimensions > 1:
+        return values.reshape(message.shape[:message.dimensions])
+    if own is not None and own.ndim <= 1 and own.size == values.size:
+        return _like(x, values.reshape(own.shape))
+    return float(values[0]) if message.dimensions == 0 and values.size == 1 else values
+
+
 def _like(x: Any, values: Any) -> Any:
     return float(values) if isinstance(x, numbers.Real) else values
+
+
+# --- weights
 
 
 def _id(node: Node, key: Any, what: str) -> int:
@@ -106,36 +154,84 @@ def _require_edges(node: Node, weights: Weights, what: str) -> None:
     rows = graph._rows(0)
     for other, weight in weights.items():
         sender, receiver = (other, me) if what == "weights" else (me, other)
-        if weight != 0 and sender not in rows[receiver]:
+        if weight != 0 and sender != receiver and sender not in rows[receiver]:
             raise Refused(f"{what} names node {other}, but no edge leads from node {sender} to "
                           f"node {receiver}")
 
 
-def _targets(node: Node, to: Iterable[int] | None) -> Weights | None:
-    if to is None:
-        if node._graph is None or not node._graph.directed:
-            return None
-        to = set(node._graph.targets(node.id)) & set(node.neighbors)
-    give = {node.id: 1.0} | {_id(node, other, "to"): 1.0 for other in to}
-    _require_edges(node, give, "to")
-    return give
+def _sources(node: Node) -> Weights | None:
+    """Whom a call without weights waits for; None: all neighbors."""
+    if node._graph is None or not node._graph.directed:
+        return None
+    return dict.fromkeys([node.id, *node._graph.sources(node.id)], 1.0)
 
 
-def _call(node: Node, start: Any, name: str, values: Any, give: Weights | None,
-          take: Weights | None, is_round: bool = False) -> None:
-    if values.size == 0:
-        raise Refused("x has no values")
-    if values.ndim > 1:  # the library compares only the name, the type and the count
-        name += f" of the shape {values.shape}"
-    vector = Vector(values.reshape(-1))
-    call = NeighborCall(ctypes.sizeof(NeighborCall), vector.type, vector.size, vector.address,
-                        _list(give), len(give or ()), _list(take), len(take or ()), name.encode())
-    node._start(start, vector, call)
-    node._graph_rounds += is_round
-    node._wait(vector)
+def _links(node: Node, take: Weights | None, to: Iterable[int] | None) -> _Links:
+    """A lost neighbor is an error only in the lists that the program has given."""
+    flags = _library.LOOSE_TAKE if take is None else 0
+    if to is None and node._graph is not None and node._graph.directed:
+        to, flags = node._graph.targets(node.id), flags | _library.LOOSE_GIVE
+    give = None if to is None else {node.id: 1.0} | {_id(node, other, "to"): 1.0 for other in to}
+    _require_edges(node, take or {}, "weights")
+    _require_edges(node, give or {}, "to")
+    return _Links(_list(give), _list(_sources(node) if take is None else take), flags)
+
+
+def _next_round(node: Node, to: list[int] | None) -> _Links:
+    graph, kept = node.graph, node._links_of_rounds
+    node._check(_library.OK)
+    round = library.starling_call_position(node._node).round
+    round = round % graph.period if graph.period else round
+    if to is None and round in kept:
+        return kept[round]
+    me = graph._checked(node.id)
+    give, take, _ = _links(node, graph._rows(round)[me],
+                           graph.targets(me, round) if to is None else to)
+    links = _Links(give, take, _library.NEXT_ROUND)
+    if to is None and len(kept) < _KEPT_ROUNDS:
+        kept[round] = links
+    return links
 
 
 def _list(weights: Weights | None) -> Any:
     if weights is None:
         return None
     return (Weight * len(weights))(*(Weight(*entry) for entry in weights.items()))
+
+
+# --- the call
+
+
+def _mixed(node: Node, name: str, tag: object, x: Any, values: Any, links: Callable[[], _Links],
+           keep_lost: bool) -> Any:
+    if values.size == 0:
+        raise Refused("x has no values")
+    _call(node, library.starling_start_neighbor_mix, name, tag, values, links,
+          _library.KEEP_LOST if keep_lost else 0, None, 0)
+    return _like(x, values)
+
+
+def _call(node: Node, start: Any, name: str, tag: object, values: Any, links: Callable[[], _Links],
+          flags: int, messages: Any, message_count: int) -> None:
+    """values: of a mix. links: of the next call, which may be another one after a return."""
+    if tag is not None:
+        if not isinstance(tag, (str, numbers.Integral)) or "\0" in str(tag):
+            raise Refused(f"tag = {tag!r}: expected a text or a whole number")
+        name += f' "{tag}"'
+    if values is not None and values.ndim > 1:  # the library compares name, type and count
+        name += f" of the shape {values.shape}"
+    if node._may_be_misplaced and not flags & _library.NO_WAIT:
+        node._may_be_misplaced = False
+        if tag is None:
+            logging.getLogger("starling").warning(
+                "starling: this program joins the others in their call number %d; if a step has "
+                "several equal neighbor calls, give each a tag, or begin by node.calls", node.calls)
+    vector = Vector(array.array("d", [0]) if values is None else values.reshape(-1))
+    for missed in range(_MOST_MISSED + 1):
+        give, take, more = links()
+        node._start(start, vector, NeighborCall(
+            ctypes.sizeof(NeighborCall), vector.type, vector.size, vector.address, give,
+            len(give or ()), take, len(take or ()), name.encode(), flags | more, messages,
+            message_count))
+        if node._wait(vector, may_miss=missed < _MOST_MISSED):
+            return

@@ -95,7 +95,7 @@ def upward_includes(files, uses):
 def crossed_folders(files):
     """Complaints about includes between the folders of node/embedding. The shared folders see of
     the ways only their interface, so they cannot ask which way they serve."""
-    order = ["values", "collectives", "calls", "views", "ways"]
+    order = ["values", "neighbors", "collectives", "calls", "views", "ways"]
 
     def level(path):
         return order.index(path.split("/")[2]) if path.count("/") > 2 else len(order)

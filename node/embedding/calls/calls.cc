@@ -12,8 +12,6 @@ namespace starling::embedding {
 void Calls::accept(const Request& request) {
   pending_ = {request, lend(request.values), model_.mixes()};
   if (request.collective.is_of_model()) weight_ = request.weight;
-  pending_->collective.late = request.call && model_.moves_alone();
-  calls_neighbors_ |= request.call != nullptr;
   answer_missed_call();
 }
 
@@ -29,14 +27,11 @@ bool Calls::asked_for(const Collective& what) const {
 }
 
 std::string Calls::describe() const {
-  if (!pending_) return "close";
   const Collective& what = pending_->collective;
-  const std::string name = pending_->call            ? pending_->call->name
-                           : what.kind == Kind::mix  ? "mix"
+  const std::string name = what.kind == Kind::mix    ? "mix"
                            : what.kind == Kind::mean ? "mean"
                                                      : "finish";
-  return name + " with " + std::to_string(what.count) + (what.count == 1 ? " value" : " values") +
-         " of " + std::string(name_of(what.type)) +
+  return name + " with " + describe_values(what.count, what.type) +
          (model_.step() ? " at step " + std::to_string(*model_.step()) : "");
 }
 
@@ -62,19 +57,9 @@ void Calls::answer_with_mean(double weight) {
   answer_ = {last_mean_, weight == 0 ? "all members give the weight 0, so there is no mean" : ""};
 }
 
-void Calls::answer_neighbor_call() {
-  require(end_call().call->has_all, "no member completes a neighbor call before all have values");
-  answer_ = Answer{};
-}
-
 // Otherwise the call would pair with a later one of the others, and so would all that follow.
 void Calls::answer_missed_call() {
   if (pending_ && pending_->mark > 0 && pending_->mark <= missed_mark_) answer_unchanged();
-  if (!pending_ || !pending_->call || !std::exchange(was_absent_, false)) return;
-  pending_.reset();
-  answer_ = {{},
-             "this node has counted as dead, and the others have made calls without it; its next "
-             "neighbor call pairs with their next one"};
 }
 
 Answer Calls::take_answer() {
@@ -113,18 +98,17 @@ bool Calls::allows(const Collective& what) const {
     case Kind::finish:
       return what == Collective{Kind::finish, 0, 0, dimension, model_.type};
     case Kind::mean:
-    case Kind::neighbors:
       return what.begin == 0 && what.count > 0 && what.type != ValueType::bytes &&
              what.count <= most_mean_values(dimension);
+    case Kind::stop:
+      return what == Collective{Kind::stop, 0, what.begin}.at(what.step);
     default:
-      return (what.kind == Kind::stop || what.kind == Kind::goodbye) &&
-             what == Collective{what.kind}.at(what.step);
+      return (what.kind == Kind::vote || what.kind == Kind::goodbye) &&
+             what == Collective{what.kind};
   }
 }
 
 Transfer Calls::transfer(const Collective& what) {
-  if (what.kind == Kind::neighbors)  // the weights count the members that have asked for it
-    return asked_for(what) ? Transfer{.weight = 1, .call = pending_->call} : Transfer{};
   if (what.kind != Kind::mean || what.is_refusal()) return {what.type};
   next_mean_ = allocate(what.count * size_of(what.type));
   Transfer mean{.type = what.type, .count = what.count, .output = next_mean_, .lends_output = true};
@@ -139,12 +123,8 @@ void Calls::commit(const Exchange::Outcome& outcome) {
   model_.history.last_weight = outcome.weight;
   const bool has_mean = what.kind == Kind::mean && !what.is_refusal();
   last_mean_ = has_mean ? std::exchange(next_mean_, {}) : Storage();
-  if (what.kind == Kind::neighbors) {
-    require(asked_for(what), "a neighbor call completes only if all members have asked for it");
-    answer_neighbor_call();
-  } else if (what.kind == Kind::mean && asked_for(what)) {
+  if (what.kind == Kind::mean && asked_for(what))
     has_mean ? answer_with_mean(outcome.weight) : refuse();
-  }
 }
 
 // --- the start of a view
@@ -162,10 +142,6 @@ void Calls::catch_up(const History& own, const History& leader, Storage mean) {
   // A node that has begun the last collective, and only lacks its result, was not absent.
   if (leader.collectives > own.collectives + (pending_ ? 1 : 0)) missed_mark_ = leader.mark;
   const Collective last = decode_label(std::as_bytes(std::span(leader.last)))->collective;
-  const bool lacks_values =
-      last.kind == Kind::neighbors && !(asked_for(last) && pending_->call->has_all);
-  was_absent_ |= calls_neighbors_ &&
-                 (leader.collectives > own.collectives + 1 || (missed_collectives && lacks_values));
   answer_missed_call();
 
   Pending* const mix = pending(Kind::mix);
@@ -176,8 +152,6 @@ void Calls::catch_up(const History& own, const History& leader, Storage mean) {
   if (!missed_collectives || !asked_for(last) || (mix && model_.step())) return;
   if (last.kind == Kind::finish)
     answer_with_model();
-  else if (last.kind == Kind::neighbors)
-    answer_neighbor_call();
   else if (last.is_refusal())
     refuse();
   else if (last.kind == Kind::mean && last_mean_.owner)

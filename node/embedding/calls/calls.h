@@ -18,11 +18,11 @@ inline std::uint64_t most_mean_values(std::uint64_t dimension) {
 
 // The call in which the program waits, and its answer. Both outlive views.
 //
-// Means and neighbor calls are equal in every way of mixing, so this class makes them. A mix and
-// the last mean only wait here, until the Way answers them.
+// Means are equal in every way of mixing, so this class makes them. A mix and the last mean only
+// wait here, until the Way answers them. Neighbor calls are no collectives (counted_calls.h).
 //
 // Each call must pair with the same call of the other members, also after an absence. So the node
-// answers a call that the others have made meanwhile, and refuses one that it cannot place.
+// answers a call that the others have made meanwhile.
 //
 // Threads   that of the node.
 class Calls {
@@ -45,7 +45,7 @@ class Calls {
   Pending* pending(Kind kind) { return is_a(wish(), kind) ? &*pending_ : nullptr; }
   Wish wish() const;
   bool asked_for(const Collective& what) const;
-  std::string describe() const;  // for compare_calls()
+  std::string describe() const;  // for compare_calls(). Requires: wish().
   // Of the program's latest mix. It also counts in the mixes that the program misses.
   double weight() const { return weight_; }
   // The answer waits until no frame refers to bytes that were lent.
@@ -81,7 +81,6 @@ class Calls {
  private:
   Pending end_call() { return *std::exchange(pending_, std::nullopt); }
   void answer_with_mean(double weight);
-  void answer_neighbor_call();
   void answer_missed_call();
 
   SharedModel& model_;
@@ -94,8 +93,6 @@ class Calls {
   bool has_finished_ = false;
   Storage last_mean_, next_mean_;
   std::uint64_t missed_mark_ = 0;  // the others have made the means up to this one without it
-  // The program has made a neighbor call; and the others have gone on without it since.
-  bool calls_neighbors_ = false, was_absent_ = false;
 };
 
 }  // namespace starling::embedding

@@ -7,11 +7,13 @@
 #include <functional>
 #include <mutex>
 #include <optional>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "node/embedding/collectives/collective.h"
+#include "node/embedding/neighbors/neighbor_call.h"
 #include "node/transport/transport.h"
 
 namespace starling::embedding {
@@ -26,7 +28,7 @@ struct Request {
   bool is_counted = false;             // JobClock::accept() has seen it
   // Instead of a collective: runs on the thread of the node, between two collectives.
   std::function<void()> access = {};
-  std::shared_ptr<NeighborCall> call = {};  // of a neighbor call, instead of `values`
+  std::shared_ptr<NeighborCall> call = {};  // of a neighbor call, instead of `collective`
 };
 
 struct Answer {
@@ -68,8 +70,8 @@ class RequestSlot {
     });
     wake_node();
   }
-  std::vector<NodeId> neighbors() const { return read(neighbors_); }            // ids, ascending
-  std::vector<NodeId> ever_neighbors() const { return read(ever_neighbors_); }  // also lost ones
+  std::vector<NodeId> neighbors() const { return read(neighbors_); }         // ids, ascending
+  std::set<NodeId> ever_neighbors() const { return read(ever_neighbors_); }  // also lost ones
 
   // --- for the node
   // The transport in whose poll() the node waits; null: none.
@@ -93,11 +95,12 @@ class RequestSlot {
   void finish() {  // the thread of the node has nothing more to do
     change([this] { ended_ = finished_ = true; });
   }
-  void set_neighbors(std::vector<NodeId> ids) {
+  // configured: its neighbors if all nodes were members.
+  void set_neighbors(std::vector<NodeId> ids, std::span<const NodeId> configured = {}) {
     std::ranges::sort(ids);
     const std::lock_guard lock(mutex_);
-    const std::vector<NodeId> earlier = std::exchange(ever_neighbors_, {});
-    std::ranges::set_union(earlier, ids, std::back_inserter(ever_neighbors_));
+    ever_neighbors_.insert(ids.begin(), ids.end());
+    ever_neighbors_.insert(configured.begin(), configured.end());
     neighbors_ = std::move(ids);
   }
   // What the program gives to a process that joins. Nothing: it is asked for now.
@@ -141,7 +144,8 @@ class RequestSlot {
   std::optional<std::vector<std::byte>> state_;
   std::atomic<bool> state_wanted_{false};
   bool closed_ = false, ended_ = false, finished_ = false;
-  std::vector<NodeId> neighbors_, ever_neighbors_;
+  std::vector<NodeId> neighbors_;
+  std::set<NodeId> ever_neighbors_;
   // Apart from mutex_, which the node takes as soon as it wakes.
   std::mutex transport_mutex_;
   Transport* transport_ = nullptr;

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "node/embedding/collectives/label.h"
+#include "node/embedding/neighbors/call_counts.h"
 
 namespace starling::embedding {
 
@@ -24,6 +25,7 @@ struct History {
   std::uint64_t made = 0;        // JobNews::made()
   std::uint64_t is_file = 0;     // 1: the model comes from a checkpoint, and has not run since
   LabelWords last{}, waiting{};  // the latest collective, and what the program waits for
+  CallCounts calls = {};         // only in what the members compare
 
   // --- only for gossip
   std::uint64_t in_step = 0;       // 1: the run has gossiped in step, so counts of mixes may differ

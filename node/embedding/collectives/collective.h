@@ -3,12 +3,12 @@
 #include <algorithm>
 #include <compare>
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <tuple>
 
 #include "node/embedding/collectives/laggards.h"
-#include "node/embedding/collectives/neighbor_call.h"
+#include "node/embedding/values/storage.h"
+#include "node/embedding/values/value_type.h"
 
 namespace starling::embedding {
 
@@ -16,46 +16,39 @@ namespace starling::embedding {
 // first, and the others wait for a later turn.
 struct Collective {
   enum class Kind : std::uint8_t {
-    stop,       // ends the run
-    sync,       // at the start of a view
-    vote,       // on a switch, in pairwise gossip
-    mix,        // of the model, or of a part of it
-    mean,       // of other values
-    settle,     // before `finish` in pairwise gossip: no transfer is open
-    finish,     // the last mean of the model
-    goodbye,    // ends the run when nobody wants anything else
-    neighbors,  // values for the neighbors only
+    stop,     // ends the run
+    sync,     // at the start of a view
+    vote,     // on a switch, where no mix is a collective
+    mix,      // of the model, or of a part of it
+    mean,     // of other values
+    settle,   // before `finish` in pairwise gossip: no transfer is open
+    finish,   // the last mean of the model
+    goodbye,  // ends the run when nobody wants anything else
   };
 
   Kind kind = Kind::stop;
-  std::uint32_t channel = 0;  // of a mean
-  std::uint64_t begin = 0, count = 0;
+  std::uint32_t channel = 0;           // of a mean
+  std::uint64_t begin = 0, count = 0;  // begin of a stop: the neighbor calls before it
   ValueType type = ValueType::bytes;
   // Members that gossip in step have made different numbers of mixes. Then a collective that
   // counts_mixes() names the number of mixes before it, and the earlier one goes first. Otherwise
   // this is 0.
   std::uint64_t step = 0;
-  // The program may have missed mixes. So its mix may name another part than the others, and its
-  // neighbor call lets such mixes go first.
+  // The program may have missed mixes. So its mix may name another part than the others.
   bool late = false;
-  std::uint64_t name = 0;  // of a neighbor call, as a hash
 
   bool operator==(const Collective&) const = default;
   std::strong_ordering operator<=>(const Collective& other) const {
     const auto order = [](const Collective& c) {
-      // A neighbor call precedes a mix or a mean, so that it learns of those and does not wait.
-      const bool swaps = c.kind == Kind::neighbors;
-      return std::tuple(c.kind > Kind::mix && !c.counts_mixes(), c.step, swaps ? Kind::mix : c.kind,
-                        !swaps, c.late, c.channel, c.name, c.begin, c.count, c.type);
+      return std::tuple(c.kind > Kind::mix, c.step, c.kind, c.late, c.channel, c.begin, c.count,
+                        c.type);
     };
     return order(*this) <=> order(other);
   }
-  bool counts_mixes() const {
-    return kind == Kind::stop || kind == Kind::mix || (kind == Kind::neighbors && !late);
-  }
+  bool counts_mixes() const { return kind == Kind::stop || kind == Kind::mix; }
   bool is_of_model() const { return kind == Kind::mix || kind == Kind::finish; }
   Collective at(std::uint64_t mixes) const {
-    return {kind, channel, begin, count, type, mixes, late, name};
+    return {kind, channel, begin, count, type, mixes, late};
   }
   // Members that ask for one kind and channel must name the same values. If they do not, they all
   // make this collective instead, which has no values and refuses their calls.
@@ -99,7 +92,6 @@ struct Transfer {
   std::optional<NodeId> root = {};  // of all segments; nothing: the roots take turns
   // Frames may refer to the output, because nothing changes it before the next collective.
   bool lends_output = false;
-  std::shared_ptr<NeighborCall> call = {};  // of a neighbor call that this node has asked for
   Tally tally = {};
 };
 

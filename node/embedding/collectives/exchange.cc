@@ -52,9 +52,6 @@ void Exchange::restart() {
     outbox_.withdraw_all(*smallest_);
     announced_.reset();
   }
-  swap_.reset();
-  if (smallest_->kind == Kind::neighbors)
-    swap_.emplace(*route_, outbox_, *smallest_, std::move(transfer.call));
   if (route_->one_tree && !transfer.gathers && !transfer.root) transfer.root = first_root_;
   tree_.emplace(*route_, outbox_, *smallest_, std::move(transfer), first_root_, vote_,
                 own_laggards_);
@@ -74,8 +71,7 @@ void Exchange::read_links() {
     for (const Incoming* front; (front = link.front(stream_)) != nullptr; link.consume(stream_)) {
       const auto label = decode_label(front->piggyback);
       const message::Begun* const begun = label ? label->as<message::Begun>() : nullptr;
-      const bool has_values =
-          label && (label->as<message::Segment>() || label->as<message::Share>());
+      const bool has_values = label && label->as<message::Segment>();
       if (!(begun ? !begun->has_values : has_values) || !rules_.allows(label->collective))
         throw ProtocolError(link.peer(), "it asks for a mix that does not fit this run");
       changed |= notice(label->collective);
@@ -88,23 +84,11 @@ void Exchange::read_links() {
   if (changed && begun()) restart();
 }
 
-// Returns whether the tree may go on.
-bool Exchange::advance_swap() {
-  if (!swap_) return true;
-  const auto is_swapped = [this](const Arrival& arrival) {
-    return arrival.label.as<message::Share>() && arrival.label.collective == *smallest_;
-  };
-  for (const Arrival& arrival : arrived_)
-    if (is_swapped(arrival)) swap_->receive(arrival);
-  std::erase_if(arrived_, is_swapped);
-  return !swap_->waiting_for();
-}
-
 void Exchange::advance() {
   if (finished_) return;
   read_links();
   announce();
-  if (!begun() || !advance_swap()) return;
+  if (!begun()) return;
   for (; !arrived_.empty(); arrived_.pop_front())
     if (arrived_.front().label.collective == *smallest_)
       tree_->receive(std::move(arrived_.front()));
@@ -115,13 +99,11 @@ void Exchange::advance() {
   outcome_ = {*smallest_,   tree_->weight(),       tree_->votes(), tree_->laggards(),
               route_->view, route_->trees.nodes(), tree_->tally()};
   outbox_.release_input();
-  swap_.reset();
   tree_.reset();
 }
 
 const Link* Exchange::waiting_for() const {
-  std::optional<std::size_t> neighbor = swap_ ? swap_->waiting_for() : std::nullopt;
-  if (!neighbor && tree_) neighbor = tree_->waiting_for();
+  const std::optional<std::size_t> neighbor = tree_ ? tree_->waiting_for() : std::nullopt;
   return neighbor ? route_->links[*neighbor] : nullptr;
 }
 

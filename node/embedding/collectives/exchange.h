@@ -6,7 +6,6 @@
 #include <memory>
 #include <optional>
 
-#include "node/embedding/collectives/neighbor_swap.h"
 #include "node/embedding/collectives/tree_mean.h"
 
 namespace starling::embedding {
@@ -68,7 +67,6 @@ class Exchange {
   bool notice(const Collective& seen);
   void restart();
   void announce();
-  bool advance_swap();
 
   const std::shared_ptr<const Route> route_;
   const std::uint32_t stream_;
@@ -80,7 +78,6 @@ class Exchange {
   Wish smallest_, announced_;
   bool disagrees_ = false;  // some member has wished something else, or announces its wish
   std::deque<Arrival> arrived_;
-  std::optional<NeighborSwap> swap_;  // while it lasts, the tree waits
   std::optional<TreeMean> tree_;
   bool finished_ = false;
   Outcome outcome_;

@@ -36,24 +36,19 @@ Places places_of(const message::Segment& m) {
           m.tally.earlier,
           m.tally.steps};
 }
-Places places_of(const message::Share& m) {
-  return {Role::gossip, 0, std::abs(m.share), m.share < 0};
-}
 Places places_of(const message::Request& m) {
   return {Role::request, m.number, m.weight, m.wants_copy, m.ticket};
 }
 Places places_of(const message::Reply& m) { return {Role::reply, m.number, m.factor}; }
 Places places_of(const message::Decline& m) { return {Role::decline, m.number}; }
 
-decltype(Label::body) message_in(const Places& p, Kind kind) {
+decltype(Label::body) message_in(const Places& p) {
   if (p.role == Role::up || p.role == Role::down)
     return message::Segment{p.role == Role::up,           p.real, p.flag, p.votes, p.laggards,
                             {p.earlier, p.steps, p.count}};
   if (p.role == Role::request) return message::Request{p.number, p.real, p.flag, p.count};
   if (p.role == Role::reply) return message::Reply{p.number, p.real};
   if (p.role == Role::decline) return message::Decline{p.number};
-  if (p.role == Role::gossip && kind == Kind::neighbors)
-    return message::Share{p.flag ? -p.real : p.real};
   return message::Begun{p.role == Role::gossip, p.count, p.laggards};
 }
 
@@ -69,7 +64,7 @@ LabelWords encode_label(const Label& label) {
   return {at(what.kind, 0) | at(what.type, 1) | at(p.role, 2) | at(p.flag, 3) |
               at(p.laggards.other_call, 4),
           at(what.channel, 0) | at(what.late, 0) | at(p.number, 0) | at(p.count, 4),
-          what.begin | what.name,
+          what.begin,
           what.count,
           std::bit_cast<std::uint64_t>(p.real),
           p.votes.least,
@@ -102,12 +97,11 @@ std::optional<Label> decode_label(std::span<const std::byte> bytes) {
                  {words[5], words[6]},
                  words[10],
                  words[11]};
-  Collective what{Kind{at(0)}, 0, 0, words[3], ValueType{at(1)}, words[7]};
-  (what.kind == Kind::neighbors ? what.name : what.begin) = words[2];
+  Collective what{Kind{at(0)}, 0, words[2], words[3], ValueType{at(1)}, words[7]};
   if (what.kind == Kind::mean) what.channel = p.number;
   if (what.kind != Kind::mean && p.role < Role::request) what.late = p.number != 0;
-  const Label label{what, message_in(p, what.kind)};
-  if (what.kind > Kind::neighbors || what.type > ValueType::float64 || !std::isfinite(p.real) ||
+  const Label label{what, message_in(p)};
+  if (what.kind > Kind::goodbye || what.type > ValueType::float64 || !std::isfinite(p.real) ||
       p.real < 0 || encode_label(label) != words)
     return std::nullopt;
   return label;

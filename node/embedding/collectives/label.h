@@ -31,10 +31,6 @@ struct Segment {
   Laggards laggards = {};
   Tally tally = {};
 };
-// Values of a neighbor call.
-struct Share {
-  double share = 0;
-};
 // Pairwise gossip. Each node numbers its requests to a peer.
 struct Request {
   std::uint32_t number = 0;
@@ -55,8 +51,7 @@ struct Decline {
 // The piggyback block of each frame of a program.
 struct Label {
   Collective collective;
-  std::variant<message::Begun, message::Segment, message::Share, message::Request, message::Reply,
-               message::Decline>
+  std::variant<message::Begun, message::Segment, message::Request, message::Reply, message::Decline>
       body = {};
 
   template <class Message>

@@ -5,10 +5,6 @@
 
 namespace starling::embedding {
 
-namespace {
-constexpr std::size_t kLeastBorrowed = 16 << 10;  // bytes; fewer are copied into their frame
-}  // namespace
-
 Outbox::~Outbox() {
   for (const Queue& queue : queues_) queue.link->forget_source(stream_);
 }

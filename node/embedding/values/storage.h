@@ -28,6 +28,8 @@ Storage allocate(std::size_t bytes);
 void copy_bytes(std::span<const std::byte> from, std::span<std::byte> to);
 Storage copy_of(std::span<const std::byte> bytes);
 
+inline constexpr std::size_t kLeastBorrowed = 16 << 10;  // bytes; a frame copies fewer
+
 // A vector of this size does not stay in the cache of one core.
 inline constexpr std::size_t kLeastStreamedBytes = 1 << 20;
 

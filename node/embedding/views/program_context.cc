@@ -69,16 +69,19 @@ void ProgramContext::look_for_end(const Wish& seen) {
   if (program.runs_algorithm())
     program.must_finish |= is_asked || is_late;
   else if (is_asked || is_late)
-    program.end_at(program.closed && !is_late ? program.model->step().value_or(0) : 0);
+    program.end_at(program.closed && !is_late ? program.model->step().value_or(0) : 0,
+                   is_late ? 0 : program.neighbor_calls.count());
   note_stop(seen);
 }
 
 void ProgramContext::note_stop(const Wish& seen) {
-  if (is_a(seen, Kind::stop)) program.end_at(seen->step);
+  if (is_a(seen, Kind::stop)) program.end_at(seen->step, seen->begin);
 }
 
 void ProgramContext::await_view() {
   if (!program.opened) return;
+  program.neighbor_calls.receive();
+  program.newest_values.advance();
   leave_if_asked();
   tell_door();
   local.step = program.model->mixes();  // a way may mix meanwhile
@@ -158,6 +161,7 @@ void ProgramContext::open_program() {
 void ProgramContext::take_request(Lock& lock) {
   const auto request = program.slot.take_request();
   if (!request) return;
+  if (request->call) return program.neighbor_calls.accept(request->call);
   Calls& calls = *program.calls;
   if (request->access) {
     {
@@ -243,7 +247,7 @@ void ProgramContext::notify(const std::string& text) {
 }
 
 void ProgramContext::name_long_wait(Instant now) {
-  if (program.opened && !program.calls->wish() && !program.closed) return;  // it does not wait
+  if (program.opened && !program.waits() && !program.closed) return;  // it does not wait
   const char* const who = program.inner ? "this node" : "this program";
   if (const auto text = watch.name_long_wait(who, now, program.notable_wait))
     cluster.options.warn(program.long_wait = *text);

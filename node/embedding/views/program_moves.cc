@@ -13,6 +13,8 @@ void ProgramContext::enter_job() {
   History& history = program.model->history;
   program.has_seat = false;
   program.file.reset();
+  program.neighbor_calls.leave_job();
+  program.newest_values.leave_job();
   program.clock->move_to(entry.seat, entry.founds && program.opened ? entry.own_progress : 0);
   if (!entry.notice.empty()) notify(entry.notice);
   if (!program.opened) {
@@ -30,7 +32,7 @@ void ProgramContext::enter_job() {
 bool ProgramContext::needs_view() const {
   const Wish wish = program.calls->wish();
   return !program.way->has_own_pace() || (wish && wish->kind != Kind::mix) || program.stop_at ||
-         program.says_goodbye;
+         program.says_goodbye || program.neighbor_calls.waits();
 }
 
 void ProgramContext::tell_door() {

@@ -71,12 +71,19 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
   program_.slot.attach(&cluster.transport);
   const auto lock = cluster_.driver.lock();
   cluster.network.spread(program.clock->news());
+  const Framing framing = context_.framing();
+  const Post::Options post{&cluster.network, framing.chunk_bytes, framing.hashes,
+                           most_mean_values(program.model->dimension())};
+  program.neighbor_calls.attach(post);
+  program.newest_values.attach(post);
 }
 
 ProgramRun::~ProgramRun() {
   program_.slot.attach(nullptr);
   const auto lock = cluster_.driver.lock();
   program_.way->leave();
+  program_.neighbor_calls.detach();
+  program_.newest_values.detach();
 }
 
 // A program that has not begun passes on what it has received itself.
@@ -262,6 +269,13 @@ void ProgramState::prepare(const Config& config, NodeId node, ValueType type, St
   in_lockstep = !model->moves_alone();
   clock = JobClock::make(node, in_lockstep);
   if (codes_changes(config.shared)) advice.rule_out_pairwise();
+}
+
+// A program that is in another call has made all its neighbor calls before the end.
+Wish ProgramState::stop() const {
+  const std::uint64_t made = neighbor_calls.count();
+  if (!stop_at || (made < stop_calls && !calls->wish() && !says_goodbye)) return std::nullopt;
+  return Collective{Kind::stop, 0, std::min(made, stop_calls)}.at(*stop_at);
 }
 
 bool ProgramState::runs_algorithm() const { return inner && inner->ends_with_mean(); }

@@ -10,6 +10,8 @@
 #include "node/embedding/calls/job_clock.h"
 #include "node/embedding/calls/lone_training.h"
 #include "node/embedding/calls/wait_advice.h"
+#include "node/embedding/neighbors/counted_calls.h"
+#include "node/embedding/neighbors/newest_values.h"
 #include "node/embedding/ways/way.h"
 
 namespace starling::embedding {
@@ -26,7 +28,14 @@ struct ProgramState {
     if (auto next = way->successor(others_are_in_step)) way = std::move(next);
   }
   bool runs_algorithm() const;
-  void end_at(std::uint64_t step) { stop_at = std::min(step, stop_at.value_or(step)); }
+  bool waits() const { return calls->wish() || neighbor_calls.waits(); }  // the program
+  // after_calls: each program may still make this many neighbor calls in all.
+  void end_at(std::uint64_t step, std::uint64_t after_calls = 0) {
+    stop_at = std::min(step, stop_at.value_or(step));
+    stop_calls = std::min(after_calls, stop_calls);
+  }
+  // The stop that this node wants. Nothing: no end is due, or its program still makes calls.
+  Wish stop() const;
 
   RequestSlot slot;  // also for the program
   // These two are also for the program. It has closed the run; and it waits until the others do.
@@ -34,6 +43,8 @@ struct ProgramState {
   bool in_lockstep = true;  // all programs make the same mixes
   std::optional<SharedModel> model;
   std::optional<Calls> calls;
+  CountedCalls neighbor_calls;
+  NewestValues newest_values;
   std::unique_ptr<Way> way;
   std::unique_ptr<JobClock> clock;  // also for the program, after its first answer
   WaitAdvice advice;
@@ -65,6 +76,8 @@ struct ProgramState {
   std::uint64_t loaded_progress = 0;
   // Some member has asked to end the run, at this Collective::step.
   std::optional<std::uint64_t> stop_at;
+  std::uint64_t stop_calls = UINT64_MAX;  // ... and after this many neighbor calls
+  std::string mismatched_call;  // in which the program waited when its node noticed a mismatch
   std::string mismatch;         // not empty: the run fails, because a neighbor call did not match
   std::vector<NodeId> closers;  // who has ended the run; the program reads it after the end
 };

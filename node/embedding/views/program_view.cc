@@ -13,6 +13,7 @@ namespace {
 
 constexpr Instant kLongestPoll = std::chrono::milliseconds(100);
 constexpr Instant kReportEvery = std::chrono::milliseconds(200);
+constexpr Instant kBetweenVotes = std::chrono::milliseconds(500);
 
 }  // namespace
 
@@ -53,7 +54,9 @@ void ProgramView::use_graph() {
     route.links.push_back(link);
     neighbors.push_back(link->peer());
   }
-  program_.slot.set_neighbors(std::move(neighbors));
+  program_.neighbor_calls.set_neighbors(neighbors);
+  program_.slot.set_neighbors(std::move(neighbors),
+                              cluster_.state.required().neighbors(cluster_.options.self));
   route_ = std::make_shared<const Route>(std::move(route));
   program_.adapt_way();
 }
@@ -73,12 +76,16 @@ bool ProgramView::run() {
   try {
     use_graph();
     first_mixes_ = synchronize(context_, route_->self, together(lock));
+    if (program_.neighbor_calls.has_mismatch()) {
+      name_mismatch(lock);
+      return true;
+    }
     if (!program_.has_seat) context_.take_seat();
     use_way();
     context_.announce_view(lock, context_.view(), *parameters_);
     context_.answer(lock);
     context_.open_program();
-    while (serve(lock)) {
+    for (serves_ = true; serve(lock);) {
     }
   } catch (const Changed&) {
     program_.way->interrupt(*exchanges_.back(), lock);
@@ -110,14 +117,7 @@ bool ProgramView::serve(Lock& lock) {
       lock);
   const Kind kind = outcome.collective.kind;
   if (kind == Kind::stop || kind == Kind::goodbye) return false;
-  if (kind == Kind::neighbors && outcome.weight != outcome.members) {
-    // The programs have lost their common order of calls, so no later result could be trusted.
-    program_.stop_at = 0;
-    program_.mismatch = "the calls of the nodes do not match, so the run ends";
-    program_.mismatch +=
-        ": " + compare_calls(program_.calls->describe(), context_.view().members, together(lock));
-    return false;
-  }
+  if (kind == Kind::mean || kind == Kind::finish) program_.neighbor_calls.count_mean();
   const std::uint64_t before = model_.mixes();
   {
     const Unlocked unlocked(cluster_.driver, lock);
@@ -130,6 +130,52 @@ bool ProgramView::serve(Lock& lock) {
   switch_if_agreed(outcome.votes);
   mixed ? context_.end_mix(lock, outcome.laggards) : context_.answer(lock);
   return true;
+}
+
+// Neighbor calls go on beside the collectives.
+void ProgramView::serve_neighbors(const Exchange& exchange, Way::Pause& pause, Lock& lock) {
+  using Other = CountedCalls::Other;
+  CountedCalls& calls = program_.neighbor_calls;
+  program_.newest_values.advance();
+  calls.receive();
+  if (!serves_) return;
+  const Wish wish = program_.calls->wish();
+  const Other other = !wish ? (program_.says_goodbye ? Other::mean : Other::nothing)
+                      : wish->kind != Kind::mix ? Other::mean
+                      : model_.moves_alone()    ? Other::nothing
+                                                : Other::mix;
+  if (const std::optional<std::string> refusal = calls.advance(other, model_.mixes())) {
+    context_.watch.reset();
+    context_.report();
+    pause.most = program_.stop_at ? Instant(0) : pause.most;
+    const Unlocked unlocked(cluster_.driver, lock);
+    program_.slot.answer({{}, *refusal});
+  }
+  // This node has agreed to a stop that waits for calls which its program will not make.
+  if (const auto begun = calls.begun_elsewhere(); begun && exchange.begun() && !calls.waits() &&
+                                                  is_a(exchange.smallest(), Kind::stop) &&
+                                                  *begun < exchange.smallest()->begin)
+    calls.note_mismatch();
+  if (calls.has_mismatch()) {
+    if (wish) program_.mismatched_call = program_.calls->describe();
+    network_.renew_view();
+    throw Changed{};
+  }
+  if (const Link* const source = calls.waiting_for(); source && !exchange.begun())
+    pause.missing = source;
+}
+
+// The programs have lost their common order of calls, so no later result could be trusted.
+void ProgramView::name_mismatch(Lock& lock) {
+  const std::string other = !program_.mismatched_call.empty() ? program_.mismatched_call
+                            : program_.calls->wish()          ? program_.calls->describe()
+                            : program_.closed                 ? "close"
+                                                              : "no call yet";
+  program_.end_at(0);
+  program_.mismatch = "the calls of the nodes do not match, so the run ends";
+  program_.mismatch +=
+      ": " + compare_calls(program_.neighbor_calls.describe_mismatch().value_or(other),
+                           context_.view().members, together(lock));
 }
 
 Exchange& ProgramView::open(Exchange::Rules rules) {
@@ -145,9 +191,10 @@ Exchange::Outcome ProgramView::complete(Exchange& exchange, Lock& lock) try {
   };
   while (!completes()) {
     context_.advance_inner(lock);
-    const Way::Pause pause = way.advance(*this, exchange, lock);
+    Way::Pause pause = way.advance(*this, exchange, lock);
     if (completes()) break;
     context_.note_stop(exchange.smallest());
+    serve_neighbors(exchange, pause, lock);
     wait(pause.missing.value_or(exchange.waiting_for()),
          std::min(pause.most.value_or(kLongestPoll), kLongestPoll), lock);
   }
@@ -187,8 +234,9 @@ void ProgramView::watch_neighbor(const Link* missing) {
   NeighborWatch& watch = context_.watch;
   watch.wait_for(missing, now);
   network_.set_status({model_.mixes(), watch.peer(), watch.seconds(now), 0});
-  // After close(), programs that are behind in their gossip still make their steps.
-  if (program_.stop_at.value_or(0) == 0) watch.require_progress(now);
+  // After close(), programs that are behind still make their steps and their neighbor calls.
+  if (!program_.stop_at || *program_.stop_at + program_.stop_calls == 0)
+    watch.require_progress(now);
   watch.expel_if_stalled(now);
   context_.name_long_wait(now);
 }
@@ -207,6 +255,13 @@ std::uint64_t ProgramView::vote(std::uint64_t mixes, bool takes_schedule) {
     return 0;
   }
   return mixes < voted_->at_step ? 0 : voted_->digest + 2 * model_.step().value_or(0);
+}
+
+bool ProgramView::wants_vote(const Wish& seen) {
+  const Instant now = context_.now();
+  if (!is_a(seen, Kind::vote) && (now < next_vote_at_ || vote(model_.mixes()) == 0)) return false;
+  next_vote_at_ = now + kBetweenVotes;
+  return true;
 }
 
 void ProgramView::switch_if_agreed(const SwitchVotes& votes) {

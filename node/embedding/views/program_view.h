@@ -32,6 +32,8 @@ class ProgramView {
   std::uint32_t collectives() const { return streams_; }  // completed in this view
   // Stands for the switch that this node is ready for; 0: none. mixes: after the next collective.
   std::uint64_t vote(std::uint64_t mixes, bool takes_schedule = true);
+  // Whether a collective should be made only for a switch. seen: the wish of other members.
+  bool wants_vote(const Wish& seen);
   void propose(Exchange& exchange, const Collective& wish, std::uint64_t vote) {
     exchange.begin(wish, vote_ = vote, context_.own_laggards());
   }
@@ -42,6 +44,8 @@ class ProgramView {
   void use_graph();
   void use_way();
   bool serve(Lock& lock);
+  void serve_neighbors(const Exchange& exchange, Way::Pause& pause, Lock& lock);
+  void name_mismatch(Lock& lock);
   Perform together(Lock& lock);
   Exchange& open(Exchange::Rules rules);
   Exchange::Outcome complete(Exchange& exchange, Lock& lock);
@@ -58,6 +62,8 @@ class ProgramView {
   std::optional<Switching> switching_;  // only if all nodes are members
   std::shared_ptr<const PlannedSwitch> voted_;
   std::uint64_t vote_ = 0, refused_switch_ = 0;
+  Instant next_vote_at_{0};
+  bool serves_ = false;  // the members have caught up, and their calls match
   std::shared_ptr<const Route> route_;
   std::deque<std::unique_ptr<Exchange>> exchanges_;  // until the neighbors have their frames
   std::uint32_t streams_ = 0;

@@ -15,19 +15,21 @@ Wish collective_in(const LabelWords& words) {
   return label ? std::optional(label->collective) : std::nullopt;
 }
 
-std::vector<History> gather_histories(ProgramState& program, NodeId members,
+std::vector<History> gather_histories(ProgramState& program, const View& view,
                                       const Perform& perform) {
   History own = program.calls->history();
   own.outdated = program.is_outdated ? 1 : 0;
   if (!own.is_file) own.progress = program.clock->of_model();
+  own.calls = program.neighbor_calls.offer(view.id);
   own.made = program.clock->news()->made();
-  std::vector<History> all(members);
-  copy_bytes(gather(std::as_bytes(std::span(&own, 1)), members, perform).bytes,
+  std::vector<History> all(view.size());
+  copy_bytes(gather(std::as_bytes(std::span(&own, 1)), view.size(), perform).bytes,
              std::as_writable_bytes(std::span(all)));
   program.adapt_way(std::ranges::any_of(all, &History::in_step));
   for (History& history : all) {
     const auto last = collective_in(history.last);
-    if (!last || !(last->kind == Kind::sync || program.way->allows(*last))) history = {};
+    if (!last || !(last->kind == Kind::sync || program.way->allows(*last)))
+      history = {.calls = history.calls};
   }
   return all;
 }
@@ -194,7 +196,9 @@ std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
   ProgramState& program = context.program;
   SharedModel& model = *program.model;
   const View& view = context.view();
-  std::vector<History> histories = gather_histories(program, view.size(), perform);
+  std::vector<History> histories = gather_histories(program, view, perform);
+  std::vector<CallCounts> counts;
+  for (const History& member : histories) counts.push_back(member.calls);
   compare_files(histories);
   if (context.cluster.options.door && program.way->has_own_pace()) adopt_newcomers(histories);
   const std::uint64_t collectives = histories[rank].collectives;
@@ -205,6 +209,7 @@ std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
     set_clock(context, standings, own, !state.empty());
     program.way->catch_up(next, std::move(state));
     program.calls->catch_up(own, next, std::move(mean));
+    program.neighbor_calls.catch_up(counts, view.graph, rank, view.id, program.opened);
   };
   if (!standings.leader().has_model)
     throw LostError("every node that had the model of the run is lost");

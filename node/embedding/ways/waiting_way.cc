@@ -57,17 +57,19 @@ Wish WaitingWay::or_end(Wish wish, const Wish& seen) {
   ProgramState& program = context_->program;
   const std::uint64_t step = model_.step().value_or(0);
   context_->look_for_end(seen);
-  if (model_.mixes() >= context_->settings.stop.steps) program.end_at(step);
+  if (model_.mixes() >= context_->settings.stop.steps)
+    program.end_at(step, program.neighbor_calls.count());
   if (!wish && program.says_goodbye) wish = {Kind::goodbye};
-  const bool mixes_no_more = wish && wish->kind != Kind::mix;
-  if (program.stop_at && (step >= *program.stop_at || mixes_no_more))
-    return Collective{Kind::stop}.at(*program.stop_at);
-  return wish;
+  const bool mixes_no_more = wish ? wish->kind != Kind::mix : program.neighbor_calls.waits();
+  const Wish stop = program.stop();
+  return stop && (step >= stop->step || mixes_no_more) ? stop : wish;
 }
 
 Wish WaitingWay::without_program(Wish begun, const Wish& seen, Pause& pause) {
   if (is_a(seen, Kind::mix)) begun = std::min(*seen, begun.value_or(*seen));
-  if (!begun || begun->step < model_.step().value_or(0) || missed_ >= bound_) return std::nullopt;
+  if (!begun || begun->step < model_.step().value_or(0)) return std::nullopt;
+  if (context_->program.neighbor_calls.waits()) return begun;  // its neighbors may mix first
+  if (missed_ >= bound_) return std::nullopt;
   const Instant now = context_->now();
   if (!deadline_) {
     const auto more = std::chrono::duration_cast<Instant>((patience_ - 1) * (now - *waits_since_));

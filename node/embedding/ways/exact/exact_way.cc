@@ -26,8 +26,10 @@ class ExactWay : public WaitingWay {
     context_->take_request(lock);
     Wish wish = or_end(calls_.wish(), exchange.smallest());
     if (!wish && is_patient()) wish = without_program({}, exchange.smallest(), pause);
+    if (!wish && context_->program.neighbor_calls.waits() && view.wants_vote(exchange.smallest()))
+      wish = Collective{Kind::vote};
     if (!wish) return pause;
-    if (is_patient()) exchange.announce_wish();
+    if (is_patient() || wish->kind == Kind::vote) exchange.announce_wish();
     view.propose(exchange, *wish, view.vote(model_.mixes() + 1, can_gossip()));
     return pause;
   }

@@ -20,7 +20,6 @@ namespace starling::embedding {
 
 namespace {
 
-constexpr Instant kBetweenVotes = std::chrono::milliseconds(500);
 constexpr Instant kSlowTransfer = std::chrono::milliseconds(500);  // and a codec would help
 
 class PairWay final : public Way {
@@ -62,7 +61,7 @@ class PairWay final : public Way {
   // --- collectives
 
   bool allows(const Collective& what) const override {
-    if (what.kind == Kind::vote || what.kind == Kind::settle) return what == Collective{what.kind};
+    if (what.kind == Kind::settle) return what == Collective{what.kind};
     return what.kind != Kind::mix && calls_.allows(what);
   }
   Transfer transfer(const Collective& what) override {
@@ -119,10 +118,7 @@ class PairWay final : public Way {
     context_->result.mixing.steps = 1;
     context_->result.mixing.contraction_promised = 1;
   }
-  void end_view() override {
-    context_->program.makes_last_mean = rests_ = false;
-    next_vote_at_ = Instant(0);
-  }
+  void end_view() override { context_->program.makes_last_mean = rests_ = false; }
 
   bool has_own_models() const override { return true; }
   bool has_own_pace() const override { return true; }
@@ -218,15 +214,12 @@ class PairWay final : public Way {
     program.must_finish |= is_a(seen, Kind::settle);
     context_->other_call = seen.value_or(Collective{}).other_call();
     // A process that joins after the last mean must not make the others wait for a second one.
-    if (program.stop_at || (program.says_goodbye && calls_.has_finished()))
-      return Collective{Kind::stop};
-    const Instant now = context_->now();
-    if (is_a(seen, Kind::vote) || (now >= next_vote_at_ && view.vote(model_.mixes()) != 0)) {
-      next_vote_at_ = now + kBetweenVotes;
-      return Collective{Kind::vote};
-    }
+    if (program.says_goodbye && calls_.has_finished() && !program.stop_at)
+      return Collective{Kind::stop, 0, program.neighbor_calls.count()};
+    if (program.stop_at) return program.stop();
+    if (view.wants_vote(seen)) return Collective{Kind::vote};
     const Wish wish = calls_.wish();
-    if (is_a(wish, Kind::mean) || is_a(wish, Kind::neighbors)) return wish;
+    if (is_a(wish, Kind::mean)) return wish;
     const bool finishes = is_a(wish, Kind::finish);
     if (!(finishes || program.says_goodbye) || !gossip().settle()) return std::nullopt;
     if (!finishes) return Collective{Kind::goodbye};
@@ -329,7 +322,6 @@ class PairWay final : public Way {
   std::optional<std::pair<View, RunParameters>> early_;  // while a copy of the model is on its way
   bool knows_weight_ = false;                            // the program has given one
   bool rests_ = false;                                   // during the last mean
-  Instant next_vote_at_{0};
   std::optional<Instant> too_few_since_;
 };
 

@@ -7,15 +7,6 @@
 
 namespace starling::embedding {
 
-namespace {
-
-// The member that has made this call takes no part in the mix. So the calls do not match.
-bool meets_neighbor_call(const Collective& mix, const Wish& seen) {
-  return is_a(seen, Kind::neighbors) && *seen < mix;
-}
-
-}  // namespace
-
 bool asks_for_gossip(const ProgramContext& context) {
   return names_gossip(context.settings) || context.membership.has_schedule() ||
          context.program.model->history.keeps_gossip;
@@ -48,8 +39,7 @@ Wish StepWay::choose(ProgramView& view, const Wish& seen, Pause& pause, Lock& lo
     wish = without_program(begun, seen, pause);
   }
   const bool sees_mix = is_a(seen, Kind::mix);
-  if (is_a(wish, Kind::mix) && !(sees_mix && seen->step == wish->step) &&
-      !meets_neighbor_call(*wish, seen)) {
+  if (is_a(wish, Kind::mix) && !(sees_mix && seen->step == wish->step)) {
     const Calls::Pending* const call = calls_.pending(Kind::mix);
     const bool is_plain = gossips_ && !was_uneven_ && !given_up_ && !wish->is_refusal() &&
                           wish->step == model_.mixes() &&
@@ -72,7 +62,7 @@ bool StepWay::advance_gossip(const ProgramView& view, Exchange& exchange, Lock& 
   const Wish mix = gossip_->open();
   if (!mix) {
     if (const Wish other = gossip_->begun_elsewhere(model_.mixes(), view.collectives());
-        other && exchange.begun() && !meets_neighbor_call(*other, exchange.smallest()))
+        other && exchange.begun())
       stand_in(*other, exchange, view.collectives());
     return gossip_->open().has_value();
   }
@@ -113,7 +103,7 @@ Transfer StepWay::transfer(const Collective& what) {
 // a mean or the end of the mixes, which must then follow it. Any other collective replaces it.
 bool StepWay::may_commit(const Collective& made) {
   if (!gossip_ || !gossip_->open() || has_passed(made)) return true;
-  if (made.kind <= Kind::mix || made.counts_mixes()) gossip_->cancel();
+  if (made.kind <= Kind::mix) gossip_->cancel();
   return !gossip_->open();
 }
 

@@ -1,0 +1,74 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "node/cluster/network.h"
+#include "node/embedding/neighbors/letter.h"
+
+namespace starling::embedding {
+
+// Carries letters to other nodes, in order, on a stream that outlives sessions and views.
+//
+// The stream ends when the peer becomes another process, or when the cluster grows. So a letter
+// stays here until all its chunks are acknowledged, and begins again on the next stream. It may
+// then arrive twice.
+//
+// Threads   with the lock of the NetworkDriver.
+class Post final : public StreamSource {
+ public:
+  struct Options {
+    Network* network = nullptr;
+    std::size_t chunk_bytes = 0;
+    bool hashes = true;             // the checksum of a frame covers its values
+    std::uint64_t most_values = 0;  // of a letter that arrives
+  };
+  explicit Post(std::uint32_t stream) : stream_(stream) {}
+  Post(const Post&) = delete;
+  Post& operator=(const Post&) = delete;
+
+  void attach(const Options& options) { options_ = options; }
+  void detach();                         // before the network ends
+  void forget_all() { peers_.clear(); }  // Requires: it is not attached.
+  Network& network() const { return *options_.network; }
+
+  // Learns of acknowledgments, and of peers that begin to write. Returns those with a new stream.
+  std::vector<NodeId> refresh();
+  void send(NodeId to, Letter letter);
+  // The next whole letter. A peer that sends anything else is expelled.
+  std::optional<Letter> receive(NodeId from);
+  Link* link_to(NodeId peer) const;  // null: no letter has used it
+
+  bool has_sent_all(NodeId to) const;
+  bool is_acknowledged(NodeId by) const;  // every letter, before the last refresh()
+
+  std::uint32_t ready(std::size_t slot) const override;
+  Outgoing outgoing(std::size_t slot, std::uint32_t position) override;
+
+ private:
+  struct Queued {
+    Letter letter;
+    std::uint32_t begin = 0, end = 0;  // positions
+  };
+  struct Peer {
+    Link* link = nullptr;
+    std::deque<Queued> queue;
+    std::uint32_t end = 0, sent = 0;  // positions
+    std::optional<Letter> arriving;
+    Storage rest;  // of its values
+  };
+  void open(NodeId id, Peer& peer, Link& link);
+  void place(Peer& peer, Queued& queued) const;
+  bool take_frame(Peer& peer, const Incoming& frame) const;
+
+  const std::uint32_t stream_;
+  Options options_;
+  std::map<NodeId, Peer> peers_;
+  std::vector<std::uint64_t> head_;  // of the frame that is being sent
+};
+
+}  // namespace starling::embedding
