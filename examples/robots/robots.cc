@@ -1,23 +1,29 @@
 // Six robots make a map. Each one has measured where it sees its neighbors, with errors of about
-// 20 cm. Together they find the positions that fit all measurements best: least squares.
+// 20 cm. Together they find the positions that fit all measurements best: least squares. No robot
+// waits for another one. Each works with the newest message of its neighbors.
 //
 //   for i in 0 1 2 3 4 5; do build/robots/robots $i examples/robots & done; wait
 
 #include <starling/node.h>
 
 #include <algorithm>
+#include <array>
+#include <chrono>
+#include <cmath>
 #include <cstdio>
 #include <fstream>
+#include <map>
 #include <string>
+#include <thread>
 #include <vector>
 
-// Robot `from` sees robot `to` this many meters to the east and to the north.
-struct Measurement {
-  int from, to;
-  double offset[2];
-};
+using Point = std::array<double, 2>;  // meters to the east and to the north
+constexpr std::size_t kRobots = 6;
+constexpr double kStill = 1e-11;  // meters
+// A robot is calm for one hop more than its least calm neighbor, until it moves.
+constexpr double kCalmHops = 4 * kRobots;
 
-int main(int count, char** arguments) {
+int main(int count, char** arguments) try {
   if (count != 3) {
     std::fputs("usage: robots NUMBER FOLDER\n", stderr);
     return 2;
@@ -25,27 +31,43 @@ int main(int count, char** arguments) {
   const int me = std::stoi(arguments[1]);
   const std::string folder = arguments[2];
 
-  std::vector<Measurement> mine;
+  std::map<uint32_t, Point> seen;  // each neighbor, from here
   std::ifstream file(folder + "/measurements.txt");
-  for (Measurement m; file >> m.from >> m.to >> m.offset[0] >> m.offset[1];)
-    if (m.from == me) mine.push_back(m);
+  int from = 0;
+  uint32_t to = 0;
+  for (Point offset{}; file >> from >> to >> offset[0] >> offset[1];)
+    if (from == me) seen[to] = offset;
 
-  // x has the east and north coordinates of all robots.
-  std::vector<double> x(2 * 6);
-  const auto squared_errors = [&](const double* x, double* gradient) {
-    double sum = 0;
-    std::fill_n(gradient, 2 * 6, 0.0);
-    for (const Measurement& m : mine)
-      for (int k = 0; k < 2; ++k) {
-        const double error = x[2 * m.to + k] - x[2 * m.from + k] - m.offset[k];
-        sum += error * error / 2;
-        gradient[2 * m.to + k] += error;
-        gradient[2 * m.from + k] -= error;
-      }
-    return sum;
-  };
-  x = starling::minimize(folder + "/run.toml", x, squared_errors, {me, "meet"}).x;
+  std::vector<double> map(2 * kRobots);
+  starling::Node node(folder + "/run.toml", map, {me, "meet"});
+  starling::Call without_waiting;
+  without_waiting.wait = false;
 
-  std::printf("robot %d is %.2f m east and %.2f m north of robot 0\n", me, x[2 * me] - x[0],
-              x[2 * me + 1] - x[1]);
+  Point here{};
+  for (double calm = 0;; std::this_thread::sleep_for(std::chrono::milliseconds(1))) {
+    std::map<uint32_t, std::vector<double>> messages, newest;
+    for (const auto& [other, offset] : seen)  // where I am, where I see you, and how calm I am
+      messages[other] = {here[0], here[1], here[0] + offset[0], here[1] + offset[1], calm};
+    if (!node.neighbor_values(without_waiting, messages, newest)) return 1;
+    if (calm >= kCalmHops) break;
+    if (newest.size() < seen.size()) continue;
+
+    Point best{};  // the mean of what all measurements say; robot 0 stays at the origin
+    calm = kCalmHops;
+    for (const auto& [other, message] : newest) {
+      for (std::size_t k = 0; k < 2 && me != 0; ++k)
+        best[k] += (message[k] - seen[other][k] + message[2 + k]) / (2.0 * double(seen.size()));
+      calm = std::min(calm, message[4] + 1);
+    }
+    if (std::hypot(best[0] - here[0], best[1] - here[1]) > kStill) calm = 0;
+    here = best;
+  }
+
+  // Each robot fills in its own place, so the mean of all maps has every place.
+  for (std::size_t k = 0; k < 2; ++k) map[2 * std::size_t{node.id()} + k] = kRobots * here[k];
+  node.finish(map);
+  std::printf("robot %d is %.2f m east and %.2f m north of robot 0\n", me, here[0], here[1]);
+} catch (const std::exception& error) {
+  std::fprintf(stderr, "%s\n", error.what());
+  return 1;
 }

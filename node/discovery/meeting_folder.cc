@@ -50,6 +50,12 @@ struct Answers final : TransportEvents {
   }
 };
 
+constexpr std::uint64_t kReadingsAfterChange = 7;
+
+std::int64_t time_of(const struct stat& status) {
+  return status.st_mtim.tv_sec * std::int64_t{1'000'000'000} + status.st_mtim.tv_nsec;
+}
+
 }  // namespace
 
 MeetingFolder::MeetingFolder(std::string path, std::uint32_t self, std::uint32_t nodes,
@@ -169,19 +175,31 @@ bool MeetingFolder::reading_is_due() {
   const bool readable = folder >= 0 && ::fstat(folder, &status) == 0;
   if (folder >= 0) ::close(folder);
   if (!readable) return false;
-  const std::int64_t now =
-      status.st_mtim.tv_sec * std::int64_t{1'000'000'000} + status.st_mtim.tv_nsec;
+  const std::int64_t now = time_of(status);
   if (now != std::exchange(changed_at_, now)) unchanged_ = 0;
-  return ++unchanged_ <= 7 || unchanged_ % nodes_ == 0;
+  return ++unchanged_ <= kReadingsAfterChange || unchanged_ % nodes_ == 0;
+}
+
+// Each node that starts changes the folder. Only the last reading after that opens all files.
+bool MeetingFolder::may_have_changed(std::uint32_t node) {
+  struct stat status {};
+  if (::stat(file_of(path_, node).c_str(), &status) != 0) return true;
+  stamps_.resize(nodes_);
+  const std::pair<std::uint64_t, std::int64_t> stamp(status.st_ino, time_of(status));
+  return std::exchange(stamps_[node], stamp) != stamp || unchanged_ >= kReadingsAfterChange;
 }
 
 std::optional<std::vector<NodeAddress>> MeetingFolder::changes() {
   if (!reading_is_due()) return {};
   std::vector<NodeFile> files = files_;
   files.resize(nodes_);
-  for (std::uint32_t i = 0; i < nodes_; ++i)
+  for (std::uint32_t i = 0; i < nodes_; ++i) {
+    if (!may_have_changed(i)) continue;
     if (auto file = read(i); file && (!book_ || file->book_number == book_->number))
-      files[i] = std::move(*file);  // a read error must not cut a node off
+      files[i] = std::move(*file);
+    else if (i < stamps_.size())
+      stamps_[i] = {};  // a read error must not cut a node off
+  }
   if (files == files_) return {};
   files_ = std::move(files);
   const AddressOrder sorted_for_us = order_for_this_host();

@@ -83,6 +83,7 @@ class MeetingFolder {
   static bool answers(std::span<const NodeFile> files);  // any of them; all have keys, or none
   std::optional<NodeFile> read(std::uint32_t node) const;
   bool reading_is_due();
+  bool may_have_changed(std::uint32_t node);
   std::string earlier_keys_table() const;
   void refuse_running() const;
 
@@ -93,6 +94,8 @@ class MeetingFolder {
   std::int64_t changed_at_ = -1;  // of the folder, when it was read last
   std::uint64_t unchanged_ = 0;   // calls since
   std::vector<NodeFile> files_;   // by node; empty before the first reading
+  // The inode and the time of each file, when it was read last.
+  std::vector<std::pair<std::uint64_t, std::int64_t>> stamps_;
 };
 
 // Checks that the nodes can find each other: in the folder `meet`, or, if it is empty, by the

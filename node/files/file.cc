@@ -19,6 +19,7 @@ namespace starling::files {
 namespace {
 
 constexpr std::size_t kBlock = 1 << 20;
+constexpr std::size_t kTextBlock = 4096;  // a node reads many short files of a meeting folder
 
 // A regular file, open for reading.
 class InputFile {
@@ -61,7 +62,7 @@ std::string read_text_file(const std::string& path, const std::string& key,
                            std::uint64_t max_bytes) {
   InputFile file(path, key);
   std::string text;
-  std::vector<char> block(kBlock);
+  std::vector<char> block(kTextBlock);
   while (const std::size_t count = file.read(block.data(), block.size())) {
     if (text.size() + count > max_bytes)
       file.fail("larger than " + std::to_string(max_bytes) + " bytes");

@@ -7,6 +7,7 @@
 #include <array>
 #include <cstddef>
 #include <initializer_list>
+#include <map>
 #include <span>
 #include <stdexcept>
 
@@ -151,10 +152,18 @@ std::string signer_of(std::string_view text, std::string_view signature) {
   if (!decode_z85(signature, in) ||
       crypto_sign_verify_detached(in.data() + kKeyBytes,
                                   reinterpret_cast<const std::uint8_t*>(text.data()), text.size(),
-                                  in.data()) != 0 ||
-      crypto_sign_ed25519_pk_to_curve25519(curve_key.data(), in.data()) != 0)
+                                  in.data()) != 0)
     return {};
-  return z85_of(curve_key);
+  // Converting a key takes as long as checking a signature, and each node signs many entries.
+  constexpr std::size_t kMostKept = 4096;
+  thread_local std::map<Number, std::string> converted;
+  Number signing_key{};
+  std::copy_n(in.begin(), signing_key.size(), signing_key.begin());
+  if (const auto known = converted.find(signing_key); known != converted.end())
+    return known->second;
+  if (crypto_sign_ed25519_pk_to_curve25519(curve_key.data(), signing_key.data()) != 0) return {};
+  if (converted.size() == kMostKept) converted.clear();
+  return converted[signing_key] = z85_of(curve_key);
 }
 
 std::string proof_of(std::string_view secret, std::string_view text) {

@@ -106,10 +106,23 @@ TEST(Embedding, NeighborCallsApplyTheWeightsOfBothEnds) {
     EXPECT_TRUE(node.neighbor_push(x, {{id, 0.25}, {left, -of(id)}}));
     EXPECT_EQ(x[0], of(id) / 4 - of(right) * of(right));
 
-    x.resize(id == 3 ? 2 : 1);
-    EXPECT_EQ(message_of<starling::Refused>([&] { node.neighbor_mix(x, {}); }),
-              "the calls of the nodes do not match, so the run ends: nodes 0, 1, 2: neighbor_mix "
-              "with 1 value of float32; node 3: neighbor_mix with 2 values of float32");
+    const std::map<uint32_t, Floats> messages{{left, Floats(id, INFINITY)}, {right, {of(id)}}};
+    EXPECT_TRUE(node.neighbor_values({"own"}, messages, values));
+    EXPECT_EQ(values,
+              (std::map<uint32_t, Floats>{{left, {of(left)}}, {right, Floats(right, INFINITY)}}));
+    for (values.clear(); values.size() < 2; std::this_thread::yield())
+      ASSERT_TRUE(node.neighbor_values({"newest", false, false}, Floats{of(id)}, values));
+    EXPECT_EQ(values, (std::map<uint32_t, Floats>{{left, {of(left)}}, {right, {of(right)}}}));
+    EXPECT_GT(node.age(left), 0);
+    EXPECT_EQ(node.position().calls, 5u);
+
+    const std::string text = message_of<starling::Refused>([&] {
+      for (x.resize(id == 3 ? 2 : 1); node.neighbor_mix(x, {{left, 1}});) {
+      }
+    });
+    EXPECT_TRUE(text.find("the calls of the nodes do not match, so the run ends") == 0) << text;
+    EXPECT_NE(text.find("node 3: neighbor_mix with 2 values of float32"), std::string::npos)
+        << text;
     EXPECT_EQ(node.close(), 2);
   });
 }

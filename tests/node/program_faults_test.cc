@@ -8,7 +8,6 @@
 #include <map>
 #include <memory>
 
-#include "node/embedding/collectives/neighbor_call.h"
 #include "tests/node/gossip_job.h"
 
 namespace starling::tests::program_faults {
@@ -314,106 +313,6 @@ TEST(ProgramFaults, GossipInStepSurvivesEveryFault) {
 TEST(ProgramFaults, PairwiseGossipSurvivesEveryFault) {
   run_with_each_fault(
       {.settings = {"shared.synchrony.mode=pairwise"}, .exact = false, .weights = false});
-}
-
-// Each program makes neighbor calls whose values tell their sender and their number, and mixes
-// before some of them. One node dies, and connections break.
-class NeighborJob {
- public:
-  static constexpr std::uint64_t kCalls = 30;
-
-  NeighborJob(std::vector<std::string> settings, std::uint64_t seed)
-      : draw_(seed, Purpose::simulation, 0, UINT32_MAX),
-        nodes_(static_cast<NodeId>(4 + draw_.below(5))),
-        victim_(any_node()),
-        world_(completed(std::move(settings)), seed, uneven_links()),
-        states_(nodes_) {
-    for (NodeId i = 0; i < nodes_; ++i)
-      programs_.emplace_back(world_, i, Values(kValues),
-                             [this](SimProgram& program, const Values&) { react(program); });
-    for (int cut = 0; cut < 20; ++cut)
-      world_.after(2 * draw_.uniform(),
-                   [this, a = any_node(), b = any_node()] { world_.network.reset(a, b); });
-    while (!std::ranges::all_of(programs_, &SimProgram::ended) && world_.seconds() < 300)
-      world_.events.step();
-  }
-
-  // Of two survivors, each has heard the other in the same calls, and in all if they have an edge.
-  void check() const {
-    for (NodeId i = 0; i < nodes_; ++i) {
-      if (i == victim_) continue;
-      ASSERT_EQ(programs_[i].end, "stopped") << programs_[i].log;
-      ASSERT_EQ(states_[i].heard.size(), kCalls) << programs_[i].log;
-    }
-    for (NodeId i = 0; i < nodes_; ++i)
-      for (NodeId j = 0; j < i; ++j)
-        for (std::uint64_t call = 0; call < kCalls && i != victim_ && j != victim_; ++call) {
-          const bool heard = states_[i].heard[call].contains(j);
-          EXPECT_EQ(heard, states_[j].heard[call].contains(i)) << i << " " << j << " " << call;
-          EXPECT_TRUE(heard || !world_.experiment.graph.adjacent(i, j));
-        }
-  }
-
- private:
-  using Call = embedding::NeighborCall;
-  struct State {
-    std::shared_ptr<Call> open;
-    std::vector<std::map<NodeId, Call::Received>> heard;
-    bool has_mixed = false;
-  };
-
-  NodeId any_node() { return static_cast<NodeId>(draw_.below(nodes_)); }
-  std::vector<std::string> completed(std::vector<std::string> all) {
-    const char* const kinds[] = {"ring", "complete", "exponential"};
-    all.insert(all.begin(), {"shared.topology.nodes=" + std::to_string(nodes_),
-                             std::string("shared.topology.kind=") + kinds[draw_.below(3)],
-                             "shared.chunk=128", "local.link_window=512"});
-    return all;
-  }
-  embedding::Storage values_of(NodeId node, std::size_t call) const {
-    const Values x = submission(node, nodes_, static_cast<double>(call));
-    return embedding::copy_of(std::as_bytes(std::span(x)));
-  }
-
-  void react(SimProgram& program) {
-    State& state = states_[program.id()];
-    EXPECT_EQ(program.refusal, "");
-    if (const auto call = std::exchange(state.open, nullptr)) {
-      for (const auto& [sender, from] : call->received)
-        EXPECT_TRUE(
-            std::ranges::equal(from.values.bytes, values_of(sender, state.heard.size()).bytes));
-      state.heard.push_back(call->received);
-    }
-    const std::size_t next = state.heard.size();
-    if (next == kCalls) return program.close();
-    if (program.id() == victim_ && next == 5 + world_.seed % 6)
-      world_.after(0.1 * draw_.uniform(),
-                   [&program, silent = world_.seed % 2 == 0] { program.kill(silent); });
-    state.has_mixed = next % 3 == 0 && !state.has_mixed;
-    if (state.has_mixed) return program.ask(Kind::mix, Values(kValues));
-    state.open = std::make_shared<Call>();
-    state.open->count = kValues;
-    state.open->values = values_of(program.id(), next);
-    world_.after(0.01 * draw_.uniform(), [&program, call = state.open] {
-      program.state.slot.submit(
-          {.collective = {Kind::neighbors, 0, 0, kValues, call->type}, .call = call});
-    });
-  }
-
-  RandomStream draw_;
-  const NodeId nodes_, victim_;
-  SimProgram::World world_;
-  std::vector<State> states_;
-  std::deque<SimProgram> programs_;
-};
-
-TEST(ProgramFaults, NeighborCallsPairUpThroughADeathAndCutConnections) {
-  for (const char* way : {"shared.synchrony.mode=bsp", "shared.mixing.steps=1",
-                          "shared.synchrony.mode=auto", "shared.synchrony.mode=pairwise"})
-    for (std::uint64_t seed = 1; seed <= program_seeds() && !HasFailure(); ++seed) {
-      SCOPED_TRACE(std::string(way) + ", seed " + std::to_string(seed));
-      NeighborJob({way}, seed).check();
-    }
 }
 
 }  // namespace starling::tests::program_faults

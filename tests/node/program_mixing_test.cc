@@ -95,14 +95,12 @@ TEST(Labels, EachMessageHasItsWords) {
   const auto bits = [](double value) { return std::bit_cast<std::uint64_t>(value); };
   const Collective mix{Kind::mix, 0, 5, 9, ValueType::float32};
   const Collective mean{Kind::mean, 7, 0, 9, ValueType::float16};
-  const Collective call{Kind::neighbors, 0, 0, 9, ValueType::float64, 0, true, 0xabc};
   const std::pair<Label, LabelWords> cases[] = {
       {{mix.at(4)}, {0x0303, 0, 5, 9, 0, 0, 0, 4}},
       {{mix, message::Begun{true, 6, {1, 2, 3}}}, {0x300030303, 6ul << 32, 5, 9, 0, 0, 0, 0, 1, 2}},
       {{mean, message::Segment{true, 2.5, true, {3, 4}}}, {0x01010104, 7, 0, 9, bits(2.5), 3, 4}},
       {{mean, message::Segment{false, 2.5, false, {}, {}, {40, 8, 2}}},
        {0x020104, 7 + (2ul << 32), 0, 9, bits(2.5), 0, 0, 0, 0, 0, 40, 8}},
-      {{call, message::Share{-0.5}}, {0x01030408, 1, 0xabc, 9, bits(0.5)}},
       {{mix, message::Request{8, 2, true, 3}}, {0x01040303, 8 + (3ul << 32), 5, 9, bits(2)}},
       {{mix, message::Reply{8, 1.5}}, {0x050303, 8, 5, 9, bits(1.5)}},
       {{mix, message::Decline{8}}, {0x060303, 8, 5, 9}}};

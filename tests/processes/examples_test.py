@@ -30,7 +30,8 @@ import numpy as np
 table = np.loadtxt("examples/robots/measurements.txt")
 one = np.eye(6)
 differences = one[table[:, 1].astype(int)] - one[table[:, 0].astype(int)]
-print(*np.linalg.lstsq(differences, table[:, 2:], rcond=None)[0].ravel())
+places = np.linalg.lstsq(differences, table[:, 2:], rcond=None)[0]
+print(*(places - places[0]).ravel())
 """
 
 
@@ -125,8 +126,18 @@ class Examples(unittest.TestCase):
         x = self.printed_by(LEAST_SQUARES)
         self.expect_models("robots", [x] * 6, 1e-8)
         for i, line in enumerate(lines):
-            east, north = x[2 * i] - x[0], x[2 * i + 1] - x[1]
+            east, north = x[2 * i:2 * i + 2]
             self.assertIn(f"robot {i} is {east:.2f} m east and {north:.2f} m north", line)
+
+    def test_plants_meet_their_constraints_with_the_powers_of_scipy(self):
+        require("scipy", "python3-scipy")
+        command, = re.findall(r"^\| \[dispatch\].*`(.*)` \|$", EXAMPLES, re.MULTILINE)
+        _, capacity, power, central = zip(*(map(float, line.split())
+                                            for line in self.run_shell(command)[:-1]))
+        self.assertEqual(len(power), 8)
+        self.assertLess(max(abs(a - b) for a, b in zip(power, central)), 2e-6)
+        self.assertIn(0, power)
+        self.assertTrue(set(power) & set(capacity), "no upper bound holds")
 
 
 if __name__ == "__main__":

@@ -31,6 +31,8 @@ with starling.Node(None, numpy.zeros(1), id=int(sys.argv[1]), meet="meet", graph
     except starling.Lost as error:
         print(error)
     print(node.neighbor_values(node.id), node.neighbors)
+    print(node.neighbor_mix(3 * node.id, keep_lost=True),
+          node.neighbor_push(4, {node.id: 0.5, (node.id + 1) % 4: 0.5}, keep_lost=True))
 """
 
 
@@ -147,21 +149,72 @@ class Values(unittest.TestCase):
         for program in programs:
             self.addCleanup(program.kill)
         lines = [program.communicate(timeout=patience(60))[0].splitlines() for program in programs]
-        lost = "the link to node 3 is lost; the other nodes have completed this call without it"
         for i in (0, 2):
-            self.assertEqual(lines[i].pop(1), lost)
-        self.assertEqual(lines, [["{1: 1.0, 3: 3.0}", "{1: 1.0} [1]"],
-                                 ["{0: 0.0, 2: 2.0}", "3.0", "{0: 0.0, 2: 2.0} [0, 2]"],
-                                 ["{1: 1.0, 3: 3.0}", "{1: 1.0} [1]"],
+            self.assertRegex(lines[i].pop(1), "^the link to node 3 is lost; .* with keep_lost")
+        self.assertEqual(lines, [["{1: 1.0, 3: 3.0}", "{1: 1.0} [1]", "1.0 2.0"],
+                                 ["{0: 0.0, 2: 2.0}", "3.0", "{0: 0.0, 2: 2.0} [0, 2]", "3.0 4.0"],
+                                 ["{1: 1.0, 3: 3.0}", "{1: 1.0} [1]", "5.0 6.0"],
                                  ["{0: 0.0, 2: 2.0}"]])
+
+    def test_messages_may_differ_in_target_shape_and_type(self):
+        def message(i, j):
+            return [np.full((i, j), np.inf), np.arange(i + j, dtype="f2"), -np.inf][(i + 2 * j) % 3]
+
+        def function(node):
+            own = {j: message(node.id, j) for j in node.neighbors if node.id != 3}
+            return node.neighbor_values(own), node.neighbor_values([0] * node.id), node.calls
+
+        for j, (values, lists, calls) in enumerate(starling.run(function, "complete", 4)):
+            self.assertEqual(list(values), [i for i in range(3) if i != j])
+            for i, value in values.items():
+                np.testing.assert_array_equal(value, message(i, j), strict=True)
+            self.assertEqual({i: x.shape for i, x in lists.items()},
+                             {i: (i,) for i in range(4) if i != j})
+            self.assertEqual(calls, 2)
+
+    def test_a_node_that_leaves_a_directed_graph_only_lacks_its_entry(self):
+        def function(node):
+            node.mean(0)
+            found = [list(node.neighbor_values(step)) for step in range(2 if node.id == 2 else 6)]
+            if node.id == 2:
+                node.close(leave=True)
+            return found
+
+        graph = starling.Graph("directed_exponential", 5)
+        for i, found in enumerate(starling.run(function, graph)):
+            for step, senders in enumerate(found):
+                self.assertEqual(senders, [j for j in graph.sources(i) if j != 2 or step < 2])
+
+    def test_a_call_without_waiting_gets_the_newest_value_of_its_tag(self):
+        def function(node):
+            before = node.neighbor_values(0, tag=node.id, wait=False)
+            for k in range(100):
+                node.neighbor_values([node.id, k], wait=False)
+            node.mean(0)
+            values = {}
+            while [x[1] for x in values.values()] != [99, 99]:
+                values = node.neighbor_values({}, wait=False)
+            ages = node.ages
+            later = node.ages
+            node.mean(0)
+            return (before, {j: x.tolist() for j, x in values.items()}, node.calls,
+                    [0 < ages[j] < later[j] for j in node.neighbors])
+
+        for way, values in WAYS.items():
+            with self.subTest(way):
+                self.assertEqual(starling.run(function, "complete", 3, set=values),
+                                 [({}, {j: [j, 99] for j in range(3) if j != i}, 2, [True] * 2)
+                                  for i in range(3)])
 
 
 class Mistakes(unittest.TestCase):
     def differ(self, usual, other, nodes=3, graph="path", **options):
         """What each node sees if the last one makes another call."""
         def function(node):
-            node.neighbor_mix(0)
-            return outcome(lambda: (other if node.id == nodes - 1 else usual)(node))
+            node.mean(0)
+            found = outcome(lambda: (other if node.id == nodes - 1 else usual)(node))
+            # A node that is far from the mismatch may complete its call.
+            return found if isinstance(found, str) else outcome(node.close)
 
         return starling.run(function, graph, nodes, x=np.zeros(2), **options)
 
@@ -169,17 +222,20 @@ class Mistakes(unittest.TestCase):
         x = np.zeros((2, 3))
         shape = "of the shape (2, 3) with 6 values of"
         for other, named in (
-                (lambda node: node.neighbor_values(x), f"neighbor_values {shape} float64"),
+                (lambda node: node.neighbor_values(x), "neighbor_values"),
+                (lambda node: node.neighbor_mix(x, tag=7), f'neighbor_mix "7" {shape} float64'),
                 (lambda node: node.neighbor_mix(x.astype("f")), f"neighbor_mix {shape} float32"),
                 (lambda node: node.neighbor_mix(x.T),
                  "neighbor_mix of the shape (3, 2) with 6 values of float64"),
                 (lambda node: node.mean(1), "mean with 1 value of float64"),
                 (lambda node: node.finish(np.zeros(2)), "finish with 2 values of float64")):
             with self.subTest(named):
-                self.assertEqual(
-                    self.differ(lambda node: node.neighbor_mix(x), other),
-                    ["Refused: the calls of the nodes do not match, so the run ends: nodes 0, 1: "
-                     f"neighbor_mix {shape} float64; node 2: {named}"] * 3)
+                first, *others = self.differ(lambda node: node.neighbor_mix(x), other)
+                self.assertEqual(others, [first] * 2)
+                self.assertIn(first, [
+                    f"Refused: the calls of the nodes do not match, so the run ends: {usual}: "
+                    f"neighbor_mix {shape} float64; node 2: {named}"
+                    for usual in ("nodes 0, 1", "node 0: no call yet; node 1")])
 
     def test_a_mix_instead_is_named_in_each_way(self):
         def mixes(node):
@@ -198,7 +254,8 @@ class Mistakes(unittest.TestCase):
     def test_a_node_that_closes_instead_is_named_in_each_way(self):
         for way, values in WAYS.items():
             with self.subTest(way):
-                found = self.differ(lambda node: node.neighbor_mix(0), lambda node: node.close(),
+                found = self.differ(lambda node: [node.neighbor_mix(0) for _ in range(2)],
+                                    lambda node: node.close(),
                                     graph="complete" if way == "robust" else "path", set=values)
                 for text in found[:2]:
                     self.assertRegex(text, "^Ended: node 2 closed the run and did not make this "
@@ -216,6 +273,10 @@ class Mistakes(unittest.TestCase):
                 lambda: node.neighbor_mix(1, [1, 0]),
                 lambda: node.neighbor_mix(1, np.eye(2)),
                 lambda: node.neighbor_mix([1, np.inf]),
+                lambda: node.neighbor_values([np.inf, np.nan]),
+                lambda: node.neighbor_values({2: 1}),
+                lambda: node.neighbor_values({1: 1}, to=[1]),
+                lambda: node.neighbor_values(1, tag=0.5),
                 lambda: node.neighbor_mix([1j]),
                 lambda: node.neighbor_mix([]))]
             silent = outcome(lambda: node.neighbor_mix(1, to=[] if node.id == 2 else None))
@@ -226,7 +287,8 @@ class Mistakes(unittest.TestCase):
         for text, words in zip(refusals, (
                 stranger, stranger, "no entry for node 0 itself", "names the node 'b'",
                 "weight of node 1 is not finite", "expected a real number", "or 3 numbers",
-                "there are 3 nodes", "x[1] is not finite", "complex", "no values"), strict=True):
+                "there are 3 nodes", "x[1] is not finite", "x[1] is not a number", stranger,
+                "leave out `to`", "tag = 0.5", "complex", "no values"), strict=True):
             self.assertIn(words, text)
         self.assertIn("node 1 has a weight for node 2, which has sent it nothing", silent)
         self.assertEqual(values, {1: 1})
@@ -240,9 +302,13 @@ class Mistakes(unittest.TestCase):
             if node.id == 2:
                 subprocess.run(f"kill -STOP {os.getpid()}; until [ -e {flag} ]; do sleep 0.1; "
                                f"done; kill -CONT {os.getpid()}", shell=True, check=True)
-                return outcome(lambda: node.neighbor_values(1)), node.neighbor_values(2)
+                # The values of one more call may have arrived before the stop.
+                while isinstance(told := outcome(lambda: node.neighbor_values(1)), dict):
+                    self.assertEqual(set(told.values()), {1})
+                return told, node.neighbor_values(2)
             for _ in range(3):
                 node.neighbor_values(1)
+            node.mean(0)
             flag.touch()
             with contextlib.suppress(starling.Ended):
                 while True:

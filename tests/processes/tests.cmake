@@ -114,6 +114,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(install install_test.py SLOW)
   starling_process_test(local_cluster local_cluster_test.py)
   starling_process_test(neighbors neighbors_test.py)
+  starling_process_test(neighbor_returns neighbor_returns_test.py)
   starling_process_test(notebook notebook_test.py)
   starling_process_test(first_projects first_projects_test.py PARTS pytorch)
   starling_process_test(tutorials tutorials_test.py PARTS pytorch)

@@ -171,6 +171,7 @@ void ProgramView::name_mismatch(Lock& lock) {
                             : program_.calls->wish()          ? program_.calls->describe()
                             : program_.closed                 ? "close"
                                                               : "no call yet";
+  context_.answer(lock);  // a mean that the others have completed
   program_.end_at(0);
   program_.mismatch = "the calls of the nodes do not match, so the run ends";
   program_.mismatch +=
