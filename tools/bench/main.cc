@@ -21,6 +21,7 @@ constexpr const char* kUsage =
   kernel      the mixing kernel beside the memory bandwidth; takes options of Google Benchmark
   exchange    a gossip step beside raw TCP, OpenMPI and Gloo
   mean        the mean of a program's vector beside the all-reduce of Gloo and OpenMPI
+  neighbors   hops and processor time of a neighbor call; needs root
   codec       the codec of slow_links=True: time per million values
   links       vectors over slow and distant links, beside raw TCP; needs root
   rounds      newton over slow links, beside mudag and Newton's method around a server
@@ -61,7 +62,7 @@ int refuse(const std::string& command) {
       stderr,
       "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
       "spectra hogwild gradient training slow-node slow-link waiting bounds rounds fit links "
-      "mean language troubles codec survival\n",
+      "mean language troubles codec survival neighbors\n",
       command.c_str());
   return 2;
 }
@@ -100,6 +101,8 @@ int main(int argc, char** argv) try {
   // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
   if (command == "rounds") return script("/rounds.py", count - 1, words + 1, "/usr/bin/python3");
   if (command == "fit") return script("/fit.py", count - 1, words + 1, "/usr/bin/python3");
+  if (command == "neighbors")
+    return script("/neighbors.py", count - 1, words + 1, "/usr/bin/python3");
   if (command == "survival")
     return script("/survival.py", count - 1, words + 1, "/usr/bin/python3");
   return refuse(command);
