@@ -153,6 +153,15 @@ MixingNode::Status MixingNode::end_neighbor_call(std::shared_ptr<const NeighborC
   last_call_ = std::move(call);
   if (!last_call_->waits) return Status::ok;
   const NodeId self = figures().id;
+  // The weights of a graph that a switch has replaced would cut this node off in silence.
+  if (const auto former = last_call_->is_round
+                              ? last_call_->stranger(self, program_.slot.configured_neighbors())
+                              : std::nullopt;
+      former && !last_call_->present.contains(*former)) {
+    refuse("the link to node " + std::to_string(*former) +
+           " is lost, because the graph has been switched; give weights for the new neighbors");
+    return Status::lost;
+  }
   if (const auto gone = last_call_->lost(self)) {
     refuse("the link to node " + std::to_string(*gone) +
            " is lost; the other nodes have completed this call without it; with keep_lost, its "

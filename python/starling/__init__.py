@@ -106,6 +106,7 @@ class Node:
     _state = None
     _graph = None
     _may_be_misplaced = False  # it has joined a run, and does not know which call is next
+    _checked_change = 0  # the `changed_at` after which the graph was last looked at
     _last_error = ""
     _advice_due = 0.0
     _passed_on: Mapping[str, Any] = {}
@@ -261,7 +262,7 @@ class Node:
         x       a number, an array of any shape, or {id: such a value} for each target. The values
                 may be infinite.
         to      the neighbors that get x; None: all, or on a directed graph its targets
-        tag     a text or a number that tells equal calls apart
+        tag     a text or a whole number that tells equal calls apart
         wait    False: returns the newest value of each neighbor that has sent one with this tag;
                 see `ages`. Such a call waits for nobody, and need not be made by all.
         Errors  Ended, Lost, Refused

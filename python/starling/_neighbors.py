@@ -32,6 +32,8 @@ def fetch(node: Node, x: Any, to: Iterable[int] | None, tag: object, wait: bool)
         raise Refused("x has a message for each target, so leave out `to`")
     else:
         arrays = {_id(node, other, "x"): _array(value) for other, value in x.items()}
+        if node.id in arrays:
+            raise Refused(f"x has a message for node {node.id} itself; name only neighbors")
         _require_edges(node, dict.fromkeys(arrays, 1.0), "x")
     shapes = [(ctypes.c_uint64 * values.ndim)(*values.shape) for values in arrays.values()]
     messages = (Message * (len(arrays) + 1))(*(
@@ -177,11 +179,32 @@ def _links(node: Node, take: Weights | None, to: Iterable[int] | None) -> _Links
     return _Links(_list(give), _list(_sources(node) if take is None else take), flags)
 
 
+def _warn_of_parts(node: Node) -> None:
+    """A repair edge has no weight in W, so the dead may separate the others."""
+    members = set(node.members)
+    near: dict[int, list[int]] = {id: [] for id in members}
+    for u, v in node.graph._links:
+        if u in members and v in members:
+            near[u].append(v)
+            near[v].append(u)
+    part = [node.id]
+    for id in part:
+        part += near.pop(id, ())
+    if near:
+        logging.getLogger("starling").warning(
+            "starling: without the lost nodes, the W of the graph no longer connects node %d with "
+            "node %d, so they will not agree; give weights for node.neighbors instead",
+            node.id, min(near))
+
+
 def _next_round(node: Node, to: list[int] | None) -> _Links:
     graph, kept = node.graph, node._links_of_rounds
     node._check(_library.OK)
-    round = library.starling_call_position(node._node).round
-    round = round % graph.period if graph.period else round
+    position = library.starling_call_position(node._node)
+    if position.changed_at != node._checked_change:
+        node._checked_change = position.changed_at
+        _warn_of_parts(node)
+    round = position.round % graph.period if graph.period else position.round
     if to is None and round in kept:
         return kept[round]
     me = graph._checked(node.id)

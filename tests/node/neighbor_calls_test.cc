@@ -281,6 +281,29 @@ TEST(NeighborCalls, ANodeThatReturnsTakesPartInAllCallsFromTheAnnouncedOne) {
   });
 }
 
+TEST(NeighborCalls, NoCallLacksANodeForWhichTheOthersWait) {
+  for (const double absence : {0.1, 5.0}) {
+    std::vector<std::string> settings = graph_of("ring", 6);
+    settings.emplace_back("shared.membership.on_death=wait");
+    Job job(settings, 1, distant_links());
+    job.prepare = [&](Job::Process& process) {
+      const NodeId i = process.program->id();
+      process.open->give.by_id = {{(i + 1) % 6, 1}};  // so node 1 runs four calls ahead
+      process.open->take.by_id = {{(i + 5) % 6, 1}};
+      if (&process != &job.processes[2] || process.number != 7) return 0.0;
+      job.world.after(1, [&process] { process.program->kill(); });
+      job.world.after(1 + absence, [&job] { job.start(2); });
+      return 2.0;
+    };
+    job.run();
+    job.processes.back().heard.merge(job.processes[2].heard);
+    job.processes[2].heard = job.processes.back().heard;
+    for (NodeId i = 0; i < 6; ++i)
+      for (std::uint64_t call = 0; call < job.calls; ++call)
+        EXPECT_EQ(job.processes[i].heard[call], std::set<NodeId>{(i + 5) % 6}) << i << " " << call;
+  }
+}
+
 TEST(NeighborCalls, AMismatchEndsTheRunWithOneTextOnAllNodes) {
   in_each_way([](TroubledJob& job) {
     job.prepare = [&job](Job::Process& process) {
@@ -323,7 +346,8 @@ TEST(NeighborCalls, ASlowLinkDropsOldValuesOfCallsThatDoNotWait) {
 }
 
 TEST(NeighborCalls, TheHeadOfALetterIsReadBackOrRefused) {
-  embedding::Letter letter{7, 3, 2, 1, 99, -0.5, false, true, *call_with(Values(6))->for_all};
+  embedding::Letter letter{
+      7, 3, 2, 1, 5, 99, -0.5, false, true, true, *call_with(Values(6))->for_all};
   letter.message.shape = {2, 3};
   const std::vector<std::uint64_t> words = embedding::encode_head(letter);
   const auto read = [](const std::vector<std::uint64_t>& head, std::uint64_t most = 6) {

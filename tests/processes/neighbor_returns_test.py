@@ -2,14 +2,16 @@
 """Programs with neighbor calls that are killed and start again (docs/reference/programs.md)."""
 
 import json
+import logging
 import pathlib
 import re
+import socket
 import subprocess
 import sys
 import unittest
 
 from built_package import ENVIRONMENT, load
-from harness import patience, scratch
+from harness import patience, run, scratch
 
 MANUAL = (pathlib.Path(__file__).parents[2] / "docs/reference/programs.md").read_text("utf-8")
 TRACKING, = re.findall(r"```python\n(def gradient_tracking.*?)```", MANUAL, re.DOTALL)
@@ -33,32 +35,54 @@ with join(starling.Graph("hypercube_exchange", 8)) as node:
     x = gradient_tracking(node, gradient, np.zeros(2), rate=0.05, steps=250)
     print(json.dumps([x.tolist(), node.round, node.changed_at]))
 """
-# The members wait for node 2, so its neighbors are in the call for y when it is back. It may bring a
-# repair edge, whose values do not count here.
+# The members wait for node 2, so its neighbors are in the second call of a step when it is back. It
+# may bring a repair edge, whose values do not count here.
 WAITS = START + """
 with join(starling.Graph("ring", 4), **{"shared.membership.on_death": "wait"}) as node:
     got = []
-    for step in range(1 if is_back else 4):
-        for tag in "xy":
-            if me == 2 and not is_back and node.calls == 5:
-                time.sleep(1)
-                os._exit(0)
-            values = node.neighbor_values(ord(tag), tag=tag)
-            got.append([node.calls - 1, tag,
-                        {j: chr(int(v)) for j, v in values.items() if (j - me) % 2}])
+    while node.calls < 8:
+        values = node.neighbor_values(me, tag="x")
+        got.append([node.calls, node.round, [j for j in values if (j - me) % 2]])
+        if me == 2 and not is_back and node.calls == 5:
+            time.sleep(1)
+            os._exit(0)
+        got.append(round(node.neighbor_mix(3 * me, tag="y", keep_lost=True)))
     print(json.dumps(got))
+"""
+# Node 2 joins an open job, in which the two others have made calls.
+OPEN = START + """
+if me == 2 and not is_back:
+    while not os.path.exists("begun"):
+        time.sleep(0.1)
+    sys.exit()
+address = f"127.0.0.1:{PORT}"
+with starling.Node(None, np.zeros(1), token_file="token", listen=None if me else address,
+                   join=address if me else None, set={"local.grace": 3}) as node:
+    first, wrong, end = node.calls, 0, None
+    while end is None or node.calls < end:
+        number = node.calls
+        values = node.neighbor_values([number, end or 0]).values()
+        wrong += sum(theirs != number for theirs, _ in values)
+        end = max([end or 0, *(int(theirs) for _, theirs in values)]) or None
+        if me == 2 and end is None:
+            end = number + 10
+        if len(values) == 1:
+            open("begun", "w").close()
+        time.sleep(0.02)
+    print(json.dumps([first, int(wrong)]))
 """
 
 
 def setUpModule():
-    global np
-    _, np = load("numpy")
+    global starling, np
+    starling, np = load("numpy")
 
 
 class Returns(unittest.TestCase):
     def results(self, program, nodes):
         """What each node prints. Node 2 starts again when it has ended."""
         folder = scratch(self)
+        run("starling", "token", "--out", folder / "token")
 
         def start(*words):
             process = subprocess.Popen([sys.executable, "-c", program, *words], cwd=folder,
@@ -82,9 +106,33 @@ class Returns(unittest.TestCase):
 
     def test_a_tagged_call_lets_the_other_call_pass(self):
         found = self.results(WAITS, 4)
-        self.assertEqual(found[2], [[6, "x", {"1": "x", "3": "x"}], [7, "y", {"1": "y", "3": "y"}]])
-        self.assertEqual(found[1], [[call, tag, {"0": tag} | ({} if call == 5 else {"2": tag})]
-                                    for call, tag in enumerate("xy" * 4)])
+        self.assertEqual(found[2], [[7, 3, [1, 3]], 6])
+        self.assertEqual(found[1], [[1, 0, [0, 2]], 3, [3, 1, [0, 2]], 3,
+                                    [5, 2, [0, 2]], 2, [7, 3, [0, 2]], 3])
+
+    def test_a_host_that_joins_an_open_job_knows_the_next_call(self):
+        with socket.create_server(("127.0.0.1", 0)) as server:
+            port = server.getsockname()[1]
+        firsts, wrong = zip(*self.results(OPEN.replace("{PORT}", str(port)), 3))
+        self.assertGreater(firsts[2], 0)
+        self.assertEqual(wrong, (0, 0, 0))
+
+    def test_a_loss_that_cuts_the_graph_is_named(self):
+        def function(node):
+            if node.id == 2:
+                return node.close(leave=True)
+            records = []
+            handler = logging.Handler()
+            handler.emit = records.append
+            logging.getLogger("starling").addHandler(handler)
+            for _ in range(3):
+                node.neighbor_mix(0, keep_lost=True)
+                node.mean(0)
+            return any("no longer connects" in record.getMessage() for record in records)
+
+        for graph, is_cut in (("path", True), ("ring", False)):
+            found = starling.run(function, graph, 5, set={"local.grace": 1, "local.grace_max": 30})
+            self.assertEqual(found, [is_cut, is_cut, 0, is_cut, is_cut])
 
 
 if __name__ == "__main__":

@@ -235,7 +235,7 @@ class Mistakes(unittest.TestCase):
                 self.assertIn(first, [
                     f"Refused: the calls of the nodes do not match, so the run ends: {usual}: "
                     f"neighbor_mix {shape} float64; node 2: {named}"
-                    for usual in ("nodes 0, 1", "node 0: no call yet; node 1")])
+                    for usual in ("nodes 0, 1", "node 0: not yet in this call; node 1")])
 
     def test_a_mix_instead_is_named_in_each_way(self):
         def mixes(node):
@@ -275,6 +275,7 @@ class Mistakes(unittest.TestCase):
                 lambda: node.neighbor_mix([1, np.inf]),
                 lambda: node.neighbor_values([np.inf, np.nan]),
                 lambda: node.neighbor_values({2: 1}),
+                lambda: node.neighbor_values({0: 1}),
                 lambda: node.neighbor_values({1: 1}, to=[1]),
                 lambda: node.neighbor_values(1, tag=0.5),
                 lambda: node.neighbor_mix([1j]),
@@ -288,7 +289,8 @@ class Mistakes(unittest.TestCase):
                 stranger, stranger, "no entry for node 0 itself", "names the node 'b'",
                 "weight of node 1 is not finite", "expected a real number", "or 3 numbers",
                 "there are 3 nodes", "x[1] is not finite", "x[1] is not a number", stranger,
-                "leave out `to`", "tag = 0.5", "complex", "no values"), strict=True):
+                "node 0 itself", "leave out `to`", "tag = 0.5", "complex", "no values"),
+                strict=True):
             self.assertIn(words, text)
         self.assertIn("node 1 has a weight for node 2, which has sent it nothing", silent)
         self.assertEqual(values, {1: 1})

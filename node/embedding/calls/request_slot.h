@@ -72,6 +72,7 @@ class RequestSlot {
   }
   std::vector<NodeId> neighbors() const { return read(neighbors_); }         // ids, ascending
   std::set<NodeId> ever_neighbors() const { return read(ever_neighbors_); }  // also lost ones
+  std::set<NodeId> configured_neighbors() const { return read(configured_); }
 
   // --- for the node
   // The transport in whose poll() the node waits; null: none.
@@ -101,6 +102,7 @@ class RequestSlot {
     const std::lock_guard lock(mutex_);
     ever_neighbors_.insert(ids.begin(), ids.end());
     ever_neighbors_.insert(configured.begin(), configured.end());
+    configured_ = {configured.begin(), configured.end()};
     neighbors_ = std::move(ids);
   }
   // What the program gives to a process that joins. Nothing: it is asked for now.
@@ -145,7 +147,7 @@ class RequestSlot {
   std::atomic<bool> state_wanted_{false};
   bool closed_ = false, ended_ = false, finished_ = false;
   std::vector<NodeId> neighbors_;
-  std::set<NodeId> ever_neighbors_;
+  std::set<NodeId> ever_neighbors_, configured_;
   // Apart from mutex_, which the node takes as soon as it wakes.
   std::mutex transport_mutex_;
   Transport* transport_ = nullptr;

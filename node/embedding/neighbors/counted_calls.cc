@@ -19,38 +19,38 @@ std::size_t bytes_of(const Letter& letter) {
   return sizeof letter + letter.message.values.bytes.size();
 }
 
+const CallCounts& latest_of(std::span<const CallCounts> all) {
+  return *std::ranges::max_element(all, {}, &CallCounts::views);
+}
+
 // A member whose offer the latest view has used was present in it, even if it could not begin.
 bool was_absent(const CallCounts& member, const CallCounts& latest) {
   return member.views < latest.views &&
          !(member.views + 1 == latest.views && member.offered_in == latest.view);
 }
 
-// The farthest among the nearest members that were not absent.
-const CallCounts& guide_of(NodeId rank, std::span<const CallCounts> all, const Graph& graph,
-                           const CallCounts& latest) {
-  std::vector<bool> seen(all.size());
-  seen[rank] = true;
-  for (std::vector<NodeId> ring{rank}, next; !ring.empty(); ring = std::exchange(next, {})) {
-    const CallCounts* guide = nullptr;
-    for (const NodeId i : ring) {
-      if (!was_absent(all[i], latest) && (!guide || all[i].calls > guide->calls)) guide = &all[i];
-      for (const NodeId j : graph.neighbors(i))
-        if (!seen[j]) {
-          seen[j] = true;
-          next.push_back(j);
-        }
-    }
-    if (guide) return *guide;
-  }
-  return latest;
+}  // namespace
+
+void CountedCalls::Letters::push(Letter letter) {
+  bytes += bytes_of(letter);
+  all.push_back(std::move(letter));
 }
 
-}  // namespace
+void CountedCalls::Letters::pop() {
+  bytes -= bytes_of(all.front());
+  all.pop_front();
+}
+
+bool CountedCalls::Letters::is_full() const {
+  return all.size() >= kLettersAhead && bytes >= kMostBytesAhead;
+}
 
 void CountedCalls::leave_job() {
   post_.forget_all();
   has_moved_ |= counts_.calls > 0;
   counts_ = {};
+  has_heard_ = false;
+  members_.clear();
   neighbors_.clear();
   peers_.clear();
   recent_.clear();
@@ -76,33 +76,41 @@ void CountedCalls::count_mean() {
 
 // --- letters
 
+// Even a notice without news tells a process that joins that it needs a view for its numbers.
+void CountedCalls::greet(NodeId id) {
+  Peer& peer = peers_[id];
+  if (has_called_) post_.send(id, {.is_notice = true});
+  for (const Letter& letter : peer.sent.all) post_.send(id, letter);
+  peer.told = peer.sent.all.empty() ? 0 : peer.sent.all.back().number + 1;
+}
+
 void CountedCalls::receive() {
-  for (const NodeId id : post_.refresh()) peers_[id].told = 0;
+  for (const NodeId id : post_.refresh(has_called_)) greet(id);
   for (auto& [id, peer] : peers_) {
-    for (; !peer.inbox.empty() && peer.inbox.front().number < count(); peer.inbox.pop_front())
-      peer.bytes -= bytes_of(peer.inbox.front());
-    while (peer.inbox.size() < kLettersAhead || peer.bytes < kMostBytesAhead) {
+    while (!peer.inbox.all.empty() && peer.inbox.all.front().number < count()) peer.inbox.pop();
+    while (!peer.inbox.is_full()) {
       std::optional<Letter> letter = post_.receive(id);
       if (!letter) break;
       keep(peer, std::move(*letter));
     }
+    while (!peer.sent.all.empty() && peer.sent.all.front().number + 1 < peer.settled.calls)
+      peer.sent.pop();
   }
 }
 
 void CountedCalls::keep(Peer& peer, Letter letter) {
-  const std::uint64_t number = letter.number, end = letter.is_notice ? number : number + 1;
+  has_heard_ = true;
+  const std::uint64_t end = letter.is_notice ? letter.number : letter.number + 1;
   if (!letter.is_notice) peer.asked = std::max(peer.asked, end);
-  if (end <= peer.settled) return;  // it has come twice
-  peer.settled = end;
+  if (end <= peer.settled.calls) return;  // it has come twice
+  peer.settled = {end, letter.rounds};
   peer.since_there = letter.since;
-  if (letter.is_notice || number < count()) return;
-  peer.bytes += bytes_of(letter);
-  peer.inbox.push_back(std::move(letter));
+  if (!letter.is_notice && letter.number >= count()) peer.inbox.push(std::move(letter));
 }
 
 const Letter* CountedCalls::letter_of(const Peer& peer) const {
-  return !peer.inbox.empty() && peer.inbox.front().number == count() ? &peer.inbox.front()
-                                                                     : nullptr;
+  const std::deque<Letter>& all = peer.inbox.all;
+  return !all.empty() && all.front().number == count() ? &all.front() : nullptr;
 }
 
 void CountedCalls::write() {
@@ -110,25 +118,42 @@ void CountedCalls::write() {
   for (const NodeId id : neighbors_) {
     Peer& peer = peers_[id];
     if (peer.told >= begun) continue;
-    Letter letter = open_ ? open_->call->letter_to(id) : Letter{};
-    if (open_ && (letter.share != 0 || is_source(id))) {
-      const Letter& stamp = *open_->stamp;
-      std::tie(letter.number, letter.means, letter.mixes, letter.is_tentative) =
-          std::tie(stamp.number, stamp.means, stamp.mixes, stamp.is_tentative);
-    } else if (peer.asked > peer.told) {
-      letter = {.number = begun, .is_notice = true};
-    } else {
-      continue;
-    }
-    letter.since = peer.since;
+    const bool is_asked = peer.asked > peer.told;
+    Letter letter = open_ ? open_->call->letter_to(id, *open_->stamp)
+                          : Letter{.number = begun, .rounds = counts_.rounds, .is_notice = true};
+    if (!is_asked && !(open_ && (letter.share != 0 || is_source(id)))) continue;
+    letter.since = peer.since.calls;
     peer.told = begun;
+    if (peer.sent.is_full()) peer.sent.pop();
+    if (open_) peer.sent.push(letter);
     post_.send(id, std::move(letter));
   }
   if (open_) post_.network().flush();
 }
 
+// Programs may differ in their rounds if some give weights of their own.
 bool CountedCalls::matches(const Letter& letter) const {
-  return open_->call->matches(letter) && letter.means == open_->stamp->means;
+  const Letter& own = *open_->stamp;
+  const bool compares_rounds =
+      own.is_round && letter.is_round && (own.is_tentative || letter.is_tentative);
+  return open_->call->matches(letter) && letter.means == own.means &&
+         !(compares_rounds && letter.rounds != own.rounds);
+}
+
+// Notes a mismatch. Returns instead a letter which shows that a tentative call is the wrong one.
+const Letter* CountedCalls::compare(Other other, std::uint64_t mixes) {
+  const Letter* right = nullptr;
+  for (const NodeId id : neighbors_) {
+    const Peer& peer = peers_[id];
+    if (peer.inbox.all.empty()) continue;
+    const Letter& first = peer.inbox.all.front();
+    const bool has_skipped = other == Other::mean ? first.means <= counts_.means
+                                                  : other == Other::mix && first.mixes <= mixes;
+    const bool differs = open_ && letter_of(peer) && !first.is_tentative && !matches(first);
+    if (differs && is_tentative_) right = &first;
+    if (has_skipped || (differs && !is_tentative_)) note_mismatch();
+  }
+  return right;
 }
 
 std::optional<std::string> CountedCalls::advance(Other other, std::uint64_t mixes) {
@@ -141,31 +166,29 @@ std::optional<std::string> CountedCalls::advance(Other other, std::uint64_t mixe
            std::to_string(count() + counts_.means);
   }
   if (open_ && !open_->stamp) {
-    open_->stamp = {.number = count(), .means = counts_.means, .mixes = mixes};
-    open_->stamp->is_tentative = is_tentative_;
+    const bool is_round = open_->call->is_round;
+    open_->stamp = {.number = count(),
+                    .means = counts_.means,
+                    .mixes = mixes,
+                    .rounds = counts_.rounds + (is_round ? 1 : 0),
+                    .is_tentative = is_tentative_,
+                    .is_round = is_round};
     has_called_ = true;
     has_moved_ = false;
   }
   write();
-  bool is_misplaced = false;
-  for (const NodeId id : neighbors_) {
-    const Peer& peer = peers_[id];
-    if (peer.inbox.empty()) continue;
-    const Letter& first = peer.inbox.front();
-    const bool has_skipped = other == Other::mean ? first.means <= counts_.means
-                                                  : other == Other::mix && first.mixes <= mixes;
-    const bool differs = open_ && letter_of(peer) && !first.is_tentative && !matches(first);
-    is_misplaced |= differs && is_tentative_;
-    if (has_skipped || (differs && !is_tentative_)) note_mismatch();
-  }
+  const Letter* const right = compare(other, mixes);
   if (!open_ || has_mismatch() || missing()) return std::nullopt;
-  const std::string refusal =
-      !is_misplaced ? ""
-                    : "this node has returned, and has missed the call number " +
-                          std::to_string(count() + counts_.means) + ", which was no " +
-                          open_->call->describe() + " on its neighbors";
-  open_->call->is_missed = is_misplaced;
-  if (!is_misplaced) collect();
+  counts_.rounds = (right ? *right : *open_->stamp).rounds;
+  std::string refusal;
+  if (right) {
+    open_->call->is_missed = true;
+    refusal = "this node has returned, and has missed the call number " +
+              std::to_string(count() + counts_.means) + ", which was no " +
+              open_->call->describe() + " on its neighbors";
+  } else {
+    collect();
+  }
   end_call();
   return refusal;
 }
@@ -173,7 +196,8 @@ std::optional<std::string> CountedCalls::advance(Other other, std::uint64_t mixe
 // A program that has its result may leave at once, so its own letters must be on their way.
 std::optional<NodeId> CountedCalls::missing() const {
   for (const NodeId id : neighbors_)
-    if ((is_source(id) && peers_.at(id).settled <= count()) || !post_.has_sent_all(id)) return id;
+    if ((is_source(id) && peers_.at(id).settled.calls <= count()) || !post_.has_sent_all(id))
+      return id;
   return std::nullopt;
 }
 
@@ -183,7 +207,7 @@ void CountedCalls::collect() {
   for (const auto& [id, peer] : peers_) {
     const Letter* const letter = letter_of(peer);
     if (!letter) {
-      const bool has_left_us_out = peer.settled > count() && count() < peer.since_there;
+      const bool has_left_us_out = peer.settled.calls > count() && count() < peer.since_there;
       if (std::ranges::binary_search(neighbors_, id) && !has_left_us_out) call.present.insert(id);
       continue;
     }
@@ -193,6 +217,7 @@ void CountedCalls::collect() {
       post_.network().expel(id, "it sends values that are not finite");
       continue;
     }
+    if (is_tentative_ && !letter->is_tentative && !call.is_round) counts_.rounds = letter->rounds;
     is_tentative_ &= letter->is_tentative;
     call.present.insert(id);
     if (letter->share != 0 && is_source(id)) call.received[id] = {letter->share, message};
@@ -204,7 +229,6 @@ void CountedCalls::end_call() {
   if (recent_.size() == kMostRecent) recent_.pop_front();
   recent_.push_back(open_->call->describe());
   ++counts_.calls;
-  counts_.rounds += open_->call->is_round ? 1 : 0;
   open_.reset();
   publish();
 }
@@ -217,7 +241,7 @@ const Link* CountedCalls::waiting_for() const {
 std::optional<std::uint64_t> CountedCalls::begun_elsewhere() const {
   std::optional<std::uint64_t> earliest;
   for (const NodeId id : neighbors_)
-    if (const auto& inbox = peers_.at(id).inbox; !inbox.empty())
+    if (const auto& inbox = peers_.at(id).inbox.all; !inbox.empty())
       earliest = std::min(inbox.front().number, earliest.value_or(UINT64_MAX));
   return earliest;
 }
@@ -227,7 +251,7 @@ std::optional<std::uint64_t> CountedCalls::begun_elsewhere() const {
 void CountedCalls::set_neighbors(std::vector<NodeId> ids) {
   std::ranges::sort(ids);
   for (const NodeId id : ids)
-    if (!std::ranges::binary_search(neighbors_, id)) peers_[id].since = count();
+    if (!std::ranges::binary_search(neighbors_, id)) peers_[id].since = place();
   neighbors_ = std::move(ids);
 }
 
@@ -237,10 +261,44 @@ CallCounts CountedCalls::offer(std::uint64_t view) {
   return before;
 }
 
-void CountedCalls::catch_up(std::span<const CallCounts> all, const Graph& graph, NodeId rank,
-                            std::uint64_t view, bool has_program) {
-  const CallCounts& latest = *std::ranges::max_element(all, {}, &CallCounts::views);
-  const CallCounts& guide = guide_of(rank, all, graph, latest);
+// The members that were present say for each other one where it can continue. It never goes back
+// behind all its neighbors. Without a neighbor that was present, it joins the farthest member.
+CountedCalls::Place CountedCalls::place_after_absence(std::span<const CallCounts> all,
+                                                      const View& view, NodeId rank,
+                                                      const Gather& gather) const {
+  const CallCounts& latest = latest_of(all);
+  Place farthest;
+  std::vector<Place> own;  // for each absent member
+  std::size_t own_index = 0;
+  for (NodeId i = 0; i < all.size(); ++i) {
+    farthest = std::max(farthest, {all[i].calls, all[i].rounds});
+    if (!was_absent(all[i], latest)) continue;
+    if (i == rank) own_index = own.size();
+    const auto peer = peers_.find(view.members[i]);
+    const bool knows = peer != peers_.end() && !was_absent(all[rank], latest);
+    own.push_back(knows ? std::max(peer->second.settled, peer->second.joined) : Place{});
+  }
+  if (own.empty() || farthest.calls == 0) return place();
+  const Storage bytes = gather(std::as_bytes(std::span(own)));
+  if (!was_absent(all[rank], latest)) return place();
+  std::vector<Place> told(all.size() * own.size());
+  copy_bytes(bytes.bytes, std::as_writable_bytes(std::span(told)));
+  Place next, slowest = farthest;
+  for (const NodeId j : view.graph.neighbors(rank)) {
+    if (was_absent(all[j], latest)) continue;
+    next = std::max(next, told[j * own.size() + own_index]);
+    slowest = std::min(slowest, {all[j].calls, all[j].rounds});
+  }
+  return std::max(next, slowest);
+}
+
+void CountedCalls::catch_up(std::span<const CallCounts> all, const View& view, NodeId rank,
+                            const Gather& gather, bool has_program) {
+  const CallCounts& latest = latest_of(all);
+  for (const NodeId id : neighbors_)
+    if (!std::ranges::binary_search(members_, id)) peers_[id].joined = place();
+  const Place next = place_after_absence(all, view, rank, gather);
+  members_ = view.members;
   std::uint64_t most_calls = 0, means = 0;
   for (const CallCounts& member : all) {
     most_calls = std::max(most_calls, member.calls);
@@ -248,19 +306,21 @@ void CountedCalls::catch_up(std::span<const CallCounts> all, const Graph& graph,
     if (member.mismatch > 0 && (!has_mismatch() || member.mismatch < counts_.mismatch))
       counts_.mismatch = member.mismatch;
   }
-  if (was_absent(all[rank], latest) && (guide.calls > count() || means > counts_.means)) {
+  if (was_absent(all[rank], latest) && (next.calls > count() || means > counts_.means)) {
     has_moved_ |= has_program;
     is_tentative_ = true;
     if (open_) open_->stamp.reset();
-    if (guide.calls > count()) {
-      std::tie(counts_.calls, counts_.rounds) = std::tie(guide.calls, guide.rounds);
+    if (next.calls > count()) {
+      std::tie(counts_.calls, counts_.rounds) = std::tie(next.calls, next.rounds);
       recent_.clear();
-      for (auto& [id, peer] : peers_) peer.since = count();
+      for (auto& [id, peer] : peers_) peer.since = place();
     }
   }
   // A program may have looked at the position just before its present call.
   if (latest.views > 0) changed_at_ = most_calls + means + 1;
-  std::tie(counts_.means, counts_.views, counts_.view) = std::tuple(means, latest.views + 1, view);
+  counts_.means = means;
+  counts_.views = latest.views + 1;
+  counts_.view = view.id;
   publish();
 }
 

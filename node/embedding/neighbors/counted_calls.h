@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -28,9 +29,10 @@ namespace starling::embedding {
 // sees from the letter that the two would wait for each other forever. That is a mismatch, like a
 // letter that differs from the own call. The next view tells all members of it.
 //
-// A member that has been absent continues with the call of its farthest neighbor, which is the
-// first one that no neighbor has completed. Its program may still begin with the wrong call. So its
-// letters are tentative until one call has matched, and a mismatch costs only its own call.
+// A member that has been absent continues after the last call that it has begun, or that a neighbor
+// has made without it. So a node keeps each letter until its target has gone beyond that call. The
+// program may still begin with the wrong call. So its letters are tentative until one call has
+// matched, and a mismatch costs only its own call.
 //
 // Threads   that of the node, with the lock of the NetworkDriver; any for position().
 // Source    docs/internals/protocol.md
@@ -58,16 +60,18 @@ class CountedCalls {
   // In a view. Returns the end of the call: an empty text, or why the node refuses it.
   // mixes: that this node has completed.
   std::optional<std::string> advance(Other other, std::uint64_t mixes);
-  const Link* waiting_for() const;  // null: no neighbor
+  bool has_heard() const { return has_heard_; }  // that other programs make neighbor calls
+  const Link* waiting_for() const;               // null: no neighbor
   // The earliest call that a neighbor has begun, and this node has not.
   std::optional<std::uint64_t> begun_elsewhere() const;
 
   // --- views
   void set_neighbors(std::vector<NodeId> ids);
   CallCounts offer(std::uint64_t view);
-  // all: the offers by rank. has_program: it may have read position().
-  void catch_up(std::span<const CallCounts> all, const Graph& graph, NodeId rank,
-                std::uint64_t view, bool has_program);
+  // all: the offers by rank. gather: as in exchange.h. has_program: it may have read position().
+  using Gather = std::function<Storage(std::span<const std::byte>)>;
+  void catch_up(std::span<const CallCounts> all, const View& view, NodeId rank,
+                const Gather& gather, bool has_program);
 
   // --- a mismatch
   bool has_mismatch() const { return counts_.mismatch > 0; }
@@ -80,34 +84,51 @@ class CountedCalls {
     std::shared_ptr<NeighborCall> call;
     std::optional<Letter> stamp = {};  // its numbers; nothing: it has not begun
   };
+  struct Place {  // before a call
+    std::uint64_t calls = 0, rounds = 0;
+    auto operator<=>(const Place&) const = default;
+  };
+  struct Letters {  // ascending
+    std::deque<Letter> all;
+    std::size_t bytes = 0;
+
+    void push(Letter letter);
+    void pop();
+    bool is_full() const;
+  };
   struct Peer {
-    std::deque<Letter> inbox;
-    std::size_t bytes = 0;          // of the inbox
-    std::uint64_t settled = 0;      // nothing more comes from it for calls below this one
+    Letters inbox, sent;
+    Place settled;                  // nothing more comes from it for earlier calls
+    Place since;                    // Letter::since of this node
+    Place joined;                   // of this node, when the peer became a member
+    std::uint64_t since_there = 0;  // ... and of the peer
     std::uint64_t asked = 0;        // 1 + the number of its latest letter
     std::uint64_t told = 0;         // as `settled`, for what this node has sent to it
-    std::uint64_t since = 0;        // Letter::since of this node
-    std::uint64_t since_there = 0;  // ... and of the peer
   };
 
+  Place place() const { return {counts_.calls, counts_.rounds}; }
+  void greet(NodeId id);
   void keep(Peer& peer, Letter letter);
   const Letter* letter_of(const Peer& peer) const;  // for the next or the open call
   void write();
   bool is_source(NodeId id) const { return open_->call->take.of(id) != 0; }
   bool matches(const Letter& letter) const;
+  const Letter* compare(Other other, std::uint64_t mixes);
   std::optional<NodeId> missing() const;
   void collect();
   void end_call();
+  Place place_after_absence(std::span<const CallCounts> all, const View& view, NodeId rank,
+                            const Gather& gather) const;
   void publish();
 
   Post post_{Link::kCalls};
   CallCounts counts_;
-  std::vector<NodeId> neighbors_;
+  std::vector<NodeId> members_, neighbors_;
   std::map<NodeId, Peer> peers_;
   std::optional<Open> open_;
   std::deque<std::string> recent_;  // descriptions of the latest calls
   std::uint64_t changed_at_ = 0;
-  bool has_called_ = false;
+  bool has_called_ = false, has_heard_ = false;
   bool has_moved_ = false;  // the count, since the program has begun or has been told of that
   bool is_tentative_ = false;
   mutable std::mutex mutex_;

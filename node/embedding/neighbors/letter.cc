@@ -9,8 +9,9 @@ namespace starling::embedding {
 
 namespace {
 
-enum Word { kNumber, kSince, kMeans, kMixes, kName, kShare, kCount, kAge, kKind, kShape };
+enum Word { kNumber, kSince, kMeans, kMixes, kRounds, kName, kShare, kCount, kAge, kKind, kShape };
 constexpr std::uint64_t kTypeBits = 0xff, kIsNotice = 1 << 8, kIsTentative = 1 << 16;
+constexpr std::uint64_t kIsRound = 1 << 24;
 // No run gets there, and sums of counts or of times cannot overflow.
 constexpr std::uint64_t kMostCount = std::uint64_t{1} << 50;
 using Microseconds = std::chrono::microseconds;
@@ -34,6 +35,7 @@ std::vector<std::uint64_t> encode_head(const Letter& letter) {
   words[kSince] = letter.since;
   words[kMeans] = letter.means;
   words[kMixes] = letter.mixes;
+  words[kRounds] = letter.rounds;
   words[kName] = letter.name;
   words[kShare] = std::bit_cast<std::uint64_t>(letter.share);
   words[kCount] = message.count();
@@ -42,7 +44,7 @@ std::vector<std::uint64_t> encode_head(const Letter& letter) {
     words[kAge] = 1 + static_cast<std::uint64_t>(age.count());
   }
   words[kKind] = static_cast<std::uint64_t>(message.type) | (letter.is_notice ? kIsNotice : 0) |
-                 (letter.is_tentative ? kIsTentative : 0);
+                 (letter.is_tentative ? kIsTentative : 0) | (letter.is_round ? kIsRound : 0);
   std::ranges::copy(message.shape, words.begin() + kShape);
   return words;
 }
@@ -59,17 +61,19 @@ std::optional<LetterHead> decode_head(std::span<const std::byte> bytes, std::uin
       words[kSince],
       words[kMeans],
       words[kMixes],
+      words[kRounds],
       words[kName],
       std::bit_cast<double>(words[kShare]),
       (kind & kIsNotice) != 0,
       (kind & kIsTentative) != 0,
+      (kind & kIsRound) != 0,
       {static_cast<ValueType>(kind & kTypeBits), {}, {words.begin() + kShape, words.end()}}};
   Message& message = letter.message;
   if (message.type == ValueType::bytes || message.type > ValueType::float64 ||
-      (kind & ~(kTypeBits | kIsNotice | kIsTentative)) != 0 || !std::isfinite(letter.share) ||
-      std::max(letter.number, words[kAge]) > kMostCount || count > most_values ||
-      (letter.share == 0 && count > 0) || (letter.is_notice && letter.share != 0) ||
-      !has_product(message.shape, count))
+      (kind & ~(kTypeBits | kIsNotice | kIsTentative | kIsRound)) != 0 ||
+      !std::isfinite(letter.share) || std::max(letter.number, words[kAge]) > kMostCount ||
+      count > most_values || (letter.share == 0 && count > 0) ||
+      (letter.is_notice && letter.share != 0) || !has_product(message.shape, count))
     return std::nullopt;
   if (words[kAge] > 0) message.made_at = Message::Clock::now() - Microseconds(words[kAge] - 1);
   return LetterHead{std::move(letter), count};

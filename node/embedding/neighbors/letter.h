@@ -32,16 +32,18 @@ struct Letter {
   std::uint64_t number = 0;            // of the neighbor calls before this one
   std::uint64_t since = 0;             // the sender has left the receiver out of earlier calls
   std::uint64_t means = 0, mixes = 0;  // that the sender has completed before the call
+  std::uint64_t rounds = 0;            // of the sender, after the call
   std::uint64_t name = 0;              // as a hash
   double share = 0;                    // 0: the letter has no values
   bool is_notice = false;              // of no call: nothing more comes for calls below `number`
   bool is_tentative = false;           // the sender has returned, and may be in the wrong call
+  bool is_round = false;
   Message message = {};
 };
 
 // The piggyback block of the first frame of a letter, in little-endian words: number, since, means,
-// mixes, name, share, the count of values, their age in microseconds plus 1, and a word with the
-// type and the two flags in its first three bytes. The shape follows.
+// mixes, rounds, name, share, the count of values, their age in microseconds plus 1, and a word
+// with the type and the three flags in its first four bytes. The shape follows.
 std::vector<std::uint64_t> encode_head(const Letter& letter);
 
 struct LetterHead {

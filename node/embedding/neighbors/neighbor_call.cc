@@ -101,11 +101,16 @@ std::string NeighborCall::copy_values(std::uint64_t most_values) {
 
 std::uint64_t NeighborCall::name_hash() const { return XXH3_64bits(name.data(), name.size()); }
 
-Letter NeighborCall::letter_to(NodeId id) const {
-  if (const auto own = for_each.find(id); own != for_each.end())
-    return {.name = name_hash(), .share = 1, .message = own->second};
-  if (!for_all || give.of(id) == 0) return {.name = name_hash()};
-  return {.name = name_hash(), .share = give.of(id), .message = *for_all};
+Letter NeighborCall::letter_to(NodeId id, Letter letter) const {
+  letter.name = name_hash();
+  if (const auto own = for_each.find(id); own != for_each.end()) {
+    letter.share = 1;
+    letter.message = own->second;
+  } else if (for_all && give.of(id) != 0) {
+    letter.share = give.of(id);
+    letter.message = *for_all;
+  }
+  return letter;
 }
 
 bool NeighborCall::matches(const Letter& letter) const {

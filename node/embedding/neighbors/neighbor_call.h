@@ -47,8 +47,8 @@ struct NeighborCall {
 
   // Replaces the values of the program by copies. Returns what is wrong with them; empty: nothing.
   std::string copy_values(std::uint64_t most_values);
-  // The letter to this neighbor, with its name, share and message.
-  Letter letter_to(NodeId id) const;
+  // Adds the name, the share and the message for this neighbor.
+  Letter letter_to(NodeId id, Letter letter = {}) const;
   bool matches(const Letter& letter) const;
   std::uint64_t name_hash() const;
   std::string describe() const;  // "neighbor_mix with 3 values of float64"

@@ -16,27 +16,18 @@ Link* Post::link_to(NodeId peer) const {
   return found == peers_.end() ? nullptr : found->second.link;
 }
 
-void Post::place(Peer& peer, Queued& queued) const {
-  const std::size_t bytes = queued.letter.message.values.bytes.size();
-  queued.begin = peer.end;
-  queued.end = peer.end += static_cast<std::uint32_t>(
-      std::max<std::size_t>((bytes + options_.chunk_bytes - 1) / options_.chunk_bytes, 1));
-}
-
 void Post::open(NodeId id, Peer& peer, Link& link) {
+  peer = {};
   peer.link = &link;
-  peer.end = peer.sent = 0;
-  peer.arriving.reset();
-  for (Queued& queued : peer.queue) place(peer, queued);
   link.open(stream_, *this, id);
 }
 
-// Only links with letters get the stream, so other programs do not pay for it.
-std::vector<NodeId> Post::refresh() {
+// Programs without neighbor calls do not pay for the stream.
+std::vector<NodeId> Post::refresh(bool opens_all) {
   std::vector<NodeId> renewed;
   for (Link* link : network().links()) {
     const NodeId id = link->peer();
-    if (!peers_.contains(id) && !link->front(stream_)) continue;
+    if (!opens_all && !peers_.contains(id) && !link->front(stream_)) continue;
     Peer& peer = peers_[id];
     if (!link->is_open(stream_)) {
       open(id, peer, *link);
@@ -51,10 +42,14 @@ std::vector<NodeId> Post::refresh() {
 void Post::send(NodeId to, Letter letter) {
   const auto [entry, is_first] = peers_.try_emplace(to);
   Peer& peer = entry->second;
-  place(peer, peer.queue.emplace_back(std::move(letter)));
-  if (!is_first) return;
-  for (Link* link : network().links())
-    if (link->peer() == to) open(to, peer, *link);
+  if (is_first)
+    for (Link* link : network().links())
+      if (link->peer() == to) open(to, peer, *link);
+  const std::size_t bytes = letter.message.values.bytes.size();
+  const std::uint32_t begin = peer.end;
+  peer.end += static_cast<std::uint32_t>(
+      std::max<std::size_t>((bytes + options_.chunk_bytes - 1) / options_.chunk_bytes, 1));
+  peer.queue.push_back({std::move(letter), begin, peer.end});
 }
 
 bool Post::has_sent_all(NodeId to) const {

@@ -14,9 +14,8 @@ namespace starling::embedding {
 
 // Carries letters to other nodes, in order, on a stream that outlives sessions and views.
 //
-// The stream ends when the peer becomes another process, or when the cluster grows. So a letter
-// stays here until all its chunks are acknowledged, and begins again on the next stream. It may
-// then arrive twice.
+// The stream ends when the peer becomes another process, or when the cluster grows. Letters on
+// their way are then lost, and refresh() says so.
 //
 // Threads   with the lock of the NetworkDriver.
 class Post final : public StreamSource {
@@ -37,7 +36,8 @@ class Post final : public StreamSource {
   Network& network() const { return *options_.network; }
 
   // Learns of acknowledgments, and of peers that begin to write. Returns those with a new stream.
-  std::vector<NodeId> refresh();
+  // opens_all: also links without letters get one.
+  std::vector<NodeId> refresh(bool opens_all = false);
   void send(NodeId to, Letter letter);
   // The next whole letter. A peer that sends anything else is expelled.
   std::optional<Letter> receive(NodeId from);
@@ -62,7 +62,6 @@ class Post final : public StreamSource {
     Storage rest;  // of its values
   };
   void open(NodeId id, Peer& peer, Link& link);
-  void place(Peer& peer, Queued& queued) const;
   bool take_frame(Peer& peer, const Incoming& frame) const;
 
   const std::uint32_t stream_;

@@ -79,8 +79,8 @@ void ProgramContext::note_stop(const Wish& seen) {
 }
 
 void ProgramContext::await_view() {
-  if (!program.opened) return;
   program.neighbor_calls.receive();
+  if (!program.opened) return;
   program.newest_values.advance();
   leave_if_asked();
   tell_door();

@@ -170,7 +170,7 @@ void ProgramView::name_mismatch(Lock& lock) {
   const std::string other = !program_.mismatched_call.empty() ? program_.mismatched_call
                             : program_.calls->wish()          ? program_.calls->describe()
                             : program_.closed                 ? "close"
-                                                              : "no call yet";
+                                                              : "not yet in this call";
   context_.answer(lock);  // a mean that the others have completed
   program_.end_at(0);
   program_.mismatch = "the calls of the nodes do not match, so the run ends";

@@ -199,6 +199,10 @@ std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
   std::vector<History> histories = gather_histories(program, view, perform);
   std::vector<CallCounts> counts;
   for (const History& member : histories) counts.push_back(member.calls);
+  program.neighbor_calls.catch_up(
+      counts, view, rank,
+      [&](std::span<const std::byte> own) { return gather(own, view.size(), perform); },
+      program.opened);
   compare_files(histories);
   if (context.cluster.options.door && program.way->has_own_pace()) adopt_newcomers(histories);
   const std::uint64_t collectives = histories[rank].collectives;
@@ -209,7 +213,6 @@ std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
     set_clock(context, standings, own, !state.empty());
     program.way->catch_up(next, std::move(state));
     program.calls->catch_up(own, next, std::move(mean));
-    program.neighbor_calls.catch_up(counts, view.graph, rank, view.id, program.opened);
   };
   if (!standings.leader().has_model)
     throw LostError("every node that had the model of the run is lost");

@@ -246,7 +246,8 @@ class PairWay final : public Way {
   }
   void continue_early(Lock& lock) {
     gossip().advance(y(), context_->now());
-    if (gossip().copies_model()) return;
+    // Only a view tells the program which neighbor call is next.
+    if (gossip().copies_model() || context_->program.neighbor_calls.has_heard()) return;
     const auto [view, parameters] = *std::exchange(early_, std::nullopt);
     const ParticipantOptions& options = context_->cluster.options;
     // The next view finds that this node was absent, and replaces its model.
@@ -269,7 +270,7 @@ class PairWay final : public Way {
     ProgramState& program = context_->program;
     if (!program.opened) copy_bytes(model_.values.bytes, model_.seen.bytes);  // see leave()
     options.wants_view = [this, &program, founds = options.door->entry().founds] {
-      if (!program.has_seat) return founds;
+      if (!program.has_seat) return founds || program.neighbor_calls.has_heard();
       context_->look_for_end(std::nullopt);
       return context_->needs_view();
     };
