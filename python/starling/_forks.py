@@ -12,6 +12,7 @@ import ctypes
 import io
 import logging
 import os
+import random
 import re
 import selectors
 import signal
@@ -126,7 +127,7 @@ class Children:
 
     def start(self, job: Callable[[Report], None]) -> None:
         _flush()  # or each child would write the same text again
-        parent = os.getpid()
+        parent, draws = os.getpid(), random.getstate()
         with (later_signals(signal.SIGINT),  # Ctrl-C between a fork and its record loses the child
               contextlib.ExitStack() as ends, contextlib.ExitStack() as undo):
             pipes = []
@@ -138,6 +139,7 @@ class Children:
                 warnings.simplefilter("ignore", DeprecationWarning)
                 pid = os.fork()
             if pid == 0:
+                random.setstate(draws)  # Python seeds this module anew in a fork
                 unused = [*self._pipes.get_map(), *(reading for reading, _ in pipes)]
                 _be_child(job, parent, unused, *(writing for _, writing in pipes))
             self.all.append(child := Child(pid))

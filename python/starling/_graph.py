@@ -1,4 +1,4 @@
-"""A graph with its weights, from a name, a file, networkx or a matrix."""
+"""A graph with its weights, from a name, a file, networkx, a matrix, or a list of these."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pathlib
 from collections.abc import Hashable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from . import Refused, _graph_input, settings
+from . import Refused, _graph_input, _graph_rounds, settings
 from ._graph_input import Rows
 
 if TYPE_CHECKING:
@@ -27,7 +27,8 @@ class Graph:
 
     source      a kind of `starling graph list`, the path of a graph file, a networkx graph, or a
                 square matrix. A matrix of zeros and ones only names the edges: [i, j] = 1 means
-                that j sends to i. Any other matrix is W.
+                that j sends to i. Any other matrix is W. A list of these, or of Graphs, is a schedule
+                with one round for each; only all rounds together must connect the nodes.
     nodes       their number, for a kind
     weights     a rule such as "fdla", or W as a matrix. None: the weights that the source has,
                 else "metropolis"; on a directed graph, weights that keep the sum. If the edges of
@@ -37,6 +38,10 @@ class Graph:
     Errors      Refused if the graph is not connected, or if the nodes would never agree with these
                 weights. Your own weights are never changed.
     """
+
+    _period: int | None
+    _links: list[list[int]]
+    _listed: list[Rows] | None = None  # the rounds of a list
 
     def __init__(self, source: Any, nodes: int | None = None, *, weights: Any = None,
                  **parameters: object) -> None:
@@ -51,6 +56,9 @@ class Graph:
         if unknown := sorted(set(parameters) - set(_PARAMETERS)):
             raise Refused(f"{unknown[0]} is no parameter of a graph; "
                           f"allowed: {', '.join(_PARAMETERS)}")
+        if _graph_rounds.is_list(source):
+            self._read_list(source, nodes, weights, parameters)
+            return
         if isinstance(source, (str, os.PathLike)):
             self._keys = _graph_input.keys_of(source, nodes, parameters)
         elif parameters:
@@ -60,6 +68,7 @@ class Graph:
             self._rule = None if self._rule == "file" else self._rule  # the weights of the source
             takes_weights = weights is None or (isinstance(weights, str) and not self._rule)
             labels, self._arcs, self._own = _graph_input.read(source, takes_weights)
+            _graph_input.require_connected(self._arcs, labels)
         try:
             self._load(labels)
         except _graph_input.UndecidedWeights:
@@ -75,6 +84,27 @@ class Graph:
         if self._own is not None:
             _graph_input.require_agreement(self._own, self.labels)
 
+    def _read_list(self, sources: Any, nodes: int | None, weights: Any,
+                   parameters: Mapping[str, object]) -> None:
+        def graph_of(source: Any) -> Graph:
+            if isinstance(source, Graph) and weights is not None:
+                raise Refused("a Graph has its own weights; remove weights=")
+            return source if isinstance(source, Graph) else Graph(source, nodes, weights=weights)
+
+        if parameters:
+            raise Refused(f"{min(parameters)} is a parameter of one kind; put Graph(kind, nodes, "
+                          f"{min(parameters)}=...) into the list")
+        labels, rounds = _graph_rounds.read(sources, weights, graph_of)
+        if nodes is not None and nodes != len(labels):
+            raise Refused(f"nodes = {nodes}: the graph has {len(labels)} nodes")
+        self._rule = None
+        if len(rounds) == 1:
+            self._arcs = self._own = rounds[0]
+            self._load(labels)
+            return
+        self._listed, self._labels, self._period = rounds, labels, len(rounds)
+        self._links, self._directed = _graph_rounds.links(rounds), False
+
     @classmethod
     def _configured(cls, config: Any, values: Mapping[str, object]) -> Graph:
         """The graph of [shared.topology]."""
@@ -88,8 +118,7 @@ class Graph:
     def _load(self, labels: list[Hashable] | None) -> None:
         found = self._ask(0)
         self._labels = labels or list(range(found["nodes"]))
-        self._period: int | None = found["period"]
-        self._links: list[list[int]] = found["links"]
+        self._period, self._links = found["period"], found["links"]
         self._rounds[0] = _graph_input.rows_of(found)
         self._directed = self._period == 1 and _graph_input.is_directed(self._rounds[0])
         self._spectrum: NDArray[Any] | None = None
@@ -106,6 +135,8 @@ class Graph:
         if not (isinstance(round, numbers.Integral) and 0 <= round < 2**64):
             raise Refused(f"round = {round!r}: expected a whole number from 0 on")
         round = int(round % self._period if self._period else round)
+        if self._listed:
+            return self._listed[round]
         if round not in self._rounds:
             if len(self._rounds) >= _KEPT_ROUNDS:
                 self._rounds.clear()
@@ -122,7 +153,12 @@ class Graph:
 
         with_weights  the node itself gossips. Otherwise it needs only the links.
         """
-        if self._period == 1 and not with_weights:
+        if self._listed and (text := _graph_rounds.schedule_file(self._listed)):
+            return _graph_input.file_keys(folder, text, "auto")
+        if self._listed and with_weights:
+            raise Refused("these settings let the library gossip, which needs a schedule whose rows "
+                          "and columns sum to 1 in every round; neighbor_mix() takes any weights")
+        if (self._period == 1 or self._listed) and not with_weights:
             links = _graph_input.link_list(self.nodes, self._links)
             return _graph_input.file_keys(folder, links, "auto")
         if self._is_configured and self._period != 1:

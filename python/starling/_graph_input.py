@@ -82,7 +82,6 @@ def read(source: Any, takes_weights: bool) -> tuple[list[Hashable], Rows, Rows |
         matrix = _square(source, "the graph")
         labels, arcs = list(range(len(matrix))), _sparse(matrix)
         weighted = not ((matrix == 0) | (matrix == 1)).all()
-    _require_connected(arcs, labels)
     return labels, arcs, arcs if weighted and takes_weights else None
 
 
@@ -144,7 +143,7 @@ def weights_on(arcs: Rows, weights: Any) -> Rows:
     return [{j: float(matrix[i, j]) for j in row} for i, row in enumerate(arcs)]
 
 
-def _require_connected(arcs: Rows, labels: Sequence[Hashable]) -> None:
+def require_connected(arcs: Rows, labels: Sequence[Hashable]) -> None:
     targets: Rows = [{} for _ in arcs]
     for i, row in enumerate(arcs):
         for j in row:
@@ -162,14 +161,21 @@ def _require_connected(arcs: Rows, labels: Sequence[Hashable]) -> None:
 
 def require_agreement(rows: Rows, labels: Sequence[Hashable]) -> None:
     """Rows or columns of W must sum to one, and its other eigenvalues must be smaller."""
+    require_sums(rows, labels)
+    require_contraction(dense(rows), tolerance_of(rows))
+
+
+def require_sums(rows: Rows, labels: Sequence[Hashable]) -> None:
     matrix = dense(rows)
-    tolerance = _tolerance(rows)
     off_rows, off_columns = abs(matrix.sum(1) - 1), abs(matrix.sum(0) - 1)
-    if min(off_rows.max(), off_columns.max()) > tolerance:
+    if min(off_rows.max(), off_columns.max()) > tolerance_of(rows):
         i, j = int(off_rows.argmax()), int(off_columns.argmax())
         raise Refused(f"the weights that node {labels[i]!r} takes sum to {matrix[i].sum():.12g}, "
                       f"and those that node {labels[j]!r} gives to {matrix[:, j].sum():.12g}; all "
                       f"rows or all columns of W must sum to 1; {_USE_A_RULE}")
+
+
+def require_contraction(matrix: NDArray[Any], tolerance: float) -> None:
     values = eigenvalues(matrix)
     others = [abs(value) for value in sorted(values, key=lambda value: abs(value - 1))[1:]]
     if max(others, default=0) > 1 - tolerance:
@@ -177,7 +183,7 @@ def require_agreement(rows: Rows, labels: Sequence[Hashable]) -> None:
                       f"modulus {max(others):.6g}; {_USE_A_RULE}")
 
 
-def _tolerance(rows: Rows) -> float:
+def tolerance_of(rows: Rows) -> float:
     """Weights that have been float32 keep its rounding errors."""
     is_coarse = all(ctypes.c_float(weight).value == weight
                     for i, row in enumerate(rows) for j, weight in row.items() if i != j)
@@ -226,7 +232,7 @@ def link_list(nodes: int, links: Sequence[Sequence[int]]) -> str:
 def edge_list(rows: Rows, rule: str) -> str:
     """With the rule "file" it has the weights, and each sender keeps the rest of its value."""
     weighted = rule == "file"
-    tolerance = _tolerance(rows) if weighted else 0
+    tolerance = tolerance_of(rows) if weighted else 0
     if weighted and any(abs(given - 1) > tolerance for given in _column_sums(rows)):
         raise Refused("these settings let the library gossip, which needs a W whose columns sum to "
                       "1; neighbor_mix() takes any weights")

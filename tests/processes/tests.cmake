@@ -107,6 +107,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(operation operation_test.py)
   starling_process_test(random_faults random_faults_test.py SLOW)
   starling_process_test(minimize minimize_test.py)
+  starling_process_test(listed_graphs listed_graphs_test.py)
   starling_process_test(in_place in_place_test.py)
   starling_process_test(replacements replacements_test.py)
   starling_process_test(examples examples_test.py PARTS pytorch)
