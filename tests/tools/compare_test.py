@@ -88,6 +88,30 @@ class Compare(unittest.TestCase):
         self.assertRegex(text, r"0.001 +out of budget +20,000")
         self.assertRegex(text, r"3 +diverged +-")
 
+    def test_seeds_draw_other_graphs_unless_the_graph_has_its_own_seed(self):
+        options = ("--graphs", "random_matching", "--algorithms", "gradient_tracking", "--seeds",
+                   "1..3", "--set", "stop.steps=5", "--set", "mixing.steps=1")
+        for more, graphs in (((), 3), (("--set", "topology.seed=1"), 1)):
+            errors = {run["consensus_error"] for run in self.results(*options, *more)}
+            self.assertEqual(len(errors), graphs)
+
+    def test_a_diverged_run_does_not_flatten_the_others_and_a_linear_rate_is_straight(self):
+        self.compare("--sweep", "algorithm.step_size=0.5,1,1e9")
+        page = (self.out / "compare.html").read_text("utf-8")
+        self.assertIsNone(re.search(r">10[⁰¹²³⁴⁵⁶⁷⁸⁹]+<", page))  # no tick of a million or more
+        self.assertIn("logarithmic axis", page)
+        first = re.search(r'points="(.*?)"', (self.out / "compare.svg").read_text("utf-8"))[1]
+        curve = [tuple(map(float, point.split(","))) for point in first.split()]
+        (x0, y0), (x1, y1), (x2, y2) = (
+            min(curve, key=lambda point: abs(point[0] - at)) for at in (400, 480, 560))
+        self.assertAlmostEqual((y1 - y0) / (x1 - x0), (y2 - y1) / (x2 - x1), delta=0.05)
+
+    def test_a_missing_file_is_not_blamed_on_an_option(self):
+        self.config = self.out / "absent.toml"
+        error = self.compare(code=2).stderr
+        self.assertIn("absent.toml", error)
+        self.assertNotIn("--config", error)
+
     def test_the_csv_has_a_line_for_each_point_and_the_page_needs_no_network(self):
         self.compare("--algorithms", "extra,exact_diffusion", "--seeds", "1..3", "--over", "bytes")
         with open(self.out / "compare.csv", encoding="utf-8", newline="") as file:

@@ -3,6 +3,7 @@
 import base64
 import bisect
 import html
+import itertools
 import math
 from dataclasses import dataclass
 
@@ -234,6 +235,9 @@ td:last-child, th:last-child { padding-right: 0; }
                 cursor: pointer; }
 .switch input:checked + label { background: var(--ink); color: var(--paper); }
 .switch input:focus-visible + label { outline: 2px solid #4269d0; outline-offset: 2px; }
+.switch label[for=scale] { margin-left: auto; }
+body:has(#scale:checked) .first-scale,
+body:not(:has(#scale:checked)) .other-scale { display: none; }
 figure { margin: 0 0 2rem; }
 figure svg, figure img { display: block; width: 100%; height: auto; }
 figure a { color: var(--soft); font-size: .85rem; }
@@ -252,11 +256,13 @@ def image(svg: str, text: str) -> str:
     return f'<figure><img alt="{html.escape(text)}" src="{_file(svg)}"></figure>'
 
 
-def charts_over(axes: dict[str, str], charts: dict[str, dict[str, str]], first: str) -> str:
+def charts_over(axes: dict[str, str], charts: dict[str, dict[str, str]], first: str,
+                other: tuple[str, dict[str, dict[str, str]]] | None = None) -> str:
     """Charts with a switch for their common x axis.
 
     axes    key -> what the switch calls the axis; `first` is the key of the one that shows first
     charts  name of the file to save -> key of the axis -> SVG
+    other   the name of another scale of the x axis, and the same charts with it
     """
     axes = {key: name for key, name in axes.items() if any(c.get(key) for c in charts.values())}
     if not axes:
@@ -268,13 +274,16 @@ def charts_over(axes: dict[str, str], charts: dict[str, dict[str, str]], first: 
         checked = " checked" if key == first else ""
         parts.append(f'<input type="radio" name="over" id="over-{key}"{checked}>'
                      f'<label for="over-{key}">{html.escape(name)}</label>')
+    scales = [("first-scale", "SVG", charts)]
+    if other:
+        scales.append(("other-scale", f"{other[0]} SVG", other[1]))
+        parts.append('<input type="checkbox" id="scale">'
+                     f'<label for="scale">{other[0]} axis</label>')
     parts.append("</div>")
-    for name, drawn in charts.items():
-        for key in axes:
-            if drawn.get(key):
-                link = f'download="{name}-{key}.svg" href="{_file(drawn[key])}"'
-                parts.append(f'<figure class="over {key}">{drawn[key]}<a {link}>save as SVG</a>'
-                             "</figure>")
+    for name, key, (scale, kind, drawn) in itertools.product(charts, axes, scales):
+        if svg := drawn[name].get(key):
+            link = f'<a download="{name}-{key}.svg" href="{_file(svg)}">save as {kind}</a>'
+            parts.append(f'<figure class="over {key} {scale}">{svg}{link}</figure>')
     return "\n".join(parts)
 
 

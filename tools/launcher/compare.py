@@ -36,6 +36,7 @@ WAYS = {  # of --ways. No way has a target, because pairwise gossip cannot test 
                                            ("pairwise", "pairwise", "none", "1"))
 }
 NO_AGREEMENT = "the nodes do not agree under"  # in refusals of starling-sim
+DEFAULT_GRAPH_SEED = re.compile(r"^\[shared.topology]\n(?:\w.*\n)*?seed = 1 +# default$", re.M)
 RATES = {"kbit": 1e3 / 8, "Mbit": 1e6 / 8, "Gbit": 1e9 / 8, "kB": 1e3, "MB": 1e6, "GB": 1e9}
 UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, **RATES}
 
@@ -99,7 +100,8 @@ def parse(argv: list[str]) -> argparse.Namespace:
         help=f"dgd_atc in virtual time, with these ways to mix: {', '.join(WAYS)}")
     add("--sweep", metavar="KEY=A,B", type=_sweep, action="append", default=[],
         help="values of another key; may be repeated")
-    add("--seeds", metavar="A..B", type=_seeds, default=None, help="values of shared.seed")
+    add("--seeds", metavar="A..B", type=_seeds, default=None,
+        help="values of shared.seed, and of shared.topology.seed unless you set that")
     add("--set", metavar="KEY=VALUE", action="append", default=[],
         help="override a key in all runs")
     add("--out", metavar="DIR", type=pathlib.Path,
@@ -207,7 +209,8 @@ def plan(given: argparse.Namespace) -> tuple[list[Variant], list[Job]]:
         command = [simulator, "--config", given.config]
         command += [word for setting in settings for word in ("--set", setting)]
         try:
-            config = run_folder.parse_config(output_of([*command, "--print-config"]))
+            printed = output_of([*command, "--print-config"])
+            config = run_folder.parse_config(printed)
         except UsageError as error:
             lists_kinds = "shared.topology.kind" in str(error) and ": expected " in str(error)
             ours = ", ".join(["", *COLLECTIVES]) if lists_kinds else ""
@@ -217,6 +220,8 @@ def plan(given: argparse.Namespace) -> tuple[list[Variant], list[Job]]:
         collective = next((choice.collective for choice in choices if choice.collective), None)
         for seed in given.seeds or [config["shared"]["seed"]]:
             run = [*command, "--seed", seed, "--json", "--curve"]
+            if given.seeds and DEFAULT_GRAPH_SEED.search(printed):
+                run += ["--set", f"shared.topology.seed={seed}"]
             jobs.append(Job(variants[-1], collective, seed, run))
     if network := _network_options(given, variants):
         for job in jobs:
@@ -286,9 +291,9 @@ def simulate(jobs: list[Job], at_once: int, speeds: Speeds) -> None:
 
 def report(given: argparse.Namespace, found: Comparison, argv: list[str]) -> None:
     """Writes the files and prints the results."""
-    drawn = found.draw()
     words = argv[2:] if argv[0] == "--bin" else argv  # `starling` adds this option
     over = found.axis(given.over)
+    drawn = found.draw(found.is_log_first(over))
     page = found.as_page(given.config.stem, f"{NAME} {shlex.join(words)}", drawn, over)
     given.out.mkdir(parents=True, exist_ok=True)
     found.write_csv(given.out / "compare.csv")

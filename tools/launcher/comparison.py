@@ -34,10 +34,14 @@ FIGURES = {
     "accuracy": "Accuracy on test data",
     "consensus_error": "Consensus error, root mean square of |xᵢ − mean|",
 }
+MOST_SPREAD = 20  # if one curve is more times as long as another, the x axis is logarithmic first
+MOST_GROWTH = 10  # a curve this many times above those of sound runs has diverged
 ROUNDING = 1e-15  # of f: a smaller gap is noise
 # How starling-sim ends -> what users read, the worst first.
 STATUS = {"refused": "refused", "failed": "diverged", "budget": "out of budget",
           "stopped": "all steps done", "converged": "converged"}
+
+Drawings = dict[str, dict[str, str]]  # figure -> x axis -> SVG
 
 
 @dataclass(frozen=True)
@@ -116,7 +120,8 @@ def read_run(seed: int, summary: dict, speeds: Speeds, collective: Cost | None,
             point["seconds"] = speeds.seconds(point)
     first, last = points[0]["objective"], points[-1]["objective"]
     if averages:  # the mean is the optimum from the first step on, so f moves only by rounding
-        diverged = points[-1]["consensus_error"] is None
+        apart = points[-1]["consensus_error"]
+        diverged = apart is None or apart > MOST_GROWTH * (points[0]["consensus_error"] or math.inf)
     else:
         diverged = last is None or (first is not None and last > first)
     return Run(seed, "failed" if diverged else summary["status"], "", points, optimum,
@@ -172,17 +177,33 @@ def _styles(variants: list[Variant]) -> list[dict]:
     return [{"color": i, "dash": i // len(charts.COLORS)} for i in range(len(variants))]
 
 
-def _curve(run: Run, over: str, key: str) -> charts.Points:
+def _ceiling(runs: list[Run], key: str) -> float:
+    """Where a curve leaves the chart, so that a diverged run does not flatten the others.
+
+    Nodes that start from one model begin with a consensus error of 0, so the start alone does not
+    tell the scale. Without a sound run, the first steps do.
+    """
+    def largest(points: list[dict]) -> float:
+        return max((abs(point.get(key) or 0) for point in points), default=0)
+
+    start = largest([point for run in runs for point in run.points[:1]])
+    if key != "consensus_error":
+        return MOST_GROWTH * start if start and key != "accuracy" else math.inf
+    sound = largest([point for run in runs if run.status != "failed" for point in run.points])
+    early = largest([point for run in runs for point in run.points[:3]])
+    return MOST_GROWTH * (max(start, sound) if sound else early) or math.inf
+
+
+def _curve(run: Run, over: str, key: str, ceiling: float) -> charts.Points:
     """A curve ends at the top where a run diverges, and at the bottom where only noise follows."""
     curve: charts.Points = []
     for point in run.points:
         value = point.get(key)
         if value is None or (key == "gap" and value < ROUNDING * abs(point["objective"])):
             break
-        # Nodes that start from one model begin with a consensus error of 0.
-        if key in ("gap", "objective") and curve and value > 10 * abs(curve[0][1]):
-            return [*curve, (point[over], 10 * abs(curve[0][1]))]
-        curve.append((point[over], value))
+        curve.append((point[over], min(value, ceiling)))
+        if value > ceiling and run.status == "failed":
+            break
     return curve
 
 
@@ -256,23 +277,29 @@ class Comparison:
                 about = [*map(_as_text, variant.names.values()), run.seed, STATUS[run.status]]
                 writer.writerows([*about, *map(point.get, keys)] for point in run.points)
 
-    def draw(self) -> dict[str, dict[str, str]]:
-        """Figure -> x axis -> SVG."""
-        styles, drawn = _styles(self._variants), {}
+    def is_log_first(self, over: str) -> bool:
+        """Over a linear axis, a linear rate is a straight line. But short curves vanish there."""
+        ends = [end for variant in self._variants if (end := variant.median(over))]
+        return bool(ends) and not self._only_averages and max(ends) > MOST_SPREAD * min(ends)
+
+    def draw(self, log_x: bool) -> Drawings:
+        styles = _styles(self._variants)
+        drawn: Drawings = {key: {} for key in self._reached}
         for key in self._reached:
+            ceiling = _ceiling([run for _, run in self._runs], key)
             for over, (_, name, text) in self._axes.items():
                 series = [
-                    charts.spread(label(one), [_curve(run, over, key) for run in one.runs], **style)
+                    charts.spread(label(one), [_curve(run, over, key, ceiling) for run in one.runs],
+                                  **style)
                     for one, style in zip(self._variants, styles, strict=True)
                 ]
-                # Over a linear axis, a constant contraction is a straight line.
-                drawn.setdefault(key, {})[over] = charts.chart(
-                    FIGURES[key], series, name, text, log_x=not self._only_averages
-                )
+                drawn[key][over] = charts.chart(FIGURES[key], series, name, text, log_x)
         return drawn
 
-    def as_page(self, title: str, command: str, drawn: dict[str, dict[str, str]], over: str) -> str:
-        """drawn: what draw() returns; over: the x axis that shows first."""
+    def as_page(self, title: str, command: str, drawn: Drawings, over: str) -> str:
+        """drawn: what draw() returns for the scale that shows first; over: that x axis."""
+        is_log = self.is_log_first(over)
+        other = ("linear" if is_log else "logarithmic", self.draw(not is_log))
         speeds, seeds = self._speeds, len({run.seed for _, run in self._runs})
         note = f"Lines are medians of {seeds} seeds, bands span all of them. " if seeds > 1 else ""
         time, hop, senders = (("virtual", "a message", "links") if self._is_virtual
@@ -285,7 +312,7 @@ class Comparison:
         head, *lines = self._table()
         axes = {key: name for key, (name, *_) in self._axes.items()}
         return charts.page(title, "\n".join([
-            charts.charts_over(axes, drawn, over),
+            charts.charts_over(axes, drawn, over, other),
             charts.table(head, lines, len(self._costs) + len(self._reached)),
             f"<p>{note}</p>",
             charts.code("Command", command),
