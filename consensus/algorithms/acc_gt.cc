@@ -2,6 +2,7 @@
 #include <cmath>
 
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -55,6 +56,17 @@ ModeMatrix acc_gt_mode(const RunParameters& a, double w, double l) {
 
 }  // namespace
 
+// (x, z, u), u_t = W s_{t-1} - h y_{t-1}
+const Recursion acc_gt_recursion = {
+    3, Recursion::Last::zero_mean, [](const RunParameters& a, LinearCluster& c) {
+      auto& [x, z, u] = c.states;
+      const double theta = std::sqrt(a.constants.strong_convexity * a.step_size) / 2, q = 4 * theta;
+      const LinearCluster::Block y = theta * z + (1 - theta) * x, s = u + c.h * y;
+      z = (c.mix(q * y + z) - a.step_size / theta * s) / (1 + q);
+      x = theta * z + (1 - theta) * c.mix(x);
+      u = c.mix(s) - c.h * y;
+    }};
+
 extern const AlgorithmEntry acc_gt_entry = {
     .name = "acc_gt",
     .summary = "accelerated gradient tracking; also for changing graphs; needs strong convexity",
@@ -75,6 +87,7 @@ extern const AlgorithmEntry acc_gt_entry = {
     .gradient_at = {},
     .tracks_gradient = "s",
     .tracked = "g",
-    .modes = StepModes{.mixes = 3, .beside_gradient = 3, .step = acc_gt_mode}};
+    .modes = StepModes{.mixes = 3, .beside_gradient = 3, .step = acc_gt_mode},
+    .recursion = &acc_gt_recursion};
 
 }  // namespace starling::algorithms

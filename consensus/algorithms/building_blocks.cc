@@ -41,11 +41,13 @@ template Task<Vector<double>> local_steps(Context<double>&, const Vector<double>
 
 template <class Real>
 void proximal_step(const Context<Real>& self, Vector<Real>& x) {
-  const auto& [l1, lower, upper] = self.parameters().nonsmooth;
+  const auto& [l1, lower, upper, box] = self.parameters().nonsmooth;
   const Real most = self.step_size() * static_cast<Real>(l1);
   if (most > 0) x -= x.cwiseMax(-most).cwiseMin(most);
   if (lower > -std::numeric_limits<double>::infinity()) x = x.cwiseMax(static_cast<Real>(lower));
   if (upper < std::numeric_limits<double>::infinity()) x = x.cwiseMin(static_cast<Real>(upper));
+  for (Eigen::Index k = 0; box && k < x.size(); ++k)
+    x[k] = std::clamp(x[k], static_cast<Real>(box->lower[k]), static_cast<Real>(box->upper[k]));
 }
 
 template void proximal_step(const Context<float>&, Vector<float>&);

@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 #include "consensus/optimizers/optimizer.h"
 
 namespace starling::algorithms {
@@ -35,6 +36,15 @@ Program dgd_atc(Context<Real>& self) {
   }
 }
 
+// Only a schedule with negative weights can make it unstable.
+const Recursion dgd_atc_recursion = {1, Recursion::Last::free,
+                                     [](const RunParameters& a, LinearCluster& c) {
+                                       auto& x = c.states[0];
+                                       for (int step = 0; step < a.local_steps; ++step)
+                                         x *= 1 - a.step_size * c.h;
+                                       x = c.mix(x);
+                                     }};
+
 extern const AlgorithmEntry dgd_atc_entry = {
     .name = "dgd_atc",
     .summary = "decentralized gradient descent, adapt then combine; local DSGD; biased",
@@ -52,6 +62,7 @@ extern const AlgorithmEntry dgd_atc_entry = {
     .codecs = true,
     .local_steps = true,
     .federated = true,
-    .optimizers = AlgorithmEntry::TakesOptimizers::any};
+    .optimizers = AlgorithmEntry::TakesOptimizers::any,
+    .recursion = &dgd_atc_recursion};
 
 }  // namespace starling::algorithms

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "consensus/algorithms/registry.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -27,6 +28,12 @@ Program dgd_cta(Context<Real>& self) {
   }
 }
 
+const Recursion dgd_cta_recursion = {1, Recursion::Last::free,
+                                     [](const RunParameters& a, LinearCluster& c) {
+                                       auto& x = c.states[0];
+                                       x = c.mix(x) - a.step_size * c.h * x;
+                                     }};
+
 extern const AlgorithmEntry dgd_cta_entry = {
     .name = "dgd_cta",
     .summary = "decentralized gradient descent, gradient and messages at once; biased",
@@ -41,6 +48,7 @@ extern const AlgorithmEntry dgd_cta_entry = {
     .needs = GraphNeed::doubly_stochastic,
     .exact = false,
     .mixes_models = true,
-    .codecs = true};
+    .codecs = true,
+    .recursion = &dgd_cta_recursion};
 
 }  // namespace starling::algorithms

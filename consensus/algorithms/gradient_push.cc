@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -34,6 +35,13 @@ Program gradient_push(Context<Real>& self) {
   }
 }
 
+// E local steps count as one step of their whole length.
+const Recursion gradient_push_recursion = {
+    1, Recursion::Last::free, [](const RunParameters& a, LinearCluster& c) {
+      auto& x = c.states[0];
+      x = c.mix((c.weights - a.step_size * a.local_steps * c.h) * x) / c.weights;
+    }};
+
 extern const AlgorithmEntry gradient_push_entry = {
     .name = "gradient_push",
     .summary = "gradient descent on directed graphs, one vector per step; biased",
@@ -48,6 +56,7 @@ extern const AlgorithmEntry gradient_push_entry = {
     .exact = false,
     .local_steps = true,
     .optimizers = AlgorithmEntry::TakesOptimizers::any,
-    .keeps = 2};
+    .keeps = 2,
+    .recursion = &gradient_push_recursion};
 
 }  // namespace starling::algorithms

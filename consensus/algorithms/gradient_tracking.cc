@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 #include "consensus/optimizers/optimizer.h"
 
 namespace starling::algorithms {
@@ -51,9 +52,13 @@ extern const AlgorithmEntry gradient_tracking_entry = {
     .keeps = 3,
     .tracks_gradient = "y",
     // (x, u), u = y - l x:  x+ = w (x - eta (u + l x)),  u+ = w (u + l x) - l x
-    .modes = StepModes{
-        .mixes = 2, .beside_gradient = 1, .step = [](const RunParameters& a, double w, double l) {
-          return mode_matrix(2, {w * (1 - a.step_size * l), -w * a.step_size, l * (w - 1), w});
-        }}};
+    .modes = StepModes{.mixes = 2,
+                       .beside_gradient = 1,
+                       .step =
+                           [](const RunParameters& a, double w, double l) {
+                             return mode_matrix(
+                                 2, {w * (1 - a.step_size * l), -w * a.step_size, l * (w - 1), w});
+                           }},
+    .recursion = &tracking_recursion};
 
 }  // namespace starling::algorithms

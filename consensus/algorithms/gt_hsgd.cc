@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -54,6 +55,7 @@ extern const AlgorithmEntry gt_hsgd_entry = {
     .keeps = 3,
     .needs_secants = true,
     .tracks_gradient = "y",
-    .tracked = "v"};
+    .tracked = "v",
+    .recursion = &tracking_recursion};
 
 }  // namespace starling::algorithms

@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -65,6 +66,7 @@ extern const AlgorithmEntry gt_saga_entry = {
     .mixes_in_flight = 2,
     .keeps = 5,
     .tracks_gradient = "y",
-    .tracked = "v"};
+    .tracked = "v",
+    .recursion = &tracking_recursion};
 
 }  // namespace starling::algorithms

@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -33,6 +34,15 @@ Program k_gt(Context<Real>& self) {
   }
 }
 
+// E local steps count as one step of their whole length.
+const Recursion k_gt_recursion = {
+    2, Recursion::Last::zero_mean, [](const RunParameters& a, LinearCluster& c) {
+      auto& [x, correction, unused] = c.states;
+      const LinearCluster::Block v = c.h * x + correction, mixed = c.mix(v);
+      x = c.mix(x) - a.step_size * a.local_steps * mixed;
+      correction += mixed - v;
+    }};
+
 extern const AlgorithmEntry k_gt_entry = {
     .name = "k_gt",
     .summary = "gradient tracking with local steps; also for changing graphs",
@@ -59,6 +69,7 @@ extern const AlgorithmEntry k_gt_entry = {
                                                     -(1 - w) * (1 - kept) / path,
                                                     1 - (1 - w) * shifted / a.local_steps});
                            },
-                       .same_as = "gradient_tracking"}};
+                       .same_as = "gradient_tracking"},
+    .recursion = &k_gt_recursion};
 
 }  // namespace starling::algorithms

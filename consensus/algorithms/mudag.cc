@@ -1,6 +1,7 @@
 #include <cmath>
 
 #include "consensus/algorithms/registry.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -59,6 +60,18 @@ Program mudag(Context<Real>& self) {
   }
 }
 
+// (x, y, v), v_t = x_t - (1 - eta h) y_{t-1}
+const Recursion mudag_recursion = {
+    3, Recursion::Last::zero_mean,
+    [](const RunParameters& a, LinearCluster& c) {
+      auto& [x, y, v] = c.states;
+      const LinearCluster::Block moved = (1 - a.step_size * c.h) * y, next = c.mix(moved + v);
+      y = next + mudag_momentum(a.constants, a.step_size) * (next - x);
+      x = next;
+      v = next - moved;
+    },
+    Recursion::Follows::mean};
+
 extern const AlgorithmEntry mudag_entry = {
     .name = "mudag",
     .summary = "accelerated; needs strong convexity and a strong mix",
@@ -72,6 +85,7 @@ extern const AlgorithmEntry mudag_entry = {
     .keeps = 4,
     .needs_secants = true,
     .gradient_at = "y",
-    .modes = StepModes{.mixes = 1, .beside_gradient = 0, .step = mudag_mode, .weakest_mix = 0.13}};
+    .modes = StepModes{.mixes = 1, .beside_gradient = 0, .step = mudag_mode, .weakest_mix = 0.13},
+    .recursion = &mudag_recursion};
 
 }  // namespace starling::algorithms

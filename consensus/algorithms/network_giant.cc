@@ -2,6 +2,7 @@
 #include <cmath>
 
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -61,6 +62,18 @@ Program network_giant(Context<Real>& self) {
   }
 }
 
+// (x, u), u = y - h x. Only the ratios of the curvatures matter.
+const Recursion network_giant_recursion = {
+    2, Recursion::Last::zero_mean,
+    [](const RunParameters& a, LinearCluster& c) {
+      auto& [x, u, unused] = c.states;
+      const LinearCluster::Block h = (c.h / a.constants.smoothness).max(1 / a.curvature_ratio);
+      const LinearCluster::Block g = h * x, y = u + g;
+      x = c.mix(x - a.step_size * y / h);
+      u = c.mix(y) - g;
+    },
+    Recursion::Follows::own};
+
 extern const AlgorithmEntry network_giant_entry = {
     .name = "network_giant",
     .summary = "Newton's method for similar data on all nodes; needs strong convexity",
@@ -75,6 +88,7 @@ extern const AlgorithmEntry network_giant_entry = {
     .mixes_in_flight = 2,
     .keeps = 3,
     .gradient_at = {},
-    .tracks_gradient = "y"};
+    .tracks_gradient = "y",
+    .recursion = &network_giant_recursion};
 
 }  // namespace starling::algorithms

@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -39,6 +40,15 @@ Program push_diging(Context<Real>& self) {
   }
 }
 
+// (x, u), u = y - h x
+const Recursion push_diging_recursion = {2, Recursion::Last::zero_mean,
+                                         [](const RunParameters& a, LinearCluster& c) {
+                                           auto& [x, u, unused] = c.states;
+                                           const LinearCluster::Block g = c.h * x, y = u + g;
+                                           x = c.mix(c.weights * x - a.step_size * y) / c.weights;
+                                           u = c.mix(y) - g;
+                                         }};
+
 extern const AlgorithmEntry push_diging_entry = {
     .name = "push_diging",
     .summary = "gradient tracking on directed graphs: each sender divides what it has",
@@ -49,6 +59,7 @@ extern const AlgorithmEntry push_diging_entry = {
     .needs = GraphNeed::column_stochastic,
     .mixes_in_flight = 2,
     .keeps = 4,
-    .tracks_gradient = "y"};
+    .tracks_gradient = "y",
+    .recursion = &push_diging_recursion};
 
 }  // namespace starling::algorithms

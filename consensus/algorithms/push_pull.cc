@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -56,6 +57,7 @@ extern const AlgorithmEntry push_pull_entry = {
     .needs = GraphNeed::column_stochastic,
     .mixes_in_flight = 2,
     .keeps = 3,
-    .tracks_gradient = "y"};
+    .tracks_gradient = "y",
+    .recursion = &tracking_recursion};
 
 }  // namespace starling::algorithms

@@ -1,4 +1,5 @@
 #include "consensus/algorithms/registry.h"
+#include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
 
@@ -29,6 +30,16 @@ Program quasi_global(Context<Real>& self) {
   }
 }
 
+// (x, eta m). With b = 0.9, no step size is stable if the mix has an eigenvalue below -0.83.
+const Recursion quasi_global_recursion = {
+    2, Recursion::Last::free, [](const RunParameters& a, LinearCluster& c) {
+      auto& [x, m, unused] = c.states;
+      const double b = a.optimizer.momentum;
+      const LinearCluster::Block next = c.mix(x - b * m - a.step_size * c.h * x);
+      m = b * m + (1 - b) * (x - next);
+      x = next;
+    }};
+
 extern const AlgorithmEntry quasi_global_entry = {
     .name = "quasi_global",
     .summary = "dgd_atc with momentum along the steps of the mixed model; biased",
@@ -44,6 +55,7 @@ extern const AlgorithmEntry quasi_global_entry = {
     .exact = false,
     .codecs = true,
     .keeps = 2,
-    .gradient_at = {}};
+    .gradient_at = {},
+    .recursion = &quasi_global_recursion};
 
 }  // namespace starling::algorithms

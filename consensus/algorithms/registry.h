@@ -10,6 +10,8 @@
 
 namespace starling::algorithms {
 
+struct Recursion;  // stability.h
+
 // One decentralized algorithm: its program, its automatic step size, and what it promises. Parser,
 // lists, documentation and property tests read these entries.
 //
@@ -66,6 +68,9 @@ struct AlgorithmEntry {
 
   // Predict the convergence rate. Exact algorithms with one gradient per step have them.
   std::optional<StepModes> modes = {};
+  // Checks the automatic step size. Null if a theorem covers every graph that the algorithm takes,
+  // or if its steps are bounded.
+  const Recursion* recursion = nullptr;
 
   bool uses_sums() const { return sums != Sums::nothing; }
 

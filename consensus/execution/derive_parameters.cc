@@ -4,10 +4,9 @@
 #include <cmath>
 #include <string>
 
-#include "consensus/algorithms/building_blocks.h"
+#include "consensus/execution/automatic_step.h"
 #include "consensus/execution/sum_method.h"
 #include "consensus/objectives/objective.h"
-#include "consensus/optimizers/optimizer.h"
 #include "consensus/program/step_schedule.h"
 #include "topology/schedules/one_way.h"
 #include "topology/text.h"
@@ -166,6 +165,34 @@ double late_step_factor(const Settings& settings, const AlgorithmEntry& algorith
   return algorithm.late_step_factor;
 }
 
+// Sets the mix of the parameters, and returns a step size that is stable with it. Without one, the
+// mix gets more gossip steps, unless the user has chosen their number for this graph: a run must
+// not end because a death has left a worse graph.
+double plan_steps(const Settings& settings, RunParameters& parameters, int steps, bool checks) {
+  constexpr int kMostTried = 1024;
+  const AlgorithmEntry& algorithm = *find_algorithm(settings.algorithm.kind);
+  const auto step_size_with = [&](int k) {
+    parameters.mix = parameters.schedule ? schedule_mix(*parameters.schedule, k)
+                                         : mixer_of(settings, nature_of(parameters))
+                                               .make(parameters.matrix, parameters.spectrum, k);
+    return step_size(settings, algorithm, parameters, checks);
+  };
+  int enough = steps;
+  std::optional<double> step = step_size_with(steps);
+  while (!step && enough < kMostTried) step = step_size_with(enough += 1 + enough / 2);
+  const bool fewer = parameters.matrix.graph.nodes() < settings.topology.nodes;
+  if (step && (enough == steps || settings.mixing.steps == 0 || fewer)) return *step;
+  const std::string name = in_quotes(algorithm.name);
+  if (!step)
+    throw SettingsError("shared.algorithm.step_size = \"auto\": no step size of " + name +
+                        " is known to be stable for this objective; set one, or use "
+                        "shared.algorithm.kind = \"gradient_tracking\"");
+  throw SettingsError("shared.mixing.steps = " + std::to_string(steps) +
+                      ": with such weak mixes, " + name +
+                      " is unstable on this graph, also with shorter steps; use " +
+                      std::to_string(enough) + " or \"auto\"");
+}
+
 }  // namespace
 
 Spectrum forced(const Settings& settings, Spectrum found) {
@@ -186,8 +213,7 @@ Tuning tune(const Settings& settings, const RunParameters& parameters, const Spe
   tuned.spectrum = interval;
   const int steps = settings.mixing.steps != 0 ? settings.mixing.steps
                                                : chosen_steps(settings, parameters, interval);
-  tuned.mix = mixer_of(settings, nature_of(parameters)).make(parameters.matrix, interval, steps);
-  const double step = step_size(settings, *find_algorithm(settings.algorithm.kind), tuned);
+  const double step = plan_steps(settings, tuned, steps, true);
   return {std::move(tuned.mix), step};
 }
 
@@ -274,32 +300,6 @@ NodeRecord propose(const Settings& settings, const Mixing& mixing, const Constan
   return record;
 }
 
-// With parcels, all trackers follow the rule for undirected graphs, which is what parcels need.
-double step_size(const Settings& settings, const AlgorithmEntry& algorithm,
-                 const RunParameters& parameters) {
-  if (algorithm.convexity && !(parameters.constants.*algorithm.convexity > 0))
-    throw SettingsError(
-        "shared.algorithm.kind = " + in_quotes(algorithm.name) +
-        " needs a strongly convex objective, and this one states no strong convexity above 0; set "
-        "shared.objective.l2 > 0, or use " +
-        in_quotes(algorithm.needs == GraphNeed::symmetric_static ? "exact_diffusion"
-                                                                 : "gradient_tracking"));
-  double rule = algorithm.step_size(parameters);
-  if (settings.synchrony.parcels() && !algorithm.tracks_gradient.empty())
-    rule = tracking_step_size(parameters) / 4;  // with half of it, some faults diverge
-  if (settings.algorithm.step_size > 0) return settings.algorithm.step_size;
-  constexpr double kLeastStep = 1e-9;  // times L; no budget of steps makes up for less
-  const double smoothness = parameters.constants.smoothness;
-  if (needs_all_links(parameters.schedule.get()) && !algorithm.needs_inputs &&
-      std::isfinite(smoothness) && smoothness > 0 && rule * smoothness < kLeastStep)
-    throw SettingsError(
-        "shared.algorithm.step_size = \"auto\": with " + std::to_string(parameters.mix.steps()) +
-        " gossip steps per mix on this directed graph, " + in_quotes(algorithm.name) +
-        " is only known to be stable with steps too short to move; use more "
-        "shared.mixing.steps, or set a step size");
-  return find_optimizer(settings.optimizer.kind)->step_size(settings.optimizer, rule);
-}
-
 NodeRecord rounded(NodeRecord record, double relative) {
   for (double* figure : {&record.gap_2, &record.lambda_n, &record.constants.smoothness,
                          &record.constants.strong_convexity, &record.constants.global_smoothness,
@@ -340,15 +340,15 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
     parameters.step_size = algorithm.step_size(parameters);
     return parameters;
   }
-  parameters.mix = parameters.schedule ? schedule_mix(*parameters.schedule, steps)
-                                       : mixer_of(settings, nature_of(parameters))
-                                             .make(parameters.matrix, parameters.spectrum, steps);
   parameters.codec = make_codec(settings.compression, settings.seed);
   if (settings.stop.gradient_norm > 0 && !std::isfinite(parameters.constants.smoothness))
     throw SettingsError(
         "shared.stop.gradient_norm: its bound needs a finite smoothness, and the objective states "
         "none; use shared.stop.steps or seconds");
-  parameters.step_size = step_size(settings, algorithm, parameters);
+  parameters.curvature_ratio = curvature_ratio(settings, records, parameters.constants);
+  // With spectrum = "gossip", tune() replaces the mix before the first step.
+  parameters.step_size =
+      plan_steps(settings, parameters, steps, settings.topology.spectrum != "gossip");
   parameters.late_step_factor = late_step_factor(settings, algorithm, parameters.matrix.graph);
   if (!(parameters.step_size > 0) || !std::isfinite(parameters.step_size))
     throw SettingsError(

@@ -26,11 +26,11 @@ NodeRecord propose(const Settings& settings, const Mixing& mixing, const Constan
                    NodeId self = 0);
 
 // The parameters that follow from all records: the widest interval (least gap, least lambda_n), the
-// largest K, the largest L and the smallest mu; then the step size by the algorithm's rule. Equal
+// largest K, the largest L and the smallest mu; then the step size (automatic_step.h). Equal
 // records give equal bits on all nodes.
 //
 // Requires  records in ascending NodeId, one per node of the matrix.
-// Errors    SettingsError naming the key: an unknown algorithm or mixer, or no step size.
+// Errors    SettingsError naming the key: an unknown algorithm or mixer, or no stable step.
 RunParameters agree(const Settings& settings, Mixing mixing, std::span<const NodeRecord> records);
 
 // Mix plan and step size for another interval, as agree() derives them.
@@ -52,11 +52,6 @@ LocalWork local_work(const Settings& settings, NodeId nodes);
 //
 // Errors    SettingsError.
 void require_local_work(const Settings& settings);
-
-// The configured step size, or the automatic one of algorithm and optimizer. parameters: complete
-// except for the step size.
-double step_size(const Settings& settings, const AlgorithmEntry& algorithm,
-                 const RunParameters& parameters);
 
 // A record with a relative rounding error in every figure, for simulated nodes.
 NodeRecord rounded(NodeRecord record, double relative);

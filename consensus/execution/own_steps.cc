@@ -42,7 +42,10 @@ Program Runner<Real>::run_own_steps() {
       if (spreading) {
         auto& open = *spreading;
         co_await open;
-        if (decide()) co_return;
+        if (decide()) {
+          if (evaluates_) co_await evaluate_result();
+          co_return;
+        }
         if (paused_x) x.swap(*paused_x);
         paused_x.reset();
       }

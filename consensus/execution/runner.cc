@@ -3,8 +3,10 @@
 #include <algorithm>
 #include <cmath>
 
+#include "consensus/execution/automatic_step.h"
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/monitoring/diagnosis.h"
+#include "consensus/monitoring/final_value.h"
 
 namespace starling::execution {
 
@@ -141,6 +143,16 @@ Program Runner<Real>::run_main_loop() {
     context_.attach_piggyback(&piggyback_);
     context_.unpark(true);
   }
+  if (evaluates_) co_await evaluate_result();
+}
+
+template <class Real>
+Task<bool> Runner<Real>::evaluate_result() {
+  auto evaluating = objective_at_own_model(context_, reach());
+  const double value = co_await evaluating;
+  if (!std::isnan(value)) progress_.objective = value;
+  evaluates_ = false;
+  co_return true;
 }
 
 // At the start and after a switch: estimates the spectrum if so configured, and restarts the
@@ -148,6 +160,7 @@ Program Runner<Real>::run_main_loop() {
 template <class Real>
 Task<bool> Runner<Real>::begin_mixing() {
   interval_ = parameters_->spectrum;
+  watch_ = {};
   estimate_.reset();
   if (settings_.topology.spectrum == "gossip") {
     SpectrumEstimate found = co_await estimate_spectrum(context_, self_, settings_.seed);
@@ -229,6 +242,7 @@ Task<bool> Runner<Real>::handle_mismatch() {
           " on the safe interval [-r, r] with r = " + std::to_string(interval_.lambda_2());
   mismatches_.push_back({step_, what});
   program_ = Program();
+  watch_ = {};
   context_.restart();
   start_program();
   co_return false;
@@ -314,6 +328,19 @@ void Runner<Real>::begin_agreement_round() {
   piggyback_.drift += context_.drift() - entered_drift_;
   entered_drift_ = context_.drift();
   enter_requests();
+  if (!flies_apart()) piggyback_.requests |= Piggyback::kTogether;
+}
+
+// A program may give its model any value, and so may a Byzantine node. The tracked mean of the
+// drift shows the growth also to a node that happens to lie between the others.
+template <class Real>
+bool Runner<Real>::flies_apart() {
+  if (settings_.objective.kind == "program" ||
+      (promises_nothing_ && !settings_.synchrony.parcels()))
+    return false;
+  const Vector<Real>& x = context_.state("x");
+  return watch_.flies_apart(std::max(context_.drift(), std::abs(piggyback_.drift)),
+                            context_.dot(x, x));
 }
 
 template <class Real>
@@ -380,6 +407,10 @@ bool Runner<Real>::decide() {
       progress_.step = step_ - static_cast<std::uint64_t>(agreement_round_steps_);
     }
     end(RunStatus::converged);
+  } else if (!(piggyback_.requests & (Piggyback::kTogether | Piggyback::kDiverged)) &&
+             !monitor_.breach()) {
+    context_.fit().note = why_nodes_fly_apart(settings_);
+    end(RunStatus::failed);
   } else {
     end_on_request();
   }
@@ -412,6 +443,11 @@ void Runner<Real>::end(RunStatus status) {
   const bool has_result = status != RunStatus::left && !settings_.attack.by(self_);
   status_ = has_result && !has_finite_result() ? RunStatus::failed : status;
   context_.unpark(false);
+  if (algorithm_->uses_sums() || status_ == RunStatus::failed || status_ == RunStatus::left) return;
+  evaluates_ = settings_.objective.is_function() && !settings_.privacy.on();
+  if (status_ != RunStatus::converged)
+    context_.fit().note = note_on_short_steps(settings_, *algorithm_, context_.constants(),
+                                              *parameters_, context_.start_step_size());
 }
 
 template <class Real>

@@ -11,6 +11,7 @@
 #include "consensus/execution/run_status.h"
 #include "consensus/monitoring/check_schedule.h"
 #include "consensus/monitoring/contraction_monitor.h"
+#include "consensus/monitoring/divergence_watch.h"
 #include "consensus/monitoring/gradient_bound.h"
 #include "consensus/monitoring/spectrum_estimate.h"
 #include "consensus/program/run_parameters.h"
@@ -82,6 +83,8 @@ struct SharedDistances {
 //                     promised. They take a safe interval, derive plan and step size from it, and
 //                     restart the algorithm from the current x. If the mean is not preserved, or
 //                     with on_mismatch = "stop", the run fails and names the cause.
+//   divergence        The run fails if a value is not finite, or if all nodes find that they fly
+//                     apart (divergence_watch.h).
 //
 // Threads   one. advance() returns when the program waits for the executor, or has ended.
 template <class Real>
@@ -119,7 +122,7 @@ class Runner {
   void request(std::uint32_t requests) { requests_ |= requests; }
 
   RunStatus status() const { return status_; }
-  bool ended() const { return status_ != RunStatus::running && program_.done(); }
+  bool ended() const { return status_ != RunStatus::running && program_.done() && !evaluates_; }
   // Whether the algorithm has returned before the agreed stop. This is a bug in the algorithm; the
   // other nodes wait forever.
   bool returned_early() const {
@@ -151,6 +154,7 @@ class Runner {
   void end_on_request();
   Task<MonitorReport> measure_gradient();
   Task<bool> begin_mixing();
+  Task<bool> evaluate_result();
   Task<bool> handle_mismatch();
   void start_program();
   void tune(const Spectrum& interval);
@@ -167,6 +171,7 @@ class Runner {
   void end(RunStatus status);
   double promised() const { return promises_nothing_ ? -1 : context_.plan().contraction; }
   bool diverged() const;
+  bool flies_apart();
   bool has_finite_result() const;
   double squared_distance() const;
   double relative_error();
@@ -193,11 +198,13 @@ class Runner {
   Piggyback piggyback_;
   MonitorReport report_;  // of the latest check
   CheckSchedule checks_;
-  bool checked_ = false;  // in this agreement round
-  bool exact_ = true;     // the latest check waited for all gradients
-  bool certify_ = false;  // an estimate calls for such a check
-  double near_;           // the estimate that does so
-  int late_rounds_ = 0;   // latest agreement rounds in which gradients were late
+  DivergenceWatch watch_;
+  bool evaluates_ = false;  // the result of a function, after the last step
+  bool checked_ = false;    // in this agreement round
+  bool exact_ = true;       // the latest check waited for all gradients
+  bool certify_ = false;    // an estimate calls for such a check
+  double near_;             // the estimate that does so
+  int late_rounds_ = 0;     // latest agreement rounds in which gradients were late
   Progress progress_;
   RunStatus status_ = RunStatus::running;
   std::uint32_t requests_ = 0;

@@ -26,6 +26,10 @@ struct MonitorReport {
 // The mean of the local gradient norms would not vanish at the optimum. The plain mean of the local
 // gradients would also vanish at the biased points of dgd_atc.
 //
+// If only the columns of W sum to one, t still keeps its sum, and mix(x) / mix(1) replaces mix(x).
+// With l1 or bounds, the proximal gradient G(x_i, t_i) replaces the gradient. G does not commute
+// with the mean, so the distances of x_i and t_i from their means count once more.
+//
 // steps: gossip steps of each mix; 0: those of the plan.
 // exact: waits for g_now on all nodes. Otherwise it may be late, and the result is an estimate.
 //

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cmath>
 #include <cstdint>
 #include <limits>
 #include <memory>
@@ -47,6 +48,11 @@ struct Nonsmooth {
   double l1 = 0;
   double lower = -std::numeric_limits<double>::infinity();
   double upper = std::numeric_limits<double>::infinity();
+  std::shared_ptr<const Box> box = {};  // null: the two bounds above hold for every k
+
+  bool any() const { return l1 > 0 || std::isfinite(lower) || std::isfinite(upper) || box; }
+  double least(std::size_t k) const { return box ? box->lower[k] : lower; }
+  double most(std::size_t k) const { return box ? box->upper[k] : upper; }
 };
 
 // What a node does between two mixes.
@@ -86,6 +92,7 @@ struct RunParameters : Mixing, LocalWork {
   MixPlan mix;
   Codec codec;
   Constants constants;
+  double curvature_ratio = 1;  // by which the Hessians of two nodes may differ in one direction
   NodeId diameter = 0;
   double step_size = 0;
   double late_step_factor = 1;  // of the step size, once a gradient has been late

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -39,6 +40,11 @@ class SettingsError : public std::runtime_error {
 
 enum class Precision { float32, float64 };
 
+// Bounds for each x_k of a program's function. They may be infinite.
+struct Box {
+  std::vector<double> lower, upper;
+};
+
 struct ObjectiveSettings {
   std::string kind = "logistic";
   std::string library, options;
@@ -53,11 +59,14 @@ struct ObjectiveSettings {
   bool intercept = true;
   double l1 = 0;
   std::optional<double> lower, upper;
+  std::shared_ptr<const Box> box;  // no key; instead of lower and upper
   std::string start;
   std::string config;  // every key of [shared.objective] as a JSON object, for the objective itself
 
   // Whether the problem has terms without a gradient.
-  bool nonsmooth() const { return l1 > 0 || lower || upper; }
+  bool nonsmooth() const { return l1 > 0 || lower || upper || box; }
+  // Whether a program has asked for the minimum of its function.
+  bool is_function() const { return kind.ends_with("function"); }
   bool sandwich() const { return errors == "robust" || !cluster.empty(); }
 
   template <class Keys>
@@ -425,7 +434,7 @@ struct Settings {
   template <class Keys>
   void list_keys(Keys& key) {
     key("name", name, "name of the run and of its run folder");
-    key("seed", seed, "seed of all random numbers");
+    key("seed", seed, "seed of all random numbers except those of graphs");
     key("precision", precision, "number type of the parameters and of gossip")
         .one_of("float32 float64");
     key("chunk", chunk,

@@ -231,9 +231,28 @@ class NotFinite(Case):
         self.sim(self.RUN, *NETWORK, "--seeds", "1..2", code=1)
 
     def test_an_objective_that_has_grown_but_is_finite_is_named(self):
+        together = {**self.RUN, "mixing.steps": "auto", "stop.steps": 8}
         for step_size, is_named in ((5, True), (0.001, False)):
-            errors = self.sim({**self.RUN, "algorithm.step_size": step_size, "stop.steps": 30})[1]
+            errors = self.sim({**together, "algorithm.step_size": step_size})[1]
             self.assertEqual("warning: the run diverges" in errors, is_named)
+
+    def test_nodes_that_fly_apart_fail_although_their_mean_stays(self):
+        run = {**VECTORS, "objective.random": 100, "topology.nodes": 8, "stop.steps": 300,
+               "compression.codec": "random_k", "compression.keep": 0.1, "compression.gamma": 0.25}
+        for executor in ((), NETWORK):
+            self.assertRegex(self.sim(run, *executor, code=1)[1], "fly apart.*compression.gamma")
+        # This run ends before its first agreement round does.
+        short = {**self.RUN, "algorithm.kind": "dgd_cta", "topology.nodes": 200, "stop.steps": 45,
+                 "algorithm.step_size": 0.9}
+        self.assertIn("fly apart", self.sim(short, code=1)[1])
+
+    def test_the_text_has_no_json_and_names_the_seed_of_a_random_graph(self):
+        for kind, is_random in (("ring", False), ("regular", True), ("random_matching", True)):
+            run = {**self.RUN, "algorithm.step_size": 0.1, "topology.kind": kind}
+            run |= {"topology.degree": 3} if kind == "regular" else {}
+            done = self.start(PROGRAMS / "starling-sim", *keys(run), "--seed", 2)
+            self.assertNotRegex(done.stdout, r'[{\[]|null')
+            self.assertEqual("shared.topology.seed=2" in done.stderr, is_random)
 
     def test_real_nodes_fail(self):
         self.tool("cluster", "--config", self.config(), "--out", "run", code=1)

@@ -24,15 +24,25 @@ Config configuration(const Arguments& arguments, std::optional<std::uint64_t> no
 
 namespace {
 
-void print_table(const Json& summary) {
-  for (const auto& [key, value] : summary.items()) {
-    if (key == "nodes_detail" || key == "views" || key == "outcome" || key == "curve" ||
-        value.is_null())
-      continue;
-    const Json& shown = key == "status" ? summary["outcome"] : value;
-    std::printf("%-20s %s\n", key.c_str(),
-                (shown.is_string() ? shown.get<std::string>() : shown.dump()).c_str());
+// One line for each value. The names of nested ones are joined by dots.
+void print_lines(const std::string& name, const Json& value) {
+  if (value.empty()) return;  // also null
+  const auto text_of = [](const Json& one) {
+    return one.is_string() ? one.get<std::string>() : one.dump();
+  };
+  if (value.is_object() || value.front().is_structured()) {
+    for (const auto& [key, part] : value.items()) print_lines(name + "." + key, part);
+    return;
   }
+  std::string text;
+  for (const Json& one : value) text += (text.empty() ? "" : ", ") + text_of(one);
+  std::printf("%-28s %s\n", name.c_str(), text.c_str());
+}
+
+void print_table(const Json& summary) {
+  for (const auto& [key, value] : summary.items())
+    if (key != "nodes_detail" && key != "views" && key != "outcome" && key != "curve")
+      print_lines(key, key == "status" ? summary["outcome"] : value);
 }
 
 }  // namespace

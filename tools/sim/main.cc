@@ -7,10 +7,13 @@
 
 #include "node/cli/cli.h"
 #include "node/cli/error.h"
+#include "node/config/configured_graph.h"
 #include "node/experiment/cpu_affinity.h"
 #include "tools/sim/command_line.h"
 #include "tools/sim/conditions.h"
 #include "tools/sim/simulate.h"
+#include "topology/generators.h"
+#include "topology/text.h"
 
 namespace starling::tools {
 namespace {
@@ -50,6 +53,29 @@ CliProgram describe() {
   return program;
 }
 
+// A graph has a seed of its own, so that the same graph can serve runs with different seeds.
+void note_seed_of_graph(const Config& config) {
+  TopologySettings topology = config.shared.topology;
+  if (config.values.at("shared.topology.seed").origin != "default" ||
+      topology.seed == config.shared.seed || !topology.file.empty())
+    return;
+  const auto is_random = [](auto kinds, std::string_view name) {
+    const auto* kind = find_named(kinds, name);
+    return kind && kind->parameters.find("seed") != std::string_view::npos;
+  };
+  const auto schedule = topology_without_connections(topology).schedule;
+  bool draws = schedule && !schedule->period();
+  std::ranges::replace(topology.graphs, ',', ' ');
+  const std::string names = topology.kind + " " + topology.graphs;
+  for (const auto& name : split_words(names))
+    draws = draws || is_random(graph_kinds(), name) || is_random(digraph_kinds(), name);
+  if (draws)
+    std::fprintf(stderr,
+                 "starling-sim: --seed leaves the random graph as it is; to draw another one, add "
+                 "--set shared.topology.seed=%s\n",
+                 std::to_string(config.shared.seed).c_str());
+}
+
 int run(const Arguments& arguments) {
   if (arguments.has("soak")) return run_network(arguments);
   const bool runs =
@@ -76,6 +102,7 @@ int run(const Arguments& arguments) {
     std::puts("the configuration is valid");
     return 0;
   }
+  if (arguments.has("seed")) note_seed_of_graph(config);
   pin_to_cpus(config.local.cpus);
   SimulateOptions options;
   options.out = arguments.value("out");

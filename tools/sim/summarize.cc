@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "consensus/descent/problem.h"
+#include "consensus/execution/automatic_step.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/mixing/mixing.h"
 #include "consensus/program/vector.h"
@@ -346,16 +347,33 @@ void add_words(Json& summary, std::span<const NodeResult> nodes, const Members& 
         summary[key] = nodes[i].summary->at(key);
 }
 
+constexpr double kGrowth = 1e6;  // of the objective, in a run that diverges
+
+double objective_at_start(Cluster& cluster, const Members& members) {
+  Values start(cluster.objective(0).dimension());
+  cluster.objective(0).initial(start.data());
+  return objective_at(cluster, owners_of_data(cluster, members), start);
+}
+
+// The nodes notice this themselves, but only after some agreement rounds.
+void fail_if_apart(Json& summary, Cluster& cluster, const Members& members) {
+  const Json &mean = summary.at("objective"), &worst = summary.at("objective_worst");
+  if (summary.at("status") == "failed" || cluster.config.shared.attack.kind != "none" ||
+      !mean.is_number() || !(worst > kGrowth * std::max(1.0, std::abs(mean.get<double>()))) ||
+      !(worst > kGrowth * std::abs(objective_at_start(cluster, members))))
+    return;
+  summary["status"] = "failed";
+  summary["reason"] = why_nodes_fly_apart(cluster.config.shared);
+}
+
 // A run without a target ends with 0 after its steps, even if its finite models are useless.
 std::string doubt_about(const Json& summary, Cluster& cluster, const Members& members) {
-  constexpr double kGrowth = 1e6, kHardlyLess = 0.999;
+  constexpr double kHardlyLess = 0.999;
   const Json &last = summary.at("objective"), &shrinks = summary.at("contraction").at("predicted");
   if (summary.at("status") == "converged" || summary.at("status") == "failed" || !last.is_number())
     return {};
   if (last > kGrowth) {
-    Values start(cluster.objective(0).dimension());
-    cluster.objective(0).initial(start.data());
-    const double first = objective_at(cluster, owners_of_data(cluster, members), start);
+    const double first = objective_at_start(cluster, members);
     char figures[64];
     std::snprintf(figures, sizeof figures, "from %.3g to %.3g", first, last.get<double>());
     if (last > kGrowth * std::abs(first))
@@ -398,6 +416,7 @@ Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
       {"monitor_gossip_steps", most<std::uint64_t>(nodes, "monitor_gossip_steps")}};
   add_words(summary, nodes, members);
   add_models(summary, cluster, nodes, members);
+  fail_if_apart(summary, cluster, members);
   summary["bytes_sent"] = sum(nodes, "bytes_sent");
   summary["monitor_bytes_sent"] = sum(nodes, "monitor_bytes_sent");
   summary["control_bytes_sent"] = sum(nodes, "control_bytes_sent");

@@ -1,0 +1,41 @@
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cstdint>
+
+#include "modules.h"
+
+namespace starling::monitoring {
+
+// Tells whether the nodes fly apart. Gossip keeps their mean, so the objective does not show it.
+//
+// The distance between the nodes has no known scale, and may grow in a sound run: while the step
+// size warms up, or while a model moves far from its start. But such growth is a low power of the
+// time, and that of an unstable run is exponential. So the watch compares the distance now with the
+// largest distance and model in the first quarter of the rounds so far. Sizes below 1 count as 1,
+// because a model that leaves a saddle point grows exponentially, too.
+//
+// A disagreement may also reach a distant node as a steep wave. So a run fails only if the watches
+// of all nodes agree.
+class DivergenceWatch {
+ public:
+  static constexpr double kGrowth = 1000;
+
+  // Call it once in each agreement round. Both arguments are squares.
+  bool flies_apart(double distance, double model) {
+    constexpr std::uint64_t kFirstWithMix = 2;
+    largest_ = std::max({largest_, distance, model});
+    if (std::has_single_bit(++rounds_)) until_[std::countr_zero(rounds_)] = largest_;
+    const std::uint64_t early = std::bit_floor(std::max(rounds_ / 4, kFirstWithMix));
+    return rounds_ > early && distance > kGrowth * kGrowth * until_[std::countr_zero(early)];
+  }
+
+ private:
+  std::uint64_t rounds_ = 0;
+  double largest_ = 1;
+  std::array<double, 64> until_{};  // largest_ after 2^k rounds
+};
+
+}  // namespace starling::monitoring
