@@ -155,6 +155,13 @@ ProgramNode::Options options_of(const starling_options& all) {
   options.dimension = all.dimension;
   options.smoothness = all.smoothness;
   options.convexity = all.convexity;
+  const auto side = [&](const double* given, double otherwise) {
+    return given ? std::vector(given, given + all.dimension)
+                 : std::vector(all.dimension, otherwise);
+  };
+  if (all.lower || all.upper)
+    options.box = std::make_shared<const starling::program::Box>(
+        starling::program::Box{side(all.lower, -HUGE_VAL), side(all.upper, HUGE_VAL)});
   return options;
 }
 

@@ -51,13 +51,13 @@ Problem::Problem(const RunParameters& parameters, const starling_data& data, Ind
   constexpr double kFree = std::numeric_limits<double>::infinity();
   if (linear) outputs = dimension / static_cast<Index>(data.columns);
   const Nonsmooth& terms = parameters.nonsmooth;
-  if (terms.l1 == 0 && terms.lower == -kFree && terms.upper == kFree) return;
+  if (!terms.any()) return;
   l1 = lower = upper = Column::Zero(dimension);
   for (Index k = 0; k < dimension; ++k) {
     const double unit = linear && data.penalty ? std::sqrt(data.penalty[k / outputs]) : 1;
     l1[k] = terms.l1 * unit;
-    lower[k] = unit > 0 ? terms.lower / unit : -kFree;
-    upper[k] = unit > 0 ? terms.upper / unit : kFree;
+    lower[k] = unit > 0 ? terms.least(k) / unit : -kFree;
+    upper[k] = unit > 0 ? terms.most(k) / unit : kFree;
   }
   round_to(precision, lower);
   round_to(precision, upper);

@@ -73,6 +73,7 @@ std::vector<AlgorithmChoice> candidates(const Settings& settings, GraphNature na
 
 // These keys tune or disturb gossip. Exact sums would run, but make them pointless.
 bool asks_for_gossip(const Settings& s, const Mixing& mixing) {
+  if (s.objective.kind == "smooth_function") return false;  // without L, gossip has no step size
   if (s.mixing.steps > 0 || s.mixing.lambda_2 || s.mixing.lambda_n) return true;
   if (s.synchrony.mode != "bsp" || s.attack.kind != "none") return true;
   if (mixing.schedule) return !mixing.schedule->period();

@@ -1,3 +1,5 @@
+#include <cmath>
+
 #include "consensus/execution/demands.h"
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/objectives/objective.h"
@@ -17,6 +19,7 @@ LocalWork local_work(const Settings& settings, NodeId nodes) {
   work.nonsmooth.l1 = objective.l1;
   work.nonsmooth.lower = objective.lower.value_or(work.nonsmooth.lower);
   work.nonsmooth.upper = objective.upper.value_or(work.nonsmooth.upper);
+  work.nonsmooth.box = objective.box;
   StepScheduleSettings& schedule = work.step_schedule;
   if (schedule.total == 0) schedule.total = settings.stop.steps;
   if (schedule.reference_batch > 0)
@@ -68,6 +71,7 @@ void add_optimizer(const OptimizerSettings& optimizer, Demands& demands) {
 }
 
 std::string nonsmooth_setting(const ObjectiveSettings& o) {
+  if (o.box) return "bounds";
   return o.l1 > 0  ? setting("objective.l1", shortest(o.l1))
          : o.lower ? setting("objective.lower", shortest(*o.lower))
                    : setting("objective.upper", shortest(*o.upper));
@@ -87,6 +91,13 @@ void require_nonsmooth(const Settings& settings) {
   require_also(settings.stop.relative_error == 0,
                "another target than shared.stop.relative_error, which only sees the smooth part");
   require_also(!o.lower || !o.upper || *o.lower <= *o.upper, "shared.objective.lower <= upper");
+  if (!o.box) return;
+  require_also(!o.lower && !o.upper, "a configuration without shared.objective.lower and upper");
+  for (std::size_t k = 0; k < o.box->lower.size(); ++k)
+    if (const double least = o.box->lower[k], most = o.box->upper[k];
+        !(least <= most && least < HUGE_VAL && most > -HUGE_VAL))
+      throw SettingsError("bounds: no x[" + std::to_string(k) + "] lies between " +
+                          shortest(least) + " and " + shortest(most));
 }
 
 void add_nonsmooth(const Settings& settings, Demands& demands) {
@@ -95,11 +106,12 @@ void add_nonsmooth(const Settings& settings, Demands& demands) {
   const std::string key = nonsmooth_setting(o);
   demand([](const AlgorithmEntry& entry) { return entry.nonsmooth; }, demands, key,
          "needs the gradient of the whole objective");
-  if (settings.stop.monitors())
+  // The summary of a built-in objective would contradict such a check.
+  if (settings.stop.monitors() && !o.is_function())
     demand(&AlgorithmEntry::uses_sums, demands,
            key + " with shared.stop." +
                (settings.stop.gradient_norm > 0 ? "gradient_norm" : "check_every"),
-           "needs shared.stop.steps or seconds, because its checks only see the smooth part");
+           "needs shared.stop.steps or seconds, because its results only show the smooth part");
   const ObjectiveEntry* objective = find_objective(o.kind);
   if (o.intercept && objective && objective->loss_curvature > 0)
     demand(&AlgorithmEntry::uses_sums, demands, key + " without shared.objective.intercept = false",

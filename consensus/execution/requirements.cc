@@ -76,8 +76,13 @@ Refusal refuse_late_gradients(const Settings& settings) {
   return std::nullopt;
 }
 
-Refusal refuse_target(const StopSettings& stop, GraphNature nature) {
-  if (const Refusal why = target_refusal(nature); why && stop.monitors())
+// The bound itself needs only sums. But the figures of its checks count nodes unequally then, so it
+// serves only minimize(), which computes its result apart from them.
+Refusal refuse_target(const Settings& settings, GraphNature nature) {
+  const StopSettings& stop = settings.stop;
+  const bool sums_suffice =
+      settings.objective.is_function() && nature == GraphNature::static_column_stochastic;
+  if (const Refusal why = target_refusal(nature); why && stop.monitors() && !sums_suffice)
     return bound_key(stop) + ": " + *why;
   if (stop.check_every > 0 && stop.relative_error > 0)
     return bound_key(stop) + ": shared.stop.relative_error is exact at each step; use \"auto\"";
@@ -121,7 +126,7 @@ Refusal refusal(const Settings& settings, const AlgorithmEntry& algorithm, Graph
   for (const Refusal& refused :
        {refuse_unknown_names(settings), refuse_attack(settings), way_refusal(settings, nature),
         refuse_late_gradients(settings), refuse_algorithm(settings, algorithm, nature),
-        refuse_target(settings.stop, nature)})
+        refuse_target(settings, nature)})
     if (refused) return refused;
   return std::nullopt;
 }

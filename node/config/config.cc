@@ -54,7 +54,8 @@ std::vector<RawEntry> entries_from(const std::map<std::string, std::string>& val
 FlatToml read_file(ConfigSources& sources) {
   if (sources.file.empty() && !sources.text) return {};
   const std::string name = sources.file.empty() ? "configuration" : sources.file;
-  if (!sources.text) sources.text = read_text_file(sources.file, "--config", kMaxConfigBytes);
+  if (!sources.text)
+    sources.text = read_text_file(sources.file, "the configuration", kMaxConfigBytes);
   return parse_toml(*sources.text, name,
                     std::filesystem::path(sources.file).parent_path().string());
 }
@@ -199,6 +200,7 @@ Config load_config(const ConfigSources& sources) {
     }
   }
   config.shared.objective.config = objective_json(config, table);
+  config.shared.objective.box = sources.program_box;
   config.nodes = read_address_book(file.nodes);
   if (is_open(config)) check_keys_of_open_job(config, !pattern.origin.empty());
   complete_settings(config);

@@ -127,6 +127,7 @@ struct ConfigSources {
   // Empty: the other sources name the objective.
   std::string program;
   std::map<std::string, std::string> program_defaults;
+  std::shared_ptr<const Box> program_box;  // the bounds of its function; null: none
   // By full key: what defaults and "auto" gave when the run began (kept_settings.h).
   std::map<std::string, std::string> kept;
   bool quiet = false;  // no warnings on stderr

@@ -6,6 +6,8 @@
 #include <csignal>
 #include <nlohmann/json.hpp>
 
+#include "consensus/execution/requirements.h"
+#include "node/config/configured_graph.h"
 #include "node/config/in_place.h"
 #include "node/config/open_job.h"
 #include "node/discovery/keys.h"
@@ -24,6 +26,21 @@ Identity identity_of(const Config& config, const ProgramNode::Options& options) 
   if (is_open(config)) return {Identity::Value{}, {}};
   if (options.id) return {};
   return options.sites.empty() ? find_identity() : Identity{owner_of_secret(config), {}};
+}
+
+// The configuration with the default target of a function, unless other settings exclude that.
+std::optional<Config> with_default_target(ConfigSources sources, const char* target) try {
+  sources.program_defaults["shared.stop.gradient_norm"] = target;
+  Config config = load_config(sources);
+  const Settings& settings = config.shared;
+  Mixing mixing;
+  mixing.schedule = topology_without_connections(settings.topology).schedule;
+  if (settings.stop.relative_error > 0 ||
+      refusal(settings, *find_algorithm(settings.algorithm.kind), nature_of(mixing)))
+    return std::nullopt;
+  return config;
+} catch (const ConfigError&) {
+  return std::nullopt;
 }
 
 }  // namespace
@@ -45,9 +62,12 @@ Config ProgramNode::load(const Options& options) {
                                              : "strongly_convex_function";
   sources.program_defaults = {{"shared.precision", precision}};
   sources.program_defaults["local.stall_limit"] = "0";  // a program may pause as long as it likes
+  if (options.box && !has_function)
+    throw ConfigError("lower and upper bound the minimum of a function; set smoothness, too");
+  sources.program_box = options.box;
+  const char* const target = options.precision == STARLING_FLOAT32 ? "1e-4" : "1e-8";
   if (has_function && !searches)
-    sources.program_defaults["shared.stop.gradient_norm"] =
-        options.precision == STARLING_FLOAT32 ? "1e-4" : "1e-8";
+    if (auto config = with_default_target(sources, target)) return std::move(*config);
   return load_config(sources);
 }
 
@@ -109,10 +129,17 @@ Config ProgramNode::load_for_run() const {
 }
 
 std::string ProgramNode::describe_start(std::span<const std::byte> x) const {
-  char digest[20];
-  std::snprintf(digest, sizeof digest, "%016llx",
-                static_cast<unsigned long long>(XXH3_64bits(x.data(), x.size())));
-  return std::to_string(options_.dimension) + " values with digest " + digest;
+  const auto digest_of = [](std::span<const std::byte> bytes) {
+    char digest[20];
+    std::snprintf(digest, sizeof digest, "%016llx",
+                  static_cast<unsigned long long>(XXH3_64bits(bytes.data(), bytes.size())));
+    return std::string(digest);
+  };
+  std::string text = std::to_string(options_.dimension) + " values with digest " + digest_of(x);
+  if (const auto& box = options_.box)
+    text += ", bounds " + digest_of(std::as_bytes(std::span(box->lower))) + " and " +
+            digest_of(std::as_bytes(std::span(box->upper)));
+  return text;
 }
 
 HostProgram ProgramNode::figures_host(bool counts_steps) {

@@ -30,6 +30,7 @@ class ProgramNode {
     starling_precision precision = STARLING_FLOAT64;
     std::uint64_t dimension = 0;
     double smoothness = 0, convexity = 0;  // of a function; smoothness 0: no function
+    std::shared_ptr<const Box> box;        // of a function; null: no bounds
   };
   // The configuration of such a node.
   // Errors    ConfigError

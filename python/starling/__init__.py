@@ -125,7 +125,7 @@ class Node:
         if graph is not None:
             self._graph = _graph_settings.as_graph(graph)
             settings = _graph_settings.with_graph(self._graph, config, settings, self._new_folder(),
-                                                  runs_algorithm="smoothness" in more)
+                                                  more.get("smoothness", 0))
         self._configuration = (config and os.path.abspath(config), dict(settings))
         options = _options(
             config,
@@ -584,7 +584,7 @@ class Minimum(NamedTuple):
     """The result of minimize().
 
     x       the minimum
-    value   the mean of all functions at x
+    value   the mean of all functions at x, plus the term of shared.objective.l1
     status  "converged" if the target was reached
     stats   as from Node.stats()
     """
@@ -596,7 +596,7 @@ class Minimum(NamedTuple):
 
     @property
     def fun(self) -> float:
-        """The mean of all functions at x, as in SciPy."""
+        """`value`, by its name in SciPy."""
         return self.value
 
     @property
@@ -610,42 +610,50 @@ class Minimum(NamedTuple):
         return int(self.stats["step"])
 
 
-def minimize(fun, x0, config, *, jac=True, smoothness=None, convexity=0.0, **node):
+def minimize(fun, x0, config=None, *, jac=True, bounds=None, smoothness=None, convexity=0.0,
+             id=None, meet=None, out=None, set={}, graph=None, sites=None):
     """Minimizes the mean of one function per node, exactly, over the network.
 
     fun         fun(x) -> (f(x), gradient) of this node, on numpy arrays
     x0          the start value, equal on all nodes
     jac         True, or jac(x) -> gradient; then fun returns only f(x)
+    bounds      as in SciPy: a pair (min, max) for each value, with None for no bound; one pair for
+                all values; or scipy.optimize.Bounds. Equal on all nodes.
     smoothness  None: L-BFGS. A number: gradient steps of a fixed size, for a function with
                 |grad f(x) - grad f(y)| <= smoothness |x - y|. Their target is
                 shared.stop.gradient_norm, by default 1e-8 (float32: 1e-4).
     convexity   with smoothness: mu >= 0, f(x) - mu/2 |x|^2 is convex
-    node        id, meet, sites, out, set and graph, as for Node
+    config      and the other arguments: as for Node
     """
     import numpy
 
     if jac is not True and not callable(jac):
         raise Refused(f"jac = {jac!r}: expected True, or a function that returns the gradient")
-    if smoothness is None:
-        smoothness = float("inf")
-    if not smoothness > 0:
-        raise Refused(f"smoothness = {smoothness}: expected a number above 0")
+    smoothness = _smoothness_of(smoothness)
     x = numpy.array(x0, order="C")
     if x.dtype != numpy.float32:
         x = x.astype(numpy.float64)
-    run = _FunctionNode(config, x, smoothness, convexity, **node)
+    more = {"smoothness": smoothness, "convexity": convexity, **_place_options(sites)}
+    if box := _bounds.read(bounds, x):
+        x.clip(*box, out=x)
+        more |= {"lower": box[0].ctypes.data, "upper": box[1].ctypes.data}
+    run = _FunctionNode(config, x, id, meet, out, set, graph, **more)
     with run:
         run.evaluate(fun if jac is True else lambda at: (fun(at.copy()), jac(at)), x)
         stats = run.stats()
     return Minimum(x, stats["objective"], stats["status"], stats)
 
 
+def _smoothness_of(given: Optional[float]) -> float:
+    if not (given is None or given > 0):
+        raise Refused(f"smoothness = {given}: expected a number above 0")
+    return float("inf") if given is None else float(given)
+
+
 class _FunctionNode(Node):
-    def __init__(self, config, x, smoothness, convexity, *, id=None, meet=None, out=None, set={},
-                 graph=None, sites=None):
+    def __init__(self, config, x, *place, **more):
         self._x = _vector(x)
-        self._open(config, self._x, id, meet, out, set, graph, smoothness=smoothness,
-                   convexity=convexity, **_place_options(sites))
+        self._open(config, self._x, *place, **more)
 
     def evaluate(self, fun, x):
         """Evaluates fun wherever the node needs it. At the end, x is the minimum."""
@@ -669,7 +677,7 @@ class _FunctionNode(Node):
 
 
 # These modules need the names above.
-from . import _graph_settings, _neighbors  # noqa: E402
+from . import _bounds, _graph_settings, _neighbors  # noqa: E402
 from ._graph import Graph  # noqa: E402
 from ._local_cluster import LocalNode, NodeFailed, run  # noqa: E402
 

@@ -138,15 +138,18 @@ def settings(config: _Path | None, set: Mapping[str, object] = ..., *,
              id: int | None = None, sites: _Path | None = None, listen: str | None = None,
              join: str | Iterable[str] | None = None,
              token_file: _Path | None = None) -> dict[str, Any]: ...
+def _settings_of(options: Options) -> dict[str, Any]: ...
+def _smoothness_of(given: float | None) -> float: ...
 @overload
 def minimize(fun: Callable[[NDArray[Any]], tuple[SupportsFloat, ArrayLike]], x0: ArrayLike,
-             config: _Path | None, *, jac: Literal[True] = True, smoothness: float | None = None,
-             convexity: float = 0.0, id: int | None = ..., meet: _Path | None = ...,
-             out: _Path | None = ..., set: Mapping[str, object] = ...,
+             config: _Path | None = None, *, jac: Literal[True] = True, bounds: object = None,
+             smoothness: float | None = None, convexity: float = 0.0, id: int | None = ...,
+             meet: _Path | None = ..., out: _Path | None = ..., set: Mapping[str, object] = ...,
              graph: object = ..., sites: _Path | None = ...) -> Minimum: ...
 @overload
-def minimize(fun: Callable[[NDArray[Any]], SupportsFloat], x0: ArrayLike, config: _Path | None, *,
-             jac: Callable[[NDArray[Any]], ArrayLike], smoothness: float | None = None,
-             convexity: float = 0.0, id: int | None = ..., meet: _Path | None = ...,
-             out: _Path | None = ..., set: Mapping[str, object] = ...,
-             graph: object = ..., sites: _Path | None = ...) -> Minimum: ...
+def minimize(fun: Callable[[NDArray[Any]], SupportsFloat], x0: ArrayLike,
+             config: _Path | None = None, *, jac: Callable[[NDArray[Any]], ArrayLike],
+             bounds: object = None, smoothness: float | None = None, convexity: float = 0.0,
+             id: int | None = ..., meet: _Path | None = ..., out: _Path | None = ...,
+             set: Mapping[str, object] = ..., graph: object = ...,
+             sites: _Path | None = ...) -> Minimum: ...

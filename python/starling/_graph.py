@@ -27,8 +27,8 @@ class Graph:
 
     source      a kind of `starling graph list`, the path of a graph file, a networkx graph, or a
                 square matrix. A matrix of zeros and ones only names the edges: [i, j] = 1 means
-                that j sends to i. Any other matrix is W. A list of these, or of Graphs, is a schedule
-                with one round for each; only all rounds together must connect the nodes.
+                that j sends to i. Any other matrix is W. A list of these, or of Graphs, is a
+                schedule with one round for each; only all rounds together must connect the nodes.
     nodes       their number, for a kind
     weights     a rule such as "fdla", or W as a matrix. None: the weights that the source has,
                 else "metropolis"; on a directed graph, weights that keep the sum. If the edges of
@@ -156,8 +156,8 @@ class Graph:
         if self._listed and (text := _graph_rounds.schedule_file(self._listed)):
             return _graph_input.file_keys(folder, text, "auto")
         if self._listed and with_weights:
-            raise Refused("these settings let the library gossip, which needs a schedule whose rows "
-                          "and columns sum to 1 in every round; neighbor_mix() takes any weights")
+            raise Refused("these settings let the library gossip, which needs rounds whose rows "
+                          "and columns sum to 1; neighbor_mix() takes any weights")
         if (self._period == 1 or self._listed) and not with_weights:
             links = _graph_input.link_list(self.nodes, self._links)
             return _graph_input.file_keys(folder, links, "auto")

@@ -29,7 +29,7 @@ def is_list(source: Any) -> bool:
 
 def _is_row(row: Any) -> bool:
     if isinstance(row, (list, tuple)):
-        return not any(isinstance(entry, (list, tuple)) or getattr(entry, "ndim", 0)
+        return not any(isinstance(entry, (list, tuple)) or getattr(entry, "ndim", 0) != 0
                        for entry in row)
     return getattr(row, "ndim", 0) == 1
 

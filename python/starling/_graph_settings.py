@@ -1,10 +1,11 @@
 """Turns the argument `graph` of a node into its settings."""
 
+import math
 import pathlib
 from collections.abc import Mapping
 from typing import Any
 
-from . import Refused, settings
+from . import Refused, _options, _settings_of, settings
 from ._graph import Graph
 
 
@@ -13,19 +14,31 @@ def as_graph(graph: Any) -> Graph:
 
 
 def with_graph(graph: Graph, config: Any, values: Mapping[str, object], folder: pathlib.Path,
-               runs_algorithm: bool = False) -> dict[str, object]:
+               smoothness: float = 0) -> dict[str, object]:
     """`values` and the keys of the graph, which may name a new file in the folder.
 
     In the settings, weights would turn mix() into gossip, and a directed graph would rule out
     neighbor calls. So the library gets only the links, unless it gossips anyway.
+
+    smoothness  of the function of minimize(); 0: the node has none
     """
     for key in values:
         if key.startswith("shared.topology."):
             raise Refused(f"{key} and the graph both describe the topology; remove one of them")
     links = {**values, **graph._settings(folder, with_weights=False)}
-    if not runs_algorithm and not _gossips(settings(config, links, id=0)):
+    if smoothness == 0 and not _gossips(settings(config, links, id=0)):
+        return links
+    if smoothness == math.inf and _adds_exactly(
+            _settings_of(_options(config, links, 0, type=8, smoothness=smoothness))):
         return links
     return {**values, **graph._settings(folder, with_weights=True)}
+
+
+def _adds_exactly(found: Mapping[str, Any]) -> bool:
+    """Without a smoothness, a gossip algorithm needs a step size or an optimizer that has one."""
+    return bool(found["shared.algorithm.kind"] in ("auto", "lbfgs", "newton")
+                and found["shared.algorithm.step_size"] == "auto"
+                and found["shared.optimizer.kind"] == "sgd")
 
 
 def _gossips(found: Mapping[str, Any]) -> bool:

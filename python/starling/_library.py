@@ -39,6 +39,8 @@ class Options(ctypes.Structure):
         ("listen", ctypes.c_char_p),
         ("join", ctypes.c_char_p),
         ("token_file", ctypes.c_char_p),
+        ("lower", ctypes.c_void_p),
+        ("upper", ctypes.c_void_p),
     ]
 
 

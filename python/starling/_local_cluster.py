@@ -21,7 +21,7 @@ import traceback
 from collections.abc import Callable, Hashable, Mapping
 from typing import Any, NamedTuple, NoReturn, TypeVar
 
-from . import Ended, Lost, Minimum, Node, Refused, _neighbors, minimize
+from . import Ended, Lost, Minimum, Node, Refused, _neighbors, _smoothness_of, minimize
 from ._forks import Child, Children, Report
 from ._graph import Graph
 from ._graph_settings import with_graph
@@ -85,12 +85,12 @@ class LocalNode(Node):
 
         All nodes must call it. It is a run of its own, with only the settings in `set`.
 
-        options  jac, smoothness and convexity
+        options  jac, bounds, smoothness and convexity
         """
         _neighbors.meet(self, "minimize")  # or a node that lacks this call would go unnoticed
         name = f"minimize-{next(self._minimized)}"
         values = with_graph(self._place.graph, None, {**_ON_ONE_HOST, **set}, self._new_folder(),
-                            runs_algorithm=True)
+                            _smoothness_of(options.get("smoothness")))
         return minimize(fun, x0, None, id=self.id, meet=self._place.folder / name,
                         out=self._place.out / name, set=values, **options)
 

@@ -60,7 +60,8 @@ class Lists(unittest.TestCase):
             starling.run(function, [PUSH, TURN], **options)
 
     def test_mistakes_are_named(self):
-        for source, text in (([LEFT, LEFT], "not connected"), ([LEFT, np.eye(4)], "entry 1.*4 nodes"),
+        for source, text in (([LEFT, LEFT], "not connected"),
+                             ([LEFT, np.eye(4)], "entry 1.*4 nodes"),
                              ([LEFT, 0.9 * RIGHT], "round 1: the weights"),
                              ([PUSH, PUSH.T, TURN], "only the rows"),
                              ([LEFT, "random_matching"], "entry 1.*random schedule")):

@@ -1,4 +1,4 @@
-"""starling.minimize without constants, beside SciPy. Each node is a thread of this process."""
+"""starling.minimize beside SciPy and closed forms."""
 
 import concurrent.futures
 import importlib
@@ -14,6 +14,8 @@ starling = importlib.import_module("starling")
 
 
 class Minimize(unittest.TestCase):
+    """Each node is a thread of this process."""
+
     def on_three_nodes(self, fun, jac, start, **keys):
         """The nodes add different linear terms, whose mean is 0. Returns one of equal results."""
         folder = scratch(self)
@@ -76,6 +78,105 @@ class Minimize(unittest.TestCase):
             self.on_three_nodes(optimize.rosen, lambda x: -optimize.rosen_der(x), [-1.2, 1.0])
         with self.assertRaisesRegex(starling.Refused, "jac = '2-point'"):
             starling.minimize(optimize.rosen, [0, 0], "run.toml", jac="2-point")
+
+    def test_a_graph_needs_no_configuration(self):
+        folder = scratch(self)
+
+        def node(i):
+            return starling.minimize(part_of(i), np.zeros(3), graph=starling.Graph("path", 3), id=i,
+                                     meet=folder / "meet", out=folder / "run")
+
+        with concurrent.futures.ThreadPoolExecutor(3) as pool:
+            for found in pool.map(node, range(3)):
+                np.testing.assert_allclose(found.x, FREE, atol=1e-6)
+
+    def test_wrong_bounds_are_refused(self):
+        for bounds, text in (([(0, 1)] * 2, "2 entries"), ([(1, 0)] * 3, r"no x\[0\] lies between"),
+                             ([(0, np.nan)] * 3, "nan"), (5, "expected a pair"),
+                             ([(0, 1), (0,), (0, 1)], "expected a pair"), ("ab", "bounds: ")):
+            with self.subTest(bounds), self.assertRaisesRegex(starling.Refused, text):
+                starling.minimize(part_of(0), np.zeros(3), bounds=bounds)
+
+
+CURVATURES = np.array([[1, 0.2, 0.5], [0.3, 1, 0.5], [0.6, 0.4, 0.1]])
+CENTERS = np.array([[3, -2, 0.1], [1, 0, 0.3], [-1, -4, -0.2]])
+FREE = (CURVATURES * CENTERS).sum(0) / CURVATURES.sum(0)
+ONE_WAY = np.array([[0.5, 0, 0.2], [0.5, 0.5, 0.3], [0, 0.5, 0.5]])  # only the columns sum to 1
+PAIRS = [[[0, 1, 0], [1, 0, 0], [0, 0, 0]], [[0, 0, 0], [0, 0, 1], [0, 1, 0]]]
+
+
+def part_of(i):
+    return lambda x: (CURVATURES[i] @ (x - CENTERS[i]) ** 2 / 2, CURVATURES[i] * (x - CENTERS[i]))
+
+
+class OnGraphs(unittest.TestCase):
+    def minima(self, graph, *runs, start=np.zeros(3)):
+        """For each run, the results of all nodes. Each `fun` must be the objective at its x."""
+        found = starling.run(lambda node: [node.minimize(part_of(node.id), start, **options)
+                                           for options in runs], graph, 3)
+        for options, results in zip(runs, zip(*found)):
+            l1 = options.get("set", {}).get("shared.objective.l1", 0)
+            for one in results:
+                value = np.mean([part_of(i)(one.x)[0] for i in range(3)]) + l1 * abs(one.x).sum()
+                self.assertAlmostEqual(one.fun, value, 12 if start.itemsize == 8 else 5, options)
+        return list(zip(*found))
+
+    def expect(self, minimum, runs, tolerance=1e-6):
+        for results in runs:
+            for one in results:
+                self.assertTrue(one.success, one)
+                np.testing.assert_allclose(one.x, minimum, atol=tolerance)
+
+    def test_each_kind_of_graph_with_and_without_constants(self):
+        for graph in ("ring", "directed_ring", "random_matching", ONE_WAY, PAIRS):
+            with self.subTest(graph):
+                self.expect(FREE, self.minima(graph, {}, {"smoothness": 1},
+                                              {"smoothness": 1, "convexity": 0.1}))
+        self.expect(FREE, self.minima(ONE_WAY.T, {}))
+
+    def test_bounds_in_the_forms_of_scipy(self):
+        pairs = [(None, 0.5), (-1, np.inf), (0.7, 0.7)]
+        box = optimize.Bounds([-np.inf, -1, 0.7], [0.5, np.inf, 0.7])
+        self.expect([0.5, -1, 0.7], self.minima(
+            "path", {"bounds": pairs}, {"bounds": box}, {"bounds": pairs, "smoothness": 1},
+            {"bounds": box, "smoothness": 1, "convexity": 0.1}))
+        self.expect(FREE.clip(0), self.minima(ONE_WAY, {"bounds": (0, None)},
+                                              {"bounds": optimize.Bounds(0, np.inf)}))
+        for results in self.minima("path", {"bounds": [(-0.1, 0.1)]},
+                                   {"bounds": (-0.1, 0.1), "smoothness": 1},
+                                   start=np.ones(3, np.float32)):
+            self.expect(FREE.clip(-0.1, 0.1), [results], 1e-3)
+            self.assertLessEqual(float(abs(results[0].x).max()), 0.1)
+
+    def test_l1_counts_in_the_target_and_in_fun(self):
+        lasso = {"shared.objective.l1": 0.2}
+        shrunk = np.sign(FREE) * (abs(FREE) - 0.2 / CURVATURES.mean(0)).clip(0)
+        self.expect(shrunk, self.minima("path", {"set": lasso}, {"set": lasso, "smoothness": 1}))
+
+    def test_fun_belongs_to_the_x_of_each_node_while_they_differ(self):
+        few = {"shared.stop.steps": 3, "shared.mixing.steps": 1}
+        for graph in ("path", ONE_WAY, PAIRS):
+            results, = self.minima(graph, {"smoothness": 1, "set": few})
+            self.assertGreater(abs(results[0].fun - results[2].fun), 1e-4)
+
+    def test_settings_that_exclude_a_target_run_their_steps(self):
+        budget = {"shared.stop.steps": 20}
+        runs = ({"shared.mixing.aggregator": "coordinate_median"},
+                {"shared.synchrony.mode": "async", "shared.algorithm.kind": "gradient_push"})
+        for results in self.minima("ring", *({"smoothness": 1, "set": budget | more}
+                                             for more in runs)):
+            self.assertEqual(results[0].status, "stopped")
+
+    def test_nodes_that_fly_apart_raise(self):
+        with self.assertRaisesRegex(RuntimeError, "fly apart.*shared.mixing.steps"):
+            self.minima("path", {"smoothness": 1, "set": {
+                "shared.algorithm.kind": "mudag", "shared.mixing.steps": 1,
+                "shared.algorithm.step_size": 3, "shared.stop.steps": 40}, "convexity": 0.1})
+
+    def test_nodes_with_other_bounds_do_not_start(self):
+        with self.assertRaisesRegex(starling.Refused, "bounds"):
+            starling.run(lambda node: node.minimize(part_of(0), np.zeros(3),
+                                                    bounds=(-1, node.id + 1)), "ring", 3)
 
 
 if __name__ == "__main__":
