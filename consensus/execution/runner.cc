@@ -332,15 +332,16 @@ void Runner<Real>::begin_agreement_round() {
 }
 
 // A program may give its model any value, and so may a Byzantine node. The tracked mean of the
-// drift shows the growth also to a node that happens to lie between the others.
+// drift shows the growth also to a node that happens to lie between the others. But on one-way
+// links, that mean may grow by itself.
 template <class Real>
 bool Runner<Real>::flies_apart() {
   if (settings_.objective.kind == "program" ||
       (promises_nothing_ && !settings_.synchrony.parcels()))
     return false;
   const Vector<Real>& x = context_.state("x");
-  return watch_.flies_apart(std::max(context_.drift(), std::abs(piggyback_.drift)),
-                            context_.dot(x, x));
+  const double tracked = parameters_->schedule ? 0 : std::abs(piggyback_.drift);
+  return watch_.flies_apart(std::max(context_.drift(), tracked), context_.dot(x, x));
 }
 
 template <class Real>

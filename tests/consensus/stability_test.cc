@@ -340,6 +340,14 @@ TEST(StableSteps, TheGrowthOfASoundRunIsNoDivergence) {
   EXPECT_EQ(outcome_of(c, parameters_of(c), 1500).status, RunStatus::stopped);
 }
 
+// Here the weights that a node takes sum to so much that the tracked means grow without bound.
+TEST(StableSteps, OneWayLinksAreNoDivergence) {
+  const Case c = draw_case(*find_algorithm("push_pull"), 247);
+  const RunParameters parameters = parameters_of(c);
+  ASSERT_EQ(nature_of(parameters), GraphNature::static_column_stochastic);
+  EXPECT_NE(outcome_of(c, parameters, 2000).verdict, "diverged");
+}
+
 TEST(StableSteps, ARunWhoseStepsHardlyMoveSaysSo) {
   for (const int steps : {1, 4}) {
     const Case c = on_path("acc_gt", steps);
