@@ -222,6 +222,58 @@ class Proposals(NewUser):
             estimates.append(self.fit()["age"])
         self.assertEqual(len(set(estimates)), 1)
 
+    def question(self, columns, *options):
+        printed = self.starling("init", "study", self.write(columns), *options, code=2)
+        self.assertFalse((self.folder / "study").exists())
+        return printed
+
+    def test_the_event_is_known_or_asked_for(self):
+        data = patients()
+
+        def table(name, *codes):  # the last code is the event
+            return {"age": data["age"], "time": data["days"], name: [
+                codes[-1 if died else row % (len(codes) - 1)]
+                for row, died in enumerate(data["died"])]}
+
+        for name, *codes in (("CNSR", 1, 2, 0), ("status", "Living", "Expired"),
+                             ("status", "0:LIVING", "1:DECEASED"),
+                             ("event", "no relapse", "relapse"),
+                             ("status", "alive", "lost", "dead"), ("censored", "Y", "N")):
+            self.assertEqual(self.propose(table(name, *codes))["event"], str(codes[-1]))
+        for name, *codes in (("status", "A", "D"), ("died", 2, 1), ("censor", 0, 1),
+                             ("status", "alive", "transplant", "dead")):
+            self.assertRegex(self.question(table(name, *codes)), f'"{codes[-1]}".*--event')
+            objective = self.propose(table(name, *codes), "--event", codes[-1])
+            self.assertEqual((objective["kind"], objective["event"]), ("cox", str(codes[-1])))
+        self.assertIn("has only", self.question(table("died", 0, 1), "--event", "yes"))
+
+    def test_rival_outcomes_and_times_are_named(self):
+        data = patients()
+        age, died, days, other = data["age"], data["died"], data["days"], data["pressure"]
+        form = [row % 2 for row in range(ROWS)]
+        for columns, expected in (
+            ({"died": died, "status": form}, '"died" or "status".*--label'),
+            ({"status": form, "stroke": died}, '"status" or "stroke".*--label'),
+            ({"os_time": days, "pfs_time": other, "died": died}, '"os_time" or "pfs_time".*--time'),
+            ({"days_in_hospital": days, "died": died}, '"days_in_hospital".*--time'),
+            ({"followup": days, "stroke": died}, '"followup".*--time.*--model logistic'),
+            ({"time": [20110101 + day % 28 for day in days], "died": died}, "has dates"),
+            ({"time": [40000 + day for day in days], "died": died}, "have dates"),
+        ):
+            self.assertRegex(self.question({"age": age} | columns), expected)
+        objective = self.propose({
+            "days": days, "surgery_time": other, "died": died,
+            "status": [("Complete", "Incomplete")[k] for k in form],
+            "admitted": [20110101 + day % 28 for day in days]})
+        self.assertEqual([objective[key] for key in ("label", "time", "columns")],
+                         ["died", "days", ["surgery_time"]])
+        self.assertIn('follow-up is "surgery_time"', self.printed)
+        objective = self.propose({"age": age, "os_time": days, "pfs_time": other, "os_event": died})
+        self.assertEqual((objective["time"], objective["columns"]), ("os_time", ["age"]))
+        for name in ("days", "followup_years"):
+            objective = self.propose({"age": age, name: days, "died": died}, "--model", "logistic")
+            self.assertEqual(objective["columns"], ["age"])
+
     def test_causes_of_an_event_and_late_entries(self):
         data = patients()
         table = {"start": [days // 2 for days in data["days"]], "stop": data["days"],

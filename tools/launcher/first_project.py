@@ -13,6 +13,7 @@ from launcher.processes import output_of
 from launcher.project import (
     PROGRAMS, ROOT, ArgumentParser, UsageError, command_name, exit_code_of, find_program
 )
+from launcher.study_outcome import Choices
 from launcher.study_proposal import LEAST_ROWS, MODELS, Proposal, propose
 from launcher.table_columns import quoted, read_table
 
@@ -28,6 +29,7 @@ Writes a small project that runs as it is, and prints the next command. It overw
 
 With a TABLE, such as a CSV file, it proposes label, categories and model from the names and values
 of the columns, and says why. It leaves out identifiers and dates, and does not copy the table.
+If the outcome, its event or its time has rival readings, it names them and writes nothing.
 Without a TABLE, the study has two sites with made-up patients."""
 
 STUDY = """\
@@ -91,7 +93,7 @@ def _check_with_a_node(programs: pathlib.Path, text: str, table: pathlib.Path) -
 def _study(given: argparse.Namespace) -> Project:
     file = given.table or EXAMPLES / "sites/north.csv"
     table = read_table(given.bin, file)
-    proposal = propose(table, given.label, given.time, given.model)
+    proposal = propose(table, Choices(given.label, given.time, given.model, given.event))
     text = _study_file(proposal)
     _check_with_a_node(given.bin, text, file)
     run = f"{starling_command(given.bin)} run --config run.toml"
@@ -148,6 +150,7 @@ def _parse(argv: list[str]) -> argparse.Namespace:
     add("--out", metavar="DIR", type=pathlib.Path,
         help="folder of the project (default: study, pytorch or experiment)")
     add("--label", metavar="COLUMN", help="the outcome of a study")
+    add("--event", metavar="VALUE", help="the value of the label that is the event")
     add("--time", metavar="COLUMN", help="the time of the event, for a Cox model")
     add("--model", metavar="KIND", choices=MODELS, help=", ".join(MODELS))
     add("--bin", type=pathlib.Path, default=PROGRAMS, help=argparse.SUPPRESS)
@@ -155,9 +158,10 @@ def _parse(argv: list[str]) -> argparse.Namespace:
     if given.kind not in ("study", "pytorch", "experiment"):
         wrong = f"there is no project '{given.kind}'; " if given.kind else ""
         raise UsageError(f"{wrong}choose one of these:\n       {USAGE}")
-    if given.kind != "study" and (given.table or given.label or given.time or given.model):
-        raise UsageError("only a study takes a TABLE, --label, --time or --model; to name the "
-                         "folder, use --out")
+    if given.kind != "study" and (given.table or given.label or given.event or given.time
+                                  or given.model):
+        raise UsageError("only a study takes a TABLE, --label, --event, --time or --model; to name "
+                         "the folder, use --out")
     given.out = given.out or pathlib.Path(given.kind)
     return given
 

@@ -24,6 +24,7 @@ _NUMBERINGS = {"no", "nr", "num", "number", "code", "key", "name", "index"}
 _MOST_LEVELS = 100
 _MANY_LEVELS, _LEAST_ROWS_PER_LEVEL = 20, 4  # beyond 20 levels, each needs 4 rows on average
 _MANY_CODES = 12  # values such as P1042
+_FIRST_DAY = 7000
 _LONG_NUMBER = 7  # digits; few measurements have as many, and all of the same length
 
 
@@ -64,6 +65,9 @@ class Column:
         """Those of the name: PatientID and patient_id both have patient and id."""
         spaced = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", self.name)
         return re.findall(r"[^\W_]+", spaced.lower())
+
+    def has(self, words: set[str]) -> bool:
+        return not words.isdisjoint(self.words)
 
     @property
     def is_text(self) -> bool:
@@ -127,6 +131,20 @@ def why_unreadable(column: Column, table: Table) -> str:
     if column.levels < 2:
         return "it has only one value here" if column.levels else "it is empty"
     return ""
+
+
+def has_packed_dates(column: Column) -> bool:
+    """20110208, or with day or month in front. A node warns by the same rules (table_notes.cc)."""
+    year, month, day = r"(19|20)\d\d", "(0[1-9]|1[0-2])", r"(0[1-9]|[12]\d|3[01])"
+    date = re.compile(f"{year}{month}{day}|({day}{month}|{month}{day}){year}")
+    return column.levels > 2 and column.is_whole and all(
+        date.fullmatch(f"{number:08.0f}") for number in column.numbers)
+
+
+def is_on_a_calendar(column: Column) -> bool:
+    """Years, or days or seconds since 1900, 1960 or 1970. Durations begin near 0 instead."""
+    least, most = min(column.numbers, default=0), max(column.numbers, default=0)
+    return (least >= 1900 and most <= 2100) or (least >= _FIRST_DAY and most < 2 * least)
 
 
 def _has_identifying_name(column: Column) -> bool:
