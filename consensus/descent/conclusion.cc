@@ -40,7 +40,7 @@ Task<bool> conclude(Context<Real>& self, NewtonFit<Real>& newton) {
     inverts = meat.size() > 0;
   }
   if (inverts) newton.model.invert(newton.here, std::move(meat), found);
-  if (problem.validates) found.held_out = co_await validate(self, newton.here.x);
+  if (problem.validates) co_await validate(self, newton.here.x, found);
   newton.fit.findings = std::make_shared<Findings>(std::move(found));
   co_return true;
 }

@@ -30,6 +30,9 @@ enum Total : std::size_t {
   kPearsonVariance,
   kConcordant,
   kPairs,
+  kPairsAA,
+  kPairsAB,
+  kPairsBB,
   kClusters,
   kTotals
 };
@@ -115,6 +118,9 @@ void add_risk_sets(const DataRows& rows, const Column& x, Totals& t) {
   const RankedPairs pairs = concordance(rows, sets, scores);
   t[kConcordant] = pairs.concordant;
   t[kPairs] = pairs.all;
+  t[kPairsAA] = pairs.aa;
+  t[kPairsAB] = pairs.ab;
+  t[kPairsBB] = pairs.bb;
 }
 
 // The intercept at which the null model is evaluated first. The columns are centered, so that of
@@ -187,6 +193,7 @@ Task<FitTotals> sum_totals(Context<Real>& self, const Problem& problem, Column x
   double null = null_loss(problem, t);
   if (problem.loss() == RowLoss::logistic && problem.intercept && data.offset)
     null = co_await logistic_null_loss(self, problem, rows, t);
+  const RankedPairs pairs{t[kConcordant], t[kPairs], t[kPairsAA], t[kPairsAB], t[kPairsBB]};
   FitTotals totals{.deviance = 2 * (t[kLoss] - t[kPerfectLoss]),
                    .null_deviance = 2 * (null - t[kPerfectLoss]),
                    .log_likelihood = t[kLogConstant] - t[kLoss],
@@ -196,7 +203,8 @@ Task<FitTotals> sum_totals(Context<Real>& self, const Problem& problem, Column x
                    .fractional_weights = t[kFractional],
                    .pearson = t[kPearson],
                    .pearson_variance = t[kPearsonVariance],
-                   .concordance = RankedPairs{t[kConcordant], t[kPairs]}.share(),
+                   .concordance = pairs.share(),
+                   .concordance_error = pairs.error(),
                    .clusters = t[kClusters]};
   if (problem.quadratic())
     totals.log_likelihood =

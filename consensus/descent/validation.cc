@@ -27,38 +27,42 @@ Task<std::vector<HeldOut>> gather(Context<Real>& self, HeldOut own) {
   co_return std::move(all);
 }
 
-// The directions that the other nodes do not determine. Along them, x still has what the node
+// With the directions that the other nodes do not determine. Along them, x still has what the node
 // itself has taught it. A penalty leaves none.
 template <class Real>
-std::vector<Column> undetermined(const NewtonFit<Real>& newton) {
-  Findings found;
+Findings findings_of(const NewtonFit<Real>& newton) {
+  Findings found = *newton.fit.findings;
   if (!newton.f.problem().penalized()) newton.model.invert(newton.here, {}, found);
-  return std::move(found.flat);
+  return found;
 }
 
 }  // namespace
 
 template <class Real>
-Task<std::vector<HeldOut>> validate(Context<Real>& self, Column x) {
+Task<bool> validate(Context<Real>& self, Column x, Findings& found) {
   const starling_data data = self.data();
   HeldOut own;
-  if (data.rows < kLeastHeldOutRows) own.outcome = HeldOut::few_rows;
+  if (data.rows < self.cell_limits().rows) own.outcome = HeldOut::few_rows;
   if (self.plan().sum->nodes == 1) own.outcome = HeldOut::no_fit;
   const std::vector<HeldOut> sites = co_await gather(self, own);
+  found.held_out_escapes.assign(sites.size(), Column());
   for (NodeId rank = 0; rank < sites.size(); ++rank) {
     if (sites[rank].outcome != static_cast<double>(HeldOut::measured)) continue;
     Fit fit;
     NewtonFit<Real> newton(self, fit, rank);
     const bool converged = co_await newton.solve_from(x);
+    if (converged) found.held_out_escapes[rank] = fit.findings->escape;
     if (rank != self.rank()) continue;
     own.outcome = HeldOut::no_fit;
     if (converged && (fit.findings->escape.size() == 0 || fit.value > kSeparatedLoss))
-      own = measure_held_out(newton.f.problem(), data, newton.here.x, undetermined(newton));
+      own = measure_held_out(newton.f.problem(), data, newton.here.x, findings_of(newton),
+                             self.cell_limits());
   }
-  co_return co_await gather(self, own);
+  found.held_out = co_await gather(self, own);
+  co_return true;
 }
 
-template Task<std::vector<HeldOut>> validate(Context<float>&, Column);
-template Task<std::vector<HeldOut>> validate(Context<double>&, Column);
+template Task<bool> validate(Context<float>&, Column, Findings&);
+template Task<bool> validate(Context<double>&, Column, Findings&);
 
 }  // namespace starling::descent

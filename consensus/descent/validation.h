@@ -5,13 +5,13 @@
 namespace starling::descent {
 
 // Fits the model again without each node in turn, starting from the optimum x of all. That node
-// then measures the result on its own rows (held_out.h), and all nodes learn its figures, by rank.
+// then measures the result on its own rows (held_out.h), and all nodes add its figures to `found`.
 //
 // The sums with and without a node differ by its part, so all nodes learn that part, too. A node
-// with fewer than kLeastHeldOutRows rows is therefore never left out.
+// with fewer rows than its CellLimits allow is therefore never left out.
 //
 // Cost      about four sums for each node.
 template <class Real>
-Task<std::vector<HeldOut>> validate(Context<Real>& self, Column x);
+Task<bool> validate(Context<Real>& self, Column x, Findings& found);
 
 }  // namespace starling::descent

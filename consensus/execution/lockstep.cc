@@ -62,6 +62,7 @@ class LockstepExecutor final : public Executor<Real> {
   bool repeats_rounds() const override { return false; }
   bool objective_takes_steps() const override { return objective_.has_local_steps(); }
   starling_data data() const override { return objective_.data(); }
+  CellLimits cell_limits() const override { return objective_.cell_limits(); }
 
   Queue<MixOperation<Real>*>& begun() { return begun_; }
   const GradientUse& gradient_use() const { return gradient_use_; }

@@ -129,7 +129,8 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
                     .survival = linear && objective->survival,
                     .sandwich = keys.sandwich(),
                     .validates = keys.validate,
-                    .affords_hessian = linear && affords_check(size, plans)};
+                    .affords_hessian = linear && affords_check(size, plans),
+                    .quasi = keys.errors == "quasi"};
 }
 
 }  // namespace starling::execution

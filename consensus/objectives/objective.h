@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "consensus/objectives/cell_limits.h"
 #include "consensus/objectives/privacy.h"
 #include "consensus/objectives/starling_objective.h"
 #include "modules.h"
@@ -36,6 +37,8 @@ class Objective {
   std::uint64_t dimension() const { return dimension_; }
   std::uint64_t rows() const { return data_.rows; }
   const starling_data& data() const { return data_; }
+  CellLimits cell_limits() const { return cell_limits_; }
+  void set_cell_limits(CellLimits limits) { cell_limits_ = limits; }
   starling_precision precision() const { return precision_; }
   double smoothness() const { return smoothness_; }              // L_i
   double strong_convexity() const { return strong_convexity_; }  // mu_i
@@ -82,6 +85,7 @@ class Objective {
   std::unique_ptr<starling_objective, void (*)(starling_objective*)> instance_;
   std::uint64_t dimension_ = 0;
   starling_data data_{};
+  CellLimits cell_limits_;
   starling_precision precision_;
   double smoothness_ = 0, strong_convexity_ = 0;
   bool has_optimum_ = false, has_local_steps_ = false;

@@ -87,6 +87,7 @@ class Context {
   }
   std::uint64_t rows() const { return data().rows; }  // 0: the objective has no data
   starling_data data() const { return executor_.data(); }
+  CellLimits cell_limits() const { return executor_.cell_limits(); }
   // grad f_i(v) over all rows. It is never late.
   template <class Expression>
   Pending<Real> full_gradient(const Eigen::MatrixBase<Expression>& v) {

@@ -14,6 +14,9 @@ namespace starling::program {
 
 inline constexpr double kNotMeasured = std::numeric_limits<double>::quiet_NaN();
 
+// With fewer, clustered standard errors are too small.
+inline constexpr double kFewClusters = 30;
+
 // Sums over the rows of all nodes at the optimum, with the weights of the file.
 struct FitTotals {
   double deviance = 0, null_deviance = 0;  // of a Cox model: -2 log partial likelihood
@@ -22,7 +25,7 @@ struct FitTotals {
   double frequency = 0;                      // the weights without the trials
   double fractional_weights = 0;             // rows whose weight is no whole number
   double pearson = 0, pearson_variance = 0;  // the statistic, and its variance if the model holds
-  double concordance = kNotMeasured;
+  double concordance = kNotMeasured, concordance_error = kNotMeasured;
   double clusters = 0;
 };
 
@@ -39,8 +42,10 @@ struct HeldOut {
   double rows = 0;              // whose prediction the other nodes determine
   double own_intercept = 0;     // 1: they do not determine the intercept, so the node has fitted it
   double score = kNotMeasured;  // AUC, concordance, RMSE, or the accuracy of softmax
+  double score_error = kNotMeasured;                        // of AUC and concordance
   double slope = kNotMeasured, slope_error = kNotMeasured;  // of the calibration; 1 is ideal
-  std::array<Group, kMostGroups> groups;                    // by prediction; unused ones are empty
+  double few_clusters = 0;                // 1: the errors rest on fewer than kFewClusters
+  std::array<Group, kMostGroups> groups;  // by prediction; unused ones are empty
 };
 
 // What the sums say about a linear model whose fit has converged. Vectors are directions in x.
@@ -56,7 +61,8 @@ struct Findings {
   std::size_t rank = 0;      // of the Hessian; 0: it was not inverted
   Eigen::VectorXd diagonal;  // of the Hessian, roughly
   std::optional<FitTotals> totals;
-  std::vector<HeldOut> held_out;  // by rank; empty: no validation
+  std::vector<HeldOut> held_out;                  // by rank; empty: no validation
+  std::vector<Eigen::VectorXd> held_out_escapes;  // the same: `escape` of the fit without that node
 };
 
 }  // namespace starling::program

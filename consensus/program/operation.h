@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "consensus/mixing/sum_route.h"
+#include "consensus/objectives/cell_limits.h"
 #include "consensus/objectives/starling_objective.h"
 #include "consensus/program/compressed_mix.h"
 #include "consensus/program/piggyback.h"
@@ -116,6 +117,7 @@ class Executor {
   // Whether this node's objective takes the local steps itself.
   virtual bool objective_takes_steps() const { return false; }
   virtual starling_data data() const { return {}; }  // of this objective
+  virtual CellLimits cell_limits() const { return {}; }
   // A value below 64 that depends on the time. A node records it, and a replay returns it again.
   virtual unsigned timed(unsigned value) { return value; }
 };

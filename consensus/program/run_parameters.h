@@ -76,6 +76,7 @@ struct FitSettings {
   bool sandwich = false;  // robust standard errors
   bool validates = false;
   bool affords_hessian = false;  // lbfgs may check its end with one
+  bool quasi = false;            // standard errors with Pearson's dispersion
 
   bool quadratic() const { return linear && !classifies && !counts && !survival; }
 };

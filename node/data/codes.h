@@ -3,6 +3,7 @@
 #include <array>
 #include <cmath>
 #include <cstdint>
+#include <span>
 
 #include "modules.h"
 
@@ -29,6 +30,37 @@ struct Codes {
     for (const std::uint64_t count : digit) found += count > 0;
     return found;
   }
+};
+
+// The rows of each value, as long as a column has at most three. Its rows, its mean and its
+// deviation are three equations, so they give these counts away.
+class FewValues {
+ public:
+  struct Value {
+    double number = 0;
+    std::uint64_t rows = 0;
+  };
+
+  void add(double number, std::uint64_t rows = 1) {
+    if (std::isnan(number) || rows == 0) return;
+    rows_ += rows;
+    if (varied_) return;
+    std::size_t k = 0;
+    while (k < size_ && values_[k].number != number) ++k;
+    varied_ = k == values_.size();
+    if (varied_) return;
+    if (k == size_) values_[size_++].number = number;
+    values_[k].rows += rows;
+  }
+  std::uint64_t rows() const { return rows_; }
+  bool varied() const { return varied_; }
+  std::span<const Value> values() const { return {values_.data(), varied_ ? 0 : size_}; }
+
+ private:
+  std::array<Value, 3> values_{};
+  std::size_t size_ = 0;
+  std::uint64_t rows_ = 0;
+  bool varied_ = false;
 };
 
 }  // namespace starling::data

@@ -57,6 +57,8 @@ struct Dataset {
   bool sparse_levels = false;  // encode_categories() may make the rows sparse
   Codes label_codes;           // of the numbers in the label column of a table
   std::uint64_t dropped = 0;   // rows with a missing value that were left out
+  std::uint64_t missing_labels = 0, missing_times = 0;  // as Variable::missing
+  bool guards_cells = false;  // a site's own rows, whose small cells it has not agreed to reveal
   std::vector<Remark> remarks;
   std::vector<std::uint64_t>
       gaps;  // of rows to predict: for each incomplete one, the rows before it

@@ -1,9 +1,9 @@
 #include "node/data/disclosure.h"
 
 #include <algorithm>
-#include <array>
 #include <cmath>
 
+#include "consensus/objectives/cell_limits.h"
 #include "node/cli/error.h"
 #include "node/data/classes.h"
 #include "node/data/event.h"
@@ -57,69 +57,87 @@ class Tally {
   std::uint64_t rows_ = 0;
 };
 
-// The rows of each value, as long as a column of numbers has at most two.
-class TwoValues {
+struct Cell {
+  std::string place, count;
+  std::string remark;  // the same without figures
+
+  std::string text() const { return place + ": " + count; }
+};
+
+// The values of each column. That of a category has the positions of its levels.
+std::vector<FewValues> values_of(const Dataset& data) {
+  std::vector<FewValues> columns(data.columns);
+  data.for_each_value([&](std::uint64_t j, double value) { columns[j].add(value); });
+  for (FewValues& column : columns)
+    if (!data.dense()) column.add(0, data.rows() - column.rows());
+  return columns;
+}
+
+class SmallCells {
  public:
-  void add(double value, std::uint64_t rows = 1) {
-    if (std::isnan(value) || rows == 0) return;
-    const std::size_t k = counts_[0] > 0 && values_[0] != value;
-    more_ |= counts_[k] > 0 && values_[k] != value;
-    values_[k] = value;
-    counts_[k] += rows;
+  // least_measured  values in a column with gaps
+  SmallCells(const Dataset& data, std::uint64_t least, std::uint64_t least_measured)
+      : least_(least) {
+    add_label(data);
+    const std::vector<FewValues> columns = values_of(data);
+    for (std::size_t j = 0; j < data.columns; ++j) {
+      const Variable* const variable =
+          data.form.variables.empty() ? nullptr : &data.form.variables[j];
+      place_ = variable ? data.form.title(*variable) : "column " + std::to_string(j + 1);
+      if (const std::uint64_t measured = columns[j].rows(); measured < data.rows())
+        add_count(measured, "measured value", least_measured);
+      if (variable && variable->has_levels())
+        add_levels(variable->levels, Tally(variable->levels, data.value, j, data.columns));
+      else if (!variable || variable->is_term())
+        add_two_values(columns[j]);
+    }
   }
-  std::uint64_t rows() const { return counts_[0] + counts_[1]; }
-  template <class Visit>
-  void for_each(Visit visit) const {
-    for (std::size_t k = 0; k < 2 && !more_ && counts_[1] > 0; ++k)
-      visit(class_name(values_[k]), counts_[k]);
-  }
+
+  const std::vector<Cell>& all() const { return cells_; }
 
  private:
-  std::array<double, 2> values_{};
-  std::array<std::uint64_t, 2> counts_{};
-  bool more_ = false;
+  void add_count(std::uint64_t count, const std::string& what, std::uint64_t least) {
+    if (count > 0 && count < least)
+      cells_.push_back(
+          {place_, "has " + counted(count, what), "has fewer than " + counted(least, what)});
+  }
+  void add_value(const std::string& value, std::uint64_t rows) {
+    if (rows > 0 && rows < least_)
+      cells_.push_back({place_, double_quoted(value) + " has " + counted(rows, "row"),
+                        "has a value with fewer than " + counted(least_, "row")});
+  }
+  void add_levels(const std::vector<std::string>& names, const Tally& tally) {
+    for (std::size_t k = 0; k < names.size(); ++k) add_value(names[k], tally.counts()[k]);
+  }
+  void add_two_values(const FewValues& column) {
+    if (column.values().size() != 2) return;
+    for (const auto& [number, rows] : column.values()) add_value(class_name(number), rows);
+  }
+  void add_label(const Dataset& data) {
+    FewValues values;
+    double events = 0, trials = 0;
+    for (std::uint64_t row = 0; row < data.label.size(); ++row) {
+      values.add(data.label[row]);
+      trials += data.trials.empty() ? 0 : data.trials[row];
+      events +=
+          data.trials.empty() ? data.label[row] : std::round(data.label[row] * data.trials[row]);
+    }
+    if (!data.trials.empty()) {
+      add_count(static_cast<std::uint64_t>(events), "success", least_);
+      add_count(static_cast<std::uint64_t>(trials - events), "failure", least_);
+    } else if (!data.class_names.empty()) {
+      add_levels(data.class_names, Tally(data.class_names, data.label, 0, 1));
+    } else {
+      add_two_values(values);
+      if (data.label_kind == Dataset::Label::count && events < static_cast<double>(least_))
+        add_count(static_cast<std::uint64_t>(std::ceil(events)), "event", least_);
+    }
+  }
+
+  const std::uint64_t least_;
+  std::string place_ = "the label";
+  std::vector<Cell> cells_;
 };
-
-// A class, a level, or a value of a column that has two.
-struct Cell {
-  std::string place, value;
-  std::uint64_t rows;
-
-  std::string text() const {
-    return place + ": " + double_quoted(value) + " has " + counted(rows, "row");
-  }
-};
-
-std::vector<Cell> cells_below(const Dataset& data, std::uint64_t least) {
-  std::vector<Cell> cells;
-  std::string place = "the label";
-  const auto add = [&](const std::string& value, std::uint64_t rows) {
-    if (rows > 0 && rows < least) cells.push_back({place, value, rows});
-  };
-  const auto add_all = [&](const std::vector<std::string>& names, const Tally& tally) {
-    for (std::size_t k = 0; k < names.size(); ++k) add(names[k], tally.counts()[k]);
-  };
-  if (data.class_names.empty()) {
-    TwoValues label;
-    for (const double value : data.label) label.add(value);
-    label.for_each(add);
-  } else if (data.trials.empty()) {
-    add_all(data.class_names, Tally(data.class_names, data.label, 0, 1));
-  }
-  std::vector<TwoValues> columns(data.columns);
-  data.for_each_value([&](std::uint64_t j, double value) { columns[j].add(value); });
-  for (std::size_t j = 0; j < data.columns; ++j) {
-    const Variable* const variable =
-        data.form.variables.empty() ? nullptr : &data.form.variables[j];
-    place = variable ? data.form.title(*variable) : "column " + std::to_string(j + 1);
-    if (!data.dense()) columns[j].add(0, data.rows() - columns[j].rows());
-    if (variable && variable->has_levels())
-      add_all(variable->levels, Tally(variable->levels, data.value, j, data.columns));
-    else if (!variable || variable->is_term())
-      columns[j].for_each(add);
-  }
-  return cells;
-}
 
 }  // namespace
 
@@ -162,11 +180,16 @@ void require_rows(const Dataset& data, const std::string& file, std::uint64_t le
   if (data.rows() < least)
     throw ConfigError(file + ": has " + counted(data.rows(), "usable row") +
                       ", but local.min_rows = " + std::to_string(least));
-  if (least_per_level < 2) return;
-  if (const std::vector<Cell> cells = cells_below(data, least_per_level); !cells.empty())
-    throw ConfigError(file + ": " + cells[0].text() +
-                      ", but local.min_level_rows = " + std::to_string(least_per_level) +
-                      ": merge it with another value, or remove these rows");
+  const auto refuse_any = [&](const SmallCells& cells, const std::string& limit) {
+    if (!cells.all().empty()) throw ConfigError(file + ": " + cells.all()[0].text() + limit);
+  };
+  if (least > 1 && data.fills_missing)
+    refuse_any(SmallCells(data, 0, least), ", but local.min_rows = " + std::to_string(least) +
+                                               ": leave the column out, or remove these values");
+  if (least_per_level > 1)
+    refuse_any(SmallCells(data, least_per_level, least_per_level),
+               ", but local.min_level_rows = " + std::to_string(least_per_level) +
+                   ": merge it with another value, or remove these rows");
 }
 
 void note_small_cells(Dataset& data, const std::string& file, bool rows, bool levels) {
@@ -180,13 +203,13 @@ void note_small_cells(Dataset& data, const std::string& file, bool rows, bool le
   }
   if (data.rows() < kLeastSiteRows || !levels) return;
   std::vector<std::string> told;
-  for (const Cell& cell : cells_below(data, kLeastCellRows)) {
+  const SmallCells cells(data, kLeastCellRows, kLeastCellRows);
+  for (const Cell& cell : cells.all()) {
     if (told.size() == kMostNotes || std::ranges::count(told, cell.place) > 0) continue;
     told.push_back(cell.place);
     data.notes.push_back(file + ": " + cell.text() +
                          ", which the result may reveal; local.min_level_rows sets your own limit");
-    data.remarks.push_back({cell.place + " has a value with fewer than " +
-                            counted(kLeastCellRows, "row") + ", which the result may reveal"});
+    data.remarks.push_back({cell.place + " " + cell.remark + ", which the result may reveal"});
   }
 }
 

@@ -19,14 +19,13 @@ void refuse_identifiers(const Dataset& data, const std::string& file, bool trust
 // The same for the classes. Other hosts may see this message.
 void refuse_identifier_as_label(const Dataset& data, std::uint32_t node);
 
-// Below these numbers, a site or a cell gets a warning, and descriptive tables hide it. A cell is a
-// class, a level, or a value of a column that has only two.
-inline constexpr std::uint64_t kLeastSiteRows = 10, kLeastCellRows = 3;
+// A cell is a class, a level, a value of a column that has only two, the successes or failures of
+// all trials, the events of a label that counts, or the measured values of a column with gaps.
 
 // Adds notes and remarks about the rows, or about the cells, of a table.
 void note_small_cells(Dataset& data, const std::string& file, bool rows, bool levels);
 
-// local.min_rows, and local.min_level_rows for each cell.
+// local.min_rows for the rows and the measured values, and local.min_level_rows for each cell.
 void require_rows(const Dataset& data, const std::string& file, std::uint64_t least,
                   std::uint64_t least_per_level);
 

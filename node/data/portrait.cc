@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
 
+#include "consensus/objectives/cell_limits.h"
 #include "consensus/program/wide_number.h"
 
 namespace starling::data {
@@ -21,6 +23,12 @@ void for_each_figure(Self& census, Whole whole, Real real) {
   for (auto* value : {&census.label.sum, &census.label.squares, &census.time.sum,
                       &census.time.squares, &census.exposure})
     real(*value);
+  if (census.sparsity.empty()) return;
+  for (auto& column : census.sparsity)
+    for (auto* count : {&column.small, &column.thin, &column.varied, &column.missing})
+      whole(*count);
+  whole(census.guards);
+  std::ranges::for_each(census.association, whole);
 }
 
 void count_labels(const Dataset& data, Census& census) {
@@ -42,6 +50,84 @@ void count_labels(const Dataset& data, Census& census) {
     } else if (!census.classes.empty()) {
       ++census.classes[static_cast<std::size_t>(label)];
     }
+  }
+}
+
+bool is_small(std::uint64_t count) { return count > 0 && count < kLeastCellRows; }
+
+Census::Sparsity sparsity_of(std::uint64_t present, const std::vector<std::uint64_t>& cells) {
+  return {.small = std::ranges::any_of(cells, is_small),
+          .thin = present > 0 && present < kLeastSiteRows};
+}
+
+Census::Sparsity sparsity_of(const FewValues& column) {
+  std::vector<std::uint64_t> cells;
+  for (const FewValues::Value& value : column.values()) cells.push_back(value.rows);
+  Census::Sparsity sparsity = sparsity_of(column.rows(), cells);
+  sparsity.varied = column.varied();
+  return sparsity;
+}
+
+Census::Sparsity sparsity_of_label(const Dataset& data, const Census& census) {
+  if (!data.class_names.empty()) return sparsity_of(data.rows(), census.classes);
+  FewValues labels;
+  for (const double label : data.label) labels.add(label);
+  if (data.label_kind != Dataset::Label::count || labels.values().size() == 2)
+    return sparsity_of(labels);
+  return sparsity_of(data.rows(), {static_cast<std::uint64_t>(std::ceil(census.label.sum))});
+}
+
+// Requires  a portrait with statistics.
+void count_variables(const Dataset& data, Portrait& portrait) {
+  const auto& variables = data.form.variables;
+  Census& census = portrait.census;
+  std::vector<std::size_t> variable_of;  // of each column
+  for (std::size_t j = 0; j < variables.size(); ++j)
+    variable_of.insert(variable_of.end(), variables[j].encoded_columns(), j);
+  census.codes.resize(std::min(variables.size(), Census::kMostVariables));
+  std::vector<FewValues> values(variables.size());
+  data.for_each_value([&](std::uint64_t column, double value) {
+    const std::size_t j = variable_of[column];
+    const Variable::Role role = variables[j].role;
+    if (role == Variable::Role::number && j < census.codes.size()) census.codes[j].add(value);
+    if (role == Variable::Role::number || role == Variable::Role::exposure) values[j].add(value);
+    if (role == Variable::Role::exposure) census.exposure += std::exp(value);
+  });
+  for (std::size_t j = 0, column = 0; j < variables.size();
+       column += variables[j++].encoded_columns()) {
+    Census::Sparsity& sparsity = census.sparsity.emplace_back(sparsity_of(values[j]));
+    if (variables[j].role == Variable::Role::category) {
+      const std::vector<std::uint64_t> cells = portrait.level_rows(variables[j], column);
+      sparsity = sparsity_of(std::reduce(cells.begin(), cells.end()), cells);
+    }
+    sparsity.missing = variables[j].missing;
+  }
+}
+
+// A missing value counts as the mean.
+void associate(const Dataset& data, Portrait& portrait) {
+  if (data.label.empty() ||
+      (data.class_names.size() != 2 && data.label_kind != Dataset::Label::event))
+    return;
+  const Statistics& statistics = portrait.statistics;
+  const auto m = static_cast<double>(data.rows());
+  Census::Sums sums;
+  for (const double label : data.label) sums = {sums.sum + label, sums.squares + label * label};
+  const Moments label = sums.moments(data.rows());
+  std::vector<double> products(std::min<std::size_t>(data.columns, Census::kMostVariables));
+  const bool dense = data.dense();
+  for (std::uint64_t row = 0; row < data.rows(); ++row)
+    for (std::uint64_t k = data.row_begin[row]; k < data.row_begin[row + 1]; ++k) {
+      const std::uint64_t j = dense ? k - data.row_begin[row] : data.column[k];
+      if (j >= products.size()) break;
+      const double value = std::isnan(data.value[k]) ? statistics.mean[j] : data.value[k];
+      products[j] += value * (data.label[row] - label.mean);
+    }
+  for (std::size_t j = 0; j < products.size(); ++j) {
+    const double sum = products[j] / (statistics.deviation[j] * label.deviation);
+    const std::int64_t units =
+        std::abs(sum) <= 2 * m ? std::llround(sum * Census::kAssociationUnit) : 0;
+    portrait.census.association.push_back(static_cast<std::uint64_t>(units));
   }
 }
 
@@ -72,7 +158,12 @@ std::vector<std::uint64_t> Census::words() const {
 }
 
 bool Census::read(std::span<const std::uint64_t> all) {
-  if (all.size() != words().size()) return false;
+  if (all.size() != words().size()) {
+    sparsity.clear();
+    association.clear();
+    guards = 0;
+    if (all.size() != words().size()) return false;
+  }
   const std::uint64_t* next = all.data();
   for_each_figure(
       *this, [&](std::uint64_t& count) { count = *next++; },
@@ -82,31 +173,9 @@ bool Census::read(std::span<const std::uint64_t> all) {
 
 void Census::add(const Census& other) {
   std::vector<std::uint64_t> sum = words();
-  std::ranges::transform(sum, other.words(), sum.begin(), std::plus());
+  const std::vector<std::uint64_t> more = other.words();
+  std::transform(sum.begin(), sum.end(), more.begin(), sum.begin(), std::plus());
   read(sum);
-}
-
-Census census_of(const Dataset& data) {
-  const auto& variables = data.form.variables;
-  Census census;
-  std::vector<const Variable*> variable_of;  // of each column
-  for (const Variable& variable : variables)
-    variable_of.insert(variable_of.end(), variable.encoded_columns(), &variable);
-  census.codes.resize(std::min(variables.size(), Census::kMostVariables));
-  data.for_each_value([&](std::uint64_t column, double value) {
-    const Variable& variable = *variable_of[column];
-    const auto j = static_cast<std::size_t>(&variable - variables.data());
-    if (variable.role == Variable::Role::number && j < census.codes.size())
-      census.codes[j].add(value);
-    if (variable.role == Variable::Role::exposure) census.exposure += std::exp(value);
-  });
-  census.codes.push_back(data.label_codes);
-  for (Codes& codes : census.codes) {
-    if (codes.other > 0) codes = {{}, codes.rows()};  // measurements, whose digits mean nothing
-    census.varied.push_back(codes.values() > 2 ? codes.rows() : 0);
-  }
-  count_labels(data, census);
-  return census;
 }
 
 // The deviation of the statistics counts a missing value as the mean.
@@ -128,9 +197,30 @@ std::vector<std::uint64_t> Portrait::level_rows(const Variable& category,
   return counts;
 }
 
-Portrait portrait_of(const Dataset& data) {
-  return {data.rows(), statistics_of(data), census_of(data)};
+Portrait portrait_of(const Dataset& data, Statistics statistics) {
+  Portrait portrait{data.rows(), std::move(statistics), {}};
+  Census& census = portrait.census;
+  count_variables(data, portrait);
+  census.codes.push_back(data.label_codes);
+  for (Codes& codes : census.codes) {
+    if (codes.other > 0) codes = {{}, codes.rows()};  // measurements, whose digits mean nothing
+    census.varied.push_back(codes.values() > 2 ? codes.rows() : 0);
+  }
+  count_labels(data, census);
+  census.sparsity.emplace_back(sparsity_of_label(data, census)).missing = data.missing_labels;
+  FewValues times;
+  for (std::uint64_t row = 0; row < data.time.size(); ++row)
+    times.add(data.time[row] - (data.entry.empty() ? 0 : data.entry[row]));
+  census.sparsity.emplace_back(sparsity_of(times)).missing = data.missing_times;
+  const auto is_sparse = [](const Census::Sparsity& column) {
+    return column.small + column.thin > 0;
+  };
+  census.guards = data.guards_cells && std::ranges::any_of(census.sparsity, is_sparse);
+  associate(data, portrait);
+  return portrait;
 }
+
+Portrait portrait_of(const Dataset& data) { return portrait_of(data, statistics_of(data)); }
 
 Portrait joined(const Portrait& a, const Portrait& b) {
   Portrait both = a;

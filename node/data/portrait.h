@@ -25,6 +25,15 @@ struct Census {
     Moments moments(std::uint64_t rows) const;
   };
 
+  // Of one column. The first three count sites.
+  struct Sparsity {
+    std::uint64_t small = 0;    // it has a small cell here; of numbers, one of at most three values
+    std::uint64_t thin = 0;     // it has values, but fewer than kLeastSiteRows
+    std::uint64_t varied = 0;   // it has so many different numbers that their moments count nothing
+    std::uint64_t missing = 0;  // values
+  };
+  static constexpr double kAssociationUnit = 1024;
+
   std::vector<Codes> codes;  // of each variable, and then of the label
   // The same places: the rows of the sites that have more than two values there.
   std::vector<std::uint64_t> varied;
@@ -32,14 +41,19 @@ struct Census {
   Sums label, time;
   double exposure = 0;
 
-  std::vector<std::uint64_t> words() const;
-  // The census with these words. Returns false unless it has the shape of this one.
-  bool read(std::span<const std::uint64_t> words);
-  void add(const Census& other);  // of the same shape
-};
+  // The census of an earlier release ends here, and leaves these empty.
+  std::vector<Sparsity> sparsity;  // of each variable, then of the label and of the time at risk
+  std::uint64_t guards = 0;        // sites that are small or thin somewhere, and guard their cells
+  // Of the first columns: their correlation with the event within a site, times its rows, in units
+  // of 1 / kAssociationUnit and in two's complement. Empty if the label has no two outcomes.
+  std::vector<std::uint64_t> association;
 
-// Requires  a table that is encoded, but not scaled.
-Census census_of(const Dataset& data);
+  std::vector<std::uint64_t> words() const;
+  // The census with these words. Returns false unless it has the shape of this one, now or in an
+  // earlier release.
+  bool read(std::span<const std::uint64_t> words);
+  void add(const Census& other);  // of the same shape, or with its later parts
+};
 
 // The figures of one site, or of all together.
 struct Portrait {
@@ -51,6 +65,8 @@ struct Portrait {
   // The rows of each level of the category whose indicators begin at this column.
   std::vector<std::uint64_t> level_rows(const Variable& category, std::size_t column) const;
 };
+// Requires  a table that is encoded, but not scaled; `statistics` are those of its rows.
+Portrait portrait_of(const Dataset& data, Statistics statistics);
 Portrait portrait_of(const Dataset& data);
 // Of the rows of both. It has a census only if `a` has one.
 Portrait joined(const Portrait& a, const Portrait& b);

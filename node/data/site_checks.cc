@@ -6,6 +6,7 @@
 //
 //   a unit     changes mean and deviation by the same factor
 //   a code     replaces a value, so each side lacks one that the other has often
+//   exchanged outcomes  turn the odds around, and every correlation with the event
 //
 // If one site is wrong, each right one sees a mixture as "the others". Its remark is then vague.
 
@@ -129,6 +130,8 @@ class Comparison {
                     !counted || site_.all->census.codes[j].other > 0);
     }
     if (has_others() && has_census()) check_label(label);
+    if (has_others() && has_census() && site_.data.label_kind == Dataset::Label::event)
+      check_time();
     found_.resize(std::min(found_.size(), kMostDifferences));
     return std::move(found_);
   }
@@ -243,26 +246,78 @@ class Comparison {
           "was standardized by the site alone, so its unit differs between sites");
   }
 
-  // Rows of a rate table may differ much in exposure. But then they do so in events, too.
+  // The time at risk and the events of some rows.
+  struct Risk {
+    double rows, time, events;
+    double mean() const { return time / rows; }
+  };
+
+  // Rows may differ much in their time at risk. But then they do so in events, too.
+  static bool has_larger_unit(const Risk& brief, const Risk& lengthy) {
+    constexpr double kRateFactor = 5, kTimeFactor = 3;
+    return lengthy.mean() > kTimeFactor * brief.mean() &&
+           lengthy.time * brief.events / brief.time >= kRateFactor * (lengthy.events + 2);
+  }
+
+  // Those of this site and of the others.
+  std::pair<Risk, Risk> risks(double own_time, double all_time) const {
+    const Risk own{static_cast<double>(site_.own->rows), own_time, site_.own->census.label.sum};
+    return {own,
+            {static_cast<double>(site_.all->rows) - own.rows, all_time - own.time,
+             site_.all->census.label.sum - own.events}};
+  }
+
+  static std::string means_of(const Risk& here, const std::string& site, const Risk& others) {
+    return "has the mean " + four_digits(here.mean()) + site + ", but " +
+           four_digits(others.mean()) +
+           " on the others, and the events do not follow it: check its unit";
+  }
+
   void check_exposure(const std::string& title, std::size_t column) {
-    constexpr double kRateFactor = 5, kExposureFactor = 3;
     if (!has_census()) return;
-    const Census &own = site_.own->census, &all = site_.all->census;
-    const Moments here = site_.own->moments(column),
-                  others = site_.all->moments(column).without(here);
-    const double events = all.label.sum - own.label.sum, exposure = all.exposure - own.exposure;
-    const double longer = own.exposure / here.rows / (exposure / others.rows);
-    const double expected = own.exposure * events / exposure, found = own.label.sum;
-    const auto fewer = [](double few, double many) { return many >= kRateFactor * (few + 2); };
-    const bool too_long = longer > kExposureFactor && fewer(found, expected);
-    const bool too_short =
-        longer < 1 / kExposureFactor && fewer(events, exposure * found / own.exposure);
-    if (too_long || too_short)
+    const auto [own, others] = risks(site_.own->census.exposure, site_.all->census.exposure);
+    const Moments here = site_.own->moments(column);
+    if (has_larger_unit(own, others) || has_larger_unit(others, own))
+      add(title, means_of(own, here_, others), "may have another unit than at the other sites",
+          site_.all->moments(column).without(here).deviation > 2 * here.deviation);
+  }
+
+  // Too few events cannot show another rate. But few cohorts are followed twenty times as long.
+  void check_time() {
+    constexpr double kFactor = 20;
+    const Census::Sums &own_sums = site_.own->census.time, &all_sums = site_.all->census.time;
+    const auto [own, others] = risks(own_sums.sum, all_sums.sum);
+    const Moments here = own_sums.moments(site_.own->rows);
+    if (std::min(own.rows, others.rows) < kLeastRows) return;
+    if (has_larger_unit(own, others) || has_larger_unit(others, own) ||
+        own.mean() > kFactor * others.mean() || others.mean() > kFactor * own.mean())
+      found_.push_back(
+          {"the time at risk " + means_of(own, here_, others),
+           {kOtherUnitOfTime, is_mixture(all_sums.moments(site_.all->rows).without(here), here)}});
+  }
+
+  // Exchanged outcomes keep odds near 1. But the columns that go with the event at the other sites
+  // then go against it here. The mean of their z-scores has a deviation of at most 1.
+  void check_association(const std::string& title) {
+    constexpr double kSure = 3, kAgainst = -2.5;
+    const auto &own = site_.own->census.association, &all = site_.all->census.association;
+    const auto score = [](std::uint64_t units, std::uint64_t rows) {
+      return static_cast<double>(static_cast<std::int64_t>(units)) / Census::kAssociationUnit /
+             std::sqrt(static_cast<double>(rows));
+    };
+    double agreement = 0, weight = 0;
+    for (std::size_t j = 0; j < all.size(); ++j) {
+      const double others = score(all[j] - own[j], site_.all->rows - site_.own->rows);
+      if (std::abs(others) < kSure) continue;
+      agreement += others * score(own[j], site_.own->rows);
+      weight += std::abs(others);
+    }
+    if (agreement < kAgainst * weight)
       add(title,
-          "has the mean " + four_digits(own.exposure / here.rows) + here_ + ", but " +
-              four_digits(exposure / others.rows) +
-              " on the others, and the events do not follow it: check its unit",
-          "may have another unit than at the other sites", others.deviation > 2 * here.deviation);
+          "goes with the columns in the opposite way" + here_ +
+              " than on the others: check that all sites use the same codes, for the event and for "
+              "the columns",
+          "may have exchanged codes, as the columns predict it in the opposite way");
   }
 
   void check_label(const std::string& title) {
@@ -293,11 +348,12 @@ class Comparison {
     const bool lacks = (events == 0 && share * rows >= kLackingOutcome) ||
                        (rest == 0 && (1 - share) * rows >= kLackingOutcome);
     const bool exchanged =
-        !site_.data.class_names.empty() &&
         std::min(rows, other_events + other_rest) >= kEnoughRows &&
         ((events >= kLeastOdds * rest && other_rest >= kLeastOdds * other_events) ||
          (rest >= kLeastOdds * events && other_events >= kLeastOdds * other_rest));
-    if (lacks || exchanged)
+    if (!lacks && !exchanged)
+      check_association(title);
+    else
       add_codes(title, "is the event in " + four_digits(100 * events / rows) + " % of the rows" +
                            here_ + ", but in " + four_digits(100 * share) + " % on the others");
   }

@@ -15,6 +15,10 @@ struct Difference {
   Remark remark;
 };
 
+// The text of a remark. The descriptive table then has no time at risk of all sites together.
+inline constexpr const char* kOtherUnitOfTime =
+    "the time at risk may have another unit than at the other sites; that changes no hazard ratio";
+
 // Everything that one site knows before the fit.
 struct SiteView {
   std::uint32_t node;
@@ -24,7 +28,7 @@ struct SiteView {
   const Portrait *own, *all;  // null: the run has no totals
 };
 
-// Compares codes, levels, scale, label and exposure. Returns at most a few differences.
+// Compares codes, levels, scale, label, exposure and time. Returns at most a few differences.
 std::vector<Difference> compare_with_others(const SiteView& site);
 
 }  // namespace starling::data

@@ -18,7 +18,8 @@ struct Variable {
   // After encode_categories(), the first is the reference and each other one has an indicator. An
   // empty text in front means that there is no reference.
   std::vector<std::string> levels = {};
-  bool declared = false;  // by the key `categorical`
+  bool declared = false;      // by the key `categorical`
+  std::uint64_t missing = 0;  // values in the file, also in rows that were left out
 
   bool has_levels() const { return role == Role::category || role == Role::site; }
   bool is_term() const { return role == Role::number || has_levels(); }

@@ -6,9 +6,9 @@
 namespace starling::experiment {
 
 // Writes description.json, the descriptive table of all rows and of this node's own rows
-// (docs/reference/studies.md). It is no part of the model, which travels further. Small cells are
-// hidden, and means have three digits, so that two such tables do not give the row by which they
-// differ.
+// (docs/reference/studies.md). It is no part of the model, which travels further. It hides what
+// Concealment says, and means have three digits, so that two such tables do not give the row by
+// which they differ.
 //
 // Without a portrait of the rows, it removes the file.
 //

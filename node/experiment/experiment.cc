@@ -19,6 +19,7 @@
 #include "node/data/schema.h"
 #include "node/data/whole_groups.h"
 #include "node/experiment/bare_model.h"
+#include "node/experiment/concealment.h"
 #include "node/experiment/memory_limit.h"
 #include "node/experiment/objective_library.h"
 #include "node/experiment/trained_model.h"
@@ -199,6 +200,7 @@ Dataset read_rows(const Config& config, const Experiment& experiment,
   if (owner) {
     refuse_identifiers(rows, file, local.min_level_rows > 0);
     require_rows(rows, file, local.min_rows, local.min_level_rows);
+    rows.guards_cells = local.min_level_rows != 1;
     if (!config.shared.privacy.on())
       note_small_cells(rows, file, local.min_rows == 0, local.min_level_rows == 0);
   }
@@ -240,7 +242,8 @@ void read_own_rows(const Config& config, Experiment& experiment,
   for (Dataset& part : parts) data::conform(part, schema);
   std::vector<data::Portrait> portraits;
   const bool has_totals = has_portrait(config.shared, parts[0]);
-  if (has_totals) std::ranges::transform(parts, std::back_inserter(portraits), portrait_of);
+  for (const Dataset& part : parts)
+    if (has_totals) portraits.push_back(portrait_of(part));
   experiment.data = data::concatenate(parts);
   for (Dataset& part : parts) part.forget_rows();
   const Statistics pooled = statistics_of(experiment.data);
@@ -258,8 +261,7 @@ void read_common_rows(const Config& config, Experiment& experiment) {
   const Dataset& data = experiment.data = read_rows(config, experiment, {});
   const Statistics statistics =
       needs_statistics(config.shared.objective) ? statistics_of(data) : Statistics();
-  if (has_portrait(config.shared, data))
-    experiment.study.all = {data.rows(), statistics, census_of(data)};
+  if (has_portrait(config.shared, data)) experiment.study.all = portrait_of(data, statistics);
   scale_columns(config, experiment, statistics);
 }
 
@@ -376,6 +378,8 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
     throw ConfigError(with_full_keys(error.what()));
   }
   set_start(config, experiment, *local->objective);
+  local->objective->set_cell_limits({std::max(config.local.min_rows, kLeastSiteRows),
+                                     std::max(config.local.min_level_rows, kLeastCellRows)});
   if (const Settings& s = config.shared; s.privacy.on())
     local->objective->make_private({s.privacy, noise_source(experiment, s.seed, node)});
   require_hessian(config.shared, *local->objective);
@@ -440,7 +444,11 @@ void scale_columns(const Config& config, Experiment& experiment, const Statistic
         "intercept = false with centered columns cannot fit the mean of the labels: set intercept "
         "= true unless that mean is 0");
   const bool intercept = has_intercept(settings);
-  data::scale_columns(experiment.data, statistics, settings.scale, intercept,
+  const Statistics used =
+      may_blur_scaling(config.shared) && experiment.study.all
+          ? Concealment(experiment.data, *experiment.study.all).blurred(statistics)
+          : statistics;
+  data::scale_columns(experiment.data, used, settings.scale, intercept,
                       intercept ? settings.l2 / experiment.objective->loss_curvature : 0);
 }
 

@@ -140,6 +140,10 @@ std::vector<bool> undetermined_terms(const Dataset& data, const Findings& found)
   return lost;
 }
 
+std::vector<std::string> separating_terms(const Dataset& data, const Column& escape) {
+  return Escape(data, escape).names();
+}
+
 std::vector<std::string> term_warnings(const Dataset& data, const Findings& found) {
   std::vector<std::string> warnings, collinear = collinear_columns(data, found);
   if (found.escape.size() > 0) {

@@ -13,6 +13,9 @@ namespace starling::experiment {
 // Requires  findings with a rank.
 std::vector<bool> undetermined_terms(const Dataset& data, const Findings& found);
 
+// The columns and levels that grow along the escape of a fit.
+std::vector<std::string> separating_terms(const Dataset& data, const Column& escape);
+
 // Names the columns and levels that cause this. Else the doubt of the fit, if it has one.
 std::vector<std::string> term_warnings(const Dataset& data, const Findings& found);
 

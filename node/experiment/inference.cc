@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 #include <nlohmann/json.hpp>
 
 #include "consensus/execution/requirements.h"
 #include "node/data/loaders/loaders.h"
+#include "node/experiment/concealed_fit.h"
 #include "node/experiment/faulty_terms.h"
 #include "topology/text.h"
 
@@ -80,10 +82,14 @@ std::string kind_of_errors(const ObjectiveSettings& objective) {
 void check_errors(const ObjectiveSettings& objective, const Study& study, const FitTotals& totals,
                   double freedom, Json& warnings) {
   constexpr double kDispersion = 1.25, kDeviations = 3.5;
-  constexpr double kSurveyWeight = 50, kSurveyRows = 100, kFewClusters = 30;
+  constexpr double kSurveyWeight = 50, kSurveyRows = 100;
   if (!objective.cluster.empty() && totals.clusters < kFewClusters)
     warnings.push_back("only " + counted(static_cast<std::uint64_t>(totals.clusters), "cluster") +
                        ": with fewer than 30, clustered standard errors are too small");
+  if (objective.sandwich() && objective.cluster.empty() && !objective.entry.empty())
+    warnings.push_back(
+        "robust errors take each row as one person; if a person has several rows "
+        "from entry to time, name its column in shared.objective.cluster");
   if (objective.sandwich()) return;
   const double mean_weight = totals.frequency / totals.rows;
   const bool fractions = totals.fractional_weights > 0 && objective.kind != "least_squares";
@@ -111,7 +117,10 @@ void add_totals(Json& fit, const ObjectiveSettings& objective, const FitTotals& 
   fit["null_deviance"] = totals.null_deviance;
   if (objective.errors != "quasi") fit["log_likelihood"] = totals.log_likelihood;
   if (!squares && objective.kind != "softmax") fit["events"] = totals.events;
-  if (objective.kind == "cox") fit["concordance"] = totals.concordance;
+  if (objective.kind == "cox") {
+    fit["concordance"] = totals.concordance;
+    fit["concordance_error"] = totals.concordance_error;
+  }
   if (!objective.cluster.empty()) fit["clusters"] = std::llround(totals.clusters);
   if (!squares) return;
   fit["r2"] = 1 - totals.deviance / totals.null_deviance;
@@ -139,6 +148,7 @@ Json validation_of(const HeldOut& site) {
                         {"predicted", group.predicted}});
   return {{"rows", std::llround(site.rows)},
           {"score", site.score},
+          {"score_error", site.score_error},
           {"slope", site.slope},
           {"slope_error", site.slope_error},
           {"own_intercept", site.own_intercept > 0},
@@ -164,6 +174,35 @@ void add_sites(Json& fit, const Experiment& experiment, std::span<const NodeId> 
   fit["dropped_rows"] = dropped;
 }
 
+// Each text once, with the sites that it concerns.
+std::vector<std::string> validation_warnings(const Experiment& experiment,
+                                             std::span<const NodeId> members,
+                                             const Findings& found) {
+  std::map<std::string, std::string> sites_of;
+  for (std::size_t rank = 0; rank < members.size() && found.held_out.size() == members.size();
+       ++rank) {
+    const auto add = [&](const std::string& text) {
+      std::string& sites = sites_of[text];
+      sites += (sites.empty() ? "node " : ", node ") + site_title(experiment.study, members[rank]);
+    };
+    if (const Column& escape = found.held_out_escapes[rank]; escape.size() > 0)
+      add("the fit of the other sites has a separation by " +
+          double_quoted(separating_terms(experiment.data, escape)) +
+          "; rows whose prediction depends on this are not measured");
+    const HeldOut& site = found.held_out[rank];
+    if (site.outcome != static_cast<double>(HeldOut::measured)) continue;
+    if (std::isnan(site.slope) && experiment.objective->name != "softmax")
+      add("no calibration slope, because the scores there are all equal, or cause a separation");
+    if (site.few_clusters > 0)
+      add("with fewer than 30 clusters there, its standard errors are too small");
+  }
+  std::vector<std::string> warnings;
+  warnings.reserve(sites_of.size());
+  for (const auto& [text, sites] : sites_of)
+    warnings.push_back(("validation at " + sites).append(": ").append(text));
+  return warnings;
+}
+
 Json warnings_of(const Settings& settings, const Experiment& experiment,
                  std::span<const NodeId> members, const Findings* found) {
   const Dataset& data = experiment.data;
@@ -172,6 +211,9 @@ Json warnings_of(const Settings& settings, const Experiment& experiment,
     warnings.push_back("not converged: the estimates may be far from the optimum");
   if (found && settings.objective.validate && found->held_out.empty())
     warnings.push_back("no validation: it needs shared.algorithm.kind = \"newton\"");
+  if (found)
+    for (const std::string& text : validation_warnings(experiment, members, *found))
+      warnings.push_back(text);
   for (const std::string& note : data.shared_notes) warnings.push_back(note);
   for (const std::string& text : site_warnings(experiment.study, members)) warnings.push_back(text);
   if (experiment.study.facts.empty() && !settings.privacy.on())
@@ -235,6 +277,7 @@ void add_fit(Model& model, const Settings& settings, const Experiment& experimen
     }
   }
   if (!why.empty()) fit["no_standard_errors"] = why;
+  conceal_fit(settings, experiment, model, fit);
   model.fit = fit.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 

@@ -16,7 +16,7 @@ namespace starling::experiment {
 inline constexpr Eigen::Index kMostCovarianceTerms = 512;
 
 // Adds the metadata `fit` and the tensor `fit.covariance` to a linear model
-// (docs/reference/studies.md).
+// (docs/reference/studies.md), as far as its small cells allow.
 //
 // model    has its rows
 // members  of the last view

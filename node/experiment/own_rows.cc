@@ -317,7 +317,7 @@ void OwnRows::add_sums(std::span<const NodeId> members, std::span<const Statemen
     sums = data::sums_of(rows, encoded_exponents(schema));
     if (has_portrait(config_.shared, rows)) {
       const Statistics own = statistics_of(sums, encoded_exponents(schema), rows.rows());
-      census = (experiment_.study.own[self_] = {rows.rows(), own, census_of(rows)}).census.words();
+      census = (experiment_.study.own[self_] = portrait_of(rows, own)).census.words();
     }
   }
   for (std::size_t rank = 0; keys_ && !sums.empty() && rank < members.size(); ++rank) {

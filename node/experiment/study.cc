@@ -68,6 +68,12 @@ SiteFacts examine_site(const Config& config, const Study& study, const Dataset& 
   return SiteFacts::of_json(facts.json());                     // as the others read them
 }
 
+std::string site_title(const Study& study, NodeId node) {
+  const auto facts = study.facts.find(node);
+  if (facts == study.facts.end() || facts->second.name.empty()) return std::to_string(node);
+  return std::to_string(node) + " (" + printable(facts->second.name) + ")";
+}
+
 std::vector<std::string> site_warnings(const Study& study, std::span<const NodeId> members) {
   struct Makers {
     std::string text;
@@ -77,9 +83,7 @@ std::vector<std::string> site_warnings(const Study& study, std::span<const NodeI
   for (const NodeId node : members) {
     const auto facts = study.facts.find(node);
     if (facts == study.facts.end()) continue;
-    const std::string& name = facts->second.name;
-    const std::string site =
-        std::to_string(node) + (name.empty() ? "" : " (" + printable(name) + ")");
+    const std::string site = site_title(study, node);
     for (const Remark& remark : facts->second.remarks) {
       auto known = std::ranges::find(all, remark.text, &Makers::text);
       if (known == all.end()) known = all.insert(known, {remark.text, {}, {}});

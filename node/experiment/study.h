@@ -46,6 +46,9 @@ SiteFacts examine_site(const Config& config, const Study& study, const Dataset& 
                        const Profile& schema, std::span<const Profile> profiles, std::size_t rank,
                        NodeId node, std::vector<std::string>& notes);
 
+// 2, or 2 (south)
+std::string site_title(const Study& study, NodeId node);
+
 // The remarks of these members, each once and with the sites that made it.
 std::vector<std::string> site_warnings(const Study& study, std::span<const NodeId> members);
 

@@ -127,11 +127,11 @@ void write_trained_model(const std::string& path, const Config& config,
     } else if (experiment.by_rows) {
       model.rows += static_cast<std::uint64_t>(experiment.samples[node]);
     }
-  if (linear(model.objective))
-    add_fit(model, config.shared, experiment, {x.begin(), x.end()}, progress, members);
   model.steps = progress.step;
   model.objective_value = progress.objective;
   model.gradient_bound = progress.gradient_bound;
+  if (linear(model.objective))
+    add_fit(model, config.shared, experiment, {x.begin(), x.end()}, progress, members);
   write_model(path, model, TensorView::of("x", x));
 }
 template void write_trained_model<float>(const std::string&, const Config&, const Experiment&,

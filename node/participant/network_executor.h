@@ -35,6 +35,7 @@ class NetworkExecutor final : public Executor<Real> {
   void start_gradient(GradientOperation<Real>& operation) override;
   bool objective_takes_steps() const override { return objective_.has_local_steps(); }
   starling_data data() const override { return objective_.data(); }
+  CellLimits cell_limits() const override { return objective_.cell_limits(); }
   unsigned timed(unsigned value) override {
     record_event(events_, Event::round, value);
     return value;

@@ -12,6 +12,7 @@ from harness import Cluster
 from studies import Study
 
 LOGISTIC = {"kind": "logistic", "label": "died", "ignore": ["years", "visits"]}
+COX = {"kind": "cox", "label": "died", "time": "years", "ignore": "visits"}
 
 
 def cohort(random, rows=200, age=60.0, mix=0.0) -> pd.DataFrame:
@@ -93,6 +94,46 @@ class Coding(Study):
         larger = sites()
         larger[2][["years", "visits"]] *= 50
         self.fit(larger, **rates, errors="robust")
+        self.assertEqual(self.warnings(), "")
+
+    def test_exchanged_outcomes_also_if_half_of_the_rows_have_the_event(self):
+        random = np.random.default_rng(6)
+        for share in (0.2, 0.5):
+            tables = sites(rows=400)
+            for site in tables:
+                risk = site.diabetes + (site.age - 60) / 15 + random.logistic(size=len(site))
+                site["died"] = 1 * (risk > risk.quantile(1 - share))
+            tables[2]["died"] = 1 - tables[2].died
+            for keys in (COX, LOGISTIC):
+                self.fit(tables, **keys)
+                self.assertRegex(self.warnings(),
+                                 '^node 2: the label "died" may have .*codes[^\n]*$')
+
+    def test_other_words_for_the_event_are_named(self):
+        tables = [site.assign(died=np.array(["alive", "dead"])[site.died]) for site in sites()]
+        self.assertNotIn("censored", self.fit(tables, **COX, event="dead"))
+        tables[2].loc[:9, "died"] = "deceased"
+        self.assertIn('"alive", "deceased" all count as censored',
+                      self.fit(tables, **COX, event="dead"))
+        self.assertRegex(self.warnings(), '^node 2: the label "died" has several values')
+
+    def test_units_of_time_are_not_averaged(self):
+        for factor in (365.25, 12, 1 / 12):
+            self.fit(changed("years", lambda v, by=factor: v * by), **COX)
+            self.assertRegex(self.warnings(), "node.* 2: the time at risk may have another unit")
+            tables = json.loads((self.out / "node-0/description.json").read_text("utf-8"))
+            self.assertEqual(["time at risk" in str(tables[part]) for part in ("all", "own")],
+                             [False, True])
+
+    def test_dates_as_numbers_are_no_durations(self):
+        def dates(form):
+            return lambda v: pd.to_datetime(v * 365 + 15000, unit="D").dt.strftime(form).astype(int)
+
+        for change in (dates("%Y%m%d"), dates("%d%m%Y"), dates("%Y"), lambda v: 40000 + v * 365):
+            self.fit(changed("years", change), **COX)
+            self.assertIn('node 2: column "years" may have dates', self.warnings())
+        self.fit([site.eval("years = 40000 + years * 365").assign(start=40000) for site in sites()],
+                 **COX, entry="start")
         self.assertEqual(self.warnings(), "")
 
     def test_with_keys_all_models_are_equal_and_only_the_site_sees_its_figures(self):

@@ -125,11 +125,12 @@ def follow_up(rows: int = 150, seed: int = 2) -> pd.DataFrame:
     return table.assign(site=np.arange(rows) * 3 // rows)
 
 
-def harrell(table: pd.DataFrame, scores, groups) -> float:
+def harrell(table: pd.DataFrame, scores, groups, weights=1) -> float:
     """The concordance, from all pairs of rows."""
     time, died, z, group = (np.asarray(v)[:, None]
                             for v in (table.time, table.died, scores, groups))
     pairs = (died == 1) & (group == group.T) & ((time.T > time) | (time.T == time) & (died.T == 0))
     if "entry" in table:
         pairs &= table.entry.values < time
+    pairs = pairs * np.outer(weights, weights)
     return (pairs * ((z > z.T) + (z == z.T) / 2)).sum() / pairs.sum()

@@ -87,6 +87,7 @@ class Cox(Study):
         table = follow_up().eval("entry = entry - 0.5")  # now at the times of other events
         self.fit(table, **COX, entry="entry", weights="w", errors="robust")
         self.expect_formulas(table, design(table), table.index)
+        self.assertIn("shared.objective.cluster", self.warnings())
         self.fit(table, **COX, entry="entry", weights="w", cluster="patient")
         self.expect_formulas(table, design(table), table.patient)
         self.assertEqual((self.summary()["clusters"], self.warnings()), (75, ""))

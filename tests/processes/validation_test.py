@@ -4,12 +4,21 @@
 import unittest
 
 import numpy as np
+import pandas as pd
 import statsmodels.formula.api as smf
 from sklearn.linear_model import LogisticRegression
 from sklearn.metrics import roc_auc_score
 from statsmodels.duration.hazard_regression import PHReg
 
 from studies import Study, follow_up, harrell, oracle, patients, thirds
+
+
+def jackknife(share, clusters) -> float:
+    """The infinitesimal one, by differences: share(weights) as each cluster gains weight."""
+    clusters, step = np.asarray(clusters), 1e-4
+    return np.linalg.norm([
+        (share(1 + step * (clusters == one)) - share(1 - step * (clusters == one))) / (2 * step)
+        for one in np.unique(clusters)])
 
 
 class Validation(Study):
@@ -72,6 +81,95 @@ class Validation(Study):
             self.close([found["score"], found["slope"], found["slope_error"]],
                        [harrell(own, scores, own.site), *slope.params, *slope.bse])
             self.expect_groups(found, own.died, own.died)
+
+    def test_the_error_of_the_slope_is_of_the_kind_of_the_fit(self):
+        table = patients("age dose events score", 300).eval("patient = index // 4")
+        table["w"] = 1 + table.index % 3
+        for kind, y, keys in (
+            ("poisson", "events", {"errors": "quasi"}), ("poisson", "events", {"errors": "robust"}),
+            ("poisson", "events", {"cluster": "patient"}), ("poisson", "events", {"weights": "w"}),
+            ("least_squares", "score", {"cluster": "patient"}),
+        ):
+            self.fit(table, kind, label=y, columns="age,dose", validate=True, **keys)
+            self.assertEqual("fewer than 30 clusters there" in self.warnings(), "cluster" in keys)
+            for found, own, others in self.each_site(table):
+                def weights(rows, keys=keys):
+                    return {"freq_weights": rows.w} if "weights" in keys else {}
+
+                fit = oracle(f"{y} ~ age + dose", others, kind, **weights(others))
+                own = own.assign(z=own[["age", "dose"]] @ fit.params[1:])
+                slope = oracle(f"{y} ~ z", own, kind, **weights(own))
+                how = {"quasi": {"scale": "X2"}, "robust": {"cov_type": "HC0"}}.get(
+                    keys.get("errors"), {})
+                if "cluster" in keys:
+                    how = {"cov_type": "cluster",
+                           "cov_kwds": {"groups": own.patient, "use_correction": False}}
+                start = {"start_params": slope.params} if kind == "poisson" else {}
+                self.close(found["slope_error"], slope.model.fit(**start, **how).bse.z)
+
+    def test_auc_and_concordance_have_the_errors_of_the_jackknife(self):
+        table = follow_up(180)
+        for keys in ({}, {"cluster": "patient"}):
+            def units(rows, keys=keys):
+                return rows.patient if keys else rows.index
+
+            self.fit(table, "logistic", label="died", columns="age", validate=True, **keys)
+            for found, own, _ in self.each_site(table):
+                error = jackknife(lambda w, t=own: roc_auc_score(t.died, t.age, sample_weight=w),
+                                  units(own))
+                self.close([found["score_error"], found["score_upper"]],
+                           [error, found["score"] + 1.959964 * error])
+            self.fit(table, "cox", label="died", time="time", entry="entry", strata="ward",
+                     columns="age", validate=True, **keys)
+            strata = table.ward + table.site.astype(str)
+            for found, own, _ in [({"score_error": self.summary()["concordance_error"]}, table, 0),
+                                  *self.each_site(table)]:
+                self.close(found["score_error"], jackknife(
+                    lambda w, t=own, s=strata[own.index]: harrell(t, t.age, s, w), units(own)))
+
+    def test_trials_have_the_errors_of_their_single_rows(self):
+        table = patients("age died", 900).eval("site = index // 300").eval("age = age // 3")
+        self.fit(table, "logistic", label="died", columns="age", validate=True)
+        single = self.each_site(table)
+        counted = table.groupby(["site", "age"]).died.agg(n="size", died="sum").reset_index()
+        self.fit([rows for _, rows in counted.groupby("site")], "logistic", label="died",
+                 columns="age", trials="n", validate=True)
+        for site, (expected, _, _) in zip(self.summary()["by_site"], single, strict=True):
+            for key in ("score", "score_error", "slope_error"):
+                self.close(site["validation"][key], expected[key])
+
+    def test_a_separation_among_the_others_is_named_and_its_rows_are_left_out(self):
+        table = patients("age dose died", 600).assign(rare=lambda t: 1 * (t.index % 200 < 8))
+        table.loc[table.rare == 1, "died"] = (table.index < 4)[table.rare == 1] * 1
+        self.fit(table, "logistic", label="died", validate=True)
+        self.assertRegex(self.warnings(), '^validation at node 0: .* separation by "rare";[^\n]*$')
+        found, own, others = self.each_site(table)[0]
+        own, fit = own[8:], oracle("died ~ age + dose", others.query("rare == 0"), "logistic")
+        slope = oracle("died ~ z", own.assign(z=own[["age", "dose"]] @ fit.params[1:]), "logistic")
+        self.close([found["rows"], found["slope"], found["slope_error"]],
+                   [192, slope.params.z, slope.bse.z])
+        table.loc[:199, "died"] = 1 * (table.age[:200] > 50)
+        self.fit(table, "logistic", label="died", columns="age", validate=True)
+        self.assertIn("validation at node 0: no calibration slope", self.warnings())
+
+    def test_groups_follow_neither_the_order_of_rows_nor_single_outcomes(self):
+        sites = thirds(patients("age died", 1800).eval("age = age // 4"))
+
+        def groups(first, **more):
+            self.fit([first, *sites[1:]], "logistic", validate=True, more=more)
+            return pd.DataFrame(self.summary()["by_site"][0]["validation"]["groups"])
+
+        expected = groups(sites[0])
+        self.assertGreater(len(expected), 5)
+        self.assertLessEqual(set(expected.rows.cumsum()),
+                             set(sites[0].groupby("age").size().cumsum()))
+        self.close(groups(sites[0].sort_values("died")), expected)
+        for row in range(5):
+            flipped = sites[0].assign(died=abs(sites[0].died - (sites[0].index == row)))
+            self.assertEqual(list(groups(flipped).rows), list(expected.rows))
+        strict = groups(sites[0], **{"local.min_level_rows": 40, "local.min_rows": 150})
+        self.assertGreaterEqual(strict.rows.min(), 150)
+        self.assertGreaterEqual((strict.rows * strict.observed).min(), 40)
 
     def test_a_penalty_keeps_its_weight_beside_the_mean_loss(self):
         table = patients("age dose died", 300)

@@ -37,6 +37,21 @@ Json evaluate_numbers(Predictor& predictor, const Dataset& rows, bool counts) {
 
 Json finite_or_nothing(double value) { return std::isfinite(value) ? Json(value) : Json(nullptr); }
 
+// Adds KEY, and its 95 % interval as KEY_lower and KEY_upper.
+void add_share(Json& result, const std::string& key, const RankedPairs& pairs) {
+  constexpr double kQuantile = 1.959963984540054;
+  result[key] = finite_or_nothing(pairs.share());
+  for (const auto& [end, sign] : {std::pair("_lower", -1), std::pair("_upper", 1)})
+    result[key + end] =
+        finite_or_nothing(std::clamp(pairs.share() + sign * kQuantile * pairs.error(), 0.0, 1.0));
+}
+
+void print_interval(const Json& result, const std::string& key) {
+  if (const Json& lower = result[key + "_lower"]; !lower.is_null())
+    std::printf("95 %% interval      %.4g to %.4g\n", lower.get<double>(),
+                result[key + "_upper"].get<double>());
+}
+
 // The file is one site.
 Json evaluate_times(Predictor& predictor, const Dataset& rows) {
   std::vector<double> scores;
@@ -47,9 +62,9 @@ Json evaluate_times(Predictor& predictor, const Dataset& rows) {
   }
   const starling_data view = rows.view();
   const DataRows times(&view, "cox");
-  return {{"rows", rows.rows()},
-          {"events", events},
-          {"concordance", finite_or_nothing(concordance(times, RiskSets(times), scores).share())}};
+  Json result{{"rows", rows.rows()}, {"events", events}};
+  add_share(result, "concordance", concordance(times, RiskSets(times), scores));
+  return result;
 }
 
 // log loss = mean of -log(probability of the true class). A network with loss = "mse" has no
@@ -81,13 +96,16 @@ Json evaluate_classes(Predictor& predictor, const Dataset& rows, const Model& mo
     }
   }
   const auto m = static_cast<double>(cases);
-  return {{"rows", rows.rows()},
-          {"accuracy", static_cast<double>(correct) / m},
-          {"log_loss", squared ? Json(nullptr) : Json(loss / m)},
-          {"auc", finite_or_nothing(
-                      area_under_curve(odds, rows.label.data(), rows.view().trials).share())},
-          {"classes", model.classes},
-          {"confusion", counts.empty() ? Json(nullptr) : Json(counts)}};
+  Json result{{"rows", rows.rows()},
+              {"accuracy", static_cast<double>(correct) / m},
+              {"log_loss", squared ? Json(nullptr) : Json(loss / m)}};
+  const starling_data view = rows.view();
+  add_share(result, "auc",
+            area_under_curve(odds, view.label, view.trials, view.cluster,
+                             view.cluster ? nullptr : view.trials));
+  result["classes"] = model.classes;
+  result["confusion"] = counts.empty() ? Json(nullptr) : Json(counts);
+  return result;
 }
 
 void print_confusion(const Json& result) {
@@ -128,6 +146,7 @@ void print_evaluation(Predictor& predictor, const Dataset& rows, const Model& mo
   if (result.contains("concordance")) {
     std::printf("events             %s\n", result["events"].dump().c_str());
     std::printf("concordance        %s\n", result["concordance"].dump().c_str());
+    print_interval(result, "concordance");
     return;
   }
   if (!predictor.classifies()) {
@@ -142,6 +161,7 @@ void print_evaluation(Predictor& predictor, const Dataset& rows, const Model& mo
     std::printf("log loss           %.6g\n", loss.get<double>());
   if (const Json& auc = result["auc"]; !auc.is_null())
     std::printf("AUC                %.6g\n", auc.get<double>());
+  print_interval(result, "auc");
   print_confusion(result);
 }
 

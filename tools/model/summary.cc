@@ -10,6 +10,7 @@
 #include "node/data/event.h"
 #include "node/experiment/model_table.h"
 #include "node/experiment/terms.h"
+#include "topology/text.h"
 
 namespace starling::tools {
 
@@ -39,6 +40,8 @@ class WaldTest {
     term["ratio_lower"] = finite_or_null(std::exp(lower));
     term["ratio_upper"] = finite_or_null(std::exp(upper));
   }
+
+  double quantile_of_interval() const { return quantile_; }
 
  private:
   double p_value(double statistic) const {
@@ -120,6 +123,55 @@ void add_variables(Summary& summary, const TableForm& form, const Summary& setti
   }
 }
 
+// Adds KEY_lower and KEY_upper from KEY and KEY_error. A share stays between 0 and 1.
+void add_interval(Summary& to, const std::string& key, double freedom, bool is_share) {
+  if (!to.contains(key + "_error")) return;
+  const auto number = [&](const std::string& name) {
+    return to.at(name).is_number() ? to.at(name).get<double>() : std::nan("");
+  };
+  const double value = number(key),
+               reach = WaldTest(freedom, "").quantile_of_interval() * number(key + "_error");
+  for (const auto& [end, place] :
+       {std::pair("_lower", value - reach), std::pair("_upper", value + reach)})
+    to[key + end] = finite_or_null(is_share ? std::clamp(place, 0.0, 1.0) : place);
+}
+
+// uses_t  Student's t, for the slope and the intercept of each site
+void add_intervals(Summary& summary, bool uses_t) {
+  add_interval(summary, "concordance", 0, true);
+  if (!summary.contains("by_site")) return;
+  for (Summary& site : summary["by_site"]) {
+    if (!site.contains("validation")) continue;
+    Summary& found = site["validation"];
+    add_interval(found, "score", 0, true);
+    add_interval(found, "slope", uses_t ? found.value("rows", site.value("rows", 0.0)) - 2 : 0,
+                 false);
+  }
+}
+
+// One sentence that tells the model from its neighbors, such as an unstratified Cox model.
+std::string method_of(const Summary& summary, const TableForm& form, const Summary& settings) {
+  const std::string model = summary["model"];
+  std::string text = model == "least_squares" ? "Linear regression by least squares"
+                     : model == "logistic"    ? "Logistic regression"
+                     : model == "poisson"     ? "Poisson regression"
+                     : model == "softmax"     ? "Multinomial logistic regression"
+                                              : "Cox regression with Efron's rule for ties";
+  const Summary sites = summary.value("by_site", Summary::array());
+  const bool own_rows = !sites.empty() && sites[0].contains("dropped_rows");
+  const std::string strata = settings.value("strata", "");
+  if (model == "cox" && own_rows && sites.size() > 1)
+    text += ", stratified by site" + (strata.empty() ? "" : " and by " + strata) + ": each " +
+            (strata.empty() ? "site" : "stratum") + " has its own baseline hazard";
+  else if (!strata.empty())
+    text += ", stratified by " + strata;
+  if (std::ranges::count(form.variables, Variable::Role::site, &Variable::role) > 0)
+    text += ", with a fixed effect for each site";
+  if (const double l2 = settings.value("l2", 0.0); l2 > 0)
+    text += ", with l2 = " + with_digits(l2, 6);
+  return text;
+}
+
 // Copying JSON is recursive, so deeper values are dropped.
 bool is_shallow(int depth, Summary::parse_event_t, Summary&) { return depth < 7; }
 
@@ -154,8 +206,11 @@ Summary summary_of(const Model& model) try {
                                                  events == std::round(events.get<double>()) &&
                                                  std::abs(events.get<double>()) < 1e18)
     summary["events"] = events.get<std::int64_t>();
-  for (const char* key : {"clusters", "dispersion", "r2", "rmse", "concordance", "by_site"})
+  for (const char* key : {"clusters", "dispersion", "r2", "rmse", "concordance",
+                          "concordance_error", "by_site", "hidden"})
     if (fit.contains(key)) summary[key] = fit[key];
+  add_intervals(summary, squares || fit["errors"] == "quasi");
+  summary["method"] = method_of(summary, data.form, settings);
   summary["warnings"] = fit.value("warnings", std::vector<std::string>());
   for (const std::string& warning : model.warnings()) summary["warnings"].push_back(warning);
   if (model.scale == "unit_rows")

@@ -52,12 +52,19 @@ void print_caveats(const Summary& summary, std::FILE* out) {
   };
   if (summary["no_standard_errors"].is_string())
     line("no standard errors", summary["no_standard_errors"]);
+  for (const Summary& what : summary.value("hidden", Summary::object())) line("hidden", what);
   for (const Summary& warning : summary["warnings"]) line("warning", warning);
 }
 
 std::string as_words(std::string key) {
   std::ranges::replace(key, '_', ' ');
   return key;
+}
+
+// "0.61 to 0.68", or nothing.
+std::string interval_of(const Summary& figures, const std::string& key) {
+  if (!figures.value(key + "_lower", Summary()).is_number()) return "";
+  return cell_of(figures[key + "_lower"], 4) + " to " + cell_of(figures[key + "_upper"], 4);
 }
 
 void print_facts(const Summary& summary) {
@@ -74,7 +81,10 @@ void print_facts(const Summary& summary) {
         (cox ? key.ends_with("deviance") : key == "log_likelihood"))
       continue;
     std::printf("%-14s %s\n", as_words(key).c_str(), cell_of(summary[key], 7).c_str());
+    if (const std::string range = interval_of(summary, key); !range.empty())
+      std::printf("%-14s %s\n", "95 % interval", range.c_str());
   }
+  if (cox) std::printf("%-14s %s\n", "method", summary["method"].get<std::string>().c_str());
   if (!summary.contains("reference")) return;
   std::string list;
   for (const auto& [name, level] : summary["reference"].items())
@@ -89,17 +99,23 @@ void print_validation(const Summary& summary) {
                             : model == "softmax" ? "accuracy"
                                                  : "RMSE";
   std::vector<Cells> lines{{"left out", "rows", score, "calibration slope", "std. error"}};
+  const bool ranks = model == "logistic" || model == "cox";
+  if (ranks) lines[0].push_back(std::string(score) + ", 95 %");
   Cells missing;
   for (const Summary& site : summary.value("by_site", Summary::array())) {
     if (!site.contains("validation")) return;
     const Summary& found = site["validation"];
     const std::string name =
         site.contains("name") ? cell_of(site["name"]) : "node " + cell_of(site.at("node"));
-    if (found.contains("not_measured"))
+    if (found.contains("not_measured")) {
       missing.push_back(name + ": " + cell_of(found["not_measured"]));
-    else
-      lines.push_back({name, cell_of(found.at("rows")), cell_of(found.at("score"), 4),
-                       cell_of(found.at("slope"), 3), cell_of(found.at("slope_error"), 2)});
+      continue;
+    }
+    lines.push_back({name, cell_of(found.value("rows", Summary("hidden"))),
+                     cell_of(found.at("score"), 4), cell_of(found.at("slope"), 3),
+                     cell_of(found.at("slope_error"), 2)});
+    if (const std::string range = interval_of(found, "score"); ranks)
+      lines.back().push_back(range.empty() ? "-" : range);
   }
   if (lines.size() > 1 || !missing.empty()) std::puts("");
   if (lines.size() > 1) print_aligned(lines);
@@ -137,7 +153,7 @@ void print_summary_table(const Summary& summary) {
   std::puts("");
   print_aligned(lines);
   print_validation(summary);
-  if (!tested || !summary["warnings"].empty()) std::puts("");
+  if (!tested || !summary["warnings"].empty() || summary.contains("hidden")) std::puts("");
   print_caveats(summary, stdout);
 }
 

@@ -86,9 +86,11 @@ class TableReader {
   std::uint64_t missing_ = 0, dropped_ = 0, filled_ = 0;  // values, rows, values
   std::uint64_t weightless_ = 0, total_line_ = 0;
   std::string first_missing_;
+  std::map<std::size_t, std::uint64_t> missing_in_;  // by field
 };
 
 void TableReader::count_missing(std::size_t column, std::uint64_t line) {
+  ++missing_in_[column];
   if (missing_++ == 0)
     first_missing_ = "line " + std::to_string(line) + ", " + layout_.title(column);
 }
@@ -235,6 +237,10 @@ Dataset TableReader::read() {
   result.fills_missing = fill_;
   result.form = layout_.form;
   result.form.decimal_comma = table_.marks.has_comma();
+  for (Variable& variable : result.form.variables)
+    if (variable.role != Variable::Role::site) variable.missing = missing_in_[variable.field];
+  if (layout_.label) result.missing_labels = missing_in_[*layout_.label];
+  if (const auto time = layout_.row_fields.time) result.missing_times = missing_in_[*time];
   if (result.form.named)
     for (const Variable& variable : result.form.variables)
       result.column_names.push_back(variable.name);
@@ -246,6 +252,7 @@ Dataset TableReader::read() {
   data_ = std::move(result);
   describe();
   if (!table_.trained) note_suspicious_parts(data_);
+  if (!table_.trained) row_fields_->add_notes(data_);
   return std::move(data_);
 }
 

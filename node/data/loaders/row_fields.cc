@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "node/data/classes.h"
+#include "node/data/loaders/table_notes.h"
 
 namespace starling::data {
 
@@ -85,8 +86,13 @@ double RowFieldReader::event(std::string_view label, Codes& codes) {
   double value = 0;
   const bool is_number = table_.parse(label, value) || parse_truth(label, value);
   if (is_number) codes.add(value);
-  if (!named.empty() && !threshold_)
-    return folded(class_name(label, table_.records.decimal_comma())) == folded(class_name(named));
+  if (!named.empty() && !threshold_) {
+    constexpr std::size_t kMostCensored = 5;
+    std::string name = folded(class_name(label, table_.records.decimal_comma()));
+    if (name == folded(class_name(named))) return 1;
+    if (censored_.size() < kMostCensored) censored_.insert(std::move(name));
+    return 0;
+  }
   if (threshold_ && !is_number)
     refuse(*table_.layout.label, label, "is not a number, but `event` is a threshold: correct it");
   if (threshold_) return threshold_->holds(value);
@@ -95,6 +101,21 @@ double RowFieldReader::event(std::string_view label, Codes& codes) {
            "is neither 0 (censored) nor 1 (an event): correct it, or name the label of an event in "
            "shared.objective.event if all sites use these codes");
   return value;
+}
+
+void RowFieldReader::add_notes(Dataset& data) const {
+  if (censored_.size() > 1) {
+    const std::string label = "the label " + double_quoted(label_of(data));
+    data.notes.push_back(
+        label + ": " + double_quoted(std::vector(censored_.begin(), censored_.end())) +
+        " all count as censored: write the event alike in all rows, and list unknown "
+        "outcomes in `missing_codes`");
+    data.remarks.push_back({label + " has several values besides the event; all count as censored, "
+                                    "which is right only for competing causes"});
+  }
+  if (fields_.time)
+    note_dates(data, table_.layout.title(*fields_.time), {data.time.data(), data.time.size()},
+               fields_.entry.has_value());
 }
 
 }  // namespace starling::data

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -26,6 +27,9 @@ class RowFieldReader {
   // 1 if this label of a Cox model is the event, else 0. `codes` counts it if it is a number.
   double event(std::string_view label, Codes& codes);
 
+  // About the labels and times of a Cox model that are probably not meant so.
+  void add_notes(Dataset& data) const;
+
  private:
   using Numbering = std::unordered_map<std::string, double>;
   bool has_value(const Fields& fields, std::size_t field);
@@ -41,6 +45,7 @@ class RowFieldReader {
   double time_ = 0, entry_ = 0, trials_ = 1;
   std::string stratum_, cluster_;
   Numbering strata_, clusters_;
+  std::set<std::string> censored_;  // the first few labels that are not the named event
 };
 
 }  // namespace starling::data

@@ -64,11 +64,55 @@ void remark_filled_columns(Dataset& data) {
                               " is missing in more than a quarter of the rows, and was filled in"});
 }
 
+// 20110208, or with the day or the month in front.
+bool is_packed_date(double number) {
+  if (!(number >= 1e6 && number < 1e8) || number != std::floor(number)) return false;
+  const auto digits = static_cast<int>(number);
+  const auto is_date = [](int year, int month, int day) {
+    return year >= 1900 && year <= 2100 && month >= 1 && month <= 12 && day >= 1 && day <= 31;
+  };
+  const int first = digits / 1'000'000, second = digits / 10'000 % 100;
+  return is_date(digits / 10'000, digits / 100 % 100, digits % 100) ||
+         is_date(digits % 10'000, second, first) || is_date(digits % 10'000, first, second);
+}
+
+// Durations begin near 0. Calendar years do not, nor do the days or seconds since 1900, 1960 or
+// 1970 that spreadsheets and statistical programs store.
+bool is_on_a_calendar(double least, double most) {
+  constexpr double kFirstYear = 1900, kLastYear = 2100, kFirstDay = 7000;
+  return (least >= kFirstYear && most <= kLastYear) || (least >= kFirstDay && most < 2 * least);
+}
+
+void note_dates_as_exposure(Dataset& data) {
+  const auto exposure =
+      std::ranges::find(data.form.variables, Variable::Role::exposure, &Variable::role);
+  if (exposure == data.form.variables.end()) return;
+  std::vector<double> values;
+  for (auto k = static_cast<std::size_t>(exposure - data.form.variables.begin());
+       k < data.value.size(); k += data.columns)
+    values.push_back(std::round(std::exp(data.value[k])));
+  // The person-years of a rate table may be large and alike, so only packed dates are sure.
+  note_dates(data, data.form.title(*exposure), values, /*has_entry=*/true);
+}
+
 }  // namespace
+
+void note_dates(Dataset& data, const std::string& title, std::span<const double> times,
+                bool has_entry) {
+  constexpr std::size_t kEnoughRows = 5;
+  if (times.size() < kEnoughRows) return;
+  const auto [least, most] = std::ranges::minmax(times);
+  if (!std::ranges::all_of(times, is_packed_date) && (has_entry || !is_on_a_calendar(least, most)))
+    return;
+  data.notes.push_back(title + " has values from " + class_name(least) + " to " + class_name(most) +
+                       ", which look like dates: write the time since the start of each row");
+  data.remarks.push_back({title + " may have dates instead of durations"});
+}
 
 void note_suspicious_parts(Dataset& data) {
   if (data.fills_missing) remark_filled_columns(data);
   if (data.rows() < 5) return;
+  note_dates_as_exposure(data);
   note_row_numbers(data);
   note_totals(data);
 }

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <span>
+#include <string>
 #include <string_view>
 
 #include "node/data/data.h"
@@ -17,5 +19,11 @@ void note_suspicious_parts(Dataset& data);
 
 // "Total", "Sum" and the like.
 bool names_a_total(std::string_view field);
+
+// Adds a note and a remark if these durations look like dates.
+//
+// has_entry  only their differences count, so any even scale of days or years is right
+void note_dates(Dataset& data, const std::string& title, std::span<const double> times,
+                bool has_entry);
 
 }  // namespace starling::data

@@ -1,0 +1,18 @@
+#pragma once
+
+#include <cstdint>
+
+#include "modules.h"
+
+namespace starling::objectives {
+
+// Below these numbers, a site or a cell gets a warning, and no output of a run shows it.
+inline constexpr std::uint64_t kLeastSiteRows = 10, kLeastCellRows = 3;
+
+// The least sizes of what one node tells about its own rows. A site may raise them.
+struct CellLimits {
+  std::uint64_t rows = kLeastSiteRows;  // behind a mean
+  std::uint64_t cell = kLeastCellRows;  // behind a count
+};
+
+}  // namespace starling::objectives

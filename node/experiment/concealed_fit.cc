@@ -1,0 +1,119 @@
+#include "node/experiment/concealed_fit.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "consensus/objectives/cell_limits.h"
+#include "consensus/program/findings.h"
+#include "node/experiment/concealment.h"
+
+namespace starling::experiment {
+
+namespace {
+
+class FitCensor {
+ public:
+  FitCensor(const Dataset& data, const Portrait& all, Model& model, nlohmann::json& fit)
+      : data_(data), all_(all), rules_(data, all), model_(model), fit_(fit) {}
+
+  // A null deviance is a function of the counts of the label, except for Cox's.
+  void hide_outcomes() {
+    if (all_.census.codes.empty()) return;
+    const bool counted = !rules_.cells(all_, rules_.label()).counts.empty();
+    if (!(rules_.hides_total(rules_.label()) && (counted || all_.rows >= kLeastSiteRows)) &&
+        !differs_by_a_small_cell())
+      return;
+    std::vector<std::string> keys = {"events"};
+    if (data_.label_kind != Dataset::Label::event) keys.insert(keys.end(), {"null_deviance", "r2"});
+    if (rules_.has_rare_outcome()) {
+      keys.insert(keys.end(), {"null_deviance", "deviance", "log_likelihood", "aic", "dispersion",
+                               "rmse", "concordance", "concordance_error"});
+      model_.objective_value = kNotMeasured;
+    }
+    for (const std::string& key : keys) fit_.erase(key);
+    fit_["hidden"]["outcomes"] =
+        "the counts of the label, and the figures of the fit that give them away";
+  }
+
+  void hide_covariance() {
+    const auto is_covariance = [](const ModelTensor& tensor) {
+      return tensor.name == "fit.covariance";
+    };
+    if (rules_.hides_covariance() && std::erase_if(model_.tensors, is_covariance) > 0)
+      fit_["hidden"]["covariance"] =
+          "the covariances, which count the rows of small cells; the sites that have such cells "
+          "can "
+          "allow them with local.min_level_rows = 1";
+  }
+
+  // blurred  whether the fit has used Concealment::blurred()
+  void hide_fill(bool blurred) {
+    const auto fill = std::ranges::find(model_.tensors, "training.fill", &ModelTensor::name);
+    if (fill == model_.tensors.end() || !blurred || all_.census.guards == 0) return;
+    const auto& variables = data_.form.variables;
+    for (std::size_t j = 0, column = 0; j < variables.size();
+         column += variables[j++].encoded_columns()) {
+      if (!variables[j].is_term() || variables[j].encoded_columns() == 0) continue;
+      const std::uint64_t present = all_.statistics.present[column];
+      if (present < all_.rows && rules_.blurs(j))
+        fit_["hidden"]["fill"] =
+            "the exact means of columns with small cells; rounded ones have filled "
+            "in their missing values";
+      // A constant column has the coefficient 0, so no prediction changes.
+      if (present < kLeastSiteRows && all_.statistics.deviation[column] == 0 && !rules_.blurs(j))
+        fill->values[column] = 0;
+    }
+  }
+
+  void hide_validation(nlohmann::json& found, std::uint64_t site_rows) {
+    constexpr double kScoreUnits = 1000;
+    const std::uint64_t left_out = site_rows - found.at("rows").get<std::uint64_t>();
+    const bool hides_rows =
+        left_out > 0 && (left_out < kLeastCellRows || rules_.hides_terms_of_sites());
+    if (hides_rows) found.erase("rows");
+    if (hides_rows || rules_.hides_groups()) {
+      found["groups"].clear();
+      fit_["hidden"]["groups"] =
+          "groups of the validation, whose sums would give a small cell away";
+    }
+    // The denominator of a share of pairs tells the events of the site.
+    if (data_.classes > 0 && rules_.hides_sites(rules_.label()))
+      found["score"] = std::round(found["score"].get<double>() * kScoreUnits) / kScoreUnits;
+  }
+
+ private:
+  // The descriptive table has the rows of the start, and a site may have come or gone since.
+  bool differs_by_a_small_cell() const {
+    const std::vector<std::uint64_t> counts = rules_.cells(all_, rules_.label()).counts;
+    if (model_.rows == all_.rows || counts.empty() || !fit_.contains("events")) return false;
+    const double events = fit_["events"].get<double>() - static_cast<double>(counts.back()),
+                 rows = static_cast<double>(model_.rows) - static_cast<double>(all_.rows);
+    const auto is_small = [](double count) {
+      return count != 0 && std::abs(count) < kLeastCellRows;
+    };
+    return is_small(events) || is_small(rows - events);
+  }
+
+  const Dataset& data_;
+  const Portrait& all_;
+  const Concealment rules_;
+  Model& model_;
+  nlohmann::json& fit_;
+};
+
+}  // namespace
+
+void conceal_fit(const Settings& settings, const Experiment& experiment, Model& model,
+                 nlohmann::json& fit) {
+  if (!experiment.study.all) return;
+  FitCensor censor(experiment.data, *experiment.study.all, model, fit);
+  censor.hide_outcomes();
+  censor.hide_covariance();
+  censor.hide_fill(may_blur_scaling(settings));
+  if (!fit.contains("by_site")) return;
+  for (nlohmann::json& site : fit["by_site"])
+    if (site.contains("validation") && site["validation"].contains("rows"))
+      censor.hide_validation(site["validation"], site.at("rows"));
+}
+
+}  // namespace starling::experiment
