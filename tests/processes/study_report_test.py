@@ -9,7 +9,7 @@ import unittest
 
 from harness import ROOT, Node, as_they_end, end, patience, programs, scratch
 from oracles import read_safetensors
-from studies import Study, patients, thirds
+from studies import Study, follow_up, patients, thirds
 
 
 def data_table(page: str) -> dict[str, list[str]]:
@@ -66,10 +66,8 @@ class Report(Study):
             name: [cell == "hidden" for cell in cells]
             for name, cells in lines.items() if "hidden" in cells
         }
-        self.assertEqual(hidden, {
-            "smoker: current": [False, False, True, True], "smoker: former":
-            [False, False, True, True]
-        })
+        self.assertEqual(hidden, {f"smoker: {level}": [False, True, True, True]
+                                  for level in ("current", "former", "never")})
         own = json.loads((self.out / "node-2/description.json").read_text("utf-8"))["own"]
         self.assertIn({"name": "smoker", "level": "current"}, own["lines"])
 
@@ -82,6 +80,37 @@ class Report(Study):
         lines = data_table((self.out / "node-0/report.html").read_text("utf-8"))
         self.assertEqual([lines["rare: 0"], lines["rare: 1"]],
                          [["179 (89.5 %)", "hidden"], ["21 (10.5 %)", "hidden"]])
+
+    def test_a_co_author_finds_the_model_its_references_and_the_follow_up(self):
+        table = follow_up(300).assign(dose=lambda t: t.dose.mask(t.index % 25 == 0))
+        self.fit(table, "cox", live=True, label="died", time="time", columns="dose,arm",
+                 strata="ward", missing="drop", validate=True)
+        page = (self.out / "report.html").read_text("utf-8")
+        lines, used = data_table(page), [table.dropna(), *(t.dropna() for t in thirds(table))]
+        self.assertEqual(lines["dose: missing values"], ["12", "4", "4", "4"])
+        self.assertEqual(lines["died: event"], [share(rows.died == 1) for rows in used])
+        self.assertEqual(lines["time at risk: total"], [f"{rows.time.sum():,.0f}" for rows in used])
+        summary = self.summary()
+        for text in ("<h1>Cox regression of died</h1>", "stratified by site and by ward",
+                     f"(95 %: {summary['concordance_lower']:.3f} to ", 'kind = &quot;cox&quot;'):
+            self.assertIn(text, page)
+        self.assertRegex(page, r"<td>arm\[a\]</td>(<td[^>]*></td>)*<td[^>]*>reference")
+        self.call("collect", "--site", self.out / "node-0")
+        for text in (page, (self.out / "node-0/report.html").read_text("utf-8")):
+            self.assertNotIn("precision", text)  # or any other default
+        interval = self.evaluate(table.dropna())
+        self.assertLess(interval["concordance_lower"], interval["concordance"])
+
+    def test_the_tables_of_an_earlier_release_give_no_cell_away(self):
+        folder = shutil.copytree(ROOT / "tests/releases/study-1/node-0", scratch(self) / "node-0")
+        tables = json.loads((folder / "description.json").read_text("utf-8"))
+        for line in tables["all"]["lines"][:2] + tables["own"]["lines"][-2:]:
+            del line["count"], line["percent"]
+        (folder / "description.json").write_text(json.dumps(tables), "utf-8")
+        self.call("collect", "--site", folder)
+        page = (folder / "report.html").read_text("utf-8")
+        self.assertEqual(data_table(page)["arm: a"], ["64 (42.7 %)", "hidden"])
+        self.assertNotIn("events: ", page)
 
     def test_a_linear_model_has_no_means(self):
         self.fit(patients("age dose died"), "logistic", scale="standardize")

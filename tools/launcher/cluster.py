@@ -115,8 +115,9 @@ def report(
     if estimates.text and not given.json:
         print(f"\n{estimates.text}", end="")
     try:
-        title = config["shared"].get("name", "run")
-        path = write_report(given.out, title, table, merged, failures, nodes, estimates.section)
+        title = estimates.title(config["shared"].get("name", "run"))
+        path = write_report(given.out, title, table, merged, failures, nodes, estimates.section,
+                            estimates.hides_cells)
         print(f"report: {path}", file=sys.stderr)
         if advice := slow_nodes.advice(merged, config):
             print(advice, file=sys.stderr)

@@ -11,7 +11,7 @@ from launcher.project import RunError
 VERSION = 1
 MOST_LINES = 200
 LEAST_CELL = 3
-HIDDEN = "hidden"
+HIDDEN, MISSING = "hidden", "missing values"
 Line = dict[str, Any]
 
 
@@ -47,15 +47,26 @@ def _column(table: Mapping[str, Any]) -> dict[str, str]:
     return {"rows": f"{table['rows']:,}"} | {_title(line): _cell(line) for line in table["lines"]}
 
 
-def _small_remainders(pooled: Mapping[str, Any], tables: list[Mapping[str, Any]]) -> set[str]:
-    """The lines of each column in which the total minus these sites leaves a small cell."""
-    shown = [{_title(line): line.get("count") for line in table["lines"]} for table in tables]
-    names = set()
-    for line in pooled["lines"]:
-        counts = [line.get("count"), *(site.get(_title(line)) for site in shown)]
-        if None not in counts and 0 < counts[0] - sum(counts[1:]) < LEAST_CELL:
+def _is_hidden(line: Line) -> bool:
+    return _cell(line) == HIDDEN
+
+
+def _telling_columns(whole: Mapping[str, Any], sites: list[Mapping[str, Any]]) -> set[str]:
+    """Those that no site may show. Nodes decide this themselves, but an earlier release did not."""
+    names = {line["name"] for table in (whole, *sites) for line in table["lines"]
+             if _is_hidden(line)}
+    shown = [{_title(line): line.get("count", 0) for line in table["lines"]} for table in sites]
+    for line in whole["lines"]:
+        rest = line.get("count", 0) - sum(site.get(_title(line), 0) for site in shown)
+        if 0 < rest < LEAST_CELL:
             names.add(line["name"])
-    return {_title(line) for line in pooled["lines"] if line["name"] in names}
+    return names
+
+
+def hides_any(description: Mapping[str, Any], part: str, name: str | None = None) -> bool:
+    """Whether the table `all` or `own` hides a line of this column, or of any."""
+    lines = description.get(part, {}).get("lines", [])
+    return any(_is_hidden(line) and name in (None, line["name"]) for line in lines)
 
 
 def section(descriptions: Mapping[str, Mapping[str, Any]]) -> str:
@@ -64,24 +75,21 @@ def section(descriptions: Mapping[str, Mapping[str, Any]]) -> str:
     if not known:
         return ""
     whole = next(iter(known.values()))["all"]
-    pooled = _column(whole)
-    by_size = sorted((site for site in known if "own" in known[site]),
-                     key=lambda site: known[site]["own"]["rows"])
-    sites = {site: _column(found["own"]) for site, found in known.items() if "own" in found}
-    telling = _small_remainders(whole, [known[site]["own"] for site in by_size])
-    rows = []
-    for name, total in list(pooled.items())[:MOST_LINES]:
-        cells = {site: column.get(name, "-") for site, column in sites.items()}
-        shown = [site for site in by_size if cells[site] != HIDDEN]
-        # The others would give a single hidden cell away, by subtraction.
-        if shown and (len(shown) == len(sites) - 1 or total == HIDDEN or name in telling):
-            cells[shown[0]] = HIDDEN
-        rows.append([name, total, *cells.values()])
+    tables = {site: found["own"] for site, found in known.items() if "own" in found}
+    telling = _telling_columns(whole, list(tables.values()))
+    sites = [_column(table) for table in tables.values()]
+    rows = [["rows", *(f"{table['rows']:,}" for table in (whole, *tables.values()))]]
+    for line in whole["lines"][:MOST_LINES]:
+        hides = line["name"] in telling and line.get("level") != MISSING
+        rows.append([_title(line), _cell(line),
+                     *(HIDDEN if hides else site.get(_title(line), "-") for site in sites)])
     notes = ["Counts are rows, without weights. Means are rounded."]
+    if any(line.get("level") == MISSING for line in whole["lines"]):
+        notes.append("Missing values include those of rows that were left out.")
     if any(HIDDEN in row[1:] for row in rows):
-        notes.append(
-            "Hidden: cells below 3 rows, sites below 10, and cells that would reveal them.")
-    if len(pooled) > MOST_LINES:
+        notes.append("If a site has a cell below 3 rows in a column, or fewer than 10 values, that "
+                     "column is hidden at all sites. So are totals that would reveal the cell.")
+    if len(whole["lines"]) > MOST_LINES:
         notes.append(f"These are the first {MOST_LINES} lines of description.json.")
-    head = ["", "all sites" if sites else "all rows", *sites]
+    head = ["", "all sites" if sites else "all rows", *tables]
     return f"<h2>Data</h2>{charts.table(head, rows, len(head) - 1)}<p>{' '.join(notes)}</p>"

@@ -4,6 +4,7 @@ import html
 import json
 import math
 import pathlib
+import re
 
 from launcher import charts
 from launcher.display import number
@@ -14,12 +15,24 @@ FIGURES = (
     ("consensus_error", "Consensus error"),
     ("gradient_bound", "Bound on the global gradient"),
 )
+OF_THE_LABEL = ("global objective", "worst node", "accuracy", "R2", "RMSE")
 AXES = {  # key of metrics.jsonl -> its name, and the text of its ticks
     "step": ("steps", charts.plain),
     "gossip_steps": ("gossip steps", charts.plain),
     "bytes_sent": ("bytes of a node", charts.in_bytes),
     "elapsed": ("seconds", charts.in_seconds),
 }
+
+
+def chosen_settings(config: str, source: str = "") -> str:
+    """A configuration without the keys that have their default.
+
+    source  the configuration that a launcher gave to this node; only that one marks its defaults
+    """
+    defaults = set(re.findall(r"(?m)^(.*?) +# default$", f"{config}\n{source}"))
+    kept = "".join(f"{line}\n" for line in config.splitlines()
+                   if line.strip() and line.rpartition(" # ")[0].rstrip() not in defaults)
+    return re.sub(r"(?m)^\[.*\]\n(?=\[|\Z)", "", kept)
 
 
 def read_metrics(path: pathlib.Path) -> list[dict]:
@@ -78,7 +91,7 @@ def _graph(out: pathlib.Path) -> str:
     return charts.image(file.read_text(encoding="utf-8"), "the graph") if file.is_file() else ""
 
 
-def _details(summary: dict) -> str:
+def _details(summary: dict, losses: bool) -> str:
     details = [entry for entry in summary.get("nodes_detail") or [] if isinstance(entry, dict)]
     if not details:
         return ""
@@ -88,7 +101,7 @@ def _details(summary: dict) -> str:
             str(entry.get("status", "-")),
             count(entry.get("steps")),
             count(entry.get("samples")),
-            number(entry.get("objective"), 10),
+            number(entry.get("objective"), 10) if losses else "hidden",
             size(entry.get("bytes_sent")),
         ]
         for entry in details
@@ -99,9 +112,13 @@ def _details(summary: dict) -> str:
 
 def write_report(
     out: pathlib.Path, title: str, table: list[tuple[str, str]], summary: dict,
-    failures: list[str], nodes: int, estimates: str = "",
+    failures: list[str], nodes: int, estimates: str = "", hides_cells: bool = False,
 ) -> pathlib.Path:
-    """Writes OUT/report.html from the summary, the nodes' metrics and the picture of the graph."""
+    """Writes OUT/report.html from the summary, the nodes' metrics and the picture of the graph.
+
+    hides_cells  leaves out the figures that follow from the counts of the label
+    """
+    table = [row for row in table if not (hides_cells and row[0].startswith(OF_THE_LABEL))]
     failed = "".join(f'<p class="bad">{html.escape(line)}</p>\n' for line in failures)
     figures = "".join(
         f"<tr><th>{html.escape(name)}<td>{html.escape(value)}</tr>\n" for name, value in table
@@ -110,11 +127,12 @@ def write_report(
         config = (out / "config.toml").read_text(encoding="utf-8")
     except OSError:
         config = ""
-    body = (
-        f"{failed}{estimates}{'<h2>Run</h2>' if estimates else ''}\n"
-        f'<div class="beside"><table>\n{figures}</table>\n{_graph(out)}</div>\n'
-        f"{_charts(out, nodes)}\n{_details(summary)}\n{charts.code('Configuration', config)}"
-    )
+    run = (f'<div class="beside"><table>\n{figures}</table>\n{_graph(out)}</div>\n'
+           f"{'' if hides_cells else _charts(out, nodes)}\n{_details(summary, not hides_cells)}")
+    if estimates:  # its readers are not those who tune the optimizer
+        run = f"<h2>Run</h2><details><summary>How the nodes computed this</summary>{run}</details>"
+    settings = charts.code("Configuration", chosen_settings(config) if estimates else config)
+    body = f"{failed}{estimates}\n{run}\n{settings}"
     path = out / "report.html"
     path.write_text(charts.page(title, body), encoding="utf-8")
     return path

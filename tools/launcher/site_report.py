@@ -8,6 +8,7 @@ import sys
 from launcher import charts, run_folder
 from launcher.estimates import read_estimates
 from launcher.project import RunError, UsageError
+from launcher.report import chosen_settings
 from launcher.results import count, size
 
 
@@ -26,13 +27,15 @@ def write_site_report(programs: pathlib.Path, folder: pathlib.Path) -> int:
         raise RunError(f"'{folder / 'summary.json'}' is damaged") from None
     run = [str(summary.get("status")), str(summary.get("algorithm")), count(summary.get("steps")),
            size(summary.get("bytes_sent"))]
+    source = folder.resolve().with_name("config.toml")
+    launched = source.read_text(encoding="utf-8", errors="replace") if source.is_file() else ""
     body = "\n".join([
         estimates.section or "<p>This node has no table of estimates.</p>",
         "<h2>Run</h2>",
         charts.table(["status", "algorithm", "steps", "sent by this site"], [run], 2),
-        charts.code("Configuration", text),
+        charts.code("Configuration", chosen_settings(text, launched)),
     ])
     path = folder / "report.html"
-    path.write_text(charts.page(shared.get("name", "run"), body), encoding="utf-8")
+    path.write_text(charts.page(estimates.title(shared.get("name", "run")), body), encoding="utf-8")
     print(f"report: {path}", file=sys.stderr)
     return 0

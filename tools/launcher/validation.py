@@ -18,7 +18,7 @@ def _calibration_plot(name: str, found: Found, left: int, top: int) -> str:
     values = [group[key] for group in found["groups"] for key in ("observed", "predicted")]
     if None in values:
         return ""
-    room = 0.08 * (max(values) - min(values)) or 1
+    room = max(0.08 * (max(values) - min(values)), 1e-3 * abs(values[0])) or 1
     low, high = min(values) - room, max(values) + room
     first, last = left + MARGIN, left + SIDE - 12
 
@@ -57,14 +57,30 @@ def _calibration_plots(measured: Mapping[str, Found]) -> str:
     return forest.figure("calibration", title, height, parts) if sites else ""
 
 
+def interval(figures: Found, key: str) -> str:
+    lower, upper = figures.get(f"{key}_lower"), figures.get(f"{key}_upper")
+    return "-" if lower is None else f"{lower:.3f} to {upper:.3f}"
+
+
+def _points(measured: Mapping[str, Found], key: str) -> list[forest.Point]:
+    return [forest.Point(name, found[key], *(
+        found[key] if found.get(end) is None else found[end]
+        for end in (f"{key}_lower", f"{key}_upper")))
+        for name, found in measured.items() if found[key] is not None]
+
+
 def section(model: str, sites: Mapping[str, Found]) -> str:
     """HTML. `sites` has the field `validation` of each site in a summary, by its name."""
     if not sites:
         return ""
     score = SCORES.get(model, "RMSE")
     measured = {name: found for name, found in sites.items() if "not_measured" not in found}
+    ranks = score in GUESS
+    head = ["left out", "rows", score, *["95 % interval"] * ranks, "calibration slope",
+            "standard error"]
     rows = [
-        [name, f"{found['rows']:,}", number(found["score"], 3), number(found["slope"], 3),
+        [name, f"{found['rows']:,}" if "rows" in found else "hidden", number(found["score"], 3),
+         *[interval(found, "score")] * ranks, number(found["slope"], 3),
          number(found["slope_error"], 2)] for name, found in measured.items()
     ]
     notes = ["The model was fitted again without each site, and measured on the rows of that site."]
@@ -72,22 +88,18 @@ def section(model: str, sites: Mapping[str, Found]) -> str:
         notes.append("A slope below 1 means that the predictions there are too extreme.")
     if model == "cox" or any(found["own_intercept"] for found in measured.values()):
         notes.append("Each site has set its own baseline, so only its spread of risk is tested.")
+    if plain := [name for name, found in measured.items() if not found["groups"]]:
+        notes.append(f"No calibration plot for {', '.join(plain)}: it would reveal a small cell.")
     notes += [f"Not measured at {name}: {found['not_measured']}."
               for name, found in sites.items() if name not in measured]
     parts = [f"<h2>Does the model hold at every site?</h2><p>{html.escape(' '.join(notes))}</p>"]
     if not measured:
         return parts[0]
-    scores = [forest.Point(name, *[found["score"]] * 3)
-              for name, found in measured.items() if found["score"] is not None]
-    slopes = [
-        forest.Point(name, slope, slope - 1.96 * error, slope + 1.96 * error)
-        for name, found in measured.items()
-        if (slope := found["slope"]) is not None and (error := found["slope_error"]) is not None
-    ]
     return "\n".join([
         *parts,
-        charts.table(["left out", "rows", score, "calibration slope", "standard error"], rows, 4),
-        forest.plot(scores, f"{score[0].upper()}{score[1:]} at each site", GUESS.get(score, 0)),
-        forest.plot(slopes, "Calibration slopes with 95 % intervals", 1),
+        charts.table(head, rows, len(head) - 1),
+        forest.plot(_points(measured, "score"), f"{score[0].upper()}{score[1:]} at each site",
+                    GUESS.get(score, 0)),
+        forest.plot(_points(measured, "slope"), "Calibration slopes with 95 % intervals", 1),
         _calibration_plots(measured),
     ])
