@@ -259,6 +259,8 @@ class Proposals(NewUser):
             ({"followup": days, "stroke": died}, '"followup".*--time.*--model logistic'),
             ({"time": [20110101 + day % 28 for day in days], "died": died}, "has dates"),
             ({"time": [40000 + day for day in days], "died": died}, "have dates"),
+            ({"days": ["#REF!", *days[1:]], "died": died}, '"days": it has both numbers and text'),
+            ({"died": ["see notes", *died[1:]], "bmi": other}, '"died": it has both numbers'),
         ):
             self.assertRegex(self.question({"age": age} | columns), expected)
         objective = self.propose({

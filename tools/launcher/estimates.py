@@ -71,8 +71,8 @@ def read_estimates(
     ])
     prints = len(summary["terms"]) <= MOST_TERMS and (checked or not summary["no_standard_errors"])
     warnings = "".join(f"warning: {line}\n" for line in summary["warnings"])
-    kind = re.match(r".*? regression", summary["method"])
-    heading = (kind[0] if kind else "Regression") + (
+    family = re.match(r".*? regression", summary["method"])
+    heading = (family[0] if family else "Regression") + (
         f" of {summary['label']}" if summary["label"] else "")
     hides = any(description.hides_any(table, part, summary["label"])
                 for table in tables.values() for part in ("all", "own"))

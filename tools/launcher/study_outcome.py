@@ -44,6 +44,7 @@ _COUNTS = {"count", "counts", "n", "num", "number", "visits", "cases", "events",
 _MOST_CAUSES = 4  # of an event
 _MOST_COUNT_MEAN = 10  # a larger count is close to normal, and a score looks like it
 _CHOSEN = "you chose it"
+_DURATIONS = "write the time since the start of each row instead"
 
 
 @dataclass(frozen=True)
@@ -160,6 +161,19 @@ def _time(times: _Times, label: Column, model: str | None, has_event: bool) -> C
     return None
 
 
+def _refuse_spoiled_time(table: Table, times: _Times) -> None:
+    """One bad cell must not turn a Cox model into another one, or give it another time."""
+    sure = _TIMES | _EXITS if times.best else _TIMES | _EXITS | _UNITS
+    for column in table.columns:
+        words = set(column.words) - _FILLERS
+        if (len(column.values) > 2 and words <= _OF_FOLLOW_UP | _UNITS | _EXITS
+                and words & sure):
+            dates = f"it has dates; {_DURATIONS}" if has_packed_dates(column) else ""
+            if why := why_unreadable(column, table) or dates:
+                raise UsageError(f"the time {quoted(column.name)}: {why}; or name another with "
+                                 "--time, or fit without one: --model logistic")
+
+
 def _model(label: Column, time: Column | None) -> tuple[str, str]:
     if time:
         return "cox", "the table has an event and its time"
@@ -251,7 +265,7 @@ def _add_time(outcome: Outcome, time: Column, times: _Times, chosen: bool) -> No
     name = quoted(time.name)
     entries = [column for column in times.entries if column is not time]
     entry = entries[0] if len(entries) == 1 and time.has(_EXITS) else None
-    dates = f"{name} seems to have dates; write the time since the start of each row instead"
+    dates = f"{name} seems to have dates; {_DURATIONS}"
     if not entry and is_on_a_calendar(time):
         if not chosen:
             raise UsageError(f"{dates}, or insist on it with --time")
@@ -290,18 +304,19 @@ def choose_outcome(table: Table, usable: Sequence[Column], given: Choices) -> Ou
     elif others:
         label, why_label = _label(others, bool(time) or given.model == "cox")
         for column in table.columns:  # or another column would take its place
-            if column.has(_OUTCOMES) and not label.has(_OUTCOMES) and not _is_event(label):
+            spoiled = column.has(_OUTCOMES) or (set(column.words) <= _EVENTS | _CENSORINGS
+                                                and column.words and column.levels > 1)
+            if spoiled and not label.has(_OUTCOMES) and not _is_event(label):
                 _named(table, "the outcome", column.name)
     else:
         raise UsageError("no column looks like an outcome; choose one with --label")
     others = [column for column in others if column is not label]
-    dated = [column for column in table.columns if has_packed_dates(column)]
     times = _Times(others, label)
-    time = (time or _time(times, label, given.model, given.event is not None)
-            or _time(_Times(dated, label), label, given.model, given.event is not None))
-    if time and time in dated:
-        raise UsageError(f"{quoted(time.name)} has dates such as 20110208; write the time since "
-                         "the start of each row instead, or fit without a time: --model logistic")
+    if time and has_packed_dates(time):
+        raise UsageError(f"--time {quoted(time.name)}: it has dates; {_DURATIONS}")
+    if not time and (given.model == "cox" or (not given.model and _is_event(label))):
+        _refuse_spoiled_time(table, times)
+    time = time or _time(times, label, given.model, given.event is not None)
     model, why_model = (given.model, _CHOSEN) if given.model else _model(label, time)
     _check_model(model, label, time, given.event)
 
