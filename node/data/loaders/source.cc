@@ -12,6 +12,7 @@
 
 #include "node/cli/cli.h"
 #include "node/cli/error.h"
+#include "node/data/loaders/column_source.h"
 
 namespace starling::data {
 namespace {
@@ -98,6 +99,7 @@ class MemorySource final : public Source {
 }  // namespace
 
 std::unique_ptr<Source> Source::open(const std::string& file) {
+  if (auto table = OfferedTable::open(file)) return table;
   return std::make_unique<FileSource>(file);
 }
 
