@@ -63,7 +63,8 @@ struct NetworkOptions {
   std::optional<KeyBook> keys;
   bool awaits_books = false;  // also before a run, an earlier or later address book is no mistake
   bool keys_arrive_late = false;  // from a meeting folder: an entry can be faster than its key
-  std::uint64_t job = 0;          // of an open job (door.h)
+  bool spares_edges = true;  // false: the first start uses all edges, for more bytes and fewer hops
+  std::uint64_t job = 0;     // of an open job (door.h)
   // Puts the endpoints of a seat into the order in which this host should try them.
   std::function<std::string(const std::string&)> sorted_addresses = [](auto& all) { return all; };
 };

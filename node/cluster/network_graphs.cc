@@ -45,7 +45,8 @@ bool Network::in_start_tree(NodeId peer) const {
 bool Network::holds_state_back(const Edge& edge) const {
   const bool undisturbed =
       has_model_ ? state_.generation() == start_generation_ : !state_.start_overdue();
-  return edge.spared && undisturbed && !done_ && last_poll_ - news_at_ < options_.grace / 4;
+  return options_.spares_edges && edge.spared && undisturbed && !done_ &&
+         last_poll_ - news_at_ < options_.grace / 4;
 }
 
 bool Network::is_ahead_of_a_neighbor() const {

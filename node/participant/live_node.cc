@@ -1,5 +1,6 @@
 #include "node/participant/live_node.h"
 
+#include <spdlog/sinks/ostream_sink.h>
 #include <spdlog/spdlog.h>
 
 #include <cstdlib>
@@ -22,6 +23,7 @@
 #include "node/files/program_snapshot.h"
 #include "node/files/run_folder.h"
 #include "node/participant/address_watch.h"
+#include "node/participant/lent_links.h"
 #include "node/participant/newcomers.h"
 #include "node/participant/node_control.h"
 #include "node/participant/node_log.h"
@@ -43,7 +45,15 @@ std::string random_instance() {
 }
 
 NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
-                         const std::optional<KeyBook>& keys, OpenHost* open) {
+                         const std::optional<KeyBook>& keys, OpenHost* open,
+                         const LentLinks* lent) {
+  if (lent) {
+    constexpr std::size_t kFewSites = 6;
+    network.spares_edges = network.endpoints.size() > kFewSites;
+    network.dial_only.clear();
+    for (std::size_t i = 0; i < network.endpoints.size(); ++i)
+      network.endpoints[i] = std::to_string(i);
+  }
   if (open) {  // the door has compared the configurations
     network.shared.clear();
     network.job = open->door().entry().job;
@@ -69,7 +79,21 @@ struct Lasting {
   std::shared_ptr<spdlog::logger> log;
   std::uint32_t folder_id = 0;
   std::unique_ptr<OpenHost> open;  // null: the ids are fixed
+  const LentLinks* lent = nullptr;
 };
+
+// Where the address book lets this node listen; empty: it does not.
+std::string booked_address(const Config& config, const LiveNodeOptions& options,
+                           const Lasting& lasting) {
+  const bool has_book = options.meet.empty() && !lasting.open && !lasting.lent;
+  return has_book ? listen_address(config, options.id) : "";
+}
+
+void copy_warnings(spdlog::logger& log, std::ostream& stream) {
+  auto& sink = log.sinks().emplace_back(std::make_shared<spdlog::sinks::ostream_sink_mt>(stream));
+  sink->set_level(spdlog::level::warn);
+  sink->set_pattern("%v");
+}
 
 // Waits for a seat in an open job.
 NodeId take_seat(const Config& config, const LiveNodeOptions& options, const Resumption& resumption,
@@ -113,15 +137,17 @@ struct Run {  // the parts of a running node
         state(open ? ClusterState::of_open_job(options.id, open->door().entry().seats)
                    : ClusterState(experiment.graph, experiment.removed)),
         sockets(open ? open->transport()
-                     : own_sockets.emplace(options.meet.empty() ? listen_address(config, options.id)
+                     : own_sockets.emplace(options.meet.empty()
+                                               ? booked_address(config, options, lasting)
                                            : config.local.bind.empty() ? any_address()
                                                                        : config.local.bind,
                                            zmq_options(config, keys))),
-        transport(open ? static_cast<Transport&>(open->door()) : sockets),
-        own_address(options.meet.empty() && !open ? listen_address(config, options.id) : "",
-                    sockets, log),
+        transport(lasting.lent ? lasting.lent->transport
+                  : open       ? static_cast<Transport&>(open->door())
+                               : sockets),
+        own_address(booked_address(config, options, lasting), sockets, log),
         network(completed(network_options(config, options.id, random_instance()), options, signers,
-                          open),
+                          open, lasting.lent),
                 state, transport),
         stay(open ? open->door().attach(state, network) : nullptr),
         driver(network, transport),
@@ -342,13 +368,15 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
     local = make_objective(config, experiment, options.id);
     release_rows(config, experiment);
   }
-  if (!program) tune_malloc();
+  const bool owns_process = !program && !lasting.lent;
+  if (owns_process) tune_malloc();
   NodeFolder& folder =
       lasting.folder ? *lasting.folder : lasting.folder.emplace(options.out, options.id);
-  const bool on_terminal = !program && !options.progress_lines && NodeReport::on_terminal();
+  const bool on_terminal = owns_process && !options.progress_lines && NodeReport::on_terminal();
   auto& log = lasting.log;
   const std::string name = open ? "starling" : "node " + std::to_string(options.id);
-  if (!log) log = make_log(folder, name, on_terminal, !program);
+  if (!log) log = make_log(folder, name, on_terminal, owns_process);
+  if (lasting.lent) copy_warnings(*log, lasting.lent->warnings);
   for (const std::string& text : config.warnings) log->debug("{}", text);
   for (const std::string& text : resumption.warnings) log->warn("{}", text);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
@@ -365,7 +393,9 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
     meeting.emplace(options.meet, options.id, experiment.nodes(), config.shared.security != "none",
                     in_place ? std::optional(options.book) : std::nullopt);
   Newcomers newcomers(options.meet, options.id, options.book);
-  const auto keys = meeting ? meeting->keys({}) : key_book(config, options.id);
+  const auto keys = lasting.lent ? lasting.lent->keys
+                    : meeting    ? meeting->keys({})
+                                 : key_book(config, options.id);
   Run run(config, experiment, options, folder, *log, resumption, keys,
           meeting ? meeting->signers() : keys, lasting);
   if (options.id_source != "--id" && !open)
@@ -374,9 +404,10 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
   const std::string& bound = run.sockets.bound_endpoint();
   log->info("{}{}, samples={}, {}", bound.empty() ? "only dialing" : "listening on " + bound,
             note.empty() ? "" : " (" + note + ")", experiment.samples[options.id],
-            meeting ? "meeting in " + options.meet
-            : open  ? "keys: those of the token"
-                    : describe_keys(config, options.id));
+            meeting        ? "meeting in " + options.meet
+            : lasting.lent ? "over the links of this site"
+            : open         ? "keys: those of the token"
+                           : describe_keys(config, options.id));
   if (!experiment.data.description.empty()) log->info("{}", experiment.data.description);
   for (const std::string& text : experiment.data.notes) log->warn("{}", text);
   if (meeting) meeting->publish(run.sockets.bound_endpoint());
@@ -472,6 +503,12 @@ void follow_meeting(Config& config, LiveNodeOptions& options, Growth& growth,
 }
 
 }  // namespace
+
+NodeEnd run_live_node(Config config, const LiveNodeOptions& options, const LentLinks& lent) {
+  Lasting lasting;
+  lasting.lent = &lent;
+  return run_in_cluster(config, options, lasting);
+}
 
 NodeEnd run_live_node(Config config, const LiveNodeOptions& given) {
   LiveNodeOptions options = given;
