@@ -27,8 +27,8 @@ from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple, Optio
 from . import _job, _library
 from ._library import Vector, library
 
-__all__ = ["Ended", "Graph", "LocalNode", "Lost", "Minimum", "Mixing", "Node", "NodeFailed",
-           "Refused", "minimize", "run", "settings"]
+__all__ = ["Ended", "Fit", "Graph", "LocalNode", "Lost", "Minimum", "Mixing", "Node", "NodeFailed",
+           "Refused", "Site", "minimize", "run", "settings"]
 __version__ = library.starling_version().decode()
 
 _PAUSE = 200  # milliseconds in C before Python can handle Ctrl-C
@@ -672,5 +672,8 @@ class _FunctionNode(Node):
 from . import _graph_settings, _neighbors  # noqa: E402
 from ._graph import Graph  # noqa: E402
 from ._local_cluster import LocalNode, NodeFailed, run  # noqa: E402
+from ._site.result import Fit  # noqa: E402
+from ._site.site import Site  # noqa: E402
 
 Graph.__module__ = LocalNode.__module__ = NodeFailed.__module__ = __name__
+Fit.__module__ = Site.__module__ = __name__

@@ -14,9 +14,11 @@ from ._library import Options, Vector
 from ._local_cluster import LocalNode as LocalNode
 from ._local_cluster import NodeFailed as NodeFailed
 from ._local_cluster import run as run
+from ._site.result import Fit as Fit
+from ._site.site import Site as Site
 
-__all__ = ["Ended", "Graph", "LocalNode", "Lost", "Minimum", "Mixing", "Node", "NodeFailed",
-           "Refused", "minimize", "run", "settings"]
+__all__ = ["Ended", "Fit", "Graph", "LocalNode", "Lost", "Minimum", "Mixing", "Node", "NodeFailed",
+           "Refused", "Site", "minimize", "run", "settings"]
 __version__: str
 _PAUSE: int
 

@@ -99,7 +99,7 @@ STUB_SETTINGS = """
 [mypy-numpy.*,torch.*]
 follow_imports = skip
 follow_imports_for_stubs = True
-[mypy-networkx]
+[mypy-networkx,pandas,patsy.*]
 ignore_missing_imports = True
 [mypy-starling,starling.torch]
 ; Without numpy its numbers are Any, so overloads seem to overlap. The other test has numpy.
@@ -138,10 +138,10 @@ class Types(unittest.TestCase):
         built, copy = programs().parent / "python/starling", self.folder / "starling"
         copy.mkdir()
         names = ["__init__.py", "__init__.pyi", "_library.py", "_forks.py", "_local_cluster.py",
-                 "_job.py", "_neighbors.py", "_signals.py",
+                 "_job.py", "_neighbors.py", "_signals.py", "_site",
                  *(file.name for file in built.glob("_graph*.py"))]
         if TORCH:
-            names = ["_torch", *(file.name for file in built.glob("*.py*"))]
+            names = ["_site", "_torch", *(file.name for file in built.glob("*.py*"))]
         for name in names:
             (copy / name).symlink_to(built / name)
         (copy / "lib").symlink_to(programs().parent / "lib")

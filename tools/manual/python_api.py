@@ -20,7 +20,7 @@ INTRODUCTION = """\
 [Your program as a node](../embedding.md) and [PyTorch](../pytorch.md) show these in use.
 """
 COLUMNS = 84
-RETURNED = ("Mixing", "ModelNode", "FurtherModel")  # users never call their constructors
+RETURNED = ("Fit", "Mixing", "ModelNode", "FurtherModel")  # users never call their constructors
 Definition = ast.FunctionDef | ast.ClassDef
 
 
