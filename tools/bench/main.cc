@@ -26,6 +26,7 @@ constexpr const char* kUsage =
   rounds      newton over slow links, beside mudag and Newton's method around a server
   fit         a fit on two processes beside scikit-learn       [--sparse FILE]
   survival    a Cox model on two processes beside R's coxph    [--rscript FILE]
+  study       fits in one starling.Site beside runs of starling node; needs root
   schedules   changing graphs of 10^6 nodes: time and memory  [--nodes N] [--kind KIND]
   spectra     spectra of 10^6 nodes: time and memory          [--nodes N] [--kind KIND]
   hogwild     steps of several threads beside LIBLINEAR       --data FILE
@@ -61,7 +62,7 @@ int refuse(const std::string& command) {
       stderr,
       "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
       "spectra hogwild gradient training slow-node slow-link waiting bounds rounds fit links "
-      "mean language troubles codec survival\n",
+      "mean language troubles codec survival study\n",
       command.c_str());
   return 2;
 }
@@ -100,6 +101,7 @@ int main(int argc, char** argv) try {
   // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
   if (command == "rounds") return script("/rounds.py", count - 1, words + 1, "/usr/bin/python3");
   if (command == "fit") return script("/fit.py", count - 1, words + 1, "/usr/bin/python3");
+  if (command == "study") return script("/study.py", count - 1, words + 1, "/usr/bin/python3");
   if (command == "survival")
     return script("/survival.py", count - 1, words + 1, "/usr/bin/python3");
   return refuse(command);
