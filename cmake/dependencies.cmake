@@ -79,6 +79,8 @@ else()
 endif()
 find_package(ZLIB QUIET)
 starling_require(ZLIB_FOUND zlib.h zlib1g-dev)
+find_package(OpenSSL 3.0 QUIET COMPONENTS Crypto)
+starling_require(OpenSSL_FOUND "openssl/evp.h, 3.0 or newer" libssl-dev)
 find_package(EXPAT QUIET)
 starling_require(EXPAT_FOUND expat.h libexpat1-dev)
 

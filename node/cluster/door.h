@@ -84,6 +84,7 @@ class Door final : public Transport, TransportEvents {
   std::string describe(ConnectionId id) const override { return transport_.describe(id); }
   DropCounts drops() const override { return transport_.drops(); }
   Traffic traffic(ConnectionId id) const override { return transport_.traffic(id); }
+  Protection protection(ConnectionId id) const override { return transport_.protection(id); }
   void trust(ConnectionId connection) override;
   bool send(ConnectionId id, std::span<const std::byte> head, const SharedBytes* payload) override {
     return transport_.send(id, head, payload);

@@ -101,6 +101,8 @@ class Link {
   // Lets the positions in flight follow the product of bandwidth and delay, within the credit.
   void fit_window(Instant now, Instant round_trip);
   std::uint32_t window() const;  // the positions of one stream that may be in flight now
+  void set_delay(Instant delay) { delay_ = delay; }  // LinkGauge::delay()
+  Instant delay() const { return delay_; }
   // Sends everything that the credit allows. Returns false if the connection is closed.
   bool send(Transport& transport, ConnectionId connection, std::uint32_t session);
   bool all_sent() const;
@@ -150,7 +152,7 @@ class Link {
   std::uint32_t peer_window_ = 1;
   std::uint32_t needed_window_ = 0, needed_there_ = 0;  // beyond the first one
   std::uint64_t acknowledged_since_ = 0;                // positions
-  Instant counts_since_{0};
+  Instant counts_since_{0}, delay_{0};
   double best_rate_ = 0;  // positions per second
   // Positions acknowledged in the second that has begun, and in the one before.
   std::uint64_t this_second_ = 0, last_second_ = 0;

@@ -69,7 +69,8 @@ std::vector<NeighborReport> Network::neighbor_reports() const {
     if (!edge->session && !state_.required().adjacent(options_.self, peer)) continue;
     const CostShares& sent = edge->link.data_bytes();
     reports.push_back({peer, edge->session != 0, sent.algorithm + sent.monitor, edge->data_received,
-                       edge->last_error.text, edge->peer_beat});
+                       edge->last_error.text, edge->peer_beat,
+                       transport_.protection(edge->connection)});
   }
   return reports;
 }

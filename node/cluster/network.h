@@ -113,7 +113,8 @@ struct NeighborReport {
   bool connected = false;
   std::uint64_t sent_bytes = 0, received_bytes = 0;  // in DATA frames
   std::string last_error;
-  BeatBody beat;  // the latest one
+  BeatBody beat;               // the latest one
+  Protection protection = {};  // of its connection
 };
 
 // The edges of this node. The network dials, makes and resumes sessions, sends heartbeats, notices
@@ -281,6 +282,7 @@ class Network final : public TransportEvents {
     std::uint64_t parts_end = 0;
     bool is_asked = false;  // for its model, by this node
 
+    std::string_view told_fallback;  // the latest Protection::why_curve in the log
     LinkGauge gauge;
     Instant data_at{0};
     SilenceDetector silence;

@@ -14,6 +14,11 @@ void Network::measure_links() {
     grace_for_speed_ = std::max(grace_for_speed_, edge->gauge.grace_for_speed(last_poll_));
     if (!edge->session) continue;
     edge->link.fit_window(last_poll_, edge->gauge.round_trip());
+    edge->link.set_delay(edge->gauge.delay(last_poll_));
+    if (const Protection now = transport_.protection(edge->connection);
+        now.is_fallback && std::exchange(edge->told_fallback, now.why_curve) != now.why_curve)
+      note("the link to node " + std::to_string(edge->link.peer()) +
+           " keeps the slower cipher of CURVE, because " + std::string(now.why_curve));
     if (!edge->gauge.observe(transport_.traffic(edge->connection), last_poll_)) continue;
     edge->silence.restart(last_poll_);
     // Only a long frame holds back the heartbeats.

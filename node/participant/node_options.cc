@@ -12,7 +12,7 @@ namespace starling::participant {
 
 namespace {
 
-constexpr std::uint32_t kMostIoThreads = 8;
+constexpr std::uint32_t kMostIoThreads = 8, kMostSealThreads = 4;
 
 std::uint32_t usable_cpus() {
   cpu_set_t cpus;
@@ -61,10 +61,12 @@ NetworkOptions network_options(const Config& config, std::uint32_t id, std::stri
 
 ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys) {
   ZmqOptions options;
-  // libzmq encrypts each connection on one of its I/O threads.
+  // libzmq runs CURVE for each connection on one of its I/O threads.
   if (keys)
     options.io_threads = static_cast<int>(
         std::clamp(config.shared.topology.nodes - 1, 1u, std::min(usable_cpus(), kMostIoThreads)));
+  // The thread of the node and the I/O threads come first, and the program needs CPUs, too.
+  options.seal_helpers = std::clamp(usable_cpus() / 2, 1u, kMostSealThreads) - 1;
   options.keys = std::move(keys);
   options.proxy = proxy_of(config.local);
   options.max_message_bytes =

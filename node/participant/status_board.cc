@@ -143,6 +143,8 @@ void StatusBoard::update_links() {
     link.peer = neighbor.peer;
     link.connected = neighbor.connected;
     link.last_error = neighbor.last_error;
+    link.cipher = neighbor.connected ? neighbor.protection.cipher : "";
+    link.why_curve = neighbor.connected ? neighbor.protection.why_curve : "";
     status_.links.push_back(std::move(link));
   }
   if (!measures) return;

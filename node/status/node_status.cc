@@ -68,6 +68,8 @@ Json status_json(const NodeStatus& status) {
                              {"received_bytes", link.received_bytes},
                              {"sent_bytes_per_s", link.sent_bytes_per_s},
                              {"received_bytes_per_s", link.received_bytes_per_s},
+                             {"cipher", link.cipher},
+                             {"why_curve", link.why_curve},
                              {"last_error", link.last_error}});
   for (const NodeWait& wait : status.waits)
     json["waits"].push_back(

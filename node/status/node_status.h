@@ -33,6 +33,7 @@ struct LinkStatus {
   std::uint64_t sent_bytes = 0, received_bytes = 0;
   double sent_bytes_per_s = 0, received_bytes_per_s = 0;
   std::string last_error;
+  std::string cipher = {}, why_curve = {};  // as transport::Protection; empty without a connection
 };
 
 // One program of a job, as far as its news have arrived.

@@ -6,6 +6,7 @@
 #include <memory>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include <map>
@@ -36,6 +37,7 @@ class ReceivedBytes {
   ReceivedBytes(const std::byte* data, std::size_t size, std::shared_ptr<const void> owner)
       : data_(data), size_(size), owner_(std::move(owner)) {}
   std::span<const std::byte> bytes() const { return {data_, size_}; }
+  ReceivedBytes first(std::size_t size) const { return {data_, size, owner_}; }
 
  private:
   const std::byte* data_ = nullptr;
@@ -50,6 +52,13 @@ using DropCounts = std::map<std::string, std::uint64_t>;
 struct Traffic {
   std::uint64_t bytes_received = 0;
   Instant round_trip{0};  // with the time in queues
+};
+
+// How a connection is encrypted. The texts live as long as the program.
+struct Protection {
+  std::string_view cipher = "none";  // or "curve", "aes-256-gcm", "chacha20-poly1305"
+  std::string_view why_curve = {};
+  bool is_fallback = false;  // it has long frames, and stays on the slow cipher
 };
 
 // Why a connection has ended.
@@ -93,6 +102,7 @@ class Transport {
   virtual std::string describe(ConnectionId) const { return {}; }
   virtual DropCounts drops() const { return {}; }
   virtual Traffic traffic(ConnectionId) const { return {}; }
+  virtual Protection protection(ConnectionId) const { return {}; }
   // This connection has a session now, so the limits for strangers no longer apply to it.
   virtual void trust(ConnectionId) {}
   // Replaces the address book and closes connections whose key is not in the new one.

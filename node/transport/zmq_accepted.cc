@@ -66,16 +66,22 @@ void Authenticator::answer_requests() {
     const bool curve = fields.size() == kNumFields &&
                        fields[kMechanism].to_string_view() == "CURVE" &&
                        fields[kCredentials].size() == kPublicKeyBytes;
+    // PLAIN has a name, which is the ticket, and a password.
+    const bool plain =
+        fields.size() == kNumFields + 1 && fields[kMechanism].to_string_view() == "PLAIN";
+    const std::string key = curve   ? z85_of(fields[kCredentials])
+                            : plain ? fields[kCredentials].to_string()
+                                    : "";
     zmq::message_t no_id;
-    answer(fields.size() > kRequestId ? fields[kRequestId] : no_id,
-           curve ? z85_of(fields[kCredentials]) : "");
+    answer(fields.size() > kRequestId ? fields[kRequestId] : no_id, key,
+           curve ? keys_.contains(key) : tickets_.erase(key) > 0);
     fields.clear();
     fields.resize(1);
   }
 }
 
-void Authenticator::answer(const zmq::message_t& request_id, const std::string& key) {
-  const bool admitted = keys_.contains(key);
+void Authenticator::answer(const zmq::message_t& request_id, const std::string& key,
+                           bool admitted) {
   if (!admitted) ++num_refused_;
   zmq::message_t answer[] = {text_part(kZapVersion),
                              zmq::message_t(request_id.data(), request_id.size()),
@@ -229,6 +235,11 @@ Traffic AcceptedConnections::traffic(ConnectionId connection) const {
   if (!is_open(connection)) return {};
   const auto socket = sockets_.find(connections_.at(static_cast<std::uint32_t>(connection)).fd);
   return socket == sockets_.end() ? Traffic() : socket->second.inflow.traffic();
+}
+
+std::optional<HostPort> AcceptedConnections::local_end(ConnectionId connection) const {
+  if (!is_open(connection)) return std::nullopt;
+  return local_end_of(connections_.at(static_cast<std::uint32_t>(connection)).fd);
 }
 
 void AcceptedConnections::close_unless(const std::function<bool(const std::string&)>& allowed) {

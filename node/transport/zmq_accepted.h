@@ -17,12 +17,13 @@
 #include <zmq.hpp>
 
 #include "node/transport/curve.h"
+#include "node/transport/handover.h"
 #include "node/transport/transport.h"
 #include "node/transport/zmq_socket.h"
 
 namespace starling::transport {
 
-// Accepts exactly the public keys of the address book.
+// Accepts exactly the public keys of the address book, and at the second port each ticket once.
 //
 // During each handshake, libzmq checks that the peer has the secret half of its key. Then it asks a
 // ZAP handler at inproc://zeromq.zap.01 whether this key is welcome. This class is the handler. The
@@ -39,19 +40,16 @@ class Authenticator {
   void answer_requests();
   // Replaces the accepted keys.
   void use(const KeyBook& book);
+  void expect(const std::string& ticket) { tickets_.insert(ticket); }
+  void withdraw(const std::string& ticket) { tickets_.erase(ticket); }
   std::uint64_t num_refused() const { return num_refused_; }
 
  private:
-  void answer(const zmq::message_t& request_id, const std::string& key);
+  void answer(const zmq::message_t& request_id, const std::string& key, bool admitted);
 
   zmq::socket_t socket_;
-  std::set<std::string> keys_;
+  std::set<std::string> keys_, tickets_;
   std::uint64_t num_refused_ = 0;
-};
-
-// The other end of a connection, with the key that it has proven; empty without encryption.
-struct Remote {
-  std::string address, public_key;
 };
 
 // The connections of one ROUTER socket. The socket identifies a peer by a routing id that it makes
@@ -94,6 +92,7 @@ class AcceptedConnections {
   void trust(ConnectionId connection);
   Remote remote(ConnectionId connection) const;
   Traffic traffic(ConnectionId connection) const;
+  std::optional<HostPort> local_end(ConnectionId connection) const;
   // Shuts down all connections whose key is not allowed. take_closed() reports them.
   void close_unless(const std::function<bool(const std::string& public_key)>& allowed);
 

@@ -55,7 +55,7 @@ DialedConnection::DialedConnection(ConnectionId id, zmq::context_t& context,
   const std::string& endpoint = tunnel_ ? tunnel_->entrance() : target.endpoint;
   kept_.emplace(KeptSockets::Side::remote, endpoint);
   try {
-    socket_ = make_dealer(context, options, is_ipv6(endpoint), target.server_key);
+    socket_ = make_dealer(context, options, is_ipv6(endpoint), target.server_key, target.ticket);
     monitor_.emplace(context, socket_, kDialedEvents);
     socket_.connect(endpoint);
   } catch (const zmq::error_t& error) {

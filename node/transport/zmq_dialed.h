@@ -24,6 +24,7 @@ struct DialTarget {
   std::string endpoint, server_key;
   std::string error;             // why its names have no address
   std::string hub_request = {};  // whom a hub must call (hub_protocol.h)
+  std::string ticket = {};       // not empty: a second port, for sealed frames
 };
 
 // Finds the endpoint and the key of a node that work. Each failure leads to the next combination.
@@ -58,6 +59,7 @@ class DialedConnection {
   const std::string& server_key() const { return target_.server_key; }
   bool is_open() const { return open_; }
   bool is_closed() const { return closed_; }
+  bool has_tunnel() const { return tunnel_.has_value(); }
   // Why the connection ended; null while frames may still arrive.
   const Closure* ending() const { return ending_ && !pending_ ? &*ending_ : nullptr; }
 

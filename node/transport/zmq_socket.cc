@@ -2,6 +2,7 @@
 
 #include <linux/tcp.h>
 #include <net/if.h>
+#include <netdb.h>
 #include <netinet/in.h>
 #include <poll.h>
 #include <sys/socket.h>
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <cerrno>
 #include <cstddef>
@@ -19,6 +21,8 @@
 #include <vector>
 
 #include "node/transport/name_cache.h"
+#include "node/transport/sealed_frames.h"
+#include "topology/text.h"
 
 namespace starling::transport {
 namespace {
@@ -39,11 +43,13 @@ constexpr int kNeverReconnectMs = 1'000'000'000;
 int milliseconds(std::chrono::milliseconds duration) { return static_cast<int>(duration.count()); }
 
 zmq::socket_t make_socket(zmq::context_t& context, zmq::socket_type type, const ZmqOptions& options,
-                          bool ipv6) {
+                          bool ipv6, bool is_second) {
+  const std::size_t most = options.max_message_bytes;
   zmq::socket_t socket(context, type);
   socket.set(zmq::sockopt::linger, 0);
   socket.set(zmq::sockopt::ipv6, ipv6);
-  socket.set(zmq::sockopt::maxmsgsize, static_cast<std::int64_t>(options.max_message_bytes));
+  socket.set(zmq::sockopt::maxmsgsize,
+             static_cast<std::int64_t>(most + (is_second ? FrameSeal::tag_bytes(most) : 0)));
   socket.set(zmq::sockopt::sndhwm, options.high_water);
   socket.set(zmq::sockopt::rcvhwm, options.high_water);
   socket.set(zmq::sockopt::handshake_ivl, milliseconds(options.handshake_timeout));
@@ -219,13 +225,16 @@ void Monitor::await(std::chrono::milliseconds limit) {
 
 bool is_ipv6(const std::string& endpoint) { return endpoint.find('[') != std::string::npos; }
 
-zmq::socket_t make_router(zmq::context_t& context, const ZmqOptions& options, bool ipv6) {
-  zmq::socket_t socket = make_socket(context, zmq::socket_type::router, options, ipv6);
+zmq::socket_t make_router(zmq::context_t& context, const ZmqOptions& options, bool ipv6,
+                          bool is_second) {
+  zmq::socket_t socket = make_socket(context, zmq::socket_type::router, options, ipv6, is_second);
   socket.set(zmq::sockopt::router_mandatory, true);
   // With a ZAP domain, libzmq rejects ZMTP 1 and 2; without a ZAP handler it does nothing else.
   // Such a peer would abort the process if it vanished before its routing id arrived (4.3.4).
   socket.set(zmq::sockopt::zap_domain, "starling");
-  if (options.keys) {
+  if (is_second) {
+    socket.set(zmq::sockopt::plain_server, true);
+  } else if (options.keys) {
     socket.set(zmq::sockopt::curve_server, true);
     socket.set(zmq::sockopt::curve_secretkey, options.keys->own.secret_key);
   }
@@ -233,16 +242,35 @@ zmq::socket_t make_router(zmq::context_t& context, const ZmqOptions& options, bo
 }
 
 zmq::socket_t make_dealer(zmq::context_t& context, const ZmqOptions& options, bool ipv6,
-                          const std::string& server_key) {
-  zmq::socket_t socket = make_socket(context, zmq::socket_type::dealer, options, ipv6);
+                          const std::string& server_key, const std::string& ticket) {
+  zmq::socket_t socket =
+      make_socket(context, zmq::socket_type::dealer, options, ipv6, !ticket.empty());
   socket.set(zmq::sockopt::reconnect_ivl, kNeverReconnectMs);
   socket.set(zmq::sockopt::connect_timeout, milliseconds(options.connect_timeout));
-  if (!server_key.empty()) {
+  if (!ticket.empty()) {
+    socket.set(zmq::sockopt::plain_username, ticket);
+  } else if (!server_key.empty()) {
     socket.set(zmq::sockopt::curve_serverkey, server_key);
     socket.set(zmq::sockopt::curve_publickey, options.keys->own.public_key);
     socket.set(zmq::sockopt::curve_secretkey, options.keys->own.secret_key);
   }
   return socket;
+}
+
+std::optional<HostPort> local_end_of(int fd) {
+  sockaddr_storage address{};
+  socklen_t size = sizeof address;
+  auto* const any = reinterpret_cast<sockaddr*>(&address);
+  std::array<char, NI_MAXHOST> host{};
+  std::array<char, NI_MAXSERV> port{};
+  if (::getsockname(fd, any, &size) != 0 || any->sa_family == AF_UNIX ||
+      ::getnameinfo(any, size, host.data(), host.size(), port.data(), port.size(),
+                    NI_NUMERICHOST | NI_NUMERICSERV) != 0)
+    return std::nullopt;
+  constexpr std::string_view kMapped = "::ffff:";  // IPv4, at a listener for both kinds
+  std::string_view name = host.data();
+  if (name.starts_with(kMapped) && name.find('.') != name.npos) name.remove_prefix(kMapped.size());
+  return HostPort{std::string(name), number_in<std::uint16_t>(port.data()).value_or(0)};
 }
 
 Bound listen_on(zmq::socket_t& socket, const std::string& endpoint) {

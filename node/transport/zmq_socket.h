@@ -81,10 +81,15 @@ class Monitor final : public MonitorEvents {
 
 bool is_ipv6(const std::string& endpoint);
 
-zmq::socket_t make_router(zmq::context_t& context, const ZmqOptions& options, bool ipv6);
-// server_key: of the dialed node; empty without encryption.
+// is_second: for sealed frames. It asks for a ticket instead of a key.
+zmq::socket_t make_router(zmq::context_t& context, const ZmqOptions& options, bool ipv6,
+                          bool is_second = false);
+// server_key: of the dialed node; empty without encryption. ticket: instead, for a second port.
 zmq::socket_t make_dealer(zmq::context_t& context, const ZmqOptions& options, bool ipv6,
-                          const std::string& server_key);
+                          const std::string& server_key, const std::string& ticket = {});
+
+// The address and port of this end of a TCP connection.
+std::optional<HostPort> local_end_of(int fd);
 
 // Where a socket listens.
 struct Bound {

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "node/cli/forks.h"
+#include "node/transport/handover.h"
 #include "node/transport/hub_protocol.h"
 #include "node/transport/tunnel.h"
 #include "node/transport/zmq_accepted.h"
@@ -33,6 +34,8 @@ constexpr std::chrono::seconds kNamesAreFreshFor{2};
 constexpr int kListenerEvents = ZMQ_EVENT_ACCEPTED | ZMQ_EVENT_DISCONNECTED |
                                 ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
                                 ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL;
+// In the id of a second carrier, beside the bit of AcceptedConnections.
+constexpr ConnectionId kSecondBit = ConnectionId{1} << 62;
 
 Instant steady_now() {
   return std::chrono::duration_cast<Instant>(std::chrono::steady_clock::now().time_since_epoch());
@@ -43,10 +46,16 @@ Instant steady_now() {
 // Waits for all sockets with one system call, on the descriptors of libzmq (ZMQ_FD). These are
 // edge-triggered, and a send may swallow their signal. So a socket is `pending` from a signal or a
 // send until a read finds nothing.
-class ZmqTransport::Impl {
+//
+// Its connections are the carriers of a Handover, through which all frames and events pass.
+class ZmqTransport::Impl final : public Carriers {
  public:
   Impl(const std::string& listen, const ZmqOptions& options)
-      : options_(options), context_(options.io_threads, kContextSockets) {
+      : options_(options),
+        context_(options.io_threads, kContextSockets),
+        handover_(*this, {.helpers = options.seal_helpers,
+                          .most_early = static_cast<std::size_t>(options.high_water),
+                          .limit = options.connect_timeout + options.handshake_timeout}) {
     wake_fd_ = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (wake_fd_ < 0) throw TransportError("cannot create an eventfd: too many open files");
     try {
@@ -57,7 +66,7 @@ class ZmqTransport::Impl {
       throw;
     }
   }
-  ~Impl() { ::close(wake_fd_); }
+  ~Impl() override { ::close(wake_fd_); }
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
 
@@ -66,17 +75,29 @@ class ZmqTransport::Impl {
     return options_.proxy ? std::vector{endpoint}
                           : names_.expand(endpoint, kNamesAreFreshFor).found;
   }
-  void close(ConnectionId connection);
-  bool send(ConnectionId connection, std::span<const std::byte> head, const SharedBytes* payload);
   void poll(Instant timeout, TransportEvents& events);
   bool authenticated_as(ConnectionId connection, std::uint32_t node) const;
-  Remote remote(ConnectionId connection) const;
-  Traffic traffic(ConnectionId connection) const;
   void use_keys(const KeyBook& book);
-  void trust(ConnectionId connection) {
-    if (listener_ && AcceptedConnections::is_accepted(connection))
-      listener_->accepted.trust(connection);
+  bool has_keys() const { return options_.keys.has_value(); }
+  Handover& handover() { return handover_; }
+
+  // Carriers
+  Instant now() const override { return steady_now(); }
+  void close(ConnectionId connection) override;
+  bool send(ConnectionId connection, std::span<const std::byte> head,
+            const SharedBytes* payload) override;
+  Remote remote(ConnectionId connection) const override;
+  Traffic traffic(ConnectionId connection) const override;
+  void trust(ConnectionId connection) override {
+    if (Listener* const listener = listener_of(connection)) listener->accepted.trust(connection);
   }
+  bool is_dialed(ConnectionId id) const override { return !AcceptedConnections::is_accepted(id); }
+  bool is_second(ConnectionId id) const override { return (id & kSecondBit) != 0; }
+  std::uint16_t port_of(ConnectionId first) const override;
+  std::uint16_t expect_second(ConnectionId first, const std::string& ticket) override;
+  void withdraw(const std::string& ticket) override { authenticator_->withdraw(ticket); }
+  ConnectionId dial_second(ConnectionId first, std::uint16_t port,
+                           const std::string& ticket) override;
 
   void wake() const {
     const std::uint64_t one = 1;
@@ -87,13 +108,15 @@ class ZmqTransport::Impl {
   void listen_also(const std::string& endpoint) {
     const bool at_hub = is_hub_address(endpoint), is_first = !listener_;
     const std::string here = at_hub ? "tcp://127.0.0.1:*" : endpoint;
-    const Bound local = is_first ? listener_.emplace(context_, options_, here).bound
-                                 : listen_on(listener_->socket, here);
-    kept_.emplace_back(KeptSockets::Side::local, local.endpoint);
+    const Bound local = bind(listener_, here, 0);
     if (at_hub) hubs_.emplace_back(endpoint, local.endpoint, options_);
     if (at_hub) own_hub_ids_ += " " + hub_protocol::id_in(endpoint);
     if (at_hub && is_first) listener_->bound.endpoint = endpoint;
-    listener_->pending = items_stale_ = true;
+  }
+  std::vector<std::string> second_endpoints() const {
+    std::vector<std::string> all;
+    for (const auto& [host, port] : second_ports_) all.push_back(tcp_endpoint({host, port}));
+    return all;
   }
   const Bound& bound() const {
     static const Bound kNowhere;
@@ -101,7 +124,8 @@ class ZmqTransport::Impl {
   }
   ZmqCounters counters() const {
     ZmqCounters all = counters_;
-    if (listener_) listener_->accepted.count(all);
+    for (const Listener* const listener : listeners_) listener->accepted.count(all);
+    all.bad_sealed_frames = handover_.num_bad_frames();
     if (authenticator_) all.unknown_keys += authenticator_->num_refused();
     all.known_endpoints = history_.size() + names_.size();
     return all;
@@ -109,13 +133,16 @@ class ZmqTransport::Impl {
 
  private:
   struct Listener {
-    Listener(zmq::context_t& context, const ZmqOptions& options, const std::string& endpoint)
-        : socket(make_router(context, options, is_ipv6(endpoint))),
+    Listener(zmq::context_t& context, const ZmqOptions& options, const std::string& endpoint,
+             ConnectionId mark_of_ids)
+        : mark(mark_of_ids),
+          socket(make_router(context, options, is_ipv6(endpoint), mark != 0)),
           monitor(context, socket, kListenerEvents),
           accepted(monitor, options),
           bound(listen_on(socket, endpoint)) {}
     bool has_input() const { return pending || accepted.any_closed(); }
 
+    const ConnectionId mark;  // 0 or kSecondBit
     zmq::socket_t socket;
     Monitor monitor;
     AcceptedConnections accepted;
@@ -123,13 +150,20 @@ class ZmqTransport::Impl {
     bool pending = true;
   };
 
+  static std::string tcp_endpoint(const HostPort& at) { return "tcp://" + at.text(); }
+  Bound bind(std::unique_ptr<Listener>& listener, const std::string& endpoint, ConnectionId mark);
+  // Null: the connection is dialed.
+  Listener* listener_of(ConnectionId id) const {
+    return is_dialed(id) ? nullptr : (is_second(id) ? second_listener_ : listener_).get();
+  }
+  ConnectionId begin_dial(const DialTarget& target, ConnectionId mark);
   DialTarget next_target(const std::string& endpoints);
   std::string hub_request_for(const DialTarget& target);
   void forget_unused_endpoints(Instant now);
   void retire(DialedConnection& dialed);
   void rebuild_items();
   bool read_pending(TransportEvents& events);
-  bool read_listener(TransportEvents& events);
+  bool read_listener(Listener& listener, TransportEvents& events);
   bool anything_pending() const;
   bool wait(Instant timeout);
   void take_signals(TransportEvents& events);
@@ -143,7 +177,9 @@ class ZmqTransport::Impl {
   zmq::context_t context_;
   int wake_fd_ = -1;
   std::optional<Authenticator> authenticator_;  // must exist before the listener
-  std::optional<Listener> listener_;
+  std::unique_ptr<Listener> listener_, second_listener_;
+  std::vector<Listener*> listeners_;                   // those that poll() watches
+  std::map<std::string, std::uint16_t> second_ports_;  // by the address of this host
   std::list<HubWaiting> hubs_;
   std::string own_hub_ids_;                     // each after a space
   std::map<std::string, DialHistory> history_;  // by the argument of dial()
@@ -152,24 +188,79 @@ class ZmqTransport::Impl {
   std::unordered_map<ConnectionId, std::unique_ptr<DialedConnection>> dials_;
   std::vector<std::unique_ptr<DialedConnection>> retired_;  // see retire()
 
-  // items_: wake-up, ROUTER, its monitor, authenticator, then DEALER and monitor of each polled_.
-  static constexpr std::size_t kFirstDial = 4;
+  // items_: wake-up, authenticator, then socket and monitor of each of listeners_ and polled_.
   std::vector<pollfd> items_;
   std::vector<DialedConnection*> polled_;
   bool items_stale_ = true;
   int polls_without_wait_ = 0;
   Instant last_audit_{};
   zmq::message_t head_, payload_;
+  Handover handover_;
 };
 
+Bound ZmqTransport::Impl::bind(std::unique_ptr<Listener>& listener, const std::string& endpoint,
+                               ConnectionId mark) {
+  const bool is_new = !listener;
+  if (is_new) listener = std::make_unique<Listener>(context_, options_, endpoint, mark);
+  Bound local = is_new ? listener->bound : listen_on(listener->socket, endpoint);
+  kept_.emplace_back(KeptSockets::Side::local, local.endpoint);
+  listener->pending = items_stale_ = true;
+  last_audit_ = {};  // the time of a stranger counts from the audit before its call
+  return local;
+}
+
 ConnectionId ZmqTransport::Impl::dial(const std::string& endpoint) {
-  const Instant deadline = steady_now() + options_.connect_timeout + options_.handshake_timeout;
   DialTarget target = next_target(endpoint);
   if (is_hub_address(target.endpoint)) target.hub_request = hub_request_for(target);
-  const ConnectionId id = next_id_++;
+  return begin_dial(target, 0);
+}
+
+ConnectionId ZmqTransport::Impl::begin_dial(const DialTarget& target, ConnectionId mark) {
+  const Instant deadline = steady_now() + options_.connect_timeout + options_.handshake_timeout;
+  const ConnectionId id = next_id_++ | mark;
   dials_.emplace(id, std::make_unique<DialedConnection>(id, context_, options_, target, deadline));
   items_stale_ = true;
   return id;
+}
+
+std::uint16_t ZmqTransport::Impl::port_of(ConnectionId first) const {
+  std::optional<HostPort> end;
+  if (const Listener* const listener = listener_of(first)) {
+    end = listener->accepted.local_end(first);
+  } else if (const auto found = dials_.find(first); found != dials_.end()) {
+    const std::string& endpoint = found->second->target().endpoint;
+    if (!found->second->has_tunnel() && endpoint.starts_with("tcp://"))
+      end = host_port_in(endpoint);
+  }
+  return end ? end->port : 0;
+}
+
+// The first port has accepted this connection at this address, so local.bind allows the address.
+std::uint16_t ZmqTransport::Impl::expect_second(ConnectionId first, const std::string& ticket) try {
+  const auto end = listener_->accepted.local_end(first);
+  if (!end) return 0;
+  if (!second_ports_.contains(end->host)) {
+    std::string any_port = tcp_endpoint(*end);
+    any_port.replace(any_port.rfind(':'), any_port.npos, ":*");
+    const auto bound = host_port_in(bind(second_listener_, any_port, kSecondBit).endpoint);
+    if (!bound) return 0;
+    second_ports_[end->host] = bound->port;
+  }
+  authenticator_->expect(ticket);
+  return second_ports_[end->host];
+} catch (const TransportError&) {
+  return 0;
+} catch (const zmq::error_t&) {  // too many open files
+  return 0;
+}
+
+ConnectionId ZmqTransport::Impl::dial_second(ConnectionId first, std::uint16_t port,
+                                             const std::string& ticket) {
+  DialTarget target;
+  const std::string endpoint = remote(first).address;
+  target.endpoint = endpoint.substr(0, endpoint.rfind(':') + 1) + std::to_string(port);
+  target.ticket = ticket;
+  return begin_dial(target, kSecondBit);
 }
 
 DialTarget ZmqTransport::Impl::next_target(const std::string& endpoints) {
@@ -210,10 +301,8 @@ void ZmqTransport::Impl::forget_unused_endpoints(Instant now) {
 }
 
 void ZmqTransport::Impl::close(ConnectionId connection) {
-  if (AcceptedConnections::is_accepted(connection)) {
-    if (listener_) listener_->accepted.close(connection);
-    return;
-  }
+  if (Listener* const listener = listener_of(connection))
+    return listener->accepted.close(connection);
   const auto found = dials_.find(connection);
   if (found != dials_.end()) retire(*found->second);
 }
@@ -233,12 +322,12 @@ void ZmqTransport::Impl::retire(DialedConnection& dialed) {
 bool ZmqTransport::Impl::send(ConnectionId connection, std::span<const std::byte> head,
                               const SharedBytes* payload) {
   SendResult result = SendResult::unreachable;
-  if (AcceptedConnections::is_accepted(connection)) {
-    if (!listener_ || !listener_->accepted.is_open(connection)) return false;
-    listener_->pending = true;
+  if (Listener* const listener = listener_of(connection)) {
+    if (!listener->accepted.is_open(connection)) return false;
+    listener->pending = true;
     zmq::message_t routing_id = AcceptedConnections::routing_id_of(connection);
-    result = send_part(listener_->socket, routing_id, true);
-    if (result == SendResult::sent) result = send_frame(listener_->socket, head, payload);
+    result = send_part(listener->socket, routing_id, true);
+    if (result == SendResult::sent) result = send_frame(listener->socket, head, payload);
   } else if (const auto found = dials_.find(connection); found != dials_.end()) {
     result = found->second->send(head, payload);
   }
@@ -247,29 +336,35 @@ bool ZmqTransport::Impl::send(ConnectionId connection, std::span<const std::byte
 }
 
 void ZmqTransport::Impl::poll(Instant timeout, TransportEvents& events) {
+  if (handover_.begin_poll(events)) timeout = Instant{0};
   retired_.clear();
   if (items_stale_) rebuild_items();
   const Instant now = steady_now();
   audit(now);
-  const bool delivered = read_pending(events);
+  const bool delivered = read_pending(handover_);
   if (delivered && ++polls_without_wait_ < kPollsWithoutWait) return;
   polls_without_wait_ = 0;
   if (delivered || anything_pending()) timeout = Instant{0};
   if (wait(std::clamp(timeout, Instant{0}, std::max(next_deadline() - now, Instant{0})))) {
-    take_signals(events);
-    read_pending(events);
+    take_signals(handover_);
+    read_pending(handover_);
   }
-  expire(now, events);
+  expire(now, handover_);
 }
 
 void ZmqTransport::Impl::rebuild_items() {
   items_.clear();
+  listeners_.clear();
   polled_.clear();
   const auto add = [&](int fd) { items_.push_back({fd, POLLIN, 0}); };  // poll() skips -1
   add(wake_fd_);
-  add(listener_ ? fd_of(listener_->socket) : -1);
-  add(listener_ ? listener_->monitor.fd() : -1);
   add(authenticator_ ? authenticator_->fd() : -1);
+  for (Listener* const listener : {listener_.get(), second_listener_.get()}) {
+    if (!listener) continue;
+    listeners_.push_back(listener);
+    add(fd_of(listener->socket));
+    add(listener->monitor.fd());
+  }
   for (const auto& [id, dialed] : dials_) {
     polled_.push_back(dialed.get());
     add(dialed->socket_fd());
@@ -290,27 +385,31 @@ bool ZmqTransport::Impl::wait(Instant timeout) {
 
 // Monitors come before data, so opened() comes before the first frame.
 void ZmqTransport::Impl::take_signals(TransportEvents& events) {
-  const auto signaled = [&](std::size_t item) { return items_[item].revents != 0; };
-  if (signaled(0)) {
+  auto next_is_signaled = [item = items_.begin()]() mutable { return item++->revents != 0; };
+  if (next_is_signaled()) {
     std::uint64_t count = 0;
     [[maybe_unused]] const auto taken = ::read(wake_fd_, &count, sizeof count);
   }
-  if (signaled(1)) listener_->pending = true;
-  if (signaled(2)) listener_->accepted.update();
-  if (signaled(3)) authenticator_->answer_requests();
-  for (std::size_t i = 0; i < polled_.size(); ++i) {
-    if (signaled(kFirstDial + 2 * i)) polled_[i]->socket_signaled();
-    if (signaled(kFirstDial + 2 * i + 1)) polled_[i]->monitor_signaled(events);
+  if (next_is_signaled()) authenticator_->answer_requests();
+  for (Listener* const listener : listeners_) {
+    if (next_is_signaled()) listener->pending = true;
+    if (next_is_signaled()) listener->accepted.update();
+  }
+  for (DialedConnection* const dialed : polled_) {
+    if (next_is_signaled()) dialed->socket_signaled();
+    if (next_is_signaled()) dialed->monitor_signaled(events);
   }
 }
 
 bool ZmqTransport::Impl::anything_pending() const {
-  if (items_stale_ || (listener_ && listener_->has_input())) return true;
+  if (items_stale_ || std::ranges::any_of(listeners_, &Listener::has_input)) return true;
   return std::ranges::any_of(polled_, [](const auto* dialed) { return dialed->pending(); });
 }
 
 bool ZmqTransport::Impl::read_pending(TransportEvents& events) {
-  bool delivered = listener_ && listener_->has_input() && read_listener(events);
+  bool delivered = false;
+  for (Listener* const listener : listeners_)
+    delivered = (listener->has_input() && read_listener(*listener, events)) || delivered;
   for (DialedConnection* const dialed : polled_) {
     if (dialed->is_closed() || !dialed->pending()) continue;
     delivered = dialed->read(events, counters_) || delivered;
@@ -322,34 +421,35 @@ bool ZmqTransport::Impl::read_pending(TransportEvents& events) {
   return delivered;
 }
 
-bool ZmqTransport::Impl::read_listener(TransportEvents& events) {
-  AcceptedConnections& accepted = listener_->accepted;
+bool ZmqTransport::Impl::read_listener(Listener& listener, TransportEvents& events) {
+  AcceptedConnections& accepted = listener.accepted;
   bool delivered = false;
   // On a busy host, a whole batch of requests could hold back the heartbeats for longer than grace.
   const Instant until = steady_now() + std::chrono::milliseconds(100);
   for (int i = 0; i < kReadBatch && (i == 0 || steady_now() < until); ++i) {
     // A send inside received() may swallow a signal, so keep this set until nothing is left.
-    listener_->pending = true;
-    if (!receive_part(listener_->socket, head_)) {
-      listener_->pending = false;
+    listener.pending = true;
+    if (!receive_part(listener.socket, head_)) {
+      listener.pending = false;
       break;
     }
     const auto counter = AcceptedConnections::counter_in({head_.data<std::byte>(), head_.size()});
-    const Reading reading = read_message(listener_->socket, head_, payload_);
+    const Reading reading = read_message(listener.socket, head_, payload_);
     delivered = true;
     if (!counter || reading != Reading::message)
       ++counters_.malformed_messages;
     else if (!accepted.admit(*counter, head_))
       ++counters_.late_messages;
     else
-      deliver(AcceptedConnections::connection_of(*counter), head_, payload_, events);
+      deliver(AcceptedConnections::connection_of(*counter) | listener.mark, head_, payload_,
+              events);
   }
-  if (listener_->pending) return delivered;
+  if (listener.pending) return delivered;
   // Take these before the next look at the monitor. It may report connections with unread frames.
   const auto closed = accepted.take_closed();
   accepted.close_endless();
   for (const auto& [connection, reason] : closed) {
-    events.closed(connection, {reason});
+    events.closed(connection | listener.mark, {reason});
     delivered = true;
   }
   return delivered;
@@ -359,31 +459,32 @@ void ZmqTransport::Impl::audit(Instant now) {
   if (now - last_audit_ < kAuditEvery) return;
   last_audit_ = now;
   if (has_common_keys(options_)) forget_unused_endpoints(now);
-  if (listener_) {
-    listener_->accepted.audit(now);
-    listener_->pending = true;
+  for (Listener* const listener : listeners_) {
+    listener->accepted.audit(now);
+    listener->pending = true;
   }
   for (DialedConnection* const dialed : polled_) dialed->audit();
 }
 
 Remote ZmqTransport::Impl::remote(ConnectionId connection) const {
-  if (AcceptedConnections::is_accepted(connection))
-    return listener_ ? listener_->accepted.remote(connection) : Remote();
+  if (const Listener* const listener = listener_of(connection))
+    return listener->accepted.remote(connection);
   const auto found = dials_.find(connection);
   if (found == dials_.end() || !found->second->is_open()) return {};
   return {found->second->target().endpoint, found->second->server_key()};
 }
 
 Traffic ZmqTransport::Impl::traffic(ConnectionId connection) const {
-  if (AcceptedConnections::is_accepted(connection))
-    return listener_ ? listener_->accepted.traffic(connection) : Traffic();
+  if (const Listener* const listener = listener_of(connection))
+    return listener->accepted.traffic(connection);
   const auto found = dials_.find(connection);
   return found == dials_.end() ? Traffic() : found->second->traffic();
 }
 
 bool ZmqTransport::Impl::authenticated_as(ConnectionId connection, std::uint32_t node) const {
   if (!options_.keys || options_.keys->is_common) return true;
-  const KeyBook::Entry* const owner = options_.keys->owner_of(remote(connection).public_key);
+  const KeyBook::Entry* const owner =
+      options_.keys->owner_of(handover_.remote(connection).public_key);
   return owner && owner->node == node;
 }
 
@@ -392,9 +493,11 @@ void ZmqTransport::Impl::use_keys(const KeyBook& book) {
   options_.keys->nodes = book.nodes;
   authenticator_->use(book);
   const auto allowed = [&](const std::string& key) { return book.owner_of(key) != nullptr; };
+  const std::string reason = "its key is no longer in the address book";
+  handover_.end_unless(allowed, {reason});
   if (listener_) listener_->accepted.close_unless(allowed);
   for (const auto& [id, dialed] : dials_)
-    if (!allowed(dialed->server_key())) dialed->end("its key is no longer in the address book");
+    if (!is_second(id) && !allowed(dialed->server_key())) dialed->end(reason);
 }
 
 Instant ZmqTransport::Impl::next_deadline() const {
@@ -437,26 +540,37 @@ ZmqTransport::~ZmqTransport() = default;
 const std::string& ZmqTransport::bound_endpoint() const { return impl_->bound().endpoint; }
 const std::string& ZmqTransport::listen_note() const { return impl_->bound().note; }
 void ZmqTransport::listen_also(const std::string& endpoint) { impl_->listen_also(endpoint); }
+std::vector<std::string> ZmqTransport::second_endpoints() const {
+  return impl_->second_endpoints();
+}
 ZmqCounters ZmqTransport::counters() const { return impl_->counters(); }
 Instant ZmqTransport::now() const { return steady_now(); }
 ConnectionId ZmqTransport::dial(const std::string& endpoint) { return impl_->dial(endpoint); }
 std::vector<std::string> ZmqTransport::addresses_of(const std::string& endpoint) {
   return impl_->addresses_of(endpoint);
 }
-void ZmqTransport::close(ConnectionId connection) { impl_->close(connection); }
+void ZmqTransport::close(ConnectionId connection) { impl_->handover().close(connection); }
 void ZmqTransport::use_keys(const KeyBook& book) { impl_->use_keys(book); }
 bool ZmqTransport::authenticated_as(ConnectionId connection, std::uint32_t node) const {
   return impl_->authenticated_as(connection, node);
 }
 std::string ZmqTransport::describe(ConnectionId connection) const {
-  const auto [address, key] = impl_->remote(connection);
+  const auto [address, key] = impl_->handover().remote(connection);
   return "address " + address + (key.empty() ? ", no key" : ", key " + key);
 }
-Traffic ZmqTransport::traffic(ConnectionId connection) const { return impl_->traffic(connection); }
-void ZmqTransport::trust(ConnectionId connection) { impl_->trust(connection); }
+Traffic ZmqTransport::traffic(ConnectionId connection) const {
+  return impl_->handover().traffic(connection);
+}
+Protection ZmqTransport::protection(ConnectionId connection) const {
+  return impl_->has_keys() ? impl_->handover().protection(connection) : Protection();
+}
+void ZmqTransport::trust(ConnectionId connection) {
+  impl_->trust(connection);
+  if (impl_->has_keys()) impl_->handover().watch(connection);
+}
 bool ZmqTransport::send(ConnectionId connection, std::span<const std::byte> head,
                         const SharedBytes* payload) {
-  return impl_->send(connection, head, payload);
+  return impl_->handover().send(connection, head, payload);
 }
 void ZmqTransport::poll(Instant timeout, TransportEvents& events) { impl_->poll(timeout, events); }
 void ZmqTransport::wake() { impl_->wake(); }

@@ -60,8 +60,10 @@ struct ZmqOptions {
   std::chrono::milliseconds heartbeat{30000};
   // With common keys: an endpoint or a name that nobody has asked for so long is forgotten.
   std::chrono::milliseconds endpoint_memory{600'000};
-  // With keys, CURVE encrypts every connection.
+  // With keys, every connection is encrypted.
   std::optional<KeyBook> keys;
+  // Threads that help to seal and open long frames.
+  std::size_t seal_helpers = 0;
   // For every TCP connection that this node dials. It also resolves the names.
   std::optional<Proxy> proxy;
 };
@@ -80,6 +82,7 @@ struct ZmqCounters {
   std::uint64_t never_trusted = 0;       // strangers whose connection ended in another way
   std::uint64_t failed_handshakes = 0;   // accepted: not ZeroMQ, or another kind of encryption
   std::uint64_t unknown_keys = 0;        // accepted: a key that the address book does not contain
+  std::uint64_t bad_sealed_frames = 0;   // each has ended its connection
   std::uint64_t known_endpoints = 0;     // dialed endpoints and names that take memory now
 };
 
@@ -95,6 +98,8 @@ struct ZmqCounters {
 // Keys      A connection is accepted only if it proves a key of the address book. A dialed node
 //           receives nothing before it proves its key. With common keys, any endpoint may be
 //           dialed, and a host with another token gives Closure::Code::handshake.
+// Ciphers   With keys, a connection begins with CURVE. After trust(), its first long frame moves it
+//           to sealed frames, if a second port of the listener is reachable (handover.h).
 // Addresses dial() takes one endpoint, or several of one node separated by spaces. Each failed dial
 //           switches to the next endpoint, and then to the next key of the node. A name stands
 //           for all its addresses; dials fail until its first lookup has ended (name_cache.h).
@@ -114,6 +119,8 @@ class ZmqTransport final : public Transport {
   const std::string& listen_note() const;
   // Listens on this endpoint, too. Existing connections and bound_endpoint() stay.
   void listen_also(const std::string& endpoint);
+  // Where it listens for sealed frames so far.
+  std::vector<std::string> second_endpoints() const;
   ZmqCounters counters() const;
 
   Instant now() const override;
@@ -124,6 +131,7 @@ class ZmqTransport final : public Transport {
   bool authenticated_as(ConnectionId connection, std::uint32_t node) const override;
   std::string describe(ConnectionId connection) const override;
   Traffic traffic(ConnectionId connection) const override;
+  Protection protection(ConnectionId connection) const override;
   DropCounts drops() const override {
     DropCounts all;
     const ZmqCounters counted = counters();
@@ -136,6 +144,7 @@ class ZmqTransport final : public Transport {
     add("a connection ended: it never had a session", counted.never_trusted);
     add("a connection ended: too many strangers", counted.crowded_out);
     add("a connection ended: an endless message", counted.endless_messages);
+    add("a connection ended: a bad sealed frame", counted.bad_sealed_frames);
     add("a malformed message", counted.malformed_messages);
     add("a frame not sent: full queue", counted.full_queues);
     return all;

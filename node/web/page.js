@@ -104,8 +104,10 @@ function showPhase(text, kind) {
 
 function linkRow(status, link) {
   const down = link.last_error ? `down: ${link.last_error}` : "down";
+  const cipher = link.cipher === "none" ? "" : `, ${link.cipher}`;
+  const up = `up${cipher}${link.why_curve ? `: ${link.why_curve}` : ""}`;
   const peer = `${link.peer} ${status.names[link.peer]}`.trim();
-  const cells = [peer, link.connected ? "up" : down, speed(link.sent_bytes_per_s),
+  const cells = [peer, link.connected ? up : down, speed(link.sent_bytes_per_s),
     speed(link.received_bytes_per_s)];
   return html("tr", { class: link.connected ? "" : "down" },
     ...cells.map((cell) => html("td", {}, cell)));

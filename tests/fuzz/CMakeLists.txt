@@ -5,10 +5,10 @@
 #   fuzz_NAME   a program for libFuzzer (clang with -DSTARLING_FUZZ=ON); tools/fuzz runs them
 set(targets header messages edge_list gml graphml matrix_market config safetensors csv idx libsvm npy)
 # These compute much for each input, so their tests make 10,000 mutations.
-set(member_targets statement agreement keys state codecs switch meeting model_table)
+set(member_targets statement agreement keys state codecs switch meeting model_table sealed)
 list(APPEND targets ${member_targets})
 
-add_library(starling_fuzz_targets OBJECT files.cc frames.cc graphs.cc members.cc)
+add_library(starling_fuzz_targets OBJECT files.cc frames.cc graphs.cc members.cc sealed.cc)
 target_compile_definitions(starling_fuzz_targets PRIVATE
   STARLING_FUZZ_ROWS="${PROJECT_SOURCE_DIR}/tests/releases/rows.libsvm"
   STARLING_FUZZ_TABLE="${CMAKE_CURRENT_SOURCE_DIR}/site.csv")

@@ -40,7 +40,15 @@ def doubles(*values: float) -> bytes:
     return struct.pack(f"<{len(values)}d", *values)
 
 
+# Actions of sealed.cc: a long frame, and the messages of the move until the dialer has moved.
+MOVE = bytes((2, 4, 4, 5, 6, 7))
+
 SEEDS = {
+    "sealed/move": MOVE + bytes((1, 4, 5, 5, 0, 3, 6, 7)),
+    "sealed/overtaking": MOVE + bytes((0, 0, 6, 6, 10, 4, 1, 7, 5)),
+    "sealed/faults": MOVE + bytes((4, 5, 0, 0, 18, 6, 6, 6, 1, 39, 1, 7)),
+    "sealed/lie": bytes((12, 0, 20, 1, 4, 5, 13, 3, 0, 0, 5)),
+    "sealed/message": b"STLSEAL1" + struct.pack("<4BH", 1, 2, 0, 0, 7000) + bytes(32),
     # The first byte is the length of the first part; 255: only one part.
     "header/beat": b"\xff" + frame(4, payload=b'{"step":3}'),
     "header/data_in_one_part": b"\xff" + frame(5, bytes(16), doubles(1, 2, 3)),

@@ -19,6 +19,7 @@ std::span<const FuzzTarget> frame_targets();
 std::span<const FuzzTarget> graph_targets();
 std::span<const FuzzTarget> file_targets();
 std::span<const FuzzTarget> member_targets();
+std::span<const FuzzTarget> sealed_targets();
 
 inline std::string_view text_of(Bytes input) {
   return {reinterpret_cast<const char*>(input.data()), input.size()};
@@ -26,7 +27,8 @@ inline std::string_view text_of(Bytes input) {
 
 // Returns null if there is no target of this name.
 inline const FuzzTarget* find_target(std::string_view name) {
-  for (const auto& targets : {frame_targets(), graph_targets(), file_targets(), member_targets()})
+  for (const auto& targets :
+       {frame_targets(), graph_targets(), file_targets(), member_targets(), sealed_targets()})
     for (const FuzzTarget& target : targets)
       if (target.name == name) return &target;
   return nullptr;

@@ -27,9 +27,9 @@ starling_tests(participant_tests MODULE participant FOLDER node LABELS unit
 
 # Several threads work on the same objects: ThreadSanitizer checks these.
 starling_tests(transport_tests MODULE transport FOLDER node LABELS threads
-  SOURCES common_keys_test encryption_test hub_threads_test proxy_call_test zmq_accepted_test
-    zmq_transport_test
-  LIBRARIES starling::transport cppzmq)
+  SOURCES common_keys_test encryption_test hub_threads_test proxy_call_test sealed_frames_test
+    zmq_accepted_test zmq_transport_test
+  LIBRARIES starling::transport cppzmq PkgConfig::sodium)
 starling_tests(threads_tests MODULE participant FOLDER node LABELS threads
   SOURCES changing_graphs_test contraction_monitor_live_test executor_equality_test resume_test
     robust_equality_test silence_test switching_test masked_sums_test
@@ -41,7 +41,8 @@ target_compile_definitions(executor_equality_large_test PRIVATE STARLING_LARGE_D
 
 starling_tests(program_tests MODULE embedding FOLDER node LABELS simulation
   SOURCES flapping_test one_job_test open_job_test pair_gossip_test pinned_bits_test
-    program_faults_test program_mixing_test robust_gossip_test step_gossip_test wait_advice_test
+    program_faults_test program_mixing_test robust_gossip_test step_gossip_test
+    wait_advice_test
   SWEEPS OpenJobAtScale PairGossipPace
   LIBRARIES starling::simulation starling::embedding starling::xxhash)
 starling_tests(change_coder_tests MODULE embedding FOLDER node LABELS unit

@@ -39,7 +39,8 @@ def main():
             if step % TELLS_EVERY == 1:
                 tell(node, step, x)
         node.finish(x)
-        tell(node, step, x, model=hashlib.sha256(x.tobytes()).hexdigest())
+        tell(node, step, x, model=hashlib.sha256(x.tobytes()).hexdigest(),
+             largest_other=abs(x[ENTRIES:]).max())
 
 
 main()

@@ -61,13 +61,20 @@ void print_hosts(std::ostream& out, const Json& state) {
   }
 }
 
+// The status of an earlier version names no cipher.
+std::string cipher_text(const Json& link) {
+  const std::string cipher = text_of(link.value("cipher", Json("none")));
+  const std::string why = text_of(link.value("why_curve", Json("")));
+  return cipher == "none" ? "" : ", with " + cipher + (why.empty() ? "" : " because " + why);
+}
+
 void print_details(std::ostream& out, const Json& state) {
   for (const Json& link : state.at("links")) {
     out << "\n  link to node " << link.at("peer") << ": ";
     const std::string error = text_of(link.at("last_error"));
     if (link.at("connected") == true)
       out << "sending " << speed_text(link.at("sent_bytes_per_s")) << ", receiving "
-          << speed_text(link.at("received_bytes_per_s"));
+          << speed_text(link.at("received_bytes_per_s")) << cipher_text(link);
     else
       out << "down" << (error.empty() ? "" : " (" + error + ")");
   }
