@@ -1,6 +1,7 @@
 """Loads libstarling.so, and finds the values of an array in memory."""
 
 import ctypes
+import importlib
 import os
 import pathlib
 from collections.abc import Callable
@@ -86,6 +87,8 @@ def _load():
     """The library of this package, or that of the system."""
     own = own_library()
     given = os.environ.get("STARLING_LIBRARY")
+    # This loads Python's own OpenSSL first. Its module `ssl` cannot use an older one of our archive.
+    importlib.import_module("hashlib")
     library = ctypes.CDLL(given or (str(own) if own else "libstarling.so.0"))
     node, size = ctypes.c_void_p, ctypes.c_size_t
     count, weight = ctypes.c_uint64, ctypes.c_double

@@ -148,7 +148,8 @@ class Installations(unittest.TestCase):
         self.check_environment(venv)
         prefix = output_of(venv / "bin/python", "-m", "starling", "--prefix").strip()
         self.assertTrue(pathlib.Path(prefix, "py.typed").is_file())
-        self.assertTrue(pathlib.Path(prefix, "share/doc/starling/licenses/zeromq").is_dir())
+        for library in ("zeromq", "openssl"):
+            self.assertTrue(pathlib.Path(prefix, "share/doc/starling/licenses", library).is_dir())
         self.assertTrue(pathlib.Path(prefix, "share/doc/starling/html/index.html").is_file())
 
         folder = scratch(self)

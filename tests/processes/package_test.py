@@ -110,7 +110,7 @@ class Packages(unittest.TestCase):
     def test_the_archive_has_the_licenses_of_loaded_libraries_and_of_headers(self):
         licenses = self.unpacked / "share/doc/starling/licenses"
         for package, word in (("libzmq5", "LGPL"), ("libsodium23", "ISC"),
-                              ("libeigen3-dev", "MPL")):
+                              ("libssl3", "Apache"), ("libeigen3-dev", "MPL")):
             self.assertIn(word, (licenses / f"{package}.txt").read_text("utf-8"))
         self.assertTrue((licenses / "common-licenses/LGPL-3").is_file())
 
