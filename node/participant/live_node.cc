@@ -147,6 +147,10 @@ struct Run {  // the parts of a running node
         folder.write_samples(adoption->rows());
       };
     if (options.program) p.on_view_start = options.program->on_view_start;
+    if (options.program) {
+      const auto lock = driver.lock();
+      sockets.expect_frames_of(options.program->dimension * sizeof(float));
+    }
     p.checkpoints = open_checkpoints(resumption, config);
     if (experiment.ledger)
       p.on_view_start = [then = p.on_view_start,

@@ -42,6 +42,7 @@ struct HostProgram {
   std::function<void(const ParticipantReport&)> on_report;
   // x and the result at the end of the run.
   std::function<void(std::span<const std::byte> x, const ParticipantResult&)> on_end;
+  std::uint64_t dimension = 0;  // of x
 };
 
 struct LiveNodeOptions {

@@ -117,6 +117,7 @@ std::string ProgramNode::describe_start(std::span<const std::byte> x) const {
 
 HostProgram ProgramNode::figures_host(bool counts_steps) {
   HostProgram host;
+  host.dimension = options_.dimension;
   host.on_view_start = [this](const ViewStart& start) {
     const std::lock_guard lock(mutex_);
     figures_.id = start.seat.value_or(figures_.id);

@@ -93,6 +93,7 @@ void Handover::watch(ConnectionId id) {
   c.id = id;
   c.is_dialer = carriers_.is_dialed(id);
   c.remote = std::move(remote);
+  notice_length(c, expected_bytes_);
 }
 
 bool Handover::send(ConnectionId id, std::span<const std::byte> head, const SharedBytes* payload) {
@@ -132,7 +133,9 @@ Remote Handover::remote(ConnectionId id) const {
 Traffic Handover::traffic(ConnectionId id) const {
   const auto c = find(id);
   if (c && c->stage == Connection::Stage::moved) return carriers_.traffic(c->second);
-  return carriers_.traffic(id);
+  Traffic both = carriers_.traffic(id);  // on a slow link, the second may crowd out the first
+  if (c && c->second != 0) both.bytes_received += carriers_.traffic(c->second).bytes_received;
+  return both;
 }
 
 Protection Handover::protection(ConnectionId id) const {

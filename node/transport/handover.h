@@ -92,6 +92,8 @@ class Handover final : public TransportEvents {
 
   // This connection has CURVE and a session, so it may move.
   void watch(ConnectionId id);
+  // With long frames, the connections that are watched from now on move at once.
+  void expect_frames_of(std::size_t bytes) { expected_bytes_ = bytes; }
   bool send(ConnectionId id, std::span<const std::byte> head, const SharedBytes* payload);
   void close(ConnectionId id);
   // Ends the watched connections whose key is not allowed. The next poll reports them.
@@ -132,6 +134,7 @@ class Handover final : public TransportEvents {
   std::unordered_map<ConnectionId, std::shared_ptr<Connection>> by_carrier_;
   std::vector<std::pair<ConnectionId, Closure>> unreported_;
   std::vector<std::byte> sealed_head_;
+  std::size_t expected_bytes_ = 0;
   std::uint64_t num_bad_frames_ = 0;
 };
 

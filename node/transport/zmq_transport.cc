@@ -543,6 +543,9 @@ void ZmqTransport::listen_also(const std::string& endpoint) { impl_->listen_also
 std::vector<std::string> ZmqTransport::second_endpoints() const {
   return impl_->second_endpoints();
 }
+void ZmqTransport::expect_frames_of(std::size_t bytes) {
+  impl_->handover().expect_frames_of(bytes);
+}
 ZmqCounters ZmqTransport::counters() const { return impl_->counters(); }
 Instant ZmqTransport::now() const { return steady_now(); }
 ConnectionId ZmqTransport::dial(const std::string& endpoint) { return impl_->dial(endpoint); }

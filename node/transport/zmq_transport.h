@@ -119,6 +119,9 @@ class ZmqTransport final : public Transport {
   const std::string& listen_note() const;
   // Listens on this endpoint, too. Existing connections and bound_endpoint() stay.
   void listen_also(const std::string& endpoint);
+  // If these are long, a connection moves to sealed frames as soon as it has trust(). On a slow
+  // line, TCP connections that begin during a transfer share the line badly for a while.
+  void expect_frames_of(std::size_t bytes);
   // Where it listens for sealed frames so far.
   std::vector<std::string> second_endpoints() const;
   ZmqCounters counters() const;

@@ -22,7 +22,8 @@ ReceivedBytes owned(std::vector<std::byte> bytes) {
 
 // One end with its two carriers. Its frames have their number in each byte.
 struct FuzzedEnd final : Carriers, TransportEvents {
-  explicit FuzzedEnd(bool is_dialer) : dials(is_dialer) {
+  FuzzedEnd(bool is_dialer, Cipher best)
+      : dials(is_dialer), handover(*this, {.cipher = best, .most_early = 4, .limit = Instant(1)}) {
     handover.begin_poll(*this);
     handover.watch(kFirst);
   }
@@ -79,7 +80,7 @@ struct FuzzedEnd final : Carriers, TransportEvents {
   }
 
   const bool dials;
-  Handover handover{*this, {.most_early = 4, .limit = Instant(1)}};
+  Handover handover;
   std::array<bool, 3> is_open{false, true, false};
   std::array<std::deque<Message>, 3> sent;
   std::string ticket;
@@ -91,7 +92,9 @@ struct FuzzedEnd final : Carriers, TransportEvents {
 // carrier, each end receives a prefix of what an honest peer has sent.
 void run_sealed(Bytes input) {
   static_cast<void>(HandoverMessage::decode(input));
-  FuzzedEnd dialer(true), listener(false);
+  FuzzedEnd dialer(true, Cipher::aes_256_gcm);
+  FuzzedEnd listener(false,
+                     input.size() % 2 == 0 ? Cipher::aes_256_gcm : Cipher::chacha20_poly1305);
   const auto next = [&] {
     const std::size_t value = input.empty() ? 0 : std::to_integer<std::size_t>(input[0]);
     input = input.subspan(input.empty() ? 0 : 1);

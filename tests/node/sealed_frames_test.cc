@@ -268,6 +268,15 @@ TEST(Handover, ShortFramesOpenNoSecondPort) {
   EXPECT_TRUE(path.both([](auto& p) { return p.cipher == "curve" && !p.is_fallback; }));
 }
 
+TEST(Handover, ANodeThatExpectsLongFramesMovesBeforeTheFirstOne) {
+  Path path;
+  path.dialer.transport.expect_frames_of(kLong);
+  path.first->cut();
+  path.connect("tcp://127.0.0.2:" + std::to_string(path.first->port()));
+  EXPECT_TRUE(
+      path.runs_until([&] { return path.both([](auto& p) { return p.cipher != "curve"; }); }));
+}
+
 TEST(Handover, BothEndsSayWhyALinkStaysOnCurve) {
   for (const bool forwards : {true, false}) {
     Path path(with_keys(), forwards);
