@@ -83,12 +83,14 @@ MixingNode::Status MixingNode::submit(const Collective& collective, const void* 
     return refuse("a weight does not work with shared.mixing.aggregator: no rule can check it");
   const std::span bytes(static_cast<const std::byte*>(values),
                         collective.count * size_of(collective.type));
-  if (const auto at = find_not_finite(collective.type, bytes))
+  const double largest = largest_in(collective.type, bytes);
+  if (const auto at =
+          std::isfinite(largest) ? std::nullopt : find_not_finite(collective.type, bytes))
     return refuse("x[" + std::to_string(collective.begin + *at) +
                   "] is not finite; a mix would spread it to all nodes");
   if (last_mark_) last_mark_ = std::max(*last_mark_, mark);
   program_.clock->accept(collective, weight, mark);
-  program_.slot.submit({collective, bytes, weight, waited_, mark, true});
+  program_.slot.submit({collective, bytes, weight, waited_, mark, true, largest});
   if (collective.kind == Kind::mix) waited_ = Instant(0);
   pending_ = true;
   return Status::ok;

@@ -41,7 +41,7 @@ target_compile_definitions(executor_equality_large_test PRIVATE STARLING_LARGE_D
 
 starling_tests(program_tests MODULE embedding FOLDER node LABELS simulation
   SOURCES flapping_test one_job_test open_job_test pair_gossip_test pinned_bits_test
-    program_faults_test program_mixing_test robust_gossip_test step_gossip_test
+    program_faults_test program_mixing_test robust_gossip_test segments_test step_gossip_test
     wait_advice_test
   SWEEPS OpenJobAtScale PairGossipPace
   LIBRARIES starling::simulation starling::embedding starling::xxhash)

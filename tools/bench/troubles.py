@@ -21,7 +21,7 @@ from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  #
 
 NAME = "starling-bench troubles"
 WAYS = {"gloo": "Gloo", "exact": "exact mean", "patient": "exact, patient", "step": "in step",
-        "pairwise": "pairwise"}
+        "pairwise": "pairwise", "tuned": "exact, tuned chunk"}
 TROUBLES = {"none": "none", "jitter": "work varies by 40 %", "host": "one host is 5 times slower",
             "link": "one link is 10 times slower", "freezes": "every 5 s, a host freezes for 3 s",
             "all": "all four"}

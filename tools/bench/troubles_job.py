@@ -31,10 +31,10 @@ PERIOD, HOP, VECTOR = 0.1, 0.025, 0.05  # seconds: of work, of delay, to send on
 SLOW_HOST, SLOW_LINK, SLOWER_WORK, SLOWER_LINK = 0, 1, 5, 10
 FREEZE_EVERY, FREEZE_FOR = 5, 3
 START_LIMIT, WATCH_EVERY = 120, 0.05
-# With fewer chunks than hosts, a few hosts would add up all values.
-EXACT: dict[str, object] = {"shared.topology.kind": "complete", "shared.chunk": 4096}
+EXACT: dict[str, object] = {"shared.topology.kind": "complete"}
 SETTINGS: dict[str, dict[str, object]] = {
     "exact": EXACT,
+    "tuned": EXACT | {"shared.chunk": 4096},  # one chunk for each of 16 hosts
     "patient": EXACT | {"shared.synchrony.mode": "auto"},
     "step": {"shared.topology.kind": "hypercube_exchange", "shared.mixing.steps": 1},
     "pairwise": {"shared.synchrony.mode": "pairwise"},

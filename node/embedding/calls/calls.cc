@@ -82,7 +82,7 @@ Answer Calls::take_answer() {
   Answer answer = *std::exchange(answer_, std::nullopt);
   if (const auto part = std::exchange(seen_part_, std::nullopt); part && model_.moves_alone()) {
     const Storage seen = model_.part_of(model_.seen, *part);
-    copy_bytes(answer.values.bytes, seen.bytes);
+    copy_part_of_vector(answer.values.bytes, seen.bytes, seen.bytes.size());
     answer.values = seen;
   }
   return answer;

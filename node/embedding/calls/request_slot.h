@@ -24,6 +24,7 @@ struct Request {
   std::optional<Instant> waited = {};  // in wait(), since the mix before; nothing: not measured
   std::uint64_t mark = 0;              // of a mean: starling_start_marked_mean(); 0: none
   bool is_counted = false;             // JobClock::accept() has seen it
+  std::optional<double> largest = {};  // largest_in() the values, if it is known
   // Instead of a collective: runs on the thread of the node, between two collectives.
   std::function<void()> access = {};
   std::shared_ptr<NeighborCall> call = {};  // of a neighbor call, instead of `values`

@@ -20,6 +20,7 @@ struct Places {
   Laggards laggards = {};
   SwitchVotes votes = {};
   std::uint64_t earlier = 0, steps = 0;  // of a Tally
+  bool second_flag = false;
 };
 
 Places places_of(const message::Begun& m) {
@@ -34,7 +35,8 @@ Places places_of(const message::Segment& m) {
           m.laggards,
           m.votes,
           m.tally.earlier,
-          m.tally.steps};
+          m.tally.steps,
+          m.has_slow_links};
 }
 Places places_of(const message::Share& m) {
   return {Role::gossip, 0, std::abs(m.share), m.share < 0};
@@ -47,8 +49,9 @@ Places places_of(const message::Decline& m) { return {Role::decline, m.number}; 
 
 decltype(Label::body) message_in(const Places& p, Kind kind) {
   if (p.role == Role::up || p.role == Role::down)
-    return message::Segment{p.role == Role::up,           p.real, p.flag, p.votes, p.laggards,
-                            {p.earlier, p.steps, p.count}};
+    return message::Segment{
+        p.role == Role::up, p.real, p.flag, p.votes, p.laggards, {p.earlier, p.steps, p.count},
+        p.second_flag};
   if (p.role == Role::request) return message::Request{p.number, p.real, p.flag, p.count};
   if (p.role == Role::reply) return message::Reply{p.number, p.real};
   if (p.role == Role::decline) return message::Decline{p.number};
@@ -66,7 +69,7 @@ LabelWords encode_label(const Label& label) {
   const auto at = [](auto value, int byte) {
     return static_cast<std::uint64_t>(value) << 8 * byte;
   };
-  return {at(what.kind, 0) | at(what.type, 1) | at(p.role, 2) | at(p.flag, 3) |
+  return {at(what.kind, 0) | at(what.type, 1) | at(p.role, 2) | at(p.flag + 2 * p.second_flag, 3) |
               at(p.laggards.other_call, 4),
           at(what.channel, 0) | at(what.late, 0) | at(p.number, 0) | at(p.count, 4),
           what.begin | what.name,
@@ -96,12 +99,13 @@ std::optional<Label> decode_label(std::span<const std::byte> bytes) {
   const Places p{Role{at(2)},
                  static_cast<std::uint32_t>(words[1]),
                  std::bit_cast<double>(words[4]),
-                 at(3) != 0,
+                 (at(3) & 1) != 0,
                  static_cast<std::uint32_t>(words[1] >> 32),
                  {words[8], words[9], static_cast<std::uint32_t>(words[0] >> 32)},
                  {words[5], words[6]},
                  words[10],
-                 words[11]};
+                 words[11],
+                 (at(3) & 2) != 0};
   Collective what{Kind{at(0)}, 0, 0, words[3], ValueType{at(1)}, words[7]};
   (what.kind == Kind::neighbors ? what.name : what.begin) = words[2];
   if (what.kind == Kind::mean) what.channel = p.number;

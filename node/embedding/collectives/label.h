@@ -30,6 +30,7 @@ struct Segment {
   SwitchVotes votes = {};
   Laggards laggards = {};
   Tally tally = {};
+  bool has_slow_links = false;  // of the root
 };
 // Values of a neighbor call.
 struct Share {

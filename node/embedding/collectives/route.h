@@ -37,7 +37,8 @@ struct Route : Framing {
   NodeId self = 0;
   std::vector<Link*> links;
   MeanTrees trees;
-  bool one_tree = false;  // shared.mixing.acceleration = "relay"
+  bool one_tree = false;                // shared.mixing.acceleration = "relay"
+  mutable bool has_slow_links = false;  // as the latest TreeMean has told all members
 };
 
 // A frame that has left its link.

@@ -4,29 +4,19 @@
 #include <stdexcept>
 #include <utility>
 
+#include "node/embedding/values/invariant.h"
+
 namespace starling::embedding {
 
 namespace {
 
-// A frame costs about as much time as this many bytes, so shorter segments do not pay.
-constexpr std::size_t kLeastSegmentBytes = 32 << 10;
+// One way. Beside it, the processor time for more frames does not count.
+constexpr Instant kSlowDelay = std::chrono::milliseconds(1);
 
-std::size_t rounded_up(std::size_t value, std::size_t unit) {
-  return (value + unit - 1) / unit * unit;
-}
-
-// Equal pieces, and equally many for each root.
-Chunks cut(const Transfer& transfer, const Route& route) {
-  const std::size_t value = size_of(transfer.type), bytes = transfer.count * value;
-  const std::size_t roots = route.trees.nodes();
-  std::size_t pieces =
-      std::max<std::size_t>((bytes + route.chunk_bytes - 1) / route.chunk_bytes, 1);
-  if (!transfer.gathers && !transfer.root) {
-    pieces = std::max(pieces, std::min(roots, bytes / kLeastSegmentBytes));
-    if (pieces > roots) pieces = rounded_up(pieces, roots);
-  }
-  const std::size_t length = std::max<std::size_t>((bytes + pieces - 1) / pieces, 1);
-  return {transfer.count, rounded_up(length, 64) / value};
+bool are_mostly_slow(const std::vector<Link*>& links) {
+  const auto slow =
+      std::ranges::count_if(links, [](const Link* link) { return link->delay() >= kSlowDelay; });
+  return 2 * static_cast<std::size_t>(slow) > links.size();
 }
 
 }  // namespace
@@ -39,30 +29,38 @@ TreeMean::TreeMean(const Route& route, Outbox& outbox, const Collective& collect
       transfer_(std::move(transfer)),
       first_root_(first_root),
       vote_(vote),
-      pieces_(cut(transfer_, route)),
-      stages_(std::size_t{pieces_.count()} * (transfer_.gathers ? route.trees.nodes() : 1)),
+      segments_(transfer_, route.trees.nodes(), route.chunk_bytes, route.has_slow_links),
+      stages_(std::size_t{segments_.count()} * (transfer_.gathers ? route.trees.nodes() : 1)),
       laggards_(own) {}
 
+NodeId TreeMean::owner_of(std::uint32_t segment) const {
+  const std::uint32_t turn = transfer_.gathers ? segment : segments_.piece_of(segment);
+  return transfer_.root.value_or((first_root_ + turn) % route_.trees.nodes());
+}
+
+// On a complete graph, the root has the values of all members. So any member can add them up in the
+// order of their owner.
 NodeId TreeMean::root_of(std::uint32_t segment) const {
-  return transfer_.root.value_or((first_root_ + segment) % route_.trees.nodes());
+  if (transfer_.root || route_.trees.diameter() > 1) return owner_of(segment);
+  return (first_root_ + segment) % route_.trees.nodes();
 }
 
 const MeanTrees::Place& TreeMean::place_of(std::uint32_t segment) const {
   return route_.trees.place(root_of(segment));
 }
 
-std::uint32_t TreeMean::piece_of(std::uint32_t segment) const {
+std::uint32_t TreeMean::in_input(std::uint32_t segment) const {
   return transfer_.gathers ? segment / route_.trees.nodes() : segment;
 }
 
 std::size_t TreeMean::bytes_of(std::uint32_t segment) const {
-  return pieces_.size(piece_of(segment)) * size_of(transfer_.type);
+  return segments_.size(in_input(segment)) * size_of(transfer_.type);
 }
 
 Storage TreeMean::output_of(std::uint32_t segment) const {
   if (!transfer_.output.owner) return {};
   const std::size_t member = transfer_.gathers ? root_of(segment) * transfer_.count : 0;
-  const std::size_t first = member + pieces_.begin(piece_of(segment));
+  const std::size_t first = member + segments_.begin(in_input(segment));
   return transfer_.output.part(first * size_of(transfer_.type), bytes_of(segment));
 }
 
@@ -107,7 +105,7 @@ void TreeMean::receive(Arrival arrival) {
   FromChildren& below = open_[segment];
   below.resize(place.children.size());
   below[static_cast<std::size_t>(child - place.children.begin())] =
-      Child{told, from, std::move(arrival.values)};
+      Term{told, from, std::move(arrival.values)};
   if (std::ranges::all_of(below, [](const auto& frame) { return frame.has_value(); }))
     pass_up(segment);
 }
@@ -126,15 +124,37 @@ void TreeMean::pass_up(std::uint32_t segment) {
     child->values = {};
   }
   stages_[segment] = Stage::sent_up;
+  up.has_slow_links = segment == 0 && !place_of(segment).parent && are_mostly_slow(route_.links);
   if (const auto& parent = place_of(segment).parent)
     outbox_.send({&*parent, 1}, {collective_, up}, segment, values);
   else
     pass_down(segment, up, std::move(values));
 }
 
+TreeMean::Term TreeMean::own_term(std::uint32_t segment) const {
+  Term own;
+  if (transfer_.weight == 0 || (transfer_.gathers && place_of(segment).parent)) return own;
+  own.weight = transfer_.weight;
+  own.values = transfer_.input.part(segments_.begin(in_input(segment)) * size_of(transfer_.type),
+                                    bytes_of(segment));
+  return own;
+}
+
+// The term of the owner, and then those of its children by rank.
+std::vector<const TreeMean::Term*> TreeMean::in_order_of(NodeId owner, const Term& own,
+                                                         const FromChildren& below) const {
+  std::vector<const Term*> terms{&own};
+  for (const auto& child : below) terms.push_back(&*child);
+  if (owner == route_.self) return terms;
+  require(terms.size() == route_.trees.nodes(), "only the root of a star stands in for the owner");
+  std::rotate(terms.begin(), terms.begin() + 1, terms.begin() + route_.self + 1);  // now by rank
+  std::rotate(terms.begin(), terms.begin() + owner, terms.begin() + owner + 1);
+  return terms;
+}
+
 // A single part goes on as it is, without a copy.
 Payload TreeMean::mean_of(std::uint32_t segment, const FromChildren& below, double& weight) {
-  const std::size_t piece = piece_of(segment), value = size_of(transfer_.type);
+  const std::size_t value = size_of(transfer_.type);
   const bool is_root = !place_of(segment).parent;
   Payload first;
   std::vector<const std::byte*> others;
@@ -148,10 +168,10 @@ Payload TreeMean::mean_of(std::uint32_t segment, const FromChildren& below, doub
     }
     weight += part_weight;
   };
-  if (transfer_.weight > 0 && (is_root || !transfer_.gathers))
-    add(transfer_.input.part(piece * pieces_.length * value, bytes_of(segment)), transfer_.weight);
-  for (const auto& child : below)
-    if (child->weight > 0) add(child->values, child->weight);
+  const NodeId owner = is_root ? owner_of(segment) : route_.self;
+  const Term own = own_term(segment);
+  for (const Term* term : in_order_of(owner, own, below))
+    if (term->weight > 0) add(term->values, term->weight);
   const auto require_finite_children = [&] {
     for (const auto& child : below)
       if (find_not_finite(transfer_.type, child->values.bytes))
@@ -164,11 +184,13 @@ Payload TreeMean::mean_of(std::uint32_t segment, const FromChildren& below, doub
   }
   for (double& share : shares) share /= weight;
   Storage out = is_root && transfer_.lends_output ? output_of(segment) : Storage();
-  if (!out.owner || out.bytes.data() == first.bytes.data()) out = route_.scratch(bytes_of(segment));
+  if (!out.owner || out.bytes.data() == own.values.bytes.data())
+    out = route_.scratch(bytes_of(segment));
   has_written_ |= is_root;
   Combination mean{first.bytes.data(), others, shares};
   if (value == 2 && transfer_.type == collective_.type && collective_.is_of_model())
-    mean.noise = noise_of({route_.view, outbox_.stream(), segment, route_.self});
+    mean.noise = noise_of({route_.view, outbox_.stream(), segments_.piece_of(segment), owner});
+  mean.noise_offset = segments_.offset(segment);
   if (combine(transfer_.type, mean, out.bytes.size() / value, out.bytes.data())) return out;
   require_finite_children();
   throw std::overflow_error("the values are too large for a mean in their type");
@@ -191,11 +213,14 @@ void TreeMean::pass_down(std::uint32_t segment, message::Segment result, Payload
   outbox_.send(wanting, {collective_, result}, segment, values);
   outbox_.send(others, {collective_, result}, segment);
   open_.erase(segment);
-  if (segment == 0) std::tie(votes_, tally_) = std::pair(result.votes, result.tally);
+  if (segment == 0)
+    std::tie(votes_, tally_, has_slow_links_) =
+        std::tuple(result.votes, result.tally, result.has_slow_links);
   laggards_.merge(result.laggards);
   weight_ = std::max(weight_, result.weight);
   stages_[segment] = Stage::complete;
   while (!finished() && stages_[oldest_] == Stage::complete) ++oldest_;
+  if (finished()) route_.has_slow_links = has_slow_links_;
 }
 
 std::optional<std::size_t> TreeMean::waiting_for() const {

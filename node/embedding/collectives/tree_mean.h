@@ -5,13 +5,14 @@
 #include <optional>
 #include <vector>
 
-#include "consensus/mixing/mixing.h"
 #include "node/embedding/collectives/outbox.h"
+#include "node/embedding/collectives/segments.h"
 
 namespace starling::embedding {
 
 // The exact weighted mean of a vector, along the edges of the graph. The vector is cut into
-// segments, which take the roots of MeanTrees in turn. Each travels up its tree and down again:
+// pieces, which take the roots of MeanTrees in turn. Each segment of a piece (segments.h) travels up
+// that tree and down again:
 //
 //   up      y_i = x_i + sum_j (m_j / m_i) (y_j - x_i),   j the children of i, ascending
 //   down    y_root
@@ -19,6 +20,9 @@ namespace starling::embedding {
 //
 // All nodes end with the bits of the roots. If all begin with equal values, no bit changes. On a
 // complete graph, this is a reduce-scatter and an all-gather.
+//
+// The root of segment 0 tells all members whether its links are slow. That decides the segments of
+// the next collective, and changes no bit.
 //
 // No result exists before every member has begun. So the output may be that of the collective
 // before: nobody needs it any more when it changes.
@@ -47,18 +51,22 @@ class TreeMean {
 
  private:
   enum class Stage : std::uint8_t { waiting, sent_up, complete };
-  struct Child : message::Segment {
+  struct Term : message::Segment {  // of a sum: what a child has sent, or the own input
     std::size_t neighbor = 0;
     Payload values;
   };
-  using FromChildren = std::vector<std::optional<Child>>;
+  using FromChildren = std::vector<std::optional<Term>>;
 
+  NodeId owner_of(std::uint32_t segment) const;  // the root of its piece
   NodeId root_of(std::uint32_t segment) const;
   const MeanTrees::Place& place_of(std::uint32_t segment) const;
-  std::uint32_t piece_of(std::uint32_t segment) const;
+  std::uint32_t in_input(std::uint32_t segment) const;  // its number in segments_
   std::size_t bytes_of(std::uint32_t segment) const;
   Storage output_of(std::uint32_t segment) const;
   void pass_up(std::uint32_t segment);
+  Term own_term(std::uint32_t segment) const;
+  std::vector<const Term*> in_order_of(NodeId owner, const Term& own,
+                                       const FromChildren& below) const;
   Payload mean_of(std::uint32_t segment, const FromChildren& below, double& weight);
   void pass_down(std::uint32_t segment, message::Segment result, Payload values);
 
@@ -68,11 +76,11 @@ class TreeMean {
   const Transfer transfer_;
   const NodeId first_root_;
   const std::uint64_t vote_;
-  const Chunks pieces_;  // of the input; a gather has a segment for each piece and member
+  const Segments segments_;  // of the input; a gather has each of them once for each member
   std::vector<Stage> stages_;
   std::map<std::uint32_t, FromChildren> open_;
   std::uint32_t oldest_ = 0, next_ = 0;  // the first segments that are not complete, not started
-  bool has_written_ = false;
+  bool has_written_ = false, has_slow_links_ = false;
   double weight_ = 0;
   SwitchVotes votes_;
   Laggards laggards_;

@@ -92,6 +92,8 @@ bool FineValues::add_as(Real factor, ValueType type_of_d, const std::byte* d) co
 }
 
 bool FineValues::add(double factor, ValueType type_of_d, const std::byte* d) const {
+  if (type_of_d == type_ && type_ == wide_type_of(type_))
+    return add_where_finite(type_, factor, d, size(), values_.data());
   return type_ == ValueType::float64 ? add_as(factor, type_of_d, d)
                                      : add_as(static_cast<float>(factor), type_of_d, d);
 }

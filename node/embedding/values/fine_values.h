@@ -27,7 +27,7 @@ class FineValues {
 
   // With the rest, as wide_type_of(type()).
   void read(void* out) const;
-  // y += factor d. Returns false, and stops, before it would write a value that is not finite.
+  // y += factor d. Returns false if a sum is not finite; y then has only some of the finite ones.
   bool add(double factor, ValueType type_of_d, const std::byte* d) const;
   void add_change(const std::byte* x, const std::byte* from) const;  // y += x - from
   void clear() const;                                                // y = 0

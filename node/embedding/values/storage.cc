@@ -9,6 +9,7 @@
 #endif
 
 #include "consensus/program/pool.h"
+#include "node/embedding/values/parallel.h"
 
 namespace starling::embedding {
 
@@ -68,7 +69,10 @@ void copy_part_of_vector(std::span<const std::byte> from, std::span<std::byte> t
   if (from.empty()) return;
 #if defined(__x86_64__)
   if (whole_bytes >= kLeastStreamedBytes && !overlap(from, to) && __builtin_cpu_supports("avx2"))
-    return stream(from.data(), to.data(), from.size());
+    return in_parallel(threads_for(from.size() / sizeof(float)), from.size(), kCacheLine,
+                       [&](std::size_t begin, std::size_t end) {
+                         stream(from.data() + begin, to.data() + begin, end - begin);
+                       });
 #endif
   std::memmove(to.data(), from.data(), from.size());
 }

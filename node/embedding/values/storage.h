@@ -33,7 +33,7 @@ inline constexpr std::size_t kLeastStreamedBytes = 1 << 20;
 
 // Copies a vector, or a piece of a vector of `whole_bytes`. A long vector goes straight to the
 // memory: the processor need not read the old contents first, and the cache keeps the frames.
-// memcpy() does so only in one very long call.
+// memcpy() does so only in one very long call. Threads share a long copy.
 //
 // Requires  equal sizes. The two may overlap.
 void copy_part_of_vector(std::span<const std::byte> from, std::span<std::byte> to,

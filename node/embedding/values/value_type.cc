@@ -5,10 +5,12 @@
 #include <bit>
 #include <cstring>
 #include <limits>
+#include <mutex>
 #include <vector>
 
 #include "consensus/kernels/mix.h"
 #include "consensus/kernels/vectorized.h"
+#include "node/embedding/values/parallel.h"
 
 namespace starling::embedding {
 
@@ -27,7 +29,7 @@ constexpr Format kFormats[] = {{"bytes", 1, 0, 0},
                                {"float64", 8, 0x7ff0000000000000, 0x0010000000000000}};
 const Format& format_of(ValueType type) { return kFormats[static_cast<std::size_t>(type)]; }
 
-constexpr std::size_t kWideValues = 2048;  // converted at a time, so that they stay in the cache
+constexpr std::size_t kWideValues = kNoiseValues;  // converted at a time; they stay in the cache
 
 std::uint32_t bits_of(float value) { return std::bit_cast<std::uint32_t>(value); }
 float float_of(std::uint32_t bits) { return std::bit_cast<float>(bits); }
@@ -79,25 +81,47 @@ std::uint32_t to_float16(float value, std::uint32_t noise) {
   return std::min(half - either(is_tiny, 0x400, 0), 0x7c00u) | (bits_of(value) >> 16 & 0x8000);
 }
 
-// Without their signs, the bits of numbers have the order of the numbers.
+constexpr std::size_t kPlaces =
+    8;  // read at once, so that more reads from the memory are in flight
+
+// Without their signs, the bits of numbers have the order of the numbers. Those that are not finite
+// come last.
 template <class Word>
-Word largest_word(std::span<const std::byte> values) {
-  return vectorized([values] {
-    Word largest = 0;
-    for (std::size_t at = 0; at < values.size(); at += sizeof(Word)) {
+Word largest_word(const std::byte* values, std::size_t count) {
+  return vectorized([=] {
+    const auto size_at = [&](std::size_t k) {
       Word word = 0;
-      std::memcpy(&word, values.data() + at, sizeof word);
-      largest = std::max<Word>(largest, word & std::numeric_limits<Word>::max());
+      std::memcpy(&word, values + k * sizeof word, sizeof word);
+      return static_cast<Word>(word & std::numeric_limits<Word>::max());
+    };
+    const std::size_t each = count / kPlaces;
+    Word largest = 0;
+    for (std::size_t k = 0; k < each; ++k) {
+#pragma GCC unroll 8
+      for (std::size_t place = 0; place < kPlaces; ++place)
+        largest = std::max(largest, size_at(place * each + k));
     }
+    for (std::size_t k = kPlaces * each; k < count; ++k) largest = std::max(largest, size_at(k));
     return largest;
   });
 }
 
-// An exponent of all ones carries into the sign bit when its lowest bit is added. Several places at
-// once keep more reads from the memory in flight.
+template <class Word>
+Word largest_word(std::span<const std::byte> values) {
+  const std::size_t count = values.size() / sizeof(Word);
+  std::mutex mutex;
+  Word largest = 0;
+  in_parallel(threads_for(count), count, 1, [&](std::size_t begin, std::size_t end) {
+    const Word own = largest_word<Word>(values.data() + begin * sizeof(Word), end - begin);
+    const std::lock_guard lock(mutex);
+    largest = std::max(largest, own);
+  });
+  return largest;
+}
+
+// An exponent of all ones carries into the sign bit when its lowest bit is added.
 bool are_finite(const Format& format, const std::byte* values, std::size_t bytes) {
   return vectorized([=, exponents = format.exponents, lowest = format.lowest] {
-    constexpr std::size_t kPlaces = 8;
     const auto carry_at = [&](std::size_t offset, std::size_t length) {
       std::uint64_t word = 0;
       std::memcpy(&word, values + offset, length);
@@ -142,7 +166,8 @@ bool combine_widened(ValueType type, const Combination& in, std::size_t count, s
                        in.previous ? widened(in.previous) : nullptr, in.omega},
                       length, reinterpret_cast<std::byte*>(rows.data()));
     if (in.noise)
-      narrow_at_random(type, rows.data(), length, noise_of({*in.noise, begin}), out + 2 * begin);
+      narrow_at_random(type, rows.data(), length, noise_of({*in.noise, in.noise_offset + begin}),
+                       out + 2 * begin);
     else
       narrow(type, rows.data(), length, out + 2 * begin);
   }
@@ -176,6 +201,21 @@ void each_value(ValueType type, std::size_t count, std::byte* out, Formula formu
     each_value_as<float>(length, result.data(), formula, widened(in).data()...);
     narrow(type, result.data(), length, out + 2 * begin);
   }
+}
+
+template <class Real, class Word>
+bool add_where_finite_as(Real factor, const std::byte* d, std::size_t count, std::byte* y) {
+  return vectorized([=, more = reinterpret_cast<const Real*>(d), own = reinterpret_cast<Real*>(y)] {
+    constexpr auto kExponent = std::bit_cast<Word>(std::numeric_limits<Real>::infinity());
+    Word refused = 0;
+    for (std::size_t k = 0; k < count; ++k) {
+      const auto sum = std::bit_cast<Word>(own[k] + factor * more[k]);
+      const Word stays = Word{0} - static_cast<Word>((sum & kExponent) == kExponent);
+      own[k] = std::bit_cast<Real>((std::bit_cast<Word>(own[k]) & stays) | (sum & ~stays));
+      refused |= stays;
+    }
+    return refused == 0;
+  });
 }
 
 constexpr auto kCarried = [](auto x, auto to, auto from) { return x + (to - from); };
@@ -289,7 +329,10 @@ void rebase(ValueType type, const std::byte* x, const std::byte* to, std::size_t
 
 void add_change(ValueType type, const std::byte* x, const std::byte* from, std::size_t count,
                 std::byte* to) {
-  each_value(type, count, to, kCarried, x, to, from);
+  in_parallel(threads_for(count), count, kWideValues, [&](std::size_t begin, std::size_t end) {
+    const std::size_t at = begin * size_of(type);
+    each_value(type, end - begin, to + at, kCarried, x + at, to + at, from + at);
+  });
 }
 
 void half_difference(ValueType type, const std::byte* a, const std::byte* b, std::size_t count,
@@ -304,6 +347,13 @@ void add_scaled(ValueType type, const std::byte* y, double factor, const std::by
     return own + static_cast<Real>(factor) * more;
   };
   each_value(type, count, out, sum, y, d);
+}
+
+bool add_where_finite(ValueType type, double factor, const std::byte* d, std::size_t count,
+                      std::byte* y) {
+  if (type == ValueType::float64)
+    return add_where_finite_as<double, std::uint64_t>(factor, d, count, y);
+  return add_where_finite_as<float, std::uint32_t>(static_cast<float>(factor), d, count, y);
 }
 
 }  // namespace starling::embedding

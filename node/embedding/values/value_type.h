@@ -36,7 +36,7 @@ bool add_narrow_change(const std::byte* in, std::size_t count, float* x);
 
 // The index of the first value that is infinite or not a number.
 std::optional<std::size_t> find_not_finite(ValueType type, std::span<const std::byte> values);
-// The largest magnitude. Requires: finite values.
+// The largest magnitude. It is not finite if any value is not. Threads share a long vector.
 double largest_in(ValueType type, std::span<const std::byte> values);
 
 // The inputs of one step of the kernel in consensus/kernels/mix.h.
@@ -48,7 +48,9 @@ struct Combination {
   double omega = 0;
   // To the nearest, the mean of models that differ in their last bit would lose that difference.
   std::optional<std::uint64_t> noise = {};  // values of 16 bits are rounded at random
+  std::size_t noise_offset = 0;             // of these values among all with that noise
 };
+inline constexpr std::size_t kNoiseValues = 2048;  // noise_offset is a multiple of it
 // Makes this step on `count` values. Values of 16 bits add up in float32 and are rounded once.
 // Returns whether all results are finite.
 //
@@ -68,5 +70,9 @@ void half_difference(ValueType type, const std::byte* a, const std::byte* b, std
 // out = y + factor d.
 void add_scaled(ValueType type, const std::byte* y, double factor, const std::byte* d,
                 std::size_t count, std::byte* out);
+// y += factor d in one pass, for float32 and float64. Returns whether all sums are finite; where
+// one is not, y stays.
+bool add_where_finite(ValueType type, double factor, const std::byte* d, std::size_t count,
+                      std::byte* y);
 
 }  // namespace starling::embedding

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "consensus/kernels/vectorized.h"
-#include "node/embedding/ways/exact/parallel.h"
+#include "node/embedding/values/parallel.h"
 
 namespace starling::embedding {
 

@@ -18,7 +18,7 @@ constexpr Instant kMemory = std::chrono::seconds(30);
 
 bool JumpGuard::admits(const Request& request, const Payload& seen, Instant now) {
   const Collective& part = request.collective;
-  const double size = largest_in(part.type, request.values);
+  const double size = request.largest ? *request.largest : largest_in(part.type, request.values);
   const bool is_suspect = ++mixes_ > kFirstMixes && (size > largest_ || jumped_at_) && !is_common_;
   const double received = is_suspect ? largest_in(part.type, seen.bytes) : 0;
   const double record = received > 0 ? size / std::max(received, largest_) : 1;  // 0 has no scale
