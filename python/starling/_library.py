@@ -87,7 +87,7 @@ def _load():
     """The library of this package, or that of the system."""
     own = own_library()
     given = os.environ.get("STARLING_LIBRARY")
-    # This loads Python's own OpenSSL first. Its module `ssl` cannot use an older one of our archive.
+    # Loads Python's own OpenSSL first: the module `ssl` cannot use an older one of our archive.
     importlib.import_module("hashlib")
     library = ctypes.CDLL(given or (str(own) if own else "libstarling.so.0"))
     node, size = ctypes.c_void_p, ctypes.c_size_t

@@ -202,4 +202,29 @@ TEST(Values, TheLargestMagnitudeIsFoundInEachType) {
   }
 }
 
+// The long vector has several threads, if there are CPUs.
+TEST(Values, TheLargestMagnitudeShowsAValueThatIsNotFiniteAtAnyPlace) {
+  for (const ValueType type : {float16, bfloat16, float32, float64})
+    for (const auto& [count, step] : {std::pair(77ul, 1ul), std::pair(4'200'001ul, 2'100'000ul)}) {
+      std::vector<std::byte> bytes(count * size_of(type));
+      for (std::size_t k = 0; k < count; k += step)
+        for (const double value : {-std::nan(""), HUGE_VAL, 0.0}) {
+          convert(float64, reinterpret_cast<const std::byte*>(&value), 1, type,
+                  &bytes[k * size_of(type)]);
+          ASSERT_EQ(std::isfinite(largest_in(type, bytes)), value == 0) << k << " of " << count;
+        }
+    }
+}
+
+TEST(Values, ASumThatIsNotFiniteIsReportedAndNotWritten) {
+  for (const ValueType type : {float32, float64}) {
+    const Model model(type, Values(37, 1));
+    Values more(37, 4), expected(37, 3);
+    more[20] = std::nan("");
+    expected[20] = 1;
+    EXPECT_FALSE(model.y.add(0.5, type, Model(type, more).values.bytes.data()));
+    EXPECT_EQ(model.read(), expected);
+  }
+}
+
 }  // namespace starling::tests::pair_codec

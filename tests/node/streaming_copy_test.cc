@@ -31,6 +31,13 @@ TEST(StreamingCopy, WritesExactlyItsBytesAtEveryAlignment) {
       }
 }
 
+TEST(StreamingCopy, ThreadsWriteEveryByteOfALongVector) {
+  const std::vector<std::byte> from = numbered((16 << 20) + 77);
+  std::vector<std::byte> to(from.size());
+  copy_part_of_vector(from, to, from.size());
+  EXPECT_TRUE(to == from);
+}
+
 // With the weight 0 on all nodes, the answer to a program is its own vector.
 TEST(StreamingCopy, AllowsAnOverlap) {
   constexpr std::size_t kSize = 500, kFrom = 200;

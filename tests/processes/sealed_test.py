@@ -51,8 +51,8 @@ def links_of(host):
     def find(value):
         if isinstance(value, dict) and "why_curve" in value:
             return [(value["cipher"], value["why_curve"])] if value["connected"] else []
-        inner = value.values() if isinstance(value, dict) else value
-        return [link for one in inner for link in find(one)] if isinstance(value, dict | list) else []
+        inner = list(value.values()) if isinstance(value, dict) else value
+        return [link for one in inner for link in find(one)] if isinstance(inner, list) else []
 
     return find(json.loads(status_of(host, "--json") or "{}"))
 
@@ -103,7 +103,8 @@ class Sealed(Hosts):
 
     def test_links_through_a_hub_keep_curve(self):
         job = Job(self)
-        job.launch([programs().absolute() / "starling", "hub", "--listen", FIRST], before=self.on(0))
+        hub = [programs().absolute() / "starling", "hub", "--listen", FIRST]
+        job.launch(hub, before=self.on(0))
         self.expect_links(job, self.start_two(job, f"hub://{FIRST}"), ["curve"], "passes a hub")
 
     def test_changed_bits_end_connections_and_change_no_model(self):

@@ -42,17 +42,18 @@ Figures = dict[str, float]
 
 
 def cipher_seconds(size: float) -> float:
-    """Processor time to encrypt and decrypt this many bytes, as libzmq does."""
-    sodium = ctypes.CDLL(ctypes.util.find_library("sodium"))
-    sodium.sodium_init()
-    length, key = ctypes.c_ulonglong(256 << 10), bytes(32)
-    plain, box = (ctypes.create_string_buffer(length.value) for _ in range(2))
+    """Processor time to encrypt and decrypt this many bytes with AES-256-GCM, in the cache."""
+    crypto = ctypes.CDLL(ctypes.util.find_library("crypto"))
+    crypto.EVP_CIPHER_CTX_new.restype = crypto.EVP_aes_256_gcm.restype = ctypes.c_void_p
+    context, aes = map(ctypes.c_void_p, (crypto.EVP_CIPHER_CTX_new(), crypto.EVP_aes_256_gcm()))
+    record, written = ctypes.create_string_buffer(128 << 10), ctypes.byref(ctypes.c_int())
     began = time.process_time()
-    for _ in range(100):
-        if (sodium.crypto_box_afternm(box, plain, length, key, key)
-                or sodium.crypto_box_open_afternm(plain, box, length, key, key)):
-            raise RunError("libsodium cannot open its own box")
-    return (time.process_time() - began) / 100 * size / length.value
+    for _, encrypts in itertools.product(range(200), (1, 0)):
+        if not (crypto.EVP_CipherInit_ex(context, aes, None, bytes(32), bytes(12), encrypts)
+                and crypto.EVP_CipherUpdate(context, record, written, record, len(record))):
+            raise RunError("OpenSSL has no AES-256-GCM")
+    crypto.EVP_CIPHER_CTX_free(context)
+    return (time.process_time() - began) / 200 * size / len(record)
 
 
 def measure(given: argparse.Namespace, side: str, nodes: int) -> list[Figures]:
