@@ -346,6 +346,12 @@ class Files(ThreeSites):
     def setUp(self):
         pass
 
+    def test_no_line_of_the_description_gives_a_cell_of_an_interaction(self):
+        fit = self.fit("score ~ died * smoker + died:age", ALL)
+        description = json.loads((fit.folder / "description.json").read_text("utf-8"))
+        for table in description["all"], description["own"]:
+            self.assertEqual({line["name"] for line in table["lines"]}, {"score", "died", "smoker"})
+
     def test_a_saved_fit_has_its_report_and_no_row(self):
         table = ALL.assign(dose=ALL.dose + 0.000123456, smoker=ALL.smoker + "<b>")
         fit = self.fit(f"died ~ smoker + {SPLINE} + doubled(dose)", table, "logistic",

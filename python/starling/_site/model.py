@@ -102,6 +102,7 @@ class Model:
         self.levels: design.Levels = {}
         self.blocks: list[design.Block] = []
         self.terms: dict[str, str] = {}  # from the names of the node to those of patsy
+        self.products: set[str] = set()  # the names of the node for the columns of interactions
 
     def _parse(self, formula: Any) -> tuple[str, list[Any], str]:
         self._call.must_agree["the formula"] = str(formula)
@@ -281,7 +282,8 @@ class Model:
                     short = name.replace("[T.", "[")
                     for code in sorted(block.factors, key=len, reverse=True):
                         short = short.replace(code, factors.short_name(code), 1)
-                    self.terms[self.table.add(short, column)] = name
+                    self.terms[added := self.table.add(short, column)] = name
+                    self.products |= {added} if len(block.factors) > 1 else set()
                 continue
             name = self.table.add(factors.subject_of(block.factors[0])[0], values.codes,
                                   values.levels)

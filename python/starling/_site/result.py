@@ -12,7 +12,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import TYPE_CHECKING, Any
 
 from .. import Refused
@@ -57,11 +57,24 @@ def write_formula(folder: pathlib.Path, form: Mapping[str, Any]) -> None:
     (folder / FORMULA).write_text(json.dumps(whole) + "\n", "utf-8")
 
 
+def leave_out_of_description(folder: pathlib.Path, names: Container[str]) -> None:
+    """The node does not know that a column is a product. With the lines of its factors, its line
+    would give all cells of the interaction by subtraction."""
+    path = folder / "description.json"
+    if not path.exists():
+        return
+    description = json.loads(path.read_text("utf-8"))
+    for table in filter(None, (description.get("all"), description.get("own"))):
+        table["lines"] = [line for line in table["lines"] if line["name"] not in names]
+    path.write_text(json.dumps(description) + "\n", "utf-8")
+
+
 class Fit:
     """A model of all sites. Site.fit() and Fit.load() return it.
 
     table       one row per term, under patsy's names, with the fields of `starling summary`
-    covariance  of the estimates; None without standard errors, or beyond 512 terms
+    covariance  of the estimates; None without standard errors, beyond 512 terms, or if it
+                would give a small cell away
     warnings    for every reader; the same at all sites
     notes       the warnings of this site alone, with its figures; they are not saved
     summary     all of `starling summary --json`, such as deviance, concordance and validation

@@ -214,6 +214,7 @@ class Site:
             "blocks": [dataclasses.asdict(block) for block in model.blocks], "terms": model.terms,
             "offset": model.column_for("offset"), "exposure": model.column_for("exposure"),
             "site": self._links.about["level"] if has_site_effects else None})
+        result.leave_out_of_description(folder, model.products)
         fit = Fit(folder, model.variables)
         fit._writer = result.start_report(folder)
         self._writers[:] = [writer for writer in self._writers if writer.poll() is None]
