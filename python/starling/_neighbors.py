@@ -52,7 +52,8 @@ def mix(node: Node, x: Any, weights: Any, to: Iterable[int] | None, tag: object,
 
     values, to = _array(x), None if to is None else list(to)
     if weights is None:
-        return _mixed(node, "neighbor_mix", tag, x, values, lambda: _next_round(node, to), keep_lost)
+        return _mixed(node, "neighbor_mix", tag, x, values, lambda: _next_round(node, to),
+                      keep_lost)
     if isinstance(weights, Mapping) or numpy.ndim(weights) != 2:
         take = _by_id(node, weights, "weights")
     else:

@@ -44,9 +44,9 @@ class CountedCalls {
   // What the program waits in instead of a neighbor call.
   enum class Other { nothing, mix, mean };
 
-  void attach(const Post::Options& options) { post_.attach(options); }
-  void detach() { post_.detach(); }
-  void leave_job();  // for another one, whose counts differ. Requires: it is not attached.
+  void connect(const Post::Options& options) { post_.connect(options); }
+  void disconnect() { post_.disconnect(); }
+  void leave_job();  // for another one, whose counts differ. Requires: it is not connected.
 
   // --- the call of the program
   void accept(std::shared_ptr<NeighborCall> call) { open_ = {std::move(call)}; }

@@ -25,9 +25,9 @@ class NewestValues {
   // Fills call.received. Returns false if the program has used too many names.
   bool swap(NeighborCall& call, std::span<const NodeId> neighbors);
 
-  void attach(const Post::Options& options) { post_.attach(options); }
-  void detach() { post_.detach(); }
-  void leave_job();  // for another one, whose ids differ. Requires: it is not attached.
+  void connect(const Post::Options& options) { post_.connect(options); }
+  void disconnect() { post_.disconnect(); }
+  void leave_job();  // for another one, whose ids differ. Requires: it is not connected.
   void advance();
 
  private:

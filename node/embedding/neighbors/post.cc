@@ -5,7 +5,7 @@
 
 namespace starling::embedding {
 
-void Post::detach() {
+void Post::disconnect() {
   for (auto& [id, peer] : peers_)
     if (Link* const link = std::exchange(peer.link, nullptr)) link->forget_source(stream_);
   options_.network = nullptr;

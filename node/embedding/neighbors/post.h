@@ -30,9 +30,9 @@ class Post final : public StreamSource {
   Post(const Post&) = delete;
   Post& operator=(const Post&) = delete;
 
-  void attach(const Options& options) { options_ = options; }
-  void detach();                         // before the network ends
-  void forget_all() { peers_.clear(); }  // Requires: it is not attached.
+  void connect(const Options& options) { options_ = options; }
+  void disconnect();                     // before the network ends
+  void forget_all() { peers_.clear(); }  // Requires: it is not connected.
   Network& network() const { return *options_.network; }
 
   // Learns of acknowledgments, and of peers that begin to write. Returns those with a new stream.

@@ -74,16 +74,16 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
   const Framing framing = context_.framing();
   const Post::Options post{&cluster.network, framing.chunk_bytes, framing.hashes,
                            most_mean_values(program.model->dimension())};
-  program.neighbor_calls.attach(post);
-  program.newest_values.attach(post);
+  program.neighbor_calls.connect(post);
+  program.newest_values.connect(post);
 }
 
 ProgramRun::~ProgramRun() {
   program_.slot.attach(nullptr);
   const auto lock = cluster_.driver.lock();
   program_.way->leave();
-  program_.neighbor_calls.detach();
-  program_.newest_values.detach();
+  program_.neighbor_calls.disconnect();
+  program_.newest_values.disconnect();
 }
 
 // A program that has not begun passes on what it has received itself.
