@@ -4,8 +4,8 @@
 //
 // The user of a transport sees one connection with one order. Below it are up to two carriers: the
 // first with CURVE, and a second for sealed frames. The second may never open, and a firewall may
-// take seconds to show that. So frames use the first carrier until both ends have proven the second.
-// Each end then says `moved` as its last message on the first, which joins the two orders.
+// take seconds to show that. So frames use the first carrier until both ends have proven the
+// second. Each end then says `moved` as its last message on the first, which joins the two orders.
 //
 // A connection ends with the carrier from which it receives. If the other one ends earlier, frames
 // may still be on their way, and the peer will close the rest.

@@ -121,7 +121,7 @@ void run_sealed(Bytes input) {
     std::vector<std::byte>& part = path.front()[code / 24 % 2];
     if (action == 7 && !part.empty()) part[next() % part.size()] ^= std::byte{1};
     if (action == 8) part.resize(next());
-    if (action == 9) path.push_back(Message(path.front()));
+    if (action == 9) path.push_back(path.front());
     if (action == 10) path.pop_front();
     if (action == 11) to.sent[kSecond].push_back(path.front());
   }

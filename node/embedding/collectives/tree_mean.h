@@ -11,8 +11,8 @@
 namespace starling::embedding {
 
 // The exact weighted mean of a vector, along the edges of the graph. The vector is cut into
-// pieces, which take the roots of MeanTrees in turn. Each segment of a piece (segments.h) travels up
-// that tree and down again:
+// pieces, which take the roots of MeanTrees in turn. Each segment of a piece (segments.h) travels
+// up that tree and down again:
 //
 //   up      y_i = x_i + sum_j (m_j / m_i) (y_j - x_i),   j the children of i, ascending
 //   down    y_root
