@@ -91,7 +91,7 @@ TEST_P(EachCipher, RecordsKeepTheirPlacesAndNothingOpensAfterAFailure) {
   const Parts plain{pattern(64, 1), pattern(2 * kRecord, 2)};
   const Parts first = sealed(out, plain), second = sealed(out, plain);
   Parts swapped = first, shorter = first;
-  std::ranges::rotate(swapped.payload, swapped.payload.begin() + kRecord);
+  std::rotate(swapped.payload.begin(), swapped.payload.begin() + kRecord, swapped.payload.end());
   std::rotate(swapped.head.end() - 32, swapped.head.end() - 16, swapped.head.end());
   shorter.payload.resize(kRecord);
   shorter.head.resize(first.head.size() - 16);
