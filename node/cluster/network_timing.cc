@@ -108,7 +108,11 @@ void Network::on_beat(Edge& edge, const DecodedFrame& frame) {
   if (header.view == expected_view_ || header.stream == Link::kPairs) edge.link.acknowledge(header);
   if (done_ && (header.flags & kFlagDoneAcknowledged)) edge.done_acknowledged = true;
   if (header.flags & kFlagPing) send(edge, FrameType::BEAT, {}, edge.link.first_open(), kFlagPong);
-  if (header.flags & kFlagPong) edge.gauge.end_ping(transport_.now());
+  if (header.flags & kFlagPong) {
+    edge.gauge.end_ping(transport_.now());
+    // With keys, the first answer waits behind signatures. A window for that time would be too big.
+    if (transport_.protection(edge.connection).cipher != Protection().cipher) ping(edge);
+  }
   const auto beat = frame.payload.empty() ? std::nullopt : decode_beat(frame.payload);
   if (!beat) return;
   edge.peer_beat = *beat;

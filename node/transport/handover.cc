@@ -4,8 +4,11 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
 #include <cassert>
 #include <cstring>
+#include <deque>
+#include <mutex>
 
 #include "node/transport/curve.h"
 
@@ -54,6 +57,11 @@ std::optional<HandoverMessage> HandoverMessage::decode(std::span<const std::byte
   return message;
 }
 
+struct Handover::Waker {
+  std::mutex mutex;
+  std::function<void()> wake;
+};
+
 struct Handover::Connection {
   // dialer     idle, asked, connects, sends_sealed, moved
   // listener   idle, connects, proven, moved
@@ -73,11 +81,28 @@ struct Handover::Connection {
   std::optional<FrameSeal> out, in;
   std::vector<std::pair<ReceivedBytes, ReceivedBytes>> early;  // they wait for `moved`
   std::optional<Closure> end_of_second;                        // so does this
+
+  struct Copies {  // that the second carrier holds; its threads free them
+    std::atomic<std::size_t> bytes{0};
+    std::atomic<bool> are_awaited{false};
+  };
+  std::shared_ptr<Copies> copies = std::make_shared<Copies>();
+  std::deque<std::pair<std::vector<std::byte>, SharedBytes>> unsealed;
 };
 
 Handover::Handover(Carriers& carriers, const Options& options)
-    : carriers_(carriers), options_(options), crew_(options.helpers) {}
-Handover::~Handover() = default;
+    : carriers_(carriers),
+      options_(options),
+      waker_(std::make_shared<Waker>()),
+      crew_(options.helpers) {
+  waker_->wake = options.wake;
+}
+Handover::~Handover() { stop_waking(); }
+
+void Handover::stop_waking() {
+  const std::lock_guard lock(waker_->mutex);
+  waker_->wake = nullptr;
+}
 
 std::shared_ptr<Handover::Connection> Handover::find(ConnectionId carrier) const {
   const auto found = by_carrier_.find(carrier);
@@ -150,6 +175,13 @@ Protection Handover::protection(ConnectionId id) const {
 
 bool Handover::begin_poll(TransportEvents& user) {
   user_ = &user;
+  std::vector<ConnectionId> broken;
+  for (const auto& [carrier, c] : by_carrier_)
+    if (carrier == c->id && !c->unsealed.empty() && !seal_waiting(*c)) broken.push_back(carrier);
+  for (const ConnectionId id : broken) {
+    close(id);
+    unreported_.emplace_back(id, Closure{"connection closed"});
+  }
   const bool reports = !unreported_.empty();
   while (!unreported_.empty()) {
     const auto [id, closure] = unreported_.back();
@@ -310,14 +342,42 @@ void Handover::end(const Connection& c, const Closure& closure) {
 
 // --- sealed frames
 
-// A frame that is not sent has used its nonce, so the peer ends the connection at the next one.
 bool Handover::send_sealed(Connection& c, std::span<const std::byte> head,
                            const SharedBytes* payload) {
   const SharedBytes none, &plain = payload ? *payload : none;
-  const auto room =
-      plain.size > 0 ? std::make_shared_for_overwrite<std::byte[]>(plain.size) : nullptr;
-  const SharedBytes sealed{room.get(), plain.size, room};
-  return c.out->seal(head, {plain.data, plain.size}, sealed_head_, room.get()) &&
+  if (c.unsealed.empty() && c.copies->bytes < kMostSealedBytes) return seal(c, head, plain);
+  if (c.unsealed.size() >= options_.most_early) return false;
+  c.unsealed.emplace_back(std::vector(head.begin(), head.end()), plain);
+  return seal_waiting(c);
+}
+
+// The flag comes before the look at the bytes, so no copy is freed unnoticed in between.
+bool Handover::seal_waiting(Connection& c) {
+  for (; !c.unsealed.empty(); c.unsealed.pop_front()) {
+    c.copies->are_awaited = true;
+    if (c.copies->bytes >= kMostSealedBytes) return true;
+    c.copies->are_awaited = false;
+    if (!seal(c, c.unsealed.front().first, c.unsealed.front().second)) return false;
+  }
+  return true;
+}
+
+// A frame that is not sent has used its nonce, so the peer ends the connection at the next one.
+bool Handover::seal(Connection& c, std::span<const std::byte> head, const SharedBytes& payload) {
+  std::shared_ptr<std::byte> room;
+  if (const std::size_t size = payload.size; size > 0) {
+    c.copies->bytes += size;
+    room.reset(std::allocator<std::byte>().allocate(size),
+               [size, copies = c.copies, waker = waker_](std::byte* bytes) {
+                 std::allocator<std::byte>().deallocate(bytes, size);
+                 const bool has_room = (copies->bytes -= size) <= kMostSealedBytes / 2;
+                 if (!has_room || !copies->are_awaited.exchange(false)) return;
+                 const std::lock_guard lock(waker->mutex);
+                 if (waker->wake) waker->wake();
+               });
+  }
+  const SharedBytes sealed{room.get(), payload.size, room};
+  return c.out->seal(head, {payload.data, payload.size}, sealed_head_, room.get()) &&
          carriers_.send(c.second, sealed_head_, &sealed);
 }
 

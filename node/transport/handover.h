@@ -82,13 +82,17 @@ class Handover final : public TransportEvents {
   struct Options {
     std::optional<Cipher> cipher = {};  // nothing: best_cipher()
     std::size_t helpers = 0;            // of the Crew
-    std::size_t most_early = 0;         // frames that overtake `moved`
+    std::size_t most_early = 0;         // frames that overtake `moved`, or wait for their seal
     Instant limit{0};                   // for a second carrier to open and answer
+    std::function<void()> wake = {};    // asks for a poll, from any thread
   };
+  // A sealed frame is a copy. So further frames wait while a carrier still holds this many bytes.
+  static constexpr std::size_t kMostSealedBytes = 2 << 20;
   static constexpr std::size_t kLongFrameBytes = 16 << 10;  // such a frame begins the move
 
   Handover(Carriers& carriers, const Options& options);
   ~Handover() override;
+  void stop_waking();  // the carriers may keep frames for longer than Options::wake lives
 
   // This connection has CURVE and a session, so it may move.
   void watch(ConnectionId id);
@@ -111,6 +115,7 @@ class Handover final : public TransportEvents {
 
  private:
   struct Connection;
+  struct Waker;
   // A copy, because the user may close the connection in a callback.
   std::shared_ptr<Connection> find(ConnectionId carrier) const;
   void tell(const Connection& c, const HandoverMessage& message);
@@ -123,12 +128,15 @@ class Handover final : public TransportEvents {
   std::shared_ptr<Connection> adopt(ConnectionId second);
   void on_sealed(Connection& c, const ReceivedBytes& head, ReceivedBytes payload);
   bool send_sealed(Connection& c, std::span<const std::byte> head, const SharedBytes* payload);
+  bool seal(Connection& c, std::span<const std::byte> head, const SharedBytes& payload);
+  bool seal_waiting(Connection& c);
   void stay(Connection& c, Stay reason, bool tells = true);
   void drop_second(Connection& c);
   void end(const Connection& c, const Closure& closure);
 
   Carriers& carriers_;
   const Options options_;
+  const std::shared_ptr<Waker> waker_;
   Crew crew_;
   TransportEvents* user_ = nullptr;
   std::unordered_map<ConnectionId, std::shared_ptr<Connection>> by_carrier_;

@@ -55,7 +55,8 @@ class ZmqTransport::Impl final : public Carriers {
         context_(options.io_threads, kContextSockets),
         handover_(*this, {.helpers = options.seal_helpers,
                           .most_early = static_cast<std::size_t>(options.high_water),
-                          .limit = options.connect_timeout + options.handshake_timeout}) {
+                          .limit = options.connect_timeout + options.handshake_timeout,
+                          .wake = [this] { wake(); }}) {
     wake_fd_ = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
     if (wake_fd_ < 0) throw TransportError("cannot create an eventfd: too many open files");
     try {
@@ -66,7 +67,10 @@ class ZmqTransport::Impl final : public Carriers {
       throw;
     }
   }
-  ~Impl() override { ::close(wake_fd_); }
+  ~Impl() override {
+    handover_.stop_waking();
+    ::close(wake_fd_);
+  }
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
 

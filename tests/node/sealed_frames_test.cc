@@ -8,6 +8,7 @@
 #include <set>
 #include <zmq.hpp>
 
+#include "node/transport/handover.h"
 #include "tests/node/transport_ends.h"
 
 namespace starling::tests::sealed_frames_test {
@@ -302,6 +303,22 @@ TEST(Handover, FramesFlowWhileTheSecondPortIsSilent) {
   path.second->cut();
   EXPECT_TRUE(path.runs_until([&] { return path.both([](auto& p) { return p.is_fallback; }); }));
   path.expect_passage(0, frame_of(99));
+}
+
+TEST(Handover, FramesWaitForTheirSealWhileTheSocketIsFull) {
+  Path path;
+  path.move();
+  constexpr std::size_t kFrames = 16;
+  const Bytes values = pattern(Handover::kMostSealedBytes, 1);
+  const SharedBytes payload = share(values);
+  for (std::size_t k = 0; k < kFrames; ++k)  // the relay does not read meanwhile
+    ASSERT_TRUE(path.dialer.transport.send(path.ids[0], pattern(64, k), &payload));
+  EXPECT_GT(payload.owner.use_count(), 4) << "most frames have no copy yet";
+  const auto& frames = path.listener.journal.frames;
+  ASSERT_TRUE(path.runs_until([&] { return frames.size() == kFrames; }));
+  for (std::size_t k = 0; k < kFrames; ++k)
+    EXPECT_TRUE(same(frames[k].head, pattern(64, k)) && same(frames[k].payload, values)) << k;
+  EXPECT_EQ(payload.owner.use_count(), 1);
 }
 
 TEST(Handover, TheLastFramesArriveBeforeTheEnd) {
