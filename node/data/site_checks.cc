@@ -42,7 +42,9 @@ double size_of(const Moments& m) { return std::hypot(m.mean, m.deviation); }
 bool dwarfs(const Moments& large, const Moments& small) {
   constexpr double kFactor = 8, kFactorAroundZero = 30;
   if (std::abs(large.mean) > large.deviation) return size_of(large) > kFactor * size_of(small);
-  return size_of(small) > 0 && size_of(large) > kFactorAroundZero * size_of(small);
+  constexpr double kRounding = 1e-7;  // what a difference of totals leaves of a column of zeros
+  return size_of(small) > kRounding * size_of(large) &&
+         size_of(large) > kFactorAroundZero * size_of(small);
 }
 
 // Pounds against kilograms, the closest common pair, differ by 2.2.

@@ -104,7 +104,7 @@ class Models(ThreeSites):
         for formula in (f"score ~ dose * smoker + {SPLINE} + C(stage):doubled(years)",
                         "np.log(score) ~ 0 + smoker + C(stage, Treatment(reference=9)) + Q('age')",
                         "score ~ 0 + C(stage, Sum):dose + I(age >= 50) + C(smoker, Helmert)",
-                        "score ~ C(smoker, levels=['never', 'former', 'current']) + I(age == 50)",
+                        "score ~ C(smoker, levels=['never', 'former', 'current']) + I(stage == 9)",
                         "score ~ 1"):
             with self.subTest(formula):
                 fit, expected = self.fit(formula), smf.ols(formula, ALL).fit()
@@ -321,6 +321,7 @@ class Mistakes(ThreeSites):
             self.refused_fit("score ~ C(died)", [ALL, ALL[:19], ALL], other, "min_rows", other)
             crossed = ALL.assign(a=ALL.index > 99, b=1 * ((ALL.index < 98) | (ALL.index > 200)))
             self.refused_fit("score ~ a * b", [crossed] * 3, '"False and 0.0" has 2 rows')
+            self.refused_fit("score ~ age:b", [ALL.assign(b=1 * (ALL.index < 2))] * 3, "has 2 rows")
 
         self.expect_no_value_left(calls)
 
@@ -345,6 +346,19 @@ class Mistakes(ThreeSites):
 class Files(ThreeSites):
     def setUp(self):
         pass
+
+    def test_a_product_is_neither_filled_nor_taken_for_another_unit(self):
+        self.refused_fit("score ~ age * died", ALL.assign(age=ALL.age.mask(ALL.index % 9 == 0)),
+                         "cannot fill age", missing="mean")
+        parts = thirds(ALL.assign(only_here=1 * (ALL.index % 4 == 0)))
+        parts[1:] = [part.assign(only_here=0) for part in parts[1:]]
+        self.assertNotIn("unit", "".join(self.fit("score ~ age * only_here", parts).warnings))
+
+    def test_a_small_cell_hides_the_covariance_but_no_standard_error(self):
+        fit = self.fit("score ~ I(age == 50)")
+        self.assertIsNone(fit.covariance)
+        self.assertIn("hidden: ", repr(fit))
+        self.close(fit.table.standard_error, smf.ols("score ~ I(age == 50)", ALL).fit().bse)
 
     def test_no_line_of_the_description_gives_a_cell_of_an_interaction(self):
         fit = self.fit("score ~ died * smoker + died:age", ALL)

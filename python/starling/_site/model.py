@@ -96,6 +96,7 @@ class Model:
         codes = dict.fromkeys(factor.code for term in self._terms for factor in term.factors)
         self._values = {code: self._evaluate(code, variables) for code in codes}
         self._add_label(variables)
+        self._refuse_filled_products()
         usable = self._usable_rows()
         self._own_levels: dict[str, Any] = {}
         self.notes = self._check_levels(usable)
@@ -208,6 +209,16 @@ class Model:
         self.keys["label"] = (self.table.add(name, label.codes, label.levels) if is_text
                               else self.table.add(name, label[:, 0]))
 
+    def _refuse_filled_products(self) -> None:
+        """The node would fill a product with its own mean, whatever the other factor is."""
+        crossed = (factor.code for term in self._terms if len(term.factors) > 1
+                   for factor in term.factors)
+        for code in crossed if self.keys.get("missing") == "mean" else ():
+            if factors.is_missing(self._values[code]).any():
+                raise Refused(f'missing = "mean" cannot fill {code}, which is part of an '
+                              'interaction; use missing="drop", or fill it first with a mean from '
+                              "site.sum()")
+
     def _usable_rows(self) -> Any:
         """As the node decides. The level of a row that it leaves out must not leave the site."""
         usable = np.ones(self.table.rows, bool)
@@ -228,6 +239,7 @@ class Model:
         cells: dict[str, Category] = {}
         crossed = [[factor.code for factor in term.factors] for term in self._terms
                    if len(term.factors) > 1]
+        alone = [term.factors[0].code for term in self._terms if len(term.factors) == 1]
         for code, values in self._values.items():
             if isinstance(values, Category):
                 levels = (own := design.used_levels(values, usable))["levels"]
@@ -241,7 +253,8 @@ class Model:
             self._call.must_agree[f"the type of {code}"] = _sort_of(
                 code, values, self._own_levels.get(code, {}).get("levels"))
         for codes in dict.fromkeys(tuple(filter(cells.__contains__, all)) for all in crossed):
-            if len(codes) > 1:
+            # The node sees a number with two values only if it is a term by itself.
+            if len(codes) > 1 or (codes and codes[0] not in [*self._own_levels, *alone]):
                 both = design.cells_of([cells[code] for code in codes], usable)
                 table.add(":".join(codes), both.codes, both.levels)
                 declared.append(None)

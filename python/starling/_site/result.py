@@ -64,8 +64,9 @@ def leave_out_of_description(folder: pathlib.Path, names: Container[str]) -> Non
     if not path.exists():
         return
     description = json.loads(path.read_text("utf-8"))
-    for table in filter(None, (description.get("all"), description.get("own"))):
-        table["lines"] = [line for line in table["lines"] if line["name"] not in names]
+    for part in ("all", "own"):
+        if table := description.get(part):
+            table["lines"] = [line for line in table["lines"] if line["name"] not in names]
     path.write_text(json.dumps(description) + "\n", "utf-8")
 
 
@@ -145,7 +146,10 @@ class Fit:
         return self.folder / REPORT
 
     def save(self, folder: str | os.PathLike[str]) -> None:
-        """Copies the model, its formula and the report into a folder, over an earlier fit."""
+        """Copies the model, its formula and the report into a folder, over an earlier fit.
+
+        Errors  Refused; RuntimeError without a report, and then `folder` still has the fit
+        """
         target = pathlib.Path(folder)
         if target.resolve() == self.folder.resolve():
             return
@@ -191,4 +195,5 @@ class Fit:
                 + (f"; {summary['dropped_rows']} left out" if summary["dropped_rows"] else "")
                 + (f"; the event is {summary['event']}" if summary["event"] else ""),
                 *([f"no standard errors: {why}"] if why else []),
+                *(f"hidden: {text}" for text in (summary.get("hidden") or {}).values()),
                 *(f"warning: {text}" for text in self.warnings)]
