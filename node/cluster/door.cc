@@ -85,13 +85,17 @@ const Entry& Door::enter(std::optional<std::uint64_t> disk,
       throw ConfigError(*address +
                         " refuses this host: its job has another token, or no member runs behind "
                         "that port; give all hosts the same STARLING_TOKEN");
-    if (may_found() && has_waited_to_found(since))
-      next_ = {draw() | 1,
-               0,
-               true,
-               {{0, {Seat{}.next_ticket(draw()), false, 0, false, options_.address}}}};
-    else
+    if (!may_found() || !has_waited_to_found(since)) {
       name_wait(since, has_warned);
+      continue;
+    }
+    next_ = {draw() | 1,
+             0,
+             true,
+             {{0, {Seat{}.next_ticket(draw()), false, 0, false, options_.address}}}};
+    if (!options_.join.empty() && !has_met_any_ && !has_stood_)
+      next_->notice =
+          "no member answers, so this host begins a job of its own: " + leads_.describe();
   }
   entry_ = *std::exchange(next_, std::nullopt);
   entry_.own_progress = standing_.progress;
