@@ -44,8 +44,10 @@ TEST_P(EveryPlainStep, MovesTheWeightedMeanAsPromised) {
   for (const auto& [name, graph] : spread_of_graphs())
     for (const MixerEntry& mixer : all_mixers())
       for (const std::uint64_t step : {0, 1, 7}) {
-        Scenario<double> scenario(settings_of(entry.name, 0, mixer.name, 4), graph, kQuadratic,
-                                  uneven_samples(graph.nodes()));
+        // No automatic step of mudag is stable with such a weak mix.
+        const double step_size = entry.name == "mudag" ? 0.01 : 0;
+        Scenario<double> scenario(settings_of(entry.name, step_size, mixer.name, 4), graph,
+                                  kQuadratic, uneven_samples(graph.nodes()));
         const auto before = scenario.after(step + 1), after = scenario.after(step + 2);
         const Rows point =
             state_of(*before, graph.nodes(), entry.gradient_at.empty() ? "x" : entry.gradient_at);
@@ -160,8 +162,9 @@ TEST(SpecialCases, AreTheAlgorithmsThatTheyAreSaidToBe) {
 TEST_P(EveryAlgorithm, IsStableWithItsAutomaticStepSizeAndOnePlainGossipStep) {
   const AlgorithmEntry& entry = GetParam();
   for (const auto& [name, graph] : spread_of_graphs()) {
+    const Scenario<double> mix(settings_of(entry.name, 0.01, "none", 1), graph, kQuadratic);
+    if (entry.modes && mix.parameters.mix.contraction > entry.modes->weakest_mix) continue;
     Scenario<double> scenario(settings_of(entry.name, 0, "none", 1), graph, kQuadratic);
-    if (entry.modes && scenario.parameters.mix.contraction > entry.modes->weakest_mix) continue;
     const Eigen::VectorXd optimum = scenario.quadratic_optimum();
     const auto error = [&, nodes = graph.nodes()](std::uint64_t steps) {
       return (state_of(*scenario.after(steps), nodes).rowwise() - optimum.transpose()).norm();

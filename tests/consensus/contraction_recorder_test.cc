@@ -78,7 +78,9 @@ TEST_P(EveryRecordedMixer, MeasuredContractionInTheWorstDirectionIsThePredictedO
 TEST_P(EveryRecordedMixer, MeasuredContractionNeverExceedsThePredictedOne) {
   for (const auto& [name, graph] : spread_of_graphs())
     for (const AlgorithmEntry& algorithm : gossip_algorithms()) {
-      Scenario<double> scenario(settings_of(algorithm.name, 0, GetParam().name, 4), graph,
+      // No automatic step of mudag is stable with such a weak mix.
+      const double step_size = algorithm.name == "mudag" ? 0.01 : 0;
+      Scenario<double> scenario(settings_of(algorithm.name, step_size, GetParam().name, 4), graph,
                                 kQuadratic, uneven_samples(graph.nodes()));
       const auto executor = scenario.after(60);
       std::vector<Records> records;

@@ -51,6 +51,13 @@ TEST_P(EveryStepModes, GiveTheMeasuredRateWhereTheHessiansAreEqual) {
     if (nodes > 8 && !full_sweeps()) continue;
     Settings settings = settings_of(GetParam().name, 0, acceleration, mixing_steps);
     settings.algorithm.local_steps = local_steps;
+    Settings with_step = settings;  // mudag refuses its automatic step with a weak mix
+    with_step.algorithm.step_size = 0.01;
+    const Scenario<double> mix(with_step, graph_of(graph, nodes), objective);
+    if (mix.parameters.mix.contraction > GetParam().modes->weakest_mix) {
+      EXPECT_EQ(GetParam().name, "mudag") << graph << nodes;
+      continue;
+    }
     settings.stop.steps = 100'000;
     std::uint64_t steps[2] = {};
     double rate = 0;
@@ -58,14 +65,10 @@ TEST_P(EveryStepModes, GiveTheMeasuredRateWhereTheHessiansAreEqual) {
       settings.stop.relative_error = i ? 1e-11 : 1e-6;
       Scenario<double> scenario(settings, graph_of(graph, nodes), objective);
       rate = rate_per_step(*GetParam().modes, scenario.parameters);
-      if (rate >= 1) break;  // no convergence predicted: mudag with a weak mix
+      ASSERT_LT(rate, 1) << graph << nodes;
       const auto executor = scenario.start();
       ASSERT_EQ(executor->run(), RunStatus::converged) << graph << nodes;
       steps[i] = executor->runner(0).progress().step;
-    }
-    if (rate >= 1) {
-      EXPECT_EQ(GetParam().name, "mudag") << graph << nodes;
-      continue;
     }
     const double measured = std::log(1e-5) / static_cast<double>(steps[1] - steps[0]);
     // Nesterov's double eigenvalue adds a factor k to its power; step counts are integers.

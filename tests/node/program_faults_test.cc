@@ -97,7 +97,12 @@ class Job {
       ASSERT_FALSE(process->last.empty());
       if (!first) first = process.get();
       EXPECT_EQ(process->last, first->last) << "one model at the end";
-      if (process->frozen || first->frozen || !(plan_.exact || plan_.weights)) continue;
+      // A node behind a frozen one may complete a mix that the majority repeats without both.
+      const auto was_away = [&](const Process& one) {
+        const std::string id = std::to_string(one.program->id());
+        return one.frozen || (plan_.freezes && logs.find(" " + id + " again") != std::string::npos);
+      };
+      if (was_away(*process) || was_away(*first) || !(plan_.exact || plan_.weights)) continue;
       for (const auto& [step, result] : process->results)
         if (first->results.contains(step)) {
           EXPECT_EQ(result, first->results.at(step)) << "equal bits at step " << step;
