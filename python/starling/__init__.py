@@ -632,8 +632,9 @@ class Minimum(NamedTuple):
     """The result of minimize().
 
     x       the minimum
-    value   the mean of all functions at x, plus the term of shared.objective.l1
-    status  "converged" if the target was reached
+    value   the mean of all functions at x, plus the term of shared.objective.l1. In large runs of
+            gossip, each function is taken at the x of its own node.
+    status  "converged" if the target was reached; otherwise "budget" or "stopped"
     stats   as from Node.stats()
     """
 

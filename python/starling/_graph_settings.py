@@ -31,7 +31,12 @@ def with_graph(graph: Graph, config: Any, values: Mapping[str, object], folder: 
     if smoothness == math.inf and _adds_exactly(
             _settings_of(_options(config, links, 0, type=8, smoothness=smoothness))):
         return links
-    return {**values, **graph._settings(folder, with_weights=True)}
+    try:
+        return {**values, **graph._settings(folder, with_weights=True)}
+    except Refused as error:
+        if 0 < smoothness < math.inf:
+            error.args = (f"{error}; and so does minimize() without smoothness",)
+        raise
 
 
 def _adds_exactly(found: Mapping[str, Any]) -> bool:

@@ -50,9 +50,10 @@ def mix(node: Node, x: Any, weights: Any, to: Iterable[int] | None, tag: object,
         keep_lost: bool) -> Any:
     import numpy
 
-    values, to = _array(x), None if to is None else list(to)
+    values = _array(x)
     if weights is None:
-        return _mixed(node, "neighbor_mix", tag, x, values, lambda: _next_round(node, to),
+        targets = None if to is None else list(to)
+        return _mixed(node, "neighbor_mix", tag, x, values, lambda: _next_round(node, targets),
                       keep_lost)
     if isinstance(weights, Mapping) or numpy.ndim(weights) != 2:
         take = _by_id(node, weights, "weights")

@@ -42,7 +42,7 @@ class Door:
     is_open: Callable[[], bool]
     check: Callable[[], None]  # Errors: Ended unless it is open
     start: Callable[..., None]
-    wait: Callable[[Vector], None]
+    wait: Callable[[Vector], object]
     while_waiting: Callable[[], None]
     marked_mean: Callable[[Any, float, int, int], Any]
     lent_state: Callable[[], memoryview | None]
