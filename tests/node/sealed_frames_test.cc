@@ -308,12 +308,12 @@ TEST(Handover, FramesFlowWhileTheSecondPortIsSilent) {
 TEST(Handover, FramesWaitForTheirSealWhileTheSocketIsFull) {
   Path path;
   path.move();
-  constexpr std::size_t kFrames = 16;
-  const Bytes values = pattern(Handover::kMostSealedBytes, 1);
+  constexpr std::size_t kBytes = 256 << 10, kFrames = 6 * Handover::kMostSealedBytes / kBytes;
+  const Bytes values = pattern(kBytes, 1);
   const SharedBytes payload = share(values);
   for (std::size_t k = 0; k < kFrames; ++k)  // the relay does not read meanwhile
     ASSERT_TRUE(path.dialer.transport.send(path.ids[0], pattern(64, k), &payload));
-  EXPECT_GT(payload.owner.use_count(), 4) << "most frames have no copy yet";
+  EXPECT_GT(payload.owner.use_count(), 4) << "many frames have no copy yet";
   const auto& frames = path.listener.journal.frames;
   ASSERT_TRUE(path.runs_until([&] { return frames.size() == kFrames; }));
   for (std::size_t k = 0; k < kFrames; ++k)
