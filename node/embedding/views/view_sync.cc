@@ -197,8 +197,8 @@ std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
   SharedModel& model = *program.model;
   const View& view = context.view();
   std::vector<History> histories = gather_histories(program, view, perform);
-  std::vector<CallCounts> counts;
-  for (const History& member : histories) counts.push_back(member.calls);
+  std::vector<CallCounts> counts(histories.size());
+  std::ranges::transform(histories, counts.begin(), &History::calls);
   program.neighbor_calls.catch_up(
       counts, view, rank,
       [&](std::span<const std::byte> own) { return gather(own, view.size(), perform); },
