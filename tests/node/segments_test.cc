@@ -75,7 +75,8 @@ TEST(Segments, TheLinksChangeNoBitOfAMean) {
 }
 
 // The time is virtual. On a ring, the parts of a piece keep its tree for the sake of their bits. So
-// they overlap their hops, but cannot spread over all links as shorter pieces do: 1.63 times the time.
+// they overlap their hops, but cannot spread over all links as shorter pieces do.
+// That takes 1.63 times as long.
 TEST(Segments, SlowLinksNeedNoTunedChunk) {
   for (const auto& [kind, factor] : {std::pair("complete", 1.2), std::pair("ring", 1.7)}) {
     const std::string graph = std::string("shared.topology.kind=") + kind;

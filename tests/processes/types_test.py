@@ -138,7 +138,7 @@ class Types(unittest.TestCase):
         built, copy = programs().parent / "python/starling", self.folder / "starling"
         copy.mkdir()
         names = ["__init__.py", "__init__.pyi", "_library.py", "_forks.py", "_local_cluster.py",
-                 "_job.py", "_neighbors.py", "_signals.py", "_site",
+                 "_job.py", "_neighbors.py", "_signals.py", "_site", "_bounds.py",
                  *(file.name for file in built.glob("_graph*.py"))]
         if TORCH:
             names = ["_site", "_torch", *(file.name for file in built.glob("*.py*"))]
