@@ -12,6 +12,7 @@ namespace starling::algorithms {
 //
 // With shared.outer, x_t - W z_E is the gradient of an outer optimizer (DiLoCo, FedAdam). With
 // participation p < 1, a node works with probability p, and its change of x counts 1 / p times.
+// The outer optimizer mixes no second vector: x_t - W z_E already pulls toward the neighbors.
 //
 // Invariant  mean of x_{t+1} = mean of z_E; for E = 1, mean of x_t - eta mean of grad f_i(x_t).
 // Limit      biased: for E = 1, x = W (x - eta grad f(x)), at a distance of

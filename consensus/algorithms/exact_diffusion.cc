@@ -22,7 +22,7 @@ namespace starling::algorithms {
 // Keeps      x, y: 2d per node.
 // Source     [YuanEtAl2019], [LiShiYan2019] Algorithm 1, [Alghunaim2024] for LED,
 //            [AlghunaimEtAl2021] for the proximal step. Departure: y replaces the previous psi,
-//            which is equivalent.
+//            which is equivalent. y also survives a switch of the graph, which may change eta.
 template <class Real>
 Program exact_diffusion(Context<Real>& self) {
   auto& x = self.state("x");

@@ -13,7 +13,8 @@ namespace starling::algorithms {
 // Mixes      1 vector of d per step.
 // Keeps      x, y: 2d per node.
 // Source     [ShiEtAl2015], Algorithm 1. Departure: y replaces the previous iterate and gradient,
-//            which is equivalent and keeps one vector less.
+//            which is equivalent and keeps one vector less. y also survives a switch of the
+//            graph, which may change eta.
 template <class Real>
 Program extra(Context<Real>& self) {
   auto& x = self.state("x");

@@ -49,7 +49,8 @@ extern const AlgorithmEntry k_gt_entry = {
     .source = "Liu, Lin, Koloskova & Stich 2023",
     .make_float = k_gt,
     .make_double = k_gt,
-    // The path of E steps is as long as one step of gradient_tracking.
+    // The path of E steps is as long as one step of gradient_tracking. The safe step size
+    // 0.3 / (E L) needs three times as many steps on graphs that mix well.
     .step_size = [](const RunParameters& a) { return tracking_step_size(a) / a.local_steps; },
     .needs = GraphNeed::doubly_stochastic,
     .codecs = true,

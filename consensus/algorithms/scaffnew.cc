@@ -16,7 +16,8 @@ namespace starling::algorithms {
 //            save mixes, with chi = (1 - lambda_n) / (1 - lambda_2).
 // Mixes      1 vector of d per step.
 // Keeps      x, c: 2d per node, and the number of the step.
-// Source     [MishchenkoEtAl2022], section 5. Departure: a step ends with a mix.
+// Source     [MishchenkoEtAl2022], section 5. Departure: a step ends with a mix. So each step has
+//            the same messages, as the agreement rounds need.
 template <class Real>
 Program scaffnew(Context<Real>& self) {
   auto& x = self.state("x");

@@ -21,6 +21,7 @@ namespace starling::execution {
 //   exact_diffusion      other objectives and local work on a static symmetric graph
 //   gradient_tracking    other graphs; optimizers that are not linear in the gradients
 //   k_gt, push_diging    local steps on a changing graph; one-way links that are not balanced
+//   push_pull            replaces push_diging if few gossip steps leave small weights of push-sum
 //   dgd_atc              what only a biased algorithm can do, such as robust rules
 //
 // The first one of this list that meets all demands is chosen, else the first such one of the

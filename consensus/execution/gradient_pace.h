@@ -16,7 +16,8 @@ namespace starling::execution {
 //   p      <- mix(p + b - (b of the step before))      tracks the fraction of such nodes
 //   log m  <- mix(log m + 0.1 (p - 1/2))               starts at the mean of all nodes
 //
-// The mixes of the piggyback carry p and log m.
+// The mixes of the piggyback carry p and log m. Alone, p would change m by the same factor on all
+// nodes, so a node would keep a bad start value.
 class GradientPace {
  public:
   // The latest gradient took this time. Or it is still being computed, since this time.

@@ -46,6 +46,9 @@ void demand(const Demand::Able& able, Demands& demands, const std::string& what,
                      }});
 }
 
+// The correction of an exact algorithm has the size of a gradient. An optimizer that divides by
+// this size turns the correction the wrong way. A tracked gradient becomes equal on all nodes, so
+// gradient tracking takes any optimizer.
 void add_optimizer(const OptimizerSettings& optimizer, Demands& demands) {
   using Takes = AlgorithmEntry::TakesOptimizers;
   const OptimizerEntry* entry = find_optimizer(optimizer.kind);

@@ -187,6 +187,8 @@ Given acceleration_is(const Settings& s, std::string_view mixer) {
                   "\"none\"");
 }
 
+// `auto` never gives a gossip algorithm a relay. One missing vector stops all nodes, a mix takes
+// twice the radius in gossip steps, and one node can falsify the sum of a whole branch.
 WayEntry relay_way() {
   return {
       .way = MixingWay::relay,
@@ -204,6 +206,8 @@ WayEntry relay_way() {
       .local_weights = "a relay replaces W"};
 }
 
+// On a changing graph, the polynomial can amplify errors. Two alternating cycles of 5 nodes
+// contract by 0.54 each, but with it errors grow by 1.2 per round.
 WayEntry chebyshev_way() {
   return {.way = MixingWay::chebyshev,
           .title = "Chebyshev",

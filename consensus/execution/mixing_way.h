@@ -12,7 +12,8 @@
 namespace starling::execution {
 
 // How the nodes of a run combine their vectors. Several keys select a way, and a run has exactly
-// one. Refusals, `auto` and the table in docs/mixing.md follow from the entries in mixing_way.cc.
+// one. Refusals, `auto` and the table in docs/reference/mixing.md follow from the entries in
+// mixing_way.cc.
 enum class MixingWay { compressed, parcels, pairwise, robust, exact_sums, relay, chebyshev, plain };
 
 // What a run may ask of its way of mixing.

@@ -111,6 +111,7 @@ Program Runner<Real>::run_main_loop() {
     if (relative()) {  // every step is an agreement round: the values spread before it begins
       keep_snapshot();
       begin_agreement_round();
+      // Empty mixes across the whole graph are slow, but the count of steps is then exact.
       auto spreading = context_.mix_scalars(reach(), piggyback_);
       co_await spreading;
       progress_.relative_error = relative_error();

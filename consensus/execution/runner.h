@@ -75,6 +75,7 @@ struct SharedDistances {
 //                     holds. Each node then returns to the x on which it voted. If gradients are
 //                     late, the bound is only an estimate. Then the algorithms pause once more, and
 //                     the next round begins with a bound for which all nodes wait.
+//                     The estimate comes first, because that wait depends on the slowest node.
 //   own steps         With parcels, each node counts its own steps. Agreement rounds are then mixes
 //                     of their own, beside the algorithm (own_steps.cc).
 //   exact sums        All nodes hold the same x, and the algorithm itself tells when it has

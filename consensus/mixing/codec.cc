@@ -10,6 +10,8 @@ namespace {
 
 using namespace formats;
 
+// Each gamma is measured. That of the theorem in [KoloskovaStichJaggi2019] is safe for every
+// vector, but 10,000 times smaller than necessary.
 const CodecEntry kCodecs[] = {
     {.name = "float32",
      .summary = "32 bits for each value",

@@ -25,6 +25,8 @@ struct MonitorReport {
 //
 // The mean of the local gradient norms would not vanish at the optimum. The plain mean of the local
 // gradients would also vanish at the biased points of dgd_atc.
+// A test of the sum of the two terms would be wrong: it adds a mean over nodes to a root mean
+// square.
 //
 // If only the columns of W sum to one, t still keeps its sum, and mix(x) / mix(1) replaces mix(x).
 // With l1 or bounds, the proximal gradient G(x_i, t_i) replaces the gradient. G does not commute

@@ -18,6 +18,9 @@ namespace starling::program {
 // A node does not store the copies of its neighbors. It keeps apart = (I - W) copy, which follows
 // from the mixed q. Both begin at 0.
 //
+// A link delivers each frame once and in order, and a new view begins with empty copies. So two
+// nodes cannot disagree about a copy.
+//
 // Invariant  the mean of the results is the mean of v, whatever C loses.
 // Source     [KoloskovaStichJaggi2019] for a = 1, [LiuEtAl2021] for unbiased codecs.
 template <class Real>

@@ -354,7 +354,8 @@ struct MembershipSettings {
   }
 };
 
-// For tests only: Byzantine nodes (consensus/robust/attack.h).
+// For tests only: Byzantine nodes (consensus/robust/attack.h). These keys are shared, so no node
+// can be configured to attack unnoticed.
 struct AttackSettings {
   std::string kind = "none";
   std::vector<std::uint32_t> nodes;  // ascending

@@ -167,6 +167,8 @@ void Membership::adopt_switch(Settings& settings) {
 // concern the old graph, except for edges of the new graph that have failed since all nodes were
 // ready. Some members may have left the old view because of such a change. They learn about the
 // switch and prepare the view that exists now; changed() notices that.
+// Without the one lock, some nodes could take a death for a part of the switch, and others for a
+// new view.
 void Membership::on_switched(const Proposal& made, const RunParameters& parameters) {
   const Graph graph = state_.by_id(parameters.matrix.graph);
   for (const Edge& edge : graph.edge_list()) {

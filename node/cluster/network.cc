@@ -91,6 +91,7 @@ void Network::poll(Instant timeout) {
       edge->gauge.end_frame();
     }
   if (!started_) return;
+  // The waiting frames have been read by now, so a slow observer finds no false silence.
   measure_links();
   check_silence();
   close_retired_edges();

@@ -124,6 +124,8 @@ Greeting Network::greeting(const Edge& edge) const {
   g.edge_counter = state_of(edge).counter;
   g.view = expected_view_;
   g.has_model = has_model_;
+  // Also over an edge of the graph: the other end may have restarted after a switch, and not know
+  // this edge.
   g.is_repair = edge.is_repair || repair_to_ == edge.link.peer();
   g.shared = options_.shared;
   g.expected = edge.link.expected();

@@ -64,6 +64,8 @@ void Network::check_silence() {
   }
 }
 
+// The counter `motion` grows while any node receives vectors or computes for the next view. The
+// waits for records, and after a signal, begin only when it stands still.
 void Network::send_beats() {
   if (std::exchange(moved_here_, false) || is_busy_) {
     ++motion_;

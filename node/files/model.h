@@ -17,9 +17,9 @@ struct ModelTensor {
   std::vector<double> values;
 };
 
-// A trained model with everything that is needed to apply it. docs/data.md lists the tensors of
-// each objective. Coefficients apply to rows as they are in the data file; the layers of networks
-// apply to (row - training.mean) / training.deviation.
+// A trained model with everything that is needed to apply it. docs/reference/data.md lists the
+// tensors of each objective. Coefficients apply to rows as they are in the data file; the layers of
+// networks apply to (row - training.mean) / training.deviation.
 struct Model {
   std::string objective;             // shared.objective.kind
   std::string settings = "{}";       // its own keys, as a JSON object

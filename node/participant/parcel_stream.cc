@@ -149,6 +149,7 @@ void ParcelStream<Real>::take(Neighbor& neighbor) {
   neighbor.ready.reset();
 }
 
+// The limit of a wait follows from the time that half of the neighbors need.
 template <class Real>
 void ParcelStream<Real>::learn(Instant now) {
   std::vector<Instant> times;

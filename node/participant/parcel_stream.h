@@ -25,6 +25,8 @@ bool none_is_large(const Vector<Real>& values) {
 // With `trigger`, every parcel carries a sketch of x. If the x of a neighbor is nearer than
 // `trigger` times the latest step of this node, the neighbor gets an empty parcel, and this node
 // keeps the share. The first vector of a step is (u, w), as in all algorithms for parcels.
+// The sketch is needed because an empty parcel has no x. With the x of the last full parcel
+// instead, every second step would send a vector.
 //
 // The last chunk of a parcel stays in the link until this node takes the parcel. So the usual
 // acknowledgment of the link tells the neighbor how many parcels have been taken.

@@ -13,7 +13,7 @@
 namespace starling::simulation {
 
 // One fault in a simulated cluster, written as a line of the language of tools/cluster --faults
-// (docs/failures.md): "at 0.75 node 3 kill restart 1.9".
+// (docs/reference/failures.md): "at 0.75 node 3 kill restart 1.9".
 struct Fault {
   enum class Kind {
     reset,         // reset the connections between node and other

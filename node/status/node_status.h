@@ -79,7 +79,7 @@ struct NodeStatus {
   std::vector<NodeId> missing() const;
 };
 
-// The fields are described in docs/hosts.md.
+// The fields are described in docs/reference/hosts.md.
 nlohmann::ordered_json status_json(const NodeStatus& status);
 // JSON has only finite numbers, so the others are the texts of Prometheus.
 nlohmann::ordered_json number_json(double value);

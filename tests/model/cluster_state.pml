@@ -43,7 +43,8 @@ inline count_on(node, peer) {
   set_counter(node, peer, value)
 }
 
-/* i reads the current STATE of j. An older STATE would contain less (docs/internals/protocol.md). */
+/* i reads the current STATE of j. That hides no error: an older STATE would contain less, and i
+ * could have made the same steps before. */
 inline merge(node, peer) {
   counters[node] = MERGED(counters[node], counters[peer]);
   p = 0;

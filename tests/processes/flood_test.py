@@ -2,7 +2,7 @@
 """Floods of garbage at every port of a cluster need little memory and do not change the models.
 
 Options   --megabytes M   amount of each kind of garbage (default: 64)
-          --table         print the table of docs/reference/security.md and run no test
+          --table         print the peak memory under each flood and run no test
 """
 
 import itertools

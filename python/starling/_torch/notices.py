@@ -12,7 +12,16 @@ import torch
 from .hooks import parameters_of
 from .tensors import is_sharded, local
 
-_MOST_LATE_MOMENTUM = 0.5  # docs/reference/pytorch.md has the losses
+# Final losses in units of 1e-5. Two nodes fit a network with one hidden layer to a random one of
+# that kind: Adam at 0.01, 1,500 steps, every=50, one seed.
+#
+#   outer momentum (nesterov)   none    0.9   0.7   0.5
+#   no overlap                     5     63     2     2
+#   overlap=True                 105  1,070   192   113
+#   fragments=2                    5    124     3     2
+#   the codec of slow_links       11  2,011    65    11
+#   slow_links=True               10  4,096    82    14
+_MOST_LATE_MOMENTUM = 0.5
 _DEPTH = 4  # of the containers in which an optimizer may keep master weights
 _COMPARED = 2  # parameters
 LONG_WAIT = 10.0  # seconds
