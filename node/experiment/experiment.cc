@@ -133,7 +133,7 @@ std::string scale_hint(const Experiment& experiment, const ObjectiveSettings& ob
     least = std::min<int>(least, exponents[j]);
     most = std::max<int>(most, exponents[j]);
   }
-  if (most < least + 10) return {};  // 2^10 is about 1000
+  if (most < least || most < least + 10) return {};  // 2^10 is about 1000
   return "columns differ in scale by 10^" + std::to_string((most - least) * 3 / 10) +
          ": try shared.objective.scale = \"standardize\"";
 }
