@@ -169,6 +169,19 @@ class Experts(Job):
             for said in sum(self.run_all(2, work, kind), []):
                 self.assertRegex(said, r"different parameters \((module\.)?11\.weight\)")
 
+    def test_ranks_with_a_node_each_may_begin_apart_or_drift_apart(self):
+        def work(rank, begins_apart):
+            join_ranks(0, rank)
+            model = nn.ParameterList([torch.full([3], 4.0 * rank * begins_apart)])
+            with attach(rank, 2, model, None, {"shared.topology.kind": "path"}, start="mean",
+                        group=dist.group.WORLD) as node:
+                model[0].data.add_(rank)
+                node.after_step()
+                return model[0].tolist()
+
+        self.assertEqual(self.run_all(2, work, True), [[2.5] * 3] * 2)
+        self.assertEqual(self.run_all(2, work, False), [[0.5] * 3] * 2)
+
     def test_ranks_with_other_shapes_or_further_parameters_are_refused(self):
         def work(rank):
             join_ranks(0, rank)

@@ -4,6 +4,9 @@ A replica has one value of each parameter, so a mix would overwrite all but one 
 of a mixture are such parameters if DDP or FSDP2 ignores them. They may even begin equal. So the
 ranks compare checksums in attach(), and again before each mix. A checksum is computed on the device
 of its tensor, and costs less than a step of the optimizer.
+
+Ranks with a node each may differ, as in local SGD: a mix takes the mean of them all. That is wrong
+only for the parameters that the program has told DDP to leave alone.
 """
 
 import zlib
@@ -45,6 +48,20 @@ def _checksums(slots: Sequence[Slot]) -> list[int]:
     return [sum(column) for column in zip(*(one.tolist() for one in sums.values()))]
 
 
+def _refusal(names: str) -> Refused:
+    return Refused(f"the ranks of this replica hold different parameters ({names}), and a mix "
+                   "would overwrite them; shard them as one DTensor over all ranks, or attach only "
+                   "the modules that the ranks share")
+
+
+def _ignored_by_ddp(models: Sequence[torch.nn.Module]) -> set[int]:
+    """The id() of each such parameter."""
+    return {id(parameter) for model in models for ddp in model.modules()
+            if isinstance(ddp, torch.nn.parallel.DistributedDataParallel)
+            for name, parameter in ddp.module.named_parameters()
+            if name in ddp.parameters_to_ignore}
+
+
 class Copies:
     """The parameters of this rank. Errors: Refused for one that cannot travel."""
 
@@ -56,6 +73,7 @@ class Copies:
                        for slot, share in zip(self._slots, shares)]
         self._copied = [k for k, share in enumerate(shares) if share.parts < ranks]
         self._versions: dict[int, int] = {}
+        self._ignored = _ignored_by_ddp(models)
 
     def marks(self, all_anew: bool = True) -> list[list[int]]:
         """all_anew  False: a frozen parameter keeps its checksum unless PyTorch has seen a write"""
@@ -88,10 +106,12 @@ class Copies:
 
     def require_equal(self, of_ranks: Sequence[Sequence[Mark]]) -> None:
         if not self.are_equal(of_ranks):
-            names = listed(self.differing(of_ranks)) or "this rank has fewer"
-            raise Refused(f"the ranks of this replica hold different parameters ({names}), and a "
-                          "mix would overwrite them; shard them as one DTensor over all ranks, or "
-                          "attach only the modules that the ranks share")
+            raise _refusal(listed(self.differing(of_ranks)) or "this rank has fewer")
+
+    def require_mixable(self, of_ranks: Sequence[Sequence[Mark]]) -> None:
+        """For ranks with a node each."""
+        if own := [slot for slot in self.differing(of_ranks) if id(slot.source()) in self._ignored]:
+            raise _refusal(listed(own))
 
     def average(self, channel: Channel, seed: int) -> None:
         """Those that differ."""

@@ -32,8 +32,12 @@ def team_of(models: Sequence[torch.nn.Module], training: Training, place: Place,
             "and the ranks of a host may return at different steps; a new folder avoids this")
         place.choose_shard(*shard_of(slots_of(models, caches=False)))
         return Team(models, training)
-    if len(meshes) > 1 and not group.is_sharded and not copies.are_equal(marks):
-        return Team(models, training)  # a model that is split by hand
+    if not group.is_sharded and not copies.are_equal(marks):
+        if len(meshes) > 1:  # a model that is split by hand
+            return Team(models, training)
+        if len(ids) > 1:  # each rank has a model of its own
+            copies.require_mixable(marks)
+            return Team(models, training)
     copies.require_equal(marks)
     if not group.is_sharded:
         is_whole_job = ids == {None} and torchrun.is_launcher() \

@@ -214,8 +214,10 @@ class Team:
 
     def require_copies(self, all_anew: bool = False) -> None:
         """Before a mix. Errors: Refused if it would overwrite a parameter of another rank."""
-        if self.crew or self._peers:
+        if self.crew:
             self._copies.require_equal(self._marks(all_anew))
+        elif self._peers:
+            self._copies.require_mixable(self._marks(all_anew))
 
     @_on_all_ranks
     def _marks(self, all_anew: bool) -> Any:
