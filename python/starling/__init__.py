@@ -196,7 +196,7 @@ class Node:
         return Mixing(self, vector.kind)
 
     def mean(self, value: Any, *, weight: float = 1.0, channel: int = 1) -> Any:
-        """The exact weighted mean of a number over all members, or of an array, in place.
+        """Returns the exact weighted mean of a number over all members. An array is overwritten.
 
         All members must ask for it. It is no step of the run, and no codec applies.
 
@@ -221,7 +221,7 @@ class Node:
     def finish(self, x: Any, *, weight: float = 1.0) -> None:
         """Waits until all members have called this, and replaces x by their exact mean.
 
-        Meanwhile the others may continue to mix. Then the x of this node counts no more.
+        If the others still mix meanwhile, the x of this node is outdated, and it only receives.
         """
         self._require_x()
         vector = _vector(x, self._kind)
@@ -257,7 +257,7 @@ class Node:
         """Sends x to the neighbors, and returns what they have sent, as {id: values}.
 
         All nodes must make the same neighbor calls. Otherwise the run ends, and Refused lists the
-        calls of all. Each waits only for the nodes that send to it, and is no step of the run.
+        calls of all. A call waits only for the nodes that send to it, and is no step of the run.
 
         x       a number, an array of any shape, or {id: such a value} for each target. The values
                 may be infinite.
@@ -280,8 +280,8 @@ class Node:
                    the W of `graph`; on a schedule, each such call takes the next `round`.
         to         the neighbors that get x; None: those that W names, else as for neighbor_values()
         keep_lost  the weight of a lost neighbor stays with this node
-        Errors     Ended; Refused for the weight of a node that is no neighbor, or that sends
-                   nothing; Lost for that of a lost neighbor, after the call has taken place
+        Errors     Ended. Refused if a node with a weight is no neighbor, or sends nothing. Lost if
+                   such a node is lost; the call has then taken place.
         """
         return _neighbors.mix(self, x, weights, to, tag, keep_lost)
 
@@ -289,8 +289,8 @@ class Node:
                       keep_lost: bool = False) -> Any:
         """One step of push-sum: gives shares[j] x to node j, and returns the sum of what it gets.
 
-        A node need not know who sends to it. The sum over all nodes stays if the shares of each
-        node sum to 1.
+        A node need not know who sends to it. If the shares of each node sum to 1, the sum over all
+        nodes does not change.
 
         shares  {id: share} with the share that this node keeps, or its column of W
         Errors  as for neighbor_mix()
@@ -299,7 +299,7 @@ class Node:
 
     @property
     def ages(self) -> dict[int, float]:
-        """By id: the seconds since each value of the latest call with wait=False was given."""
+        """After a call with wait=False: the seconds since each neighbor has sent its value."""
         return _neighbors.ages(self) if self._free.alive else {}
 
     @property
@@ -377,9 +377,8 @@ class Node:
         Where mixes do not wait for slow programs, this waits until all have closed. With `end`, the
         run ends at once in every mode.
 
-        Returns the exit code of starling-node: 0 for success, and 1 if an exception has left the
-        `with` block of this node. Raises Refused if neighbor calls have not matched, and no call
-        of this program has said so.
+        Returns  the exit code: 0 for success, and 1 if an exception has left the `with` block
+        Errors   Refused if the neighbor calls of the nodes differ, and no earlier call has said so
         """
         if leave and end:
             raise Refused("close(leave=True, end=True): choose one of them")
@@ -476,12 +475,12 @@ class Node:
 
     @property
     def reports(self) -> dict[int, dict[str, float]]:
-        """By id: the latest numbers that each node has given to report(), and their "age" in s."""
+        """The latest numbers that each node has given to report(), and their "age" in seconds."""
         return _job.reports_of(self._node) if self._free.alive else self._last[6]
 
     @property
     def seed(self) -> int:
-        """For the order of the data: it differs in each process, also in one that returns."""
+        """A seed for the order of the data. It differs in each process, and after a restart."""
         return self._seed
 
     def stats(self):
@@ -611,7 +610,9 @@ def _start_options(start: Union[str, int]) -> dict[str, int]:
 def settings(config: Any, set: Mapping[str, object] = {}, *, id: Optional[int] = None,
              sites: Any = None, listen: Optional[str] = None, join: Any = None,
              token_file: Any = None) -> dict[str, Any]:
-    """The text of each key for a Node with these arguments, and whether it mixes "in_place".
+    """Returns the value of each key, as text, that a Node with these arguments would have.
+
+    The entry "in_place" says whether that node would mix x where it is.
 
     Errors  Refused
     """
@@ -672,7 +673,7 @@ def minimize(fun, x0, config=None, *, jac=True, bounds=None, smoothness=None, co
                 |grad f(x) - grad f(y)| <= smoothness |x - y|. Their target is
                 shared.stop.gradient_norm, by default 1e-8 (float32: 1e-4).
     convexity   with smoothness: mu >= 0, f(x) - mu/2 |x|^2 is convex
-    config      and the other arguments: as for Node
+    Others      as for Node
     """
     import numpy
 

@@ -227,8 +227,8 @@ class Graph:
 
     @property
     def slem(self) -> float:
-        """The second-largest eigenvalue modulus: the factor by which one step of many shrinks a
-        disagreement."""
+        """The second-largest eigenvalue modulus: in the long run, each step multiplies a
+        disagreement by this factor."""
         return float(abs(self.eigenvalues[1:]).max(initial=0))
 
     @property

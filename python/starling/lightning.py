@@ -108,12 +108,14 @@ class StarlingCallback(Callback):
     """Calls attach() with these arguments when the training begins, and close() when it ends.
 
     `start` is 0 by default: all processes begin with the model of node 0, as with DDP, unless
-    another one has a later checkpoint. The checkpoints of Lightning include node.state_dict(), and
-    the last one has the model that close() has left. Each process shuffles in its own way.
+    another one has a later checkpoint. Each process shuffles in its own way.
 
-    total  the training ends when all hosts together have made so many steps, and schedulers with
-           the interval "step" follow that progress; give Lightning the same number as max_steps
-    node   the result of attach(), from the beginning of the training on
+    total  the training ends when all hosts together have made so many steps; give Trainer the same
+           number as max_steps
+    node   the result of attach(), once the training has begun
+
+    The checkpoints of Lightning include node.state_dict(), and the last one has the final model.
+    With `total`, schedulers with the interval "step" follow the progress of the job.
     """
 
     def __init__(self, config: Any = None, *, total: float | None = None, **options: Any) -> None:

@@ -136,11 +136,11 @@ class ModelNode(LeadFront, Node):
         self._host.release()
 
 
+# Two nodes would wait for each other forever if their processes took turns in different orders.
 class FurtherModel(LeadFront):
-    """A further attach() at the place of an open node. The node mixes this model, too.
+    """What a second attach() to the same job returns. The first node mixes this model, too.
 
-    Two nodes would wait for each other forever if their processes took turns in different orders.
-    Attributes such as id, step, mean() and stats() are those of the node.
+    Attributes such as id, step, mean() and stats() are those of that node.
     """
 
     def __init__(self, host: Host, replica: Replica, start: str | int) -> None:
@@ -154,7 +154,10 @@ class FurtherModel(LeadFront):
         return getattr(self._host.node, name)
 
     def after_step(self, *_: Any) -> None:
-        """Called after each step of the optimizer. Errors: Ended, Lost, Refused."""
+        """Counts a step, and mixes if that is due. The attached optimizer calls this itself.
+
+        Errors  Ended, Lost, Refused
+        """
         with self._host.turn("a step", assemble=False):
             if self._replica.note_step():
                 self._team.require_copies()
@@ -188,14 +191,15 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     config      a TOML file; None: the launcher or `set` tells the number of nodes
     every       the steps between two mixes of a parameter; 1 by default
     overlap     mix while the next steps are computed; the result arrives `every` steps later
-    fragments   as overlap, but one of so many parts of the model every `every / fragments` steps
+    fragments   as overlap, but the model is cut into this many parts, which take turns: one is
+                mixed after every `every / fragments` steps
     slow_links  choose every, fragments and a codec for the way of mixing, unless they are given
     weight      of this process in each mean, such as its share of the samples
     start       "equal": all processes have built the same model, or Refused; "mean": they begin
                 with the mean of their models; an id: they begin with the model of this node
     stateful    further objects with a state_dict() that a joining process receives
-    steps       those that this process has made before, by its own checkpoint; if `start` is an
-                id, the process with the most steps takes the place of that node
+    steps       the steps in this process's own checkpoint. If `start` is an id, all begin with the
+                model that has the most steps instead.
     group       the process group whose ranks hold copies of the model, if it is not wrapped in DDP
     node        id, meet, sites, listen, join, token_file, out and set, as for starling.Node;
                 torchrun needs none of them

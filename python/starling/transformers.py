@@ -38,12 +38,14 @@ class StarlingCallback(TrainerCallback):
     """Calls attach() with these arguments when the training begins, and close() when it ends.
 
     `start` is 0 by default: all processes begin with the model of node 0, as with DDP, unless
-    another one has a later checkpoint. Each checkpoint gets a file with node.state_dict().
-    Each process shuffles in its own way, and reports the loss whenever Trainer logs it.
+    another one has a later checkpoint. Each process shuffles in its own way.
 
-    total  the training ends when all hosts together have made so many steps, and the scheduler
-           follows that progress; give Trainer the same number as max_steps
-    node   the result of attach(), from the beginning of the training on
+    total  the training ends when all hosts together have made so many steps; give Trainer the same
+           number as max_steps
+    node   the result of attach(), once the training has begun
+
+    Each checkpoint gets a file with node.state_dict(). Each process reports the loss whenever
+    Trainer logs it. With `total`, the scheduler follows the progress of the job.
     """
 
     def __init__(self, config: Any = None, *, total: float | None = None, **options: Any) -> None:

@@ -4,7 +4,6 @@
 
 #include <array>
 #include <filesystem>
-#include <fstream>
 #include <regex>
 
 #include "node/config/options.h"
@@ -410,22 +409,6 @@ TEST(Keys, ArePrintedForTheTerminalAndForCompletion) {
   for (const char* key : {"shared.algorithm.kind\n", "shared.objective.kappa\n", "local.grace\n"})
     EXPECT_NE(names.find(key), std::string::npos) << key;
   EXPECT_THROW(keys_page("json"), ConfigError);
-}
-
-// STARLING_UPDATE_DOCS=1 writes the table instead of comparing it.
-TEST(Keys, TheDocumentationHasTheTableOfKeys) {
-  const std::string path = STARLING_SOURCE_DIR "/docs/reference/configuration.md",
-                    begin = "<!-- keys -->\n";
-  std::ifstream in(path);
-  std::string page{std::istreambuf_iterator<char>(in), {}};
-  const auto from = page.find(begin) + begin.size(), to = page.find("<!-- /keys -->");
-  ASSERT_LT(from, to);
-  if (std::getenv("STARLING_UPDATE_DOCS"))
-    std::ofstream(path) << page.replace(from, to - from, keys_page("markdown"));
-  else
-    EXPECT_TRUE(page.substr(from, to - from) == keys_page("markdown"))
-        << "update it with: STARLING_UPDATE_DOCS=1 build/release/bin/node_tests "
-           "--gtest_filter=Keys.*";
 }
 
 }  // namespace

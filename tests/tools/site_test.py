@@ -5,6 +5,7 @@ Argument: the folder of the built programs. STARLING_UPDATE_DOCS=1 rewrites the 
 STARLING_SCREENSHOTS names a folder for pictures from the browser.
 """
 
+import ast
 import functools
 import html.parser
 import os
@@ -21,7 +22,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "tools"), str(ROOT / "tests/runner")]
 
 from cases import label  # noqa: E402
-from manual import c_api, commands, comments, python_api  # noqa: E402
+from manual import c_api, commands, comments, keys, python_api  # noqa: E402
 
 SCRATCH = tempfile.TemporaryDirectory(prefix="starling-site-")
 unittest.addModuleCleanup(SCRATCH.cleanup)
@@ -150,13 +151,38 @@ class Generated(unittest.TestCase):
         names = subprocess.check_output([PROGRAMS / "starling", "complete", ""], text=True).split()
         headings = ", ".join(re.findall(r"^## (.*)", text, re.MULTILINE)).split(", ")
         self.assertLessEqual({*names, "graph inspect"} - {"help"}, set(headings))
+        for heading, section in re.findall(r"(?ms)^## ([^,\n]*)(.*?)(?=^## |\Z)", text):
+            printed = subprocess.check_output([PROGRAMS / "starling", *heading.split(), "--help"],
+                                              text=True)
+            for option in set(re.findall(r"(?m)^  (--[\w-]+)", printed)) - {"--help", "--version"}:
+                self.assertRegex(section, rf"(?m)^  {option} |`{option}`", heading)
+
+    def test_the_table_of_keys_is_current_and_complete(self):
+        text = keys.page(PROGRAMS, (ROOT / "docs/reference/configuration.md").read_text("utf-8"))
+        self.expect("configuration.md", text)
+        printed = subprocess.check_output([PROGRAMS / "starling", "help", "keys"], text=True)
+        names = re.findall(r"(?m)^(?:shared|local)\.\S+", printed)
+        self.assertEqual(re.findall(r"`((?:shared|local)\.\S+)`", text.split(keys.BEGIN)[1]), names)
+
+    def test_a_key_keeps_its_choices_and_a_narrow_range(self):
+        for expected, shown in (("`a`, `b`", "`a`, `b`"), ("a whole number from 1 to 8", "1 to 8"),
+                                ("a number from -1 to 0.999999999, or auto", "-1 to below 1"),
+                                ("a number > 0 and <= 1", "at most 1"), ("a number >= 0", ""),
+                                ("a whole number from 1 to 1000000", ""), ("text", "")):
+            self.assertEqual(keys.values(expected), shown)
 
     def test_the_python_api_is_current_and_complete(self):
         text = python_api.page(ROOT / "python/starling")
         self.expect("python.md", text)
         for stub in (ROOT / "python/starling").glob("*.pyi"):
-            for name in re.findall(r"(?m)^ *(?:def|class) ([a-zA-Z]\w*)", stub.read_text("utf-8")):
-                self.assertRegex(text, rf"(?m)^(### |#### \w+\.|    def ){name}\b")
+            source = re.sub(r"(?ms)^class _\w+\(Protocol.*?\n\n", "", stub.read_text("utf-8"))
+            for name in re.findall(r"(?m)^ *(?:def|class) ([a-zA-Z]\w*)", source):
+                self.assertRegex(text, rf"(?m)^(### |#### \w+\.|- `){name}\b")
+            for function in ast.parse(source).body:
+                if isinstance(function, ast.FunctionDef) and function.name[0] != "_":
+                    section = text.split(f"\n### {function.name}\n")[1].split("\n#")[0]
+                    for argument in *function.args.args, *function.args.kwonlyargs:
+                        self.assertRegex(section, rf"\b{argument.arg}\b")
 
     def test_the_c_api_is_current_and_complete(self):
         text = c_api.page(ROOT)
@@ -164,10 +190,19 @@ class Generated(unittest.TestCase):
         self.assertRegex(text, r"### BasicNode\n\n[^#]*```text\nstarling::Node.*\nwhile")
         header = (ROOT / "include/starling/starling.h").read_text("utf-8")
         for name in re.findall(r"^STARLING_API .*?(\w+)\(", header, re.MULTILINE):
-            self.assertRegex(text, rf"(?m)^### .*\b{name}\b")
+            self.assertRegex(text, rf"(?m)^`[\w *]+ {name}\(")
+        for name in "Node", "FloatNode", "Minimum", "minimize":  # they follow the private members
+            self.assertIn(f"\n### {name}\n", text)
+        self.assertNotIn("private:", text)
+
+    def test_a_method_loses_its_comment_only_if_a_c_function_has_its_name(self):
+        kept = "  // B.\n  int id(int n) {\n    return starling_idle(n);\n  }\n"
+        code = "  int id() { return starling_id(node_); }\n"
+        self.assertEqual(c_api.without_repeated_comments(f"{kept}  // A.\n{code}"), kept + code)
 
     def test_a_class_keeps_its_declarations_and_loses_its_bodies(self):
-        code = 'struct A {\n  A(int n = {}) : n_(n) { if (n) { f("}"); } }\n  int g() const {}\n};'
+        code = ('struct A {\n  A(int n = {}) : n_(n) { if (n) { f("}", \'"\'); } }\n'
+                '  int g() const { f(""); }\n};')
         self.assertEqual(c_api.without_bodies(code),
                          "struct A {\n  A(int n = {});\n  int g() const;\n};")
 

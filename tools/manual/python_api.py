@@ -1,16 +1,17 @@
 """docs/reference/python.md, from the docstrings and the stubs of the package.
 
 It reads the files and imports nothing, so it needs neither the library nor PyTorch. The stubs say
-what is public and give the types. The sources give the text.
+what is public, and give the types of results. The sources give the arguments and the text.
 """
 
 import ast
 import copy
 import pathlib
 import re
-from collections.abc import Iterator
+import textwrap
+from collections.abc import Iterator, Sequence
 
-from manual.comments import markdown
+from manual.comments import escaped, markdown, wrapped
 
 INTRODUCTION = """\
 # Python API
@@ -18,9 +19,12 @@ INTRODUCTION = """\
 <!-- Generated from the docstrings and stubs in python/starling by tools/manual/python_api.py. -->
 
 [Your program as a node](../embedding.md) and [PyTorch](../pytorch.md) show these in use.
+Type checkers and editors find the type of each argument in the package.
 """
 COLUMNS = 84
-RETURNED = ("Fit", "Mixing", "ModelNode", "FurtherModel")  # users never call their constructors
+# Users never call their constructors.
+RETURNED = ("Fit", "FurtherModel", "LocalNode", "Mixing", "ModelNode", "NodeFailed")
+FIRST = ("Node", "ModelNode")
 Definition = ast.FunctionDef | ast.ClassDef
 
 
@@ -57,24 +61,23 @@ def name_of(member: ast.stmt) -> str:
     return member.name if isinstance(member, ast.FunctionDef) else "_"
 
 
-def signature(member: ast.stmt, name: str) -> str:
-    if not isinstance(member, ast.FunctionDef):
-        return ast.unparse(member)
-    result = ast.unparse(member.returns) if member.returns else "None"
-    if "property" in map(ast.unparse, member.decorator_list):
-        return f"{name}: {result}"
-    arguments = copy.deepcopy(member.args)
-    arguments.args = [argument for argument in arguments.args if argument.arg != "self"]
-    # A line may end at a comma that no bracket encloses.
-    pieces = re.findall(r"(?:\[(?:\[(?:\[.*?\]|.)*?\]|.)*?\]|[^,])+,? ?", ast.unparse(arguments))
-    pieces = [piece.replace("=", " = ", ":" in piece) for piece in pieces] or [""]
-    pieces[-1] += ")" if result == "None" else f") -> {result}"
-    lines = [f"{name}("]
-    for piece in pieces:
-        if len(lines[-1] + piece) > COLUMNS:
-            lines[-1:] = [lines[-1].rstrip(), "    "]
-        lines[-1] += piece
-    return "\n".join(lines)
+def result(forms: Sequence[ast.stmt]) -> str:
+    """Empty if overloads differ in it, or if it tells a reader nothing."""
+    types = [form.annotation if isinstance(form, ast.AnnAssign) else getattr(form, "returns", None)
+             for form in forms]
+    texts = {ast.unparse(kind) for kind in types if kind}
+    text = texts.pop().replace("NDArray[Any]", "NDArray").strip("'") if len(texts) == 1 else ""
+    return "" if text in ("None", "Any") or re.search(r"\b_", text) else text
+
+
+def signature(name: str, function: ast.FunctionDef, returned: str = "") -> str:
+    arguments = copy.deepcopy(function.args)
+    for argument in ast.walk(arguments):
+        if isinstance(argument, ast.arg):
+            argument.annotation = None
+    listed = re.sub(r"^self(, /)?(, )?", "", ast.unparse(arguments))
+    call = textwrap.fill(f"{name}({listed})", COLUMNS, subsequent_indent="    ")
+    return f"{call} -> {returned}" if returned else call
 
 
 def entry(heading: str, signatures: list[str], text: str | None) -> str:
@@ -82,68 +85,91 @@ def entry(heading: str, signatures: list[str], text: str | None) -> str:
     return "\n\n".join([heading, *code, *([markdown(text, "python")] if text else [])]) + "\n"
 
 
-def class_entries(name: str, declared: list[ast.stmt], written: list[ast.stmt],
-                  text: str | None, bases: list[str]) -> Iterator[str]:
-    constructors = [signature(item, name) for item in declared if name_of(item) == "__init__"]
-    fields = [item for item in declared if isinstance(item, ast.AnnAssign)]
-    texts = {item.name: ast.get_docstring(item) for item in reversed(written)
-             if isinstance(item, ast.FunctionDef) and ast.get_docstring(item)}
-    outline = [f"class {name}({', '.join(bases)})"] if bases else []
-    outline += [f"    {ast.unparse(item)}" for item in fields
-                if name_of(item) not in texts and not name_of(item).startswith("_")]
-    outline += [] if name in RETURNED else constructors
-    yield entry(f"### {name}", outline, text)
-    is_callback = any(base.endswith("Callback") for base in bases)  # a framework calls its methods
-    for member in dict.fromkeys(() if is_callback else map(name_of, declared)):
+def member_entries(name: str, declared: list[ast.stmt], written: dict[str, ast.FunctionDef],
+                   owners: dict[str, str]) -> Iterator[str]:
+    """A list of attributes and short methods, then a section for each other method.
+
+    owners  the class under which each text already stands
+    """
+    attributes, short, methods = [], [], []
+    borrowed: dict[str, list[str]] = {}
+    for member in dict.fromkeys(name_of(item) for item in declared if name_of(item)[0] != "_"):
         forms = [item for item in declared if name_of(item) == member]
-        if not member.startswith("_") and (member in texts or forms[0] not in fields):
-            yield entry(f"#### {name}.{member}", [signature(item, member) for item in forms],
-                        texts.get(member))
+        function = written.get(member)
+        text = function and ast.get_docstring(function)
+        if not function or not text:
+            if isinstance(forms[0], ast.FunctionDef):  # the class forwards it
+                borrowed.setdefault("Node", []).append(f"`{member}`")
+        elif (owner := owners.setdefault(f"{member} {text}", name)) != name:
+            borrowed.setdefault(owner, []).append(f"`{member}`")
+        elif "property" in map(ast.unparse, function.decorator_list):
+            attributes.append(wrapped(f"- `{member}` (`{result(forms)}`): {escaped(text)}", "  "))
+        elif "\n\n" not in text:
+            call = signature(member, function, result(forms))
+            short.append(wrapped(f"- `{call}`: {escaped(text)}", "  "))
+        else:
+            methods.append(entry(f"#### {name}.{member}",
+                                 [signature(member, function, result(forms))], text))
+    for owner, names in borrowed.items():
+        yield wrapped(f"As in [{owner}](#{owner.lower()}): {', '.join(names)}.") + "\n"
+    if attributes or short:
+        yield "\n".join(["Members:\n", *attributes, *short, ""])
+    yield from methods
 
 
-def entries(source: pathlib.Path, name: str) -> Iterator[str]:
+def without_repeats(name: str, text: str, owners: dict[str, str]) -> str:
+    """Replaces the paragraphs that an earlier class has, too, by the name of that class."""
+    paragraphs = []
+    for paragraph in text.split("\n\n"):
+        owner = owners.setdefault(paragraph, name)
+        paragraphs.append(paragraph if owner == name else f"As {owner}, except for the following.")
+    return "\n\n".join(dict.fromkeys(paragraphs))
+
+
+def entries(source: pathlib.Path, module: str, name: str, owners: dict[str, str]) -> Iterator[str]:
     stub = source.with_suffix(".pyi")
     declared = definitions(stub if stub.exists() else source, name)
     written = definitions(source, name)
     if not declared or not written:
         raise LookupError(f"{name} is public in {source.name}, but its source or stub lacks it")
     (stub, first), (source, implementation) = declared[0], written[-1]
-    text = ast.get_docstring(implementation)
-    if isinstance(first, ast.ClassDef) and isinstance(implementation, ast.ClassDef):
-        bases = [base for base in map(ast.unparse, first.bases) if not base.startswith("_")]
-        yield from class_entries(name, list(members(stub, first)),
-                                 list(members(source, implementation)), text, bases)
-    else:
-        yield entry(f"### {name}", [signature(item, name) for _, item in declared], text)
+    text = ast.get_docstring(implementation) or ""
+    if isinstance(implementation, ast.FunctionDef):
+        returned = result([item for _, item in declared])
+        yield entry(f"### {name}", [signature(name, implementation, returned)], text)
+        return
+    assert isinstance(first, ast.ClassDef)
+    # The first definition counts: a setter follows its property, and a base follows its class.
+    functions = {item.name: item for item in reversed(list(members(source, implementation)))
+                 if isinstance(item, ast.FunctionDef)}
+    bases = [base for base in map(ast.unparse, first.bases) if not base.startswith("_")]
+    outline = [f"class {name}({', '.join(bases)})"] if bases else []
+    if "__init__" in functions and name not in RETURNED:
+        outline.append(signature(name, functions["__init__"]))
+    yield entry(f"### {name}", outline, without_repeats(f"{module}.{name}", text, owners))
+    if not any(base.endswith("Callback") for base in bases):  # a framework calls those methods
+        yield from member_entries(name, list(members(stub, first)), functions, owners)
 
 
 def public_names(source: pathlib.Path) -> list[str]:
-    """Functions first, then Node, then the other classes."""
+    """Functions first, then the main class, then the other classes."""
     body = statements(source)
     for item in body:
         if isinstance(item, ast.Assign) and ast.unparse(item.targets[0]) == "__all__":
             names: list[str] = ast.literal_eval(item.value)
-            return sorted(names, key=lambda name: (name[0].isupper(), name != "Node", name))
+            return sorted(names, key=lambda name: (name[0].isupper(), name not in FIRST, name))
     return [item.name for item in body
             if isinstance(item, (ast.FunctionDef, ast.ClassDef)) and item.name[0] != "_"]
 
 
-def type_names(stub: pathlib.Path) -> list[str]:
-    """The private names in the signatures."""
-    return [ast.unparse(item).replace(": TypeAlias", "").replace("\n\n", "\n")
-            for item in (statements(stub) if stub.exists() else ())
-            if re.match(r"_\w+(: TypeAlias| = TypeVar)|class _\w+\(Protocol", ast.unparse(item))]
-
-
 def page(package: pathlib.Path) -> str:
     parts = [INTRODUCTION]
+    owners: dict[str, str] = {}
     others = sorted(package.glob("[a-z]*.py"), key=lambda file: (file.stem != "torch", file.stem))
     for source in [package / "__init__.py", *others]:
         module = package.name + ("" if source.stem == "__init__" else f".{source.stem}")
         text = ast.get_docstring(ast.parse(source.read_text("utf-8")), clean=False)
         parts.append(entry(f"## {module}", [], text and re.sub(r" \(docs/.*?\)", "", text)))
         for name in public_names(source):
-            parts += entries(source, name)
-        if types := type_names(source.with_suffix(".pyi")):
-            parts.append(entry(f"### Types of {module}", types, None))
+            parts += entries(source, module, name, owners)
     return "\n".join(parts)

@@ -148,7 +148,7 @@ class Fit:
     def save(self, folder: str | os.PathLike[str]) -> None:
         """Copies the model, its formula and the report into a folder, over an earlier fit.
 
-        Errors  Refused; RuntimeError without a report, and then `folder` still has the fit
+        Errors  Refused. RuntimeError if the report has failed; `self.folder` still has the model.
         """
         target = pathlib.Path(folder)
         if target.resolve() == self.folder.resolve():

@@ -56,7 +56,9 @@ class Site:
     id      with meet, instead of sites; as for Node
     out     gets a folder for each fit; None: runs/<name>
     set     values that override the file: {"local.min_level_rows": 5}
-    Errors  Refused. An open Site of this process with the same place and id is closed first.
+    Errors  Refused
+
+    If this process still has this site of the study open, that Site is closed first.
     """
 
     def __init__(self, config: _Path | None = None, *, sites: _Path | None = None,

@@ -57,8 +57,8 @@ class Front:
 
     @property
     def optimizer_steps(self) -> int:
-        """The steps of this optimizer. A process that joins begins with the count of the others;
-        where mixes do not wait, one that returns continues its own."""
+        """The steps of this optimizer. A process that joins begins with the count of the others.
+        Where mixes do not wait, a restarted process continues its own count."""
         return self._training.steps
 
     @optimizer_steps.setter
@@ -88,7 +88,7 @@ class LeadFront(Front):
         self._replica.weight = weight
 
     def state_dict(self) -> dict[str, Any]:
-        """For a checkpoint of this process. It waits for a mix in flight. Errors: Ended, Lost."""
+        """The state for a checkpoint. It waits for a mix in flight. Errors: Ended, Lost."""
         host = self._host
         try:
             with host.turn("state_dict()", needed=host.is_sharded):
@@ -98,11 +98,11 @@ class LeadFront(Front):
                 host.crew.end_saving()
 
     def load_state_dict(self, state: Mapping[str, Any] | None) -> None:
-        """Continues a job. All processes call it, those without a checkpoint with None.
+        """Continues a job. All processes call it; one without a checkpoint passes None.
 
-        The file with the most progress gives its model to all processes. One that has joined a
-        running job keeps what it has received, unless the job is open, gossips pairwise, and is
-        behind that file. Errors: Ended, Lost, Refused.
+        The checkpoint with the most progress gives its model to all processes. A process that has
+        joined a running job keeps the model of the job. Only an open job with pairwise gossip takes
+        a checkpoint that is ahead of it. Errors: Ended, Lost, Refused.
         """
         host = self._host
         with host.turn("load_state_dict()"), host.without_joiners(), host.at_start():

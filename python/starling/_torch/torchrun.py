@@ -33,7 +33,7 @@ def hide_launcher() -> int:
 
     Each process then trains on its own, and only Starling connects them. Call this first in the
     program. If torchrun, srun or mpirun has started several workers on this host, each then sees
-    only its own GPU. Returns the number of that device: 0, or the local rank if it is not of CUDA.
+    only its own GPU. Returns the number of that device: 0 with CUDA, otherwise the local rank.
     """
     if "LOCAL_RANK" not in _hidden:
         _device[:] = [keep_own_gpu()]
