@@ -66,7 +66,7 @@ TEST(LateGradients, AlsoHelpWithACodecWithNoiseAndWithARobustRule) {
   }
 }
 
-// Prints the table of docs/internals/benchmarks.md.
+// Prints the gradients and bytes of each method; docs/internals/benchmarks.md has the command.
 TEST(Spambase, AcceleratedMethodsNeedAsFewGradientsAsTheirTheorySays) {
   const std::string data = STARLING_DATA_DIR "/spambase.train.libsvm.gz";
   if (!std::filesystem::exists(data)) GTEST_SKIP() << "there is no " << data;

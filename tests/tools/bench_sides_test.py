@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """`starling-bench hogwild`, `gradient` and `language`: one row per side, after all results agree.
+Also the table of `starling-bench headline`, from made-up figures.
 
 Argument: the folder of the built programs.
 """
@@ -12,7 +13,13 @@ import sys
 import tempfile
 import unittest
 
-DATA = pathlib.Path(__file__).resolve().parents[2] / "data"
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+DATA = ROOT / "data"
+sys.path[:0] = [str(ROOT / "tools"), str(ROOT / "tools/bench")]
+
+import headline_table  # noqa: E402 (after the path)
+from launcher.project import RunError  # noqa: E402
+from troubles import Training  # noqa: E402
 
 
 def bench(*options):
@@ -90,6 +97,64 @@ class Language(unittest.TestCase):
     def test_ddp_cannot_run_on_distant_hosts(self):
         done = bench("language", "--text", __file__, "--hosts", "calm", "--ways", "ddp")
         self.assertEqual((done.returncode, done.stdout), (2, ""))
+
+
+def training(seconds, periods=1000, reached=True, failed=False, pause=0.1):
+    return Training([(0, 2.3), (seconds, 0.25)], reached, failed, periods, pause)
+
+
+def verdict(row):
+    """Where Starling is better, and where it is worse."""
+    return rows(row)[0][2:]
+
+
+class Headline(unittest.TestCase):
+    def test_the_ratio_decides_the_column_and_a_tie_is_no_win(self):
+        row = headline_table.times("task", "other", {"a": (1, 4), "b": (6, 2), "c": (2, 2)})
+        self.assertEqual(len(rows(row)[0]), len(rows(headline_table.HEAD)[0]))
+        self.assertEqual(verdict(row),
+                         ["0.25 of its time a", "3.0 times its time b; 1.0 times its time c"])
+
+    def test_bytes_and_loss_can_each_be_on_either_side(self):
+        self.assertEqual(verdict(headline_table.slow_links(4, (5, 600), (1.53, 1.5))),
+                         ["1/120 of its bytes", "a 2.0 % higher loss"])
+        self.assertEqual(verdict(headline_table.slow_links(4, (9, 6), (1.47, 1.5))),
+                         ["a 2.0 % lower loss", "1.5 times its bytes"])
+
+    def test_a_lead_that_gossip_also_has_without_troubles_is_no_win(self):
+        better, worse = verdict(headline_table.troubles(
+            16, (training(10), training(30)), (training(100), training(110)),
+            (training(50), training(30))))
+        self.assertEqual(better, "in no figure")
+        self.assertIn("gossip down 3.0 times (10 s to 30 s), and the all-reduce 1.1 times", worse)
+
+    def test_an_all_reduce_at_its_limit_gives_a_bound_and_its_calm_run_gives_the_steps(self):
+        better, worse = verdict(headline_table.troubles(
+            16, (training(10), training(15, 1400)), (training(25), training(150, 300, False)),
+            (training(50, 6000), training(30, 1500))))
+        self.assertIn("the all-reduce over 6.0 times (25 s to over 150 s)", better)
+        self.assertEqual(worse, "1.4 times its steps for the same loss; "
+                                "4.0 times its steps with very different data")
+
+    def test_gossip_at_its_limit_wins_nothing(self):
+        late = training(150, 500, reached=False)
+        better, worse = verdict(headline_table.troubles(
+            16, (training(100), late), (training(10), training(100)), (late, training(30))))
+        self.assertEqual(better, "in no figure")
+        self.assertIn("over 0.50 of its steps with very different data", worse)
+
+    def test_a_calm_run_at_its_limit_gives_no_row(self):
+        done, late = training(10), training(150, reached=False)
+        with self.assertRaises(RunError):
+            headline_table.troubles(16, (done, done), (late, late), (done, done))
+
+    def test_a_death_is_a_win_only_if_starling_alone_finishes(self):
+        failed = training(4, reached=False, failed=True, pause=0.5)
+        self.assertEqual(verdict(headline_table.death(8, training(20, pause=3), failed)),
+                         ["the others finish; with Gloo, they fail",
+                          "they continue after 3.0 s, while Gloo reports its error after 0.5 s"])
+        for both in failed, training(20):
+            self.assertEqual(verdict(headline_table.death(8, both, both))[0], "in no figure")
 
 
 if __name__ == "__main__":

@@ -1,7 +1,15 @@
 #!/usr/bin/env python3
 """Compares bounds of the literature with measured values: old gradients, and drift by local steps.
 
-Run as `starling-bench bounds`. docs/internals/benchmarks.md explains the tables.
+Run as `starling-bench bounds`. The bounds are:
+- Descent is stable below a step size of 2 sin(pi / (4 tau + 2)), divided by the largest curvature.
+  A cluster in which only a few nodes are late tolerates much longer steps.
+- The error of an old gradient is at most L G eta tau, for the step size eta and the largest
+  gradient G. This bound is too loose to choose a setting.
+- With single rows and the step size 1 / sqrt(t), a delay costs a term proportional to tau^2 / T.
+- The drift is the mean squared distance of the nodes from their mean before a mix. It grows at most
+  with E^2 for E local steps.
+
 Old gradients: one node minimizes the logistic loss of data/heart_scale.libsvm plus 0.0005 |x|^2,
 and all gradients that it uses are tau steps old.
 Drift: simulated nodes take local steps on the reference quadratic.

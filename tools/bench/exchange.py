@@ -1,7 +1,24 @@
 #!/usr/bin/env python3
 """Times a gossip round of Starling on this host beside raw TCP, OpenMPI over TCP and Gloo.
 
-Run as `starling-bench exchange`. docs/internals/benchmarks.md says what is measured and how.
+Run as `starling-bench exchange`.
+Every node sends float32 values to each neighbor over loopback, receives as many, and computes the
+average with Metropolis weights. The next round begins with the result.
+  raw TCP   the practical limit: non-blocking sockets and Starling's kernel on chunks that stay in
+            the cache, without header, checksum or deadline
+  OpenMPI   MPI_Isend and MPI_Irecv of the whole vector, then Starling's kernel; only over TCP
+  Gloo      isend and irecv of torch.distributed, with one thread and some time in Python
+  Starling  nodes that run `average`, with sessions, credit, heartbeats and checksums. ipc means
+            Unix sockets. With shared.checksum = "header", only TCP checks the values
+A time runs from the end of one round to the end of the next, without a barrier. Each node takes the
+median of its rounds, and the slowest node counts. The other programs leave out a warm-up of at most
+50 rounds. The order of the programs alternates, and the best pass counts. A program whose averages
+differ from those of exchange_oracle.py gets no time.
+
+Without --pin, times vary by 20 to 50 %. OpenMPI spins while it waits, so other work can slow it
+down tenfold. Loopback has almost no latency, so the table does not show what pipelining hides.
+For short vectors, Starling pays for libzmq, which passes each frame between two threads.
+
 Writes  Markdown tables (or --json) to stdout, progress to stderr.
 Exits   with 0 if every installed peer ran and was right, with 1 if one failed, with 2 on a bad
         option.

@@ -3,6 +3,8 @@
 Starling has keys. Each solver of scikit-learn gets the pooled rows, and the better of one and two
 threads. Both sides get the largest tolerance, in powers of ten, with which they come within 1e-10
 of the optimum. Starling also runs to its default target. No time includes reading the rows.
+Starling scales its columns while it loads them. On small tables with independent columns it loses:
+`auto` plans for distant sites, and spends time on Hessians to save sums.
 
 Writes  a Markdown table to stdout.
 Exits   with 1 if Starling misses that accuracy.
@@ -81,6 +83,18 @@ def starling(programs: pathlib.Path, folder: pathlib.Path, data: str) -> dict[st
     return {**json.loads((folder / "run/node-0/summary.json").read_text("utf-8")), "peak": peak}
 
 
+def median_run(programs: pathlib.Path, folder: pathlib.Path, data: str) -> dict[str, Any]:
+    runs = [starling(programs, folder, data) for _ in range(3)]
+    return sorted(runs, key=lambda one: one["wall_seconds"])[1]
+
+
+def save(folder: pathlib.Path, rows: Any, labels: Any) -> str:
+    """Returns the keys that name the files."""
+    np.save(folder / "rows.npy", rows)
+    np.save(folder / "labels.npy", labels)
+    return 'objective.data = "rows.npy"\nobjective.labels = "labels.npy"\n'
+
+
 def scikit_learn(rows: Any, labels: Any, solver: str, tolerance: float) -> tuple[float, float]:
     """Seconds and objective."""
     model = LogisticRegression(C=1 / (L2 * len(labels)), solver=solver, tol=tolerance,
@@ -110,13 +124,9 @@ def time_solver(rows: Any, labels: Any, solver: str, optimum: float) -> tuple[fl
 def compare(given: argparse.Namespace, folder: pathlib.Path, title: str, data: str, rows: Any,
             labels: Any) -> bool:
     """Prints one row. A solver that stops short of the accuracy still counts with its time."""
-    def median_run(keys: str) -> dict[str, Any]:
-        runs = [starling(given.bin, folder, data + keys) for _ in range(3)]
-        return sorted(runs, key=lambda one: one["wall_seconds"])[1]
-
-    ours = median_run("")
+    ours = median_run(given.bin, folder, data)
     for exponent in range(4, 9):
-        equal = median_run(f"stop.gradient_norm = 1e-{exponent}\n")
+        equal = median_run(given.bin, folder, f"{data}stop.gradient_norm = 1e-{exponent}\n")
         if equal["objective"] <= ours["objective"] + ACCURACY:
             break
     usual = DENSE_SOLVERS if isinstance(rows, np.ndarray) else SPARSE_SOLVERS
@@ -154,9 +164,7 @@ def run(words: list[str]) -> int:
         folder = pathlib.Path(name)
         for correlation, count in itertools.product((0, 0.9), given.rows):
             rows, labels = random_table(count, correlation)
-            np.save(folder / "rows.npy", rows)
-            np.save(folder / "labels.npy", labels)
-            data = 'objective.data = "rows.npy"\nobjective.labels = "labels.npy"\n'
+            data = save(folder, rows, labels)
             title = f"{count:,} x {COLUMNS}, correlation {correlation}"
             right &= compare(given, folder, title, data, rows, labels)
         if given.sparse:

@@ -1,7 +1,12 @@
 #!/usr/bin/env python3
 """Times full gradients on one thread, beside scikit-learn and PyTorch on the same data.
 
-Run as `starling-bench gradient`. docs/internals/benchmarks.md says what is measured and how.
+Run as `starling-bench gradient`.
+Each program computes value and gradient over all rows at the same x, in double precision. All three
+must agree to 1e-9. Starling calls its objective as a node does. scikit-learn uses
+LinearModelLoss.loss_gradient and the back propagation of MLPClassifier. PyTorch uses autograd.
+Debian's reference BLAS makes those two much slower, so check the library that the output names.
+
 Writes  Markdown tables to stdout.
 Exits   with 0 if all gradients agree, with 1 if not or if a library is missing, with 2 on a bad
         option.

@@ -1,7 +1,16 @@
 #!/usr/bin/env python3
 """Times gradient steps on single rows by several threads, with and without locks, and LIBLINEAR.
 
-Run as `starling-bench hogwild`. docs/internals/benchmarks.md says what is measured and how.
+Run as `starling-bench hogwild`.
+The problem is logistic regression without intercept, on rows of length 1. A time is the processor
+time until (f - f*) / f* is at most the gap; f* is LIBLINEAR's value at a tolerance of 1e-10. No
+time includes reading the file. Starling's times include counting the columns and drawing the order
+of each epoch, and its step size is tuned for debpkg. LIBLINEAR has no step size. Of its tolerances,
+the fastest one that is accurate enough counts.
+
+A second thread gains only with a free core, and with columns that few rows share [RechtEtAl2011].
+Otherwise one lock is almost as fast as none, and locks on cache lines cost more than the update.
+
 Writes  Markdown tables to stdout, progress to stderr.
 Exits   with 0 if all results are right, with 1 if not, with 2 on a bad option.
 """

@@ -1,3 +1,10 @@
+// starling-bench kernel: each variant of consensus/kernels/mix.h on one thread, relative to the
+// faster of memcpy and a triad (out = a + s b).
+//
+// A gossip step counts as (degree + 2) d values, Chebyshev as d more, memcpy as 2 d, and the triad
+// as 3 d. The cache line that a store reads first does not count; only memcpy avoids that read.
+// From 10^6 values on, the ratio is the share of the memory bandwidth that the kernel uses.
+
 #include <benchmark/benchmark.h>
 
 #include <algorithm>

@@ -1,7 +1,19 @@
 #!/usr/bin/env python3
 """Trains a small transformer in several processes with slow_links=True, beside PyTorch's DDP.
 
-Run as `starling-bench language`. docs/internals/benchmarks.md says what is measured and how.
+Run as `starling-bench language`. docs/internals/benchmarks.md describes the job, its loss and its
+bytes. It needs util-linux, ip, and root or user namespaces. The curves use the model of process 0
+and a sixteenth of the validation pages.
+
+kills    A random process gets SIGKILL at even distances, every second time directly after the start
+         of a mix. It returns ten steps later. Nobody repeats its missed batches.
+--hosts  Each process has a network namespace, which needs /dev/net/tun. Sleep pads a step to 0.1 s.
+         Of four unequal hosts, one takes 0.2 s and one 0.4 s, and one fast host of the job has a
+         fifth of the line. DDP's bytes are computed: 2 (n - 1) / n times 4 bytes for each parameter
+         and batch. Starling's are counted on the lines. A time runs from the first step until the
+         last host has left its loop or close(). A busy machine gives the lines more time for each
+         step, which lowers the loss of pairwise gossip. Two cores cannot keep the pace of 32 hosts.
+
 Writes  a Markdown table to stdout, progress to stderr.
 Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """

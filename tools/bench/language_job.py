@@ -68,8 +68,9 @@ class Job:
         if given.way == "alone":
             return model, None
         options = json.loads(given.attach)
-        keys = {"local.bind": f"tcp://{address}:*", "local.grace": 3 if given.kills else 30,
-                "shared.topology.nodes": given.processes}
+        keys = {"local.bind": f"tcp://{address}:*", "shared.topology.nodes": given.processes}
+        if given.kills or given.hosts:  # the other runs are headline figures, with the defaults
+            keys["local.grace"] = 3 if given.kills else 30
         return model, starling.torch.attach(
             model, optimizer, EXAMPLE / "run.toml", id=me, meet=given.folder / "meet",
             out=given.folder / "out", set=keys | options.pop("set", {}), **options)

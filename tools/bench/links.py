@@ -2,6 +2,7 @@
 
 Two nodes with keys and default settings average a vector several times. Two sockets exchange the
 same bytes in as many rounds. Neither time includes the first round, in which TCP gathers speed.
+On a fast link with a long delay, the kernel's send buffer limits both sides.
 
 Writes  a Markdown table to stdout.
 Exits   with 1 if a view changes.

@@ -18,6 +18,7 @@ namespace {
 constexpr const char* kUsage =
     R"(usage: starling-bench SUBCOMMAND [OPTION]...
 
+  headline    the table of the README, in about ten minutes; needs root
   kernel      the mixing kernel beside the memory bandwidth; takes options of Google Benchmark
   exchange    a gossip step beside raw TCP, OpenMPI and Gloo
   mean        the mean of a program's vector beside the all-reduce of Gloo and OpenMPI
@@ -63,7 +64,7 @@ int refuse(const std::string& command) {
       stderr,
       "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
       "spectra hogwild gradient training slow-node slow-link waiting bounds rounds fit links "
-      "mean language troubles codec survival neighbors study\n",
+      "mean language troubles codec survival neighbors study headline\n",
       command.c_str());
   return 2;
 }
@@ -104,6 +105,8 @@ int main(int argc, char** argv) try {
   if (command == "fit") return script("/fit.py", count - 1, words + 1, "/usr/bin/python3");
   if (command == "neighbors")
     return script("/neighbors.py", count - 1, words + 1, "/usr/bin/python3");
+  if (command == "headline")
+    return script("/headline.py", count - 1, words + 1, "/usr/bin/python3");
   if (command == "study") return script("/study.py", count - 1, words + 1, "/usr/bin/python3");
   if (command == "survival")
     return script("/survival.py", count - 1, words + 1, "/usr/bin/python3");

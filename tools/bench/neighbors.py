@@ -2,6 +2,7 @@
 """What a neighbor call costs: hops between distant hosts, and processor time in starling.run.
 
 The hosts are network namespaces, which needs root. All links are encrypted.
+The start of starling.run grows with the square of the nodes: each checks the signatures of all.
 """
 
 import argparse

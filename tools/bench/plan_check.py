@@ -1,4 +1,8 @@
-"""tools/plan_check: compares the predictions of starling-topology plan with real runs."""
+"""tools/plan_check: compares the predictions of starling-topology plan with real runs.
+
+Processes that wait for each other work in batches, which a fixed cost per message does not model.
+So the seconds are rough. Latency and bandwidth have no influence on one host, and are not tested.
+"""
 
 import argparse
 import json

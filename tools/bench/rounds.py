@@ -1,5 +1,9 @@
 """Times the problem of the quickstart over slow links: `starling-bench rounds`.
 
+Eight processes with keys fit it to a gradient norm of 1e-7, and a proxy delays each link. The
+server runs Newton's method in numpy behind the same proxy, without keys or masks. An iteration
+takes one hop on a complete graph, two around a server and four on a ring of 8.
+
 Writes  a Markdown table to stdout.
 Exits   with 1 unless all methods reach the same optimum.
 """

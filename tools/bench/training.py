@@ -1,7 +1,14 @@
 #!/usr/bin/env python3
 """Trains a PyTorch network in 8 processes with Starling, beside an all-reduce over Gloo.
 
-Run as `starling-bench training`. docs/internals/benchmarks.md says what is measured and how.
+Run as `starling-bench training`.
+The network has 784-64-10 units and learns Fashion-MNIST; training_process.py divides the classes
+unevenly. The same loop uses starling.torch.attach, or an all-reduce of the parameters. Neither side
+encrypts.
+  accuracy  the test accuracy of the worst process
+  time      whole periods, including the steps of training
+  faults    one process is killed in its 200th of 400 steps, or stops with open connections
+
 Writes  Markdown tables to stdout, progress to stderr.
 Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """

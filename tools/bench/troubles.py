@@ -1,6 +1,14 @@
 """Trains on unequal, distant and unreliable hosts: Gloo, the exact mean, and two ways of gossip.
 
-Run as `starling-bench troubles`, as root. docs/internals/benchmarks.md gives the method.
+Run as `starling-bench troubles`, as root. docs/internals/benchmarks.md describes the job.
+The ways are
+  gloo      Gloo's all-reduce. Its ring makes many round trips, so the delay alone slows it down
+  exact     the exact mean on a complete graph; tuned: the same with one chunk for each host
+  patient   the same with shared.synchrony.mode = "auto", and the mix runs beside the next work
+  step      gossip in step: hypercube_exchange, with one gossip step per mix
+  pairwise  pairwise gossip with its defaults
+  default   no setting: the exact mean on a ring
+
 Writes  a Markdown table to stdout, progress to stderr.
 Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """
@@ -10,6 +18,7 @@ import json
 import pathlib
 import statistics
 import sys
+from typing import NamedTuple
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
@@ -21,16 +30,27 @@ from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  #
 
 NAME = "starling-bench troubles"
 WAYS = {"gloo": "Gloo", "exact": "exact mean", "patient": "exact, patient", "step": "in step",
-        "pairwise": "pairwise", "tuned": "exact, tuned chunk"}
+        "pairwise": "pairwise", "tuned": "exact, tuned chunk", "default": "exact, ring"}
 TROUBLES = {"none": "none", "jitter": "work varies by 40 %", "host": "one host is 5 times slower",
             "link": "one link is 10 times slower", "freezes": "every 5 s, a host freezes for 3 s",
             "all": "all four"}
 START_SECONDS = 150
-Curve = list[tuple[float, float]]
 
 
-def train(way: str, trouble: str, seed: int, given: argparse.Namespace) -> Curve:
-    """The loss over the time, until it reaches the target or the time is over."""
+class Training(NamedTuple):
+    curve: list[tuple[float, float]]  # the loss over the time
+    reached: bool  # the target
+    failed: bool  # a death has ended another process
+    periods: int  # of all hosts
+    pause: float  # the longest time in which no host ended a period; after the death, if any
+
+    @property
+    def seconds(self) -> float:
+        return self.curve[-1][0]
+
+
+def train(way: str, trouble: str, seed: int, given: argparse.Namespace) -> Training:
+    """Runs until the loss reaches the target or the time is over."""
     options = [way, trouble, "--nodes", given.nodes, "--seed", seed, "--skew", given.skew,
                "--target", given.target, "--limit", given.limit]
     # With its own process ids, no process of the job outlives it. OpenMP seeks them in /proc.
@@ -39,14 +59,14 @@ def train(way: str, trouble: str, seed: int, given: argparse.Namespace) -> Curve
     environment = {"PYTHONPATH": str(given.bin.resolve().parent / "python"),
                    "OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
     (text,) = run_together([command], given.limit + START_SECONDS, environment)
-    curve = [(seconds, loss) for seconds, loss in json.loads(text)]
-    print(f"{WAYS[way]}, {trouble}, seed {seed}: loss {curve[-1][1]:.3f} after "
-          f"{curve[-1][0]:.1f} s", file=sys.stderr, flush=True)
-    return curve
+    done = Training(**json.loads(text))
+    print(f"{WAYS[way]}, {trouble}, seed {seed}: loss {done.curve[-1][1]:.3f} after "
+          f"{done.seconds:.1f} s and {done.periods} periods", file=sys.stderr, flush=True)
+    return done
 
 
-def cell(curves: list[Curve], limit: float) -> str:
-    seconds = statistics.median(curve[-1][0] for curve in curves)
+def cell(runs: list[Training], limit: float) -> str:
+    seconds = statistics.median(one.seconds for one in runs)
     return f"over {limit:g}" if seconds > limit else f"{seconds:.1f}"
 
 
@@ -54,8 +74,8 @@ def run(words: list[str]) -> int:
     parser = ArgumentParser(NAME, description=__doc__.splitlines()[0])
     add = parser.add_argument
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
-    add("--ways", metavar="WAY", nargs="+", choices=WAYS, default=list(WAYS),
-        help=f"the columns (default: {' '.join(WAYS)})")
+    add("--ways", metavar="WAY", nargs="+", choices=WAYS, default=list(WAYS)[:5],
+        help=f"the columns, of {' '.join(WAYS)} (default: the first five)")
     add("--troubles", metavar="NAME", nargs="+", choices=TROUBLES, default=["none", "all"],
         help=f"the rows, of {' '.join(TROUBLES)} (default: none all)")
     add("--nodes", metavar="N", type=int, choices=(4, 8, 16, 32), default=16, help="default: 16")
@@ -73,11 +93,11 @@ def run(words: list[str]) -> int:
     for trouble in given.troubles:
         row = {way: [train(way, trouble, seed, given) for seed in given.seeds]
                for way in given.ways}
-        cells = (cell(curves, given.limit) for curves in row.values())
+        cells = (cell(runs, given.limit) for runs in row.values())
         print(f"| {TROUBLES[trouble]} | {' | '.join(cells)} |", flush=True)
     if given.svg:
-        series = [charts.Series(WAYS[way], charts.thin(curves[0]), [], color)
-                  for color, (way, curves) in enumerate(row.items())]
+        series = [charts.Series(WAYS[way], charts.thin(runs[0].curve), [], color)
+                  for color, (way, runs) in enumerate(row.items())]
         title = f"Loss of the mean model on {given.nodes} hosts; troubles: {TROUBLES[trouble]}"
         given.svg.write_text(charts.chart(title, series, "time", charts.in_seconds) + "\n", "utf-8")
     return 0

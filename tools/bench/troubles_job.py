@@ -7,6 +7,7 @@ watches the mean of their models. Needs root. Writes one line of JSON.
 import argparse
 import gzip
 import json
+import math
 import multiprocessing
 import os
 import pathlib
@@ -30,9 +31,11 @@ ROWS_PER_HOST, BATCH, STEPS_PER_PERIOD, RATE = 200, 8, 4, 0.2
 PERIOD, HOP, VECTOR = 0.1, 0.025, 0.05  # seconds: of work, of delay, to send one vector
 SLOW_HOST, SLOW_LINK, SLOWER_WORK, SLOWER_LINK = 0, 1, 5, 10
 FREEZE_EVERY, FREEZE_FOR = 5, 3
+DEATH_AT = 3  # seconds; the last host dies. "all" does not include this trouble
 START_LIMIT, WATCH_EVERY = 120, 0.05
 EXACT: dict[str, object] = {"shared.topology.kind": "complete"}
 SETTINGS: dict[str, dict[str, object]] = {
+    "default": {},
     "exact": EXACT,
     "tuned": EXACT | {"shared.chunk": 4096},  # one chunk for each of 16 hosts
     "patient": EXACT | {"shared.synchrony.mode": "auto"},
@@ -89,6 +92,7 @@ class Job:
         shared = FORK.RawArray("f", given.nodes * PARAMETERS)
         self._models = numpy.frombuffer(shared, numpy.float32).reshape(given.nodes, PARAMETERS)
         self._models[:] = self._start[:PARAMETERS]
+        self._periods = FORK.RawArray("q", given.nodes)
         self._ready = FORK.Barrier(given.nodes + 1)
 
     def _has(self, trouble: str) -> bool:
@@ -136,20 +140,33 @@ class Job:
                 descend(x, self._rows[batch], self._classes[batch])
             mix()
             self._models[me] = x[:PARAMETERS]
+            self._periods[me] += 1
 
-    def _watch(self, processes: list[Any]) -> list[tuple[float, float]]:
-        """Freezes the victims, and returns the loss of the mean over the time."""
+    def _watch(self, processes: list[Any]) -> dict[str, object]:
+        """Freezes or kills the victims. Returns the fields of troubles.Training."""
         self._ready.wait(START_LIMIT)
         began, curve, frozen = time.monotonic(), [], None
+        living, periods, moved, pause = len(processes), 0, 0.0, 0.0
+        least_periods = math.inf if self._given.trouble == "death" else 0
         while True:
             now = time.monotonic() - began
-            shares = forward(self._models.mean(axis=0), self._rows)[1]
+            shares = forward(self._models[:living].mean(axis=0), self._rows)[1]
             loss = -numpy.log(shares[numpy.arange(len(shares)), self._classes]).mean()
             curve.append((now, float(loss)))
-            if loss <= self._given.target or now > self._given.limit:
-                return curve
-            if dead := [me for me, process in enumerate(processes) if not process.is_alive()]:
+            pause = max(pause, now - moved)
+            if sum(self._periods) > periods:
+                periods, moved = sum(self._periods), now
+            dead = [me for me in range(living) if not processes[me].is_alive()]
+            if dead and living == len(processes):
                 raise SystemExit(f"process {dead[0]} has failed after {now:.1f} s")
+            reached = bool(loss <= self._given.target) and periods >= least_periods and not dead
+            if reached or dead or now > self._given.limit:
+                return {"curve": curve, "reached": reached, "failed": bool(dead),
+                        "periods": periods, "pause": pause}
+            if self._given.trouble == "death" and now >= DEATH_AT and living == len(processes):
+                processes[-1].kill()
+                living, moved, pause = living - 1, now, 0.0
+                least_periods = periods + 3 * living  # more than the mixes that are under way
             freezes = self._has("freezes") and now % FREEZE_EVERY >= FREEZE_EVERY - FREEZE_FOR
             if freezes and frozen is None:
                 frozen = processes[self._draw.integers(len(processes))].pid
@@ -159,7 +176,7 @@ class Job:
                 frozen = None
             time.sleep(WATCH_EVERY)
 
-    def run(self) -> list[tuple[float, float]]:
+    def run(self) -> dict[str, object]:
         rates = [self._start.nbytes / VECTOR] * self._given.nodes
         if self._has("link"):
             rates[SLOW_LINK] /= SLOWER_LINK
@@ -179,7 +196,8 @@ class Job:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("way", choices=("gloo", *SETTINGS))
-    parser.add_argument("trouble", choices=("none", "jitter", "host", "link", "freezes", "all"))
+    parser.add_argument("trouble",
+                        choices=("none", "jitter", "host", "link", "freezes", "all", "death"))
     for name, kind in (("nodes", int), ("seed", int), ("skew", float), ("target", float),
                        ("limit", float)):
         parser.add_argument(f"--{name}", type=kind, required=True)

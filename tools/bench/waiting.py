@@ -1,7 +1,12 @@
 #!/usr/bin/env python3
 """How long clusters wait for slow nodes and links, in virtual time, next to reference values.
 
-Run as `starling-bench waiting`. docs/internals/benchmarks.md explains the tables.
+Run as `starling-bench waiting`.
+Eight simulated nodes minimize the reference quadratic (kappa = 100) to a relative error of 1e-6.
+The graph is a ring with Metropolis weights and one gossip step per mix, and the step size is 1 / L.
+A message takes a tenth of a gradient. Random times give medians of nine runs. The values in
+brackets come from an independent program. It uses gradients of any age, and so do these runs.
+
 Writes  Markdown tables to stdout. A time is a number of gradients on a normal node.
 Exits   with 0 if all times are as close to the reference as promised, with 1 if not, with 2 on a
         bad option.
