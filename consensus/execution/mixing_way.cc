@@ -18,7 +18,7 @@ Given steps_above(const Settings& s, int most, const char* instead) {
 }
 
 const FeatureEntry kFeatures[] = {
-    {Feature::changing_graphs, "directed or changing graphs",
+    {Feature::changing_graphs, "changing graphs",
      [](const Settings&, GraphNature nature) {
        return given_if(nature != GraphNature::static_symmetric,
                        "topology (" + std::string(to_string(nature)) + ")",

@@ -3,6 +3,7 @@
 
 import os
 import pathlib
+import re
 import signal
 import socket
 import time
@@ -16,7 +17,7 @@ torch_environment.enter()
 import gpu_host  # noqa: E402 (in the Python that has torch)
 import starling.torch  # noqa: E402
 import torch  # noqa: E402
-from harness import run, until  # noqa: E402
+from harness import ROOT, run, until  # noqa: E402
 from torch_jobs import Job, network, train, values  # noqa: E402
 
 gpu_host.install()
@@ -85,6 +86,29 @@ class OpenJob(Job):
         results = [host() for host in hosts]
         self.assert_one_model([result[0] for result in results])
         return results
+
+    def test_the_lines_of_the_readme_train_one_model(self):
+        readme = (ROOT / "README.md").read_text("utf-8")
+        lines, = re.findall(r"^```python\n(.*?)^```", readme, re.MULTILINE | re.DOTALL)
+
+        def host(door):
+            model = network(seed=os.getpid())
+            optimizer = torch.optim.Adam(model.parameters(), lr=1e-3)
+            names = {"model": model, "optimizer": optimizer}
+
+            def train_one_batch():
+                if names["node"].size == 2:
+                    tell(door)
+                train_until(model, optimizer,
+                            lambda: os.path.exists("join") or names["node"].size == 2)
+                train(model, optimizer, 0, [0])
+
+            names["train_one_batch"] = train_one_batch
+            exec(lines.replace('join="10.0.0.5:7000"', f"{door}={self.address!r}"), names)
+            return values(model), names["node"].progress
+
+        results = self.finish([self.start(host, door) for door in ("listen", "join")])
+        self.assertGreaterEqual(min(progress for _, progress in results), 2000)
 
     def test_a_newcomer_gets_model_and_optimizer_in_both_ways(self):
         def resting_first(keys):
