@@ -171,7 +171,7 @@ class Experts(Job):
 
     def test_ranks_with_a_node_each_may_begin_apart_or_drift_apart(self):
         def work(rank, begins_apart):
-            join_ranks(0, rank)
+            join_ranks(begins_apart, rank)
             model = nn.ParameterList([torch.full([3], 4.0 * rank * begins_apart)])
             with attach(rank, 2, model, None, {"shared.topology.kind": "path"}, start="mean",
                         group=dist.group.WORLD) as node:
