@@ -208,8 +208,7 @@ bool Participant::ViewRun<Real>::may_have_ended(const DoneBody& done) {
   const Piggyback& known = runner_.piggyback();
   const RunStatus status = status_of(done.status);
   if (status == RunStatus::converged) return known.vote;
-  // A member also fails if its model is not finite at a regular end.
-  if (status == RunStatus::failed && (known.requests & Piggyback::kDiverged) != 0) return true;
+  if (status == RunStatus::failed) return (known.requests & Piggyback::kDiverged) != 0;
   // Common steps of two members differ by less than the number of members.
   const bool last_step =
       settings_.synchrony.parcels()

@@ -279,7 +279,9 @@ set_tests_properties(simulation.missed_admission PROPERTIES LABELS simulation)
 add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..100)
 # A donor restarts during a fetch, and has another model of the same step.
 add_test(NAME simulation.donor_restarts COMMAND starling-sim --soak 60 --seeds 455..455)
-set_tests_properties(simulation.donor_restarts PROPERTIES LABELS simulation
+# A forged DONE claims a failure two steps before the end.
+add_test(NAME simulation.late_lie COMMAND starling-sim --soak 120 --seeds 620..620)
+set_tests_properties(simulation.donor_restarts simulation.late_lie PROPERTIES LABELS simulation
   WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
