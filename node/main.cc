@@ -41,8 +41,8 @@ CliProgram describe() {
   program.name = "starling-node";
   program.usage =
       "starling-node --config FILE --id I [--meet DIR] [--out DIR] [--set KEY=VALUE]...\n"
-      "       starling-node --config FILE [--listen HOST:PORT] [--join HOST:PORT]...\n"
-      "       starling-node --hub [--sites FILE | --token-file FILE] [--listen HOST:PORT]";
+      "starling-node --config FILE [--listen HOST:PORT] [--join HOST:PORT]...\n"
+      "starling-node --hub [--sites FILE | --token-file FILE] [--listen HOST:PORT]";
   program.summary = "Runs one node of a cluster. Start one on each host, with the same file.";
   program.footer =
       "example: starling-node --config run.toml --id 0 --meet /shared/meet --out runs/mine\n"

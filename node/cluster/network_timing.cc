@@ -60,6 +60,9 @@ void Network::check_silence() {
       edge->fell_silent = true;
     }
     if (!is_silent(*edge)) continue;
+    if (up)
+      update_.audit.push_back("the link to node " + std::to_string(edge->link.peer()) +
+                              " is lost: " + (edge->fell_silent ? "silent" : "closed"));
     mark_down(*edge, edge->fell_silent ? Cause::silent : Cause::closed);
   }
 }

@@ -202,6 +202,8 @@ Config load_config(const ConfigSources& sources) {
   config.shared.objective.config = objective_json(config, table);
   config.shared.objective.box = sources.program_box;
   config.nodes = read_address_book(file.nodes);
+  if (std::string& bind = config.local.bind; !bind.empty() && bind.find("://") == bind.npos)
+    bind.insert(0, bind.starts_with(':') ? "tcp://0.0.0.0" : "tcp://");  // as in local.listen
   if (is_open(config)) check_keys_of_open_job(config, !pattern.origin.empty());
   complete_settings(config);
   if (is_open(config)) check_way_of_open_job(config);

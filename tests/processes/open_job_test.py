@@ -117,10 +117,14 @@ class Programs(unittest.TestCase):
         for keys in WAYS:
             job = Job(self, keys)
             address = job.address()
-            first, others = job.start(listen=address), [job.start(join=address) for _ in range(2)]
+            first = job.start(listen=address)
+            others = [job.start(join=address, out="run"),
+                      job.start(join=address, set=job.keys | {"local.bind": "127.0.0.1:*"})]
             job.until_all_mix(job.hosts)
             end([first], 0)
             job.until(lambda: len(others[0].progress()["members"]) == 2, "a job of two hosts")
+            log = others[0].disk / "run/node-0/log.txt"
+            job.until(lambda: "the link to node 0 is lost" in log.read_text(), "a line in the log")
             before = others[0].progress()
             job.until_all_mix([job.start(listen=address), *others])
             last = job.finish()

@@ -91,6 +91,7 @@ class Commands(unittest.TestCase):
         more = {**NEVER_DEAD, "shared.membership.on_death": "drop"}
         cluster = Cluster(self, heart(3, **more)).start()
         cluster.reach(5)
+        self.assertIn("such as node-0", self.expect(2, "status", cluster.out, "--id", 7))
         self.assertIn("choose one with --id", self.expect(2, "stop", cluster.out, "--leave"))
         self.assertIn(": left", self.expect(0, "stop", cluster.out, "--leave", "--id", 2))
         cluster.reach(cluster.summary(2)["step"] + 50, nodes=[cluster.nodes[0]])

@@ -75,10 +75,15 @@ void NodeClient::read() {
 std::vector<NodeClient> find_nodes(const std::string& folder, std::optional<std::uint64_t> id) {
   std::error_code error;
   std::vector<NodeClient> nodes = nodes_in(folder, error);
+  const std::string other = nodes.empty() ? "" : std::to_string(nodes[0].id);
   if (id) std::erase_if(nodes, [&](const NodeClient& node) { return node.id != *id; });
   if (!nodes.empty()) return nodes;
-  const std::string none = "no node " + (id ? std::to_string(*id) + " " : "") + "has started here";
-  throw ConfigError(printable(folder) + ": " + (error ? error.message() : none) +
+  if (!other.empty())
+    throw ConfigError(printable(folder) + ": no node " + std::to_string(*id) +
+                      " has started here; --id takes the number of a folder, such as node-" +
+                      other);
+  throw ConfigError(printable(folder) + ": " +
+                    (error ? error.message() : "no node has started here") +
                     "; give the folder that the node has as --out");
 }
 
