@@ -18,6 +18,7 @@ import unittest
 
 from harness import CACHE, ROOT, scratch, skip
 from package_test import output_of, run_project
+from torch_environment import torch_python
 
 sys.path.insert(0, str(ROOT / "tests/tools"))
 
@@ -112,6 +113,17 @@ class Installations(unittest.TestCase):
         self.assertEqual(output_of(venv / "bin/starling-node", "--version").split()[1], version)
         self.assertEqual(output_of(python, "-c", "import starling; print(starling.__version__)"),
                          f"{version}\n")
+        self.check_python_projects(venv)
+
+    def check_python_projects(self, venv: pathlib.Path) -> None:
+        """They need NumPy and PyTorch, so another Python imports the installed package."""
+        folder = scratch(self)
+        packages, = venv.glob("lib/python3*/site-packages")
+        for kind, script, expected in (("experiment", "experiment.py", r"\de-\d"),
+                                       ("pytorch", "train.py", r"accuracy 9\d")):
+            output_of(venv / "bin/starling", "init", kind, folder=folder)
+            self.assertRegex(output_of(torch_python(), script, folder=folder / kind,
+                                       PYTHONPATH=packages), expected)
 
     def check_cuda(self, starling: pathlib.Path) -> None:
         """Only the module itself can say that a driver or a device is missing."""
