@@ -170,6 +170,7 @@ class NumPy(unittest.TestCase):
             run.nodes.pop(i).signal(signal.SIGKILL)
         self.assertEqual(run.finish()[0]["end"], "Lost")
 
+    @label("slow")
     def test_minimize_reaches_the_solution_for_all_rows(self):
         self.expect_solutions(Programs(self, "minimize").start(), 3)
 

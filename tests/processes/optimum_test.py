@@ -226,6 +226,7 @@ class BiasedAlgorithms(unittest.TestCase):
         self.assertTrue(1.6 < gap / half_gap < 4.5, gap / half_gap)
         self.assertTrue(1.4 < error / half_error < 2.2, error / half_error)
 
+    @label("slow")
     def test_dgd_atc_has_a_bias_that_shrinks_with_the_step_size(self):
         self.biased("dgd_atc")
 

@@ -8,7 +8,7 @@ import unittest
 import numpy as np
 import pandas as pd
 
-from harness import Cluster
+from harness import Cluster, label
 from studies import Study
 
 LOGISTIC = {"kind": "logistic", "label": "died", "ignore": ["years", "visits"]}
@@ -178,6 +178,7 @@ class Coding(Study):
                 ['node 2: column "diabetes" may have other codes than at the other sites'] *
                 len(wrong))
 
+    @label("slow")
     def test_clean_sites_that_differ_in_age_and_case_mix_stay_quiet(self):
         random, alarms = np.random.default_rng(5), []
         models = (LOGISTIC, {"kind": "poisson", "label": "visits", "exposure": "years"},

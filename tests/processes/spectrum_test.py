@@ -8,7 +8,7 @@ import math
 import unittest
 
 import oracles
-from harness import PatientCluster, heart
+from harness import PatientCluster, heart, label
 
 NODES = 8
 
@@ -38,6 +38,7 @@ class Spectrum(unittest.TestCase):
             },
         )
 
+    @label("slow")
     def test_chebyshev_with_the_estimated_spectrum_needs_at_most_20_percent_more_rounds(self):
         for kind in ("ring", "path"):
             with self.subTest(kind=kind):

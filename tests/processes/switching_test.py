@@ -139,6 +139,7 @@ class Optimum(unittest.TestCase):
         torus = {"kind": "torus", "weights": "metropolis"}
         self.through(9, "ring", [torus, {"kind": "torus", "weights": "fdla"}], **metropolis)
 
+    @label("slow")
     def test_to_a_torus_and_back_with_shards_of_unequal_size(self):
         requests = [{"kind": "torus", "weights": "fdla"}, {"kind": "ring", "weights": "fdla"}]
         self.through(8, "ring", requests)

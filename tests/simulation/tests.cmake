@@ -131,7 +131,7 @@ foreach(story latecomers backups flaps hangs fetches)
       SET ${pairwise_programs})
   endif()
 endforeach()
-simulation_seeds(gradients_of_hours "at 9000 node 2 kill restart 5" 1..1 NODES 3..3
+simulation_seeds(gradients_of_hours "at 9000 node 2 kill restart 5" 1..1 NODES 3..3 LABELS slow
   SET ${few_steps} --set shared.stop.steps=4 --set local.stall_limit=0 --compute-time 3000s --slow 1:2)
 simulation_seeds(growth_that_waits growth 1..30 NODES 5..7
   SET --set shared.membership.on_death=wait)
@@ -239,6 +239,9 @@ bug_against_rule(last_frame_lost "farewell: " delays 3..7 1..100 ${long_run})
 bug_against_rule(slowest_node_sets_the_step "steps: " crashes 3..7 1..500 ${long_run})
 bug_against_rule(parts_of_two_copies_joined "transfer: " fetches 5..6 1..100 ${long_run})
 simulation_bug(old_request_repeated ${simulation}/old_request.faults 4..4 1..40)
+# These need many seeds.
+set_property(TEST simulation.finds_old_common_checkpoint_wins simulation.finds_blank_disk_votes
+  simulation.finds_view_not_checked PROPERTY LABELS slow)
 
 add_test(NAME simulation.programs_find_reply_lost
   COMMAND starling-sim-with-bugs --config ${simulation}/programs.toml --executor network --programs
