@@ -102,6 +102,13 @@ class Projects(NewUser):
         found = float(re.search(r"^smoker\[never\] +(\S+)", printed, re.MULTILINE)[1])
         self.assertAlmostEqual(found, pooled.params[3], places=4)
 
+    def test_a_level_that_the_locale_cannot_show_is_printed_with_escapes(self):
+        printed = self.starling("init", "study")
+        for site in self.folder.glob("study/*.csv"):
+            site.write_text(site.read_text().replace("never", "n\u0435ver"), "utf-8")
+        self.environment |= {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+        self.assertIn(r"smoker[n\u0435ver]", self.run_next(printed))
+
     def test_the_experiment_runs(self):
         printed = self.run_next(self.starling("init", "experiment", "--out=-my place's"))
         self.assertEqual((self.folder / "-my place's/experiment.py").read_bytes(),

@@ -2,6 +2,7 @@
 
 import argparse
 import difflib
+import io
 import os
 import pathlib
 import re
@@ -56,6 +57,8 @@ def complain(name: str, line: object) -> None:
 
 def exit_code_of(name: str, body) -> int:
     """Runs body() and returns its exit code. Errors become one line and exit code 1 or 2."""
+    if isinstance(sys.stdout, io.TextIOWrapper) and sys.stdout.encoding != "utf-8":
+        sys.stdout.reconfigure(errors="backslashreplace")  # for names that the locale lacks
     try:
         return body()
     except UsageError as error:
