@@ -242,7 +242,8 @@ class Return(Job):
               f"{bystander:.1f} in another")
         self.assertGreaterEqual(began, 3)
         self.assertGreater(value, 0.5)
-        self.assertLess(joiner, bystander + 2)
+        # PyTorch 1 copies the state that an optimizer loads, which raises the peak by one model.
+        self.assertLess(joiner, bystander + (3 if torch.__version__.startswith("1.") else 2))
 
 
 if __name__ == "__main__":

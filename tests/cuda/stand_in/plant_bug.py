@@ -22,7 +22,7 @@ BUGS: dict[str, tuple[str, str]] = {
     for (std::size_t e = a.row_begin[row]; warp.leads() && e < a.row_begin[row + 1]; ++e)
       target[a.column[e]] = a.value[e];""",
     ),
-    "wrong_index": ("weights[k / columns]", "weights[k % count]"),  # stays within the bounds
+    "wrong_index": ("weights[k / columns]", "weights[k / columns / 2]"),  # keeps bounds, symmetry
     "index_beyond_end": ("to[k] = from[k];", "to[k + 1] = from[k];"),
 }
 

@@ -94,7 +94,7 @@ def output_of(*command: str | pathlib.Path) -> str:
 def simulations(build: pathlib.Path, most_seeds: int) -> list[Test]:
     """The series of seeds among the regular tests, each cut to its first seeds."""
     listed = output_of("ctest", "--test-dir", build, "--show-only=json-v1",
-                       "-R", r"^simulation\.", "-E", "finds_", "-LE", "slow")
+                       "-R", r"^simulation\.", "-E", "finds?_", "-LE", "slow")
     tests = []
     for entry in json.loads(listed)["tests"]:
         arguments = entry.get("command", [])[1:]
