@@ -304,6 +304,29 @@ TEST(Messages, RefuseTruncatedBodiesAndWrongTypes) {
       << "deep nesting must not overflow the stack";
 }
 
+TEST(Messages, AnInvitationOffersOnlyASeatWithoutAModel) {
+  for (const bool has_model : {false, true}) {
+    Visit visit;
+    visit.kind = Visit::Kind::invitation;
+    visit.job = 5;
+    visit.offered = 1;
+    visit.seats[1] = {.ticket = 7, .has_model = has_model};
+    const std::string text = encode(visit);
+    EXPECT_EQ(decode_visit(std::as_bytes(std::span(text))).has_value(), !has_model);
+  }
+}
+
+TEST(Messages, RefuseCheckpointsThatAreOutOfOrder) {
+  for (const std::uint64_t second : {30, 10}) {
+    Prepared record;
+    record.snapshots = {{20, 1}, {second, 1}};
+    StateBody body;
+    body.nodes.push_back({0, 1, record, {}});
+    const std::string text = encode(body);
+    EXPECT_EQ(decode_state(std::as_bytes(std::span(text))).has_value(), second > 20);
+  }
+}
+
 TEST(Messages, NameTheDifferentKeyAndBothValues) {
   Greeting theirs;
   theirs.id = 5;

@@ -163,6 +163,24 @@ TEST_F(Membership, ANodeThatHasNotBegunFollowsTheLaterBookAtOnce) {
   }
 }
 
+// Node 0 comes from an even smaller cluster, and the next book arrives before nodes 1 and 2 do.
+TEST_F(Membership, AModelSurvivesTwoBooksInARow) {
+  Growth growth;
+  growth.founders = growth.members = growth.followers = {0};
+  growth.has_model = true;
+  growth.step = 7;
+  growth.model = run("", {"shared.stop.steps=7"}).nodes[0].model;
+  options_.customize = [growth](NodeId id, std::uint32_t start, ParticipantOptions& node) {
+    if (id == 0 && start == 0) node.grown = std::make_shared<const Growth>(growth);
+  };
+  plan_.link.delay_s = 0.05;
+  plan_.start_s[1] = plan_.start_s[2] = 5;
+  const SimEnding end = run("at 1 node 3 join 0", {"shared.stop.steps=20"}).nodes[0];
+  ASSERT_EQ(end.code, 0) << end.reason;
+  EXPECT_TRUE(end.brings_model);
+  EXPECT_EQ(end.views[0].step, 7u);
+}
+
 TEST_F(Membership, GrowthDoesNotRenewTheBudgetOfTime) {
   plan_.link.delay_s = 0.05;
   const SimOutcome outcome =
@@ -276,6 +294,7 @@ TEST_F(Membership, NodesWithCheckpointsStartWithoutOneThatStaysAway) {
     ASSERT_EQ(outcome.nodes[i].code, 0) << outcome.nodes[i].reason;
     EXPECT_GT(outcome.nodes[i].views[0].step, 0u);
     expect_in(outcome.nodes[i].log, "starting with 3 of 4 nodes, without node 3\n");
+    expect_not_in(outcome.nodes[i].log, "does not use");
   }
 }
 
@@ -283,6 +302,14 @@ TEST_F(Membership, AFirstStartWithoutOneNodeSuggestsMinNodes) {
   const SimEnding end = run("at 0 node 3 kill", {"local.start_limit=3"}).nodes[0];
   EXPECT_EQ(end.code, 4);
   expect_in(end.reason, "to start with fewer nodes, set shared.membership.min_nodes");
+}
+
+TEST_F(Membership, AllRepeatTheWordsOfTheFirstNodeThatGivesUpTheStart) {
+  plan_.start_s[1] = plan_.start_s[2] = 1;
+  const SimOutcome outcome =
+      run("at 0 node 3 kill", {"shared.topology.kind=path", "local.start_limit=3"});
+  expect_in(outcome.nodes[0].reason, "node 3 is missing");
+  for (const NodeId i : {1, 2}) EXPECT_EQ(outcome.nodes[i].reason, outcome.nodes[0].reason);
 }
 
 TEST_F(Membership, TheOthersContinueWithoutANodeThatFailsInItsFirstStep) {
@@ -413,6 +440,15 @@ TEST_F(Membership, OneMemberNeverKeepsOutTheMajority) {
   expect_in(outcome.nodes[0].log, "it does not take the model of the run");
   ASSERT_TRUE(outcome.nodes[3].views.empty());
   expect_not_in(outcome.nodes[3].log, "is kept out");
+}
+
+TEST_F(Membership, HalfOfTheMembersKeepsOutNobodyForItsRecord) {
+  falsify_record(-0.9);
+  options_.limit_s = 10;
+  const SimOutcome outcome =
+      run("at 0.1 node 2 kill restart 0.3; at 0.1 node 3 kill restart 0.3", {});
+  ASSERT_FALSE(outcome.nodes[3].fetched.empty());
+  for (const NodeId i : {0, 1}) expect_not_in(outcome.nodes[i].log, "it does not agree");
 }
 
 TEST_F(Membership, EveryRequestForAGraphIsFollowedInOneView) {
