@@ -78,6 +78,11 @@ void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Conf
   if (std::ranges::any_of(plan.faults,
                           [&](const Fault& f) { return f.lasts_forever() && f.at_s < first_s; }))
     calm_s += 20;
+  // A freeze during the first ping of an edge looks like a long round trip, and so raises the grace.
+  if (std::ranges::any_of(plan.faults, [&](const Fault& f) {
+        return f.kind == Fault::Kind::freeze_all && f.at_s < first_s;
+      }))
+    calm_s += config.local.grace_max;
   for (const SimEnding* end : all_starts(outcome))
     calm_s = std::max({calm_s, end->keeps_out_until_s, end->at_s < last->at_s + 1 ? end->at_s : 0});
   // A view waits for the gradients in progress, and a later book for members that are about to

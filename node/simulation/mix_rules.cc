@@ -59,7 +59,8 @@ void judge_counts(const SimOutcome& outcome, const SimEnding& finished, bool mov
 
 }  // namespace
 
-void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict) {
+void judge_mixes(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                 SimVerdict& verdict) {
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings)
       if (!end.probe.wrong.empty()) report(verdict, end, end.probe.wrong);
@@ -78,7 +79,10 @@ void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& ve
   if (!in_step && waits) judge_equal_bits(outcome, verdict);
   // For a switch, or for a program that is already in its next call, a mix in step becomes an exact
   // mean. Far nodes may have completed it by gossip.
-  const bool moves_mean = in_step && (!waits || !outcome.requested_s.empty());
+  // In pairwise gossip, a switch closes the old edges, also if a fault has delayed a reply there.
+  const bool switches = !outcome.requested_s.empty();
+  const bool moves_mean =
+      in_step ? !waits || switches : names_pairwise(config) && switches && plan.faults.size() > 1;
   for (const auto& [view, end] : finished) judge_counts(outcome, *end, moves_mean, verdict);
 }
 

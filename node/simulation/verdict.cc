@@ -263,7 +263,7 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
       mixes_in_place(config.shared) && plan.may_lose_nodes(config.local.grace);
   if (!plan.contains(Fault::Kind::lie) && !may_hide_start && !outcome.removed &&
       (!join || join->node == outcome.nodes.size()))
-    judge_start(outcome, plan, config.shared, verdict);
+    judge_start(outcome, plan, config, verdict);
   judge_members(outcome, config.shared.membership, join ? join->node : outcome.nodes.size(),
                 verdict);
   judge_history(outcome, plan, config, verdict);
@@ -274,7 +274,7 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
   judge_restarts(outcome, config, verdict);
   judge_suspicions(outcome, plan, config, verdict);
   judge_views(outcome, config.shared, reference, objectives_of, verdict);
-  if (mixes_in_place(config.shared)) judge_mixes(outcome, config, verdict);
+  if (mixes_in_place(config.shared)) judge_mixes(outcome, plan, config, verdict);
   for (std::size_t i = 0; i < outcome.nodes.size(); ++i)
     if (std::string violation = judge.violation_of(outcome.nodes[i], i); !violation.empty())
       violations.push_back(std::move(violation));

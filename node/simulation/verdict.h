@@ -103,13 +103,14 @@ void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config
 double seconds_to_settle(const SimOutcome& outcome, const Config& config);
 
 // Parts of judge(), which add to a verdict (the files *_rules.cc).
-void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
+void judge_mixes(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                 SimVerdict& verdict);
 void judge_pace(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                 bool spares_one, SimVerdict& verdict);
 void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
 void judge_suspicions(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                       SimVerdict& verdict);
-void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Settings& settings,
+void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                  SimVerdict& verdict);
 void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                    SimVerdict& verdict);

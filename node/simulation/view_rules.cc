@@ -209,16 +209,17 @@ void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>
 }  // namespace
 
 // A node that is lost after all have met may have begun a view of all, which nobody else knows.
-void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Settings& settings,
+void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                  SimVerdict& verdict) {
   const SimView* first = nullptr;
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings)
       if (!end.views.empty() && (!first || end.views[0].at_s < first->at_s)) first = &end.views[0];
-  if (!first || settings.membership.min_nodes > 0) return;
+  if (!first || config.shared.membership.min_nodes > 0) return;
   const double all_started_s = std::ranges::max(plan.start_s);
   const auto hits_the_start = [&](const Fault& fault) {
-    return all_started_s < fault.at_s && fault.at_s < first->at_s;
+    const double unnoticed_s = fault.kind == Fault::Kind::power_off ? config.local.grace : 0;
+    return all_started_s < fault.at_s + unnoticed_s && fault.at_s < first->at_s;
   };
   if (first->members.size() < outcome.nodes.size() &&
       std::ranges::none_of(plan.faults, hits_the_start))

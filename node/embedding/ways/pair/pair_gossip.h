@@ -25,7 +25,8 @@ namespace starling::embedding {
 //   i        y_i -= 2 m_j / (m_i + m_j) d
 //
 // So no delay changes the sum of m y, and neither does the rounding of d. A reply is lost only with
-// one of its two processes. A TransferPlan chooses the values, and a PairCodec how they travel.
+// one of its two processes, or if it is still on an edge that a switch closes.
+// A TransferPlan chooses the values, and a PairCodec how they travel.
 //
 // If two nodes served each other at once, they would swap their models. So the lower id declines a
 // request that crosses its own, and no node asks a neighbor that it serves.
