@@ -78,7 +78,7 @@ void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Conf
   if (std::ranges::any_of(plan.faults,
                           [&](const Fault& f) { return f.lasts_forever() && f.at_s < first_s; }))
     calm_s += 20;
-  // A freeze during the first ping of an edge looks like a long round trip, and so raises the grace.
+  // A freeze during the first ping of an edge looks like a long round trip, and raises the grace.
   if (std::ranges::any_of(plan.faults, [&](const Fault& f) {
         return f.kind == Fault::Kind::freeze_all && f.at_s < first_s;
       }))
