@@ -234,7 +234,10 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   numbers.reserve(records.size());
   for (const Prepared& record : records) numbers.push_back(record.record);
   choose_checkpoint(start, view, records);
-  earn_vote(view, records, start.step);
+  // A program takes a better model only inside the view, which may end before that. With a vote,
+  // its old model would then belong to a running majority, and win.
+  if (!start.is_outdated || !records[view.rank(options_.self)].has_run)
+    earn_vote(view, records, start.step);
   start.parameters = execution::agree(settings, std::move(mixing), numbers);
   if (mask_keys_) {
     std::vector<std::string> keys;
