@@ -110,6 +110,20 @@ std::string objective_json(const Config& config, const std::vector<Option>& tabl
   return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
+// Takes the short forms of local.listen. libzmq would silently cut a port to 16 bits.
+void complete_bind(Config& config) {
+  std::string& bind = config.local.bind;
+  if (!bind.empty() && bind.find("://") == bind.npos)
+    bind.insert(0, bind.starts_with(':') ? "tcp://0.0.0.0" : "tcp://");
+  if (!bind.starts_with("tcp://")) return;
+  const std::string port = bind.substr(bind.rfind(':') + 1);
+  const bool is_number =
+      !port.empty() && port.size() <= 5 && port.find_first_not_of("0123456789") == port.npos;
+  if (port != "*" && !(is_number && std::stoul(port) <= UINT16_MAX))
+    throw ConfigError(shown(config, "local.bind") +
+                      "expected HOST:PORT, with a port up to 65535, or * for any port");
+}
+
 }  // namespace
 
 std::map<std::string, std::string> environment_of_process() {
@@ -202,8 +216,7 @@ Config load_config(const ConfigSources& sources) {
   config.shared.objective.config = objective_json(config, table);
   config.shared.objective.box = sources.program_box;
   config.nodes = read_address_book(file.nodes);
-  if (std::string& bind = config.local.bind; !bind.empty() && bind.find("://") == bind.npos)
-    bind.insert(0, bind.starts_with(':') ? "tcp://0.0.0.0" : "tcp://");  // as in local.listen
+  complete_bind(config);
   if (is_open(config)) check_keys_of_open_job(config, !pattern.origin.empty());
   complete_settings(config);
   if (is_open(config)) check_way_of_open_job(config);

@@ -132,6 +132,14 @@ class Programs(unittest.TestCase):
             self.assertGreater(last["progress"], before["progress"])
             job.expect_no_trace_of_the_token()
 
+    def test_a_wrong_local_bind_is_named(self):
+        job = Job(self)
+        for bind in ("127.0.0.1:99999", "nonsense"):
+            host = job.start_node({"local.bind": bind}, "--listen", job.address())
+            job.may_fail.add(host)
+            job.expect_exit([host], 2)
+            self.assertIn(f'local.bind = "{bind}": expected HOST:PORT', host.errors())
+
     def test_a_part_that_is_behind_says_what_it_drops(self):
         job = Job(self)
         addresses = job.address(), job.address()
