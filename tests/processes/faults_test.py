@@ -13,11 +13,18 @@ import sys
 import time
 import unittest
 
-from harness import ROOT, Cluster, heart, log_times, programs, until
+import harness
+from harness import ROOT, Cluster, log_times, programs, until
 
-EXIT_WITHIN = 5.0  # seconds from the fault to the end of the last node
-NAMED_WITHIN = 2.0  # grace + 1 s
+# A busy machine can keep a healthy node from running for a second, which is the default grace.
+GRACE = 3.0
+EXIT_WITHIN = GRACE + 4  # seconds from the fault to the end of the last node
+NAMED_WITHIN = GRACE + 1
 LOADED = 1.5  # seconds that a busy machine may add to that
+
+
+def heart(nodes: int, kind: str = "ring", **more) -> dict:
+    return harness.heart(nodes, kind, **{"local.grace": GRACE}, **more)
 
 
 class Faults(unittest.TestCase):
@@ -41,6 +48,7 @@ class Faults(unittest.TestCase):
         others = self.others(cluster, lost)
         codes = cluster.wait(EXIT_WITHIN + 10, others)
         self.assertEqual(set(codes.values()), {4}, f"{codes}\n{cluster.messages()}")
+        self.lost_at(cluster, lost, cause)
         exits = [node.ended - began for node in others]
         named = [log_times(cluster.log(n.id), f"lost node {lost}")[0] - wall for n in others]
         print(
@@ -48,7 +56,6 @@ class Faults(unittest.TestCase):
             f"last exit after {max(exits):.2f} s",
             flush=True,
         )
-        self.lost_at(cluster, lost, cause)
         self.assertLess(max(exits), EXIT_WITHIN)
         self.assertLess(max(named), NAMED_WITHIN + LOADED)
 
@@ -231,8 +238,8 @@ class Pauses(unittest.TestCase):
 
     def test_a_short_pause_of_one_node_or_a_long_pause_of_all_changes_no_bit(self):
         quiet = self.models([], 0)
-        self.assertEqual(self.models([3], 0.4), quiet)
-        self.assertEqual(self.models([0, 1, 2, 3, 4], 2.5), quiet)
+        self.assertEqual(self.models([3], 0.6 * GRACE), quiet)
+        self.assertEqual(self.models([0, 1, 2, 3, 4], 1.5 * GRACE), quiet)
 
 
 class Stop(unittest.TestCase):

@@ -8,6 +8,7 @@ import json
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import sys
 import tempfile
@@ -86,10 +87,18 @@ class Node(Process):
     """One starling-node. Its output goes to the files `stdout` and `stderr`."""
 
     def __init__(self, node: int, command, files: pathlib.Path, group: list, prepare=None):
-        self.id = node
+        # A killed process keeps its folder and its port until it has ended.
+        for earlier in group:
+            if isinstance(earlier, Node) and earlier.was_killed:
+                earlier.popen.wait()
+        self.id, self.was_killed = node, False
         self.stdout, self.stderr = files.with_suffix(".stdout"), files.with_suffix(".stderr")
         with open(self.stdout, "wb") as stdout, open(self.stderr, "wb") as stderr:
             super().__init__(command, group, prepare, stdout=stdout, stderr=stderr)
+
+    def signal(self, number: int) -> None:
+        self.was_killed |= number == signal.SIGKILL
+        super().signal(number)
 
     def errors(self) -> str:
         return self.stderr.read_text("utf-8", "replace")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The closing lines of tools/test: the slowest tests, what was skipped and why, and the counts.
+"""The closing lines of tools/test: the slowest tests, what was skipped or failed and why, counts.
 
 usage: report.py JUNIT_FILE    as ctest --output-junit writes it
 
@@ -15,6 +15,8 @@ from xml.etree import ElementTree
 
 SLOWEST = 10
 NAMED = 4  # tests per reason
+EXPLAINED, EXCERPT_LINES, EXCERPT_COLUMNS = 3, 24, 300  # failed tests, and the output of each
+FAILURE = re.compile(r"^(FAIL|ERROR): |^.*: Failure$", re.MULTILINE)  # unittest, GoogleTest
 MISSING_PACKAGE = re.compile(r"\((Debian|conda-forge): ")
 REASON = re.compile(r"^SKIPPED: (.*)|: Skipped\n(.+)", re.MULTILINE)  # ours, and GoogleTest's
 
@@ -28,6 +30,14 @@ def is_skipped(test):
 def reasons_of(test):
     found = [ours or theirs for ours, theirs in REASON.findall(test.findtext("system-out") or "")]
     return list(dict.fromkeys(found)) or ["no reason was given"]
+
+
+def excerpt_of(test):
+    """The lines from the first failure on, or else the last lines."""
+    output = test.findtext("system-out") or ""
+    first = FAILURE.search(output)
+    lines = output[first.start():].splitlines() if first else output.splitlines()[-EXCERPT_LINES:]
+    return [line[:EXCERPT_COLUMNS] for line in lines[:EXCERPT_LINES]]
 
 
 def report(tests, packages_required):
@@ -55,6 +65,8 @@ def report(tests, packages_required):
         print(f"  {reason}\n    {', '.join(names[:NAMED])}{more}")
     if failed:
         print("\nFailed:", *failed, sep="\n  ")
+    for test in [test for test in tests if test.get("status") == "fail"][:EXPLAINED]:
+        print(f"\n{test.get('name')} printed:", *excerpt_of(test), sep="\n  ")
     print(f"\n{counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped")
     return counts["failed"]
 

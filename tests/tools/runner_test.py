@@ -71,6 +71,10 @@ class Report(unittest.TestCase):
         code, text = self.report(self.parts("broken"))
         self.assertEqual((code, text.splitlines()[-1]), (1, "1 passed, 1 failed, 0 skipped"))
 
+    def test_the_closing_lines_name_the_case_that_failed(self):
+        self.assertRegex(self.report(self.parts("broken"))[1],
+                         r"broken printed:\n  FAIL: test_(.|\n)*AssertionError")
+
     def test_a_label_without_a_test_and_a_test_without_cases_fail(self):
         code, text = self.report({"forgotten": "--parts=package script.py",
                                   "empty": f"{PARTS},slow --part slow script.py"})
