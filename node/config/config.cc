@@ -113,8 +113,7 @@ std::string objective_json(const Config& config, const std::vector<Option>& tabl
 // Takes the short forms of local.listen. libzmq would silently cut a port to 16 bits.
 void complete_bind(Config& config) {
   std::string& bind = config.local.bind;
-  if (!bind.empty() && bind.find("://") == bind.npos)
-    bind.insert(0, bind.starts_with(':') ? "tcp://0.0.0.0" : "tcp://");
+  if (!bind.empty()) bind = own_endpoint(bind);
   if (!bind.starts_with("tcp://")) return;
   const std::string port = bind.substr(bind.rfind(':') + 1);
   const bool is_number =

@@ -47,10 +47,15 @@ std::map<std::string, std::string> defaults_of_open_job() {
           {"shared.topology.nodes", "1"}};
 }
 
+std::string own_endpoint(std::string_view address) {
+  std::string endpoint = with_scheme(address);
+  if (endpoint.starts_with("tcp://:")) endpoint.insert(endpoint.rfind(':'), "0.0.0.0");
+  return endpoint;
+}
+
 std::string listen_endpoint(const Config& config) {
   if (config.local.listen.empty()) return "";
-  std::string endpoint = with_scheme(config.local.listen);
-  if (endpoint.starts_with("tcp://:")) endpoint.insert(endpoint.rfind(':'), "0.0.0.0");
+  std::string endpoint = own_endpoint(config.local.listen);
   require_address(config, "local.listen", endpoint);
   return endpoint;
 }

@@ -2,6 +2,7 @@
 
 #include <map>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "node/config/config.h"
@@ -21,6 +22,8 @@ std::map<std::string, std::string> defaults_of_open_job();
 void check_keys_of_open_job(const Config& config, bool has_address_pattern);
 void check_way_of_open_job(const Config& config);
 
+// An address of this host, HOST:PORT or :PORT, as an endpoint.
+std::string own_endpoint(std::string_view address);
 // local.listen as an endpoint, or empty; and those of local.join.
 std::string listen_endpoint(const Config& config);
 std::vector<std::string> join_endpoints(const Config& config);
