@@ -275,7 +275,8 @@ void NetworkExecutor<Real>::recycle() {
 
 template <class Real>
 const Link* NetworkExecutor<Real>::waiting_for() const {
-  return parcels_ ? parcels_->waiting_for() : needs_frame_of();
+  // After its last step, an asynchronous node waits for the others to agree on the end.
+  return parcels_ && !parcels_->has_ended() ? parcels_->waiting_for() : needs_frame_of();
 }
 
 template <class Real>

@@ -44,6 +44,7 @@ class ParcelStream final : public StreamSource {
   std::vector<MixOperation<Real>*> take_mixes() { return std::exchange(mixes_, {}); }
   // This node has no steps left. Its neighbors need not wait for it any more.
   void end() { ended_ = true; }
+  bool has_ended() const { return ended_; }
   // When advance() continues without the parcels that are still missing; nothing: never.
   std::optional<Instant> deadline() const;
   // The first neighbor whose parcel is missing, or null.

@@ -262,6 +262,7 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
       if (const auto text =
               watch_.name_long_wait("this node", node_.transport_.now(), totals_.notable_wait))
         options.warn(*text);
+      name_early_end();
       exclude_broken_member();
       if (const Link* missing = executor_.needs_frame_of())
         node_.membership_.expect_frame(missing->peer(), may_have_ended);
@@ -276,6 +277,15 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
   node_.step_ = runner_.progress().step;
   node_.membership_.expect_departure();
   return false;
+}
+
+// Slower nodes still answer, so no single wait is long.
+template <class Real>
+void Participant::ViewRun<Real>::name_early_end() {
+  if (settings_.synchrony.parcels() && node_.step_ + 1 >= settings_.stop.steps &&
+      !executor_.computing() && node_.transport_.now() - totals_.last_step > kNotableWait &&
+      !std::exchange(has_named_early_end_, true))
+    node_.options_.log("this node has made all its steps, and waits for slower ones");
 }
 
 template <class Real>
