@@ -59,7 +59,11 @@ void Network::check_silence() {
       end_session(edge->link.peer(), "silent");
       edge->fell_silent = true;
     }
-    if (!is_silent(*edge)) continue;
+    if (!is_silent(*edge)) {
+      // A slow link has a longer grace. The next view waits for its end, and so must the others.
+      moved_here_ |= up && silent > options_.grace;
+      continue;
+    }
     if (up)
       update_.audit.push_back("the link to node " + std::to_string(edge->link.peer()) +
                               " is lost: " + (edge->fell_silent ? "silent" : "closed"));
@@ -67,8 +71,8 @@ void Network::check_silence() {
   }
 }
 
-// The counter `motion` grows while any node receives vectors or computes for the next view. The
-// waits for records, and after a signal, begin only when it stands still.
+// The counter `motion` grows while any node receives vectors, computes for the next view, or is
+// patient with a neighbor. The waits for records, and after a signal, begin when it stands still.
 void Network::send_beats() {
   if (std::exchange(moved_here_, false) || is_busy_) {
     ++motion_;
