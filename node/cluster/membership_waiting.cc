@@ -94,6 +94,7 @@ bool Membership::has_begun(const View& view) const {
 // Only min_nodes, or checkpoints of an earlier start, allow a smaller view (check_deadlines). One
 // node alone cannot decide that start_limit is over: this node must have waited half as long.
 // Once all have been there, a lost node may have begun, so it counts like any death in a run.
+// A node that has started again since then learns this from the records of the others.
 bool Membership::may_prepare(const View& view) const {
   if (is_paused_) return false;
   // New nodes do not know the founders, so they must not get a record that lets them begin.
@@ -103,8 +104,12 @@ bool Membership::may_prepare(const View& view) const {
   const double waited = std::chrono::duration<double>(transport_.now() - waits_since_).count();
   const bool smaller = (membership.min_nodes > 0 || membership.checkpoint_every > 0) &&
                        state_.start_overdue() && waited > options_.start_limit_s / 2;
+  const bool all_have_met =
+      has_met_all_ || (!state_.start_overdue() && std::ranges::any_of(view.members, [&](NodeId i) {
+        return state_.prepared(i) && state_.prepared(i)->view == view.id;
+      }));
   return is_open() || has_model_ || has_begun(view) || smaller ||
-         (has_met_all_ && !has_all(view)) || has_first_graph(view);
+         (all_have_met && !has_all(view)) || has_first_graph(view);
 }
 
 bool Membership::may_start(const View& view, const std::vector<Prepared>& records) const {
