@@ -225,6 +225,9 @@ class Membership {
   // The same for a node that announces its departure: the majority shrinks with it.
   bool may_leave() const;
   void announce_departure();
+  // Programs compare their models only inside the view, which may end before that. A node with a
+  // blank disk must not vote earlier: its model would belong to a running majority, and win.
+  void models_are_compared() { has_vote_ |= earns_vote_; }
   // Whether the others could not connect without this node.
   bool is_only_listener() const { return is_only_listener_; }
   // Tells all nodes, with a signature, that the request to stop comes from this one.
@@ -395,6 +398,7 @@ class Membership {
   bool starts_late_ = false;  // start_limit is over, and a smaller view may start
   bool has_met_all_ = false;  // it has prepared a view of all nodes, which another may have begun
   bool has_vote_;             // Prepared::has_vote
+  bool earns_vote_ = false;   // in this view
   bool is_paused_ = false;    // by a later address book
   bool follows_silence_ = false;  // this wait for a view does
   Instant sufficed_at_{0};        // when the present nodes last needed no further one

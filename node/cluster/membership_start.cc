@@ -30,8 +30,8 @@ void Membership::earn_vote(const View& view, const std::vector<Prepared>& record
   std::vector<NodeId> voting;
   for (NodeId rank = 0; rank < view.size(); ++rank)
     if (records[rank].has_vote) voting.push_back(view.members[rank]);
-  has_vote_ = is_open() || has_all(view) || is_majority(voting, voters());
-  if (!has_vote_ && started_id_ == 0 && step > 0)
+  earns_vote_ = is_open() || has_all(view) || is_majority(voting, voters());
+  if (!earns_vote_ && started_id_ == 0 && step > 0)
     options_.warn("this node has no checkpoint, and " + list(missing_in(view)) +
                   " may have a better model than that of step " + std::to_string(step) +
                   "; it wins if it arrives");
@@ -234,10 +234,8 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   numbers.reserve(records.size());
   for (const Prepared& record : records) numbers.push_back(record.record);
   choose_checkpoint(start, view, records);
-  // A program takes a better model only inside the view, which may end before that. With a vote,
-  // its old model would then belong to a running majority, and win.
-  if (!start.is_outdated || !records[view.rank(options_.self)].has_run)
-    earn_vote(view, records, start.step);
+  earn_vote(view, records, start.step);
+  if (!options_.mixes_in_place) models_are_compared();
   start.parameters = execution::agree(settings, std::move(mixing), numbers);
   if (mask_keys_) {
     std::vector<std::string> keys;

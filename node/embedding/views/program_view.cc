@@ -76,6 +76,7 @@ bool ProgramView::run() {
   try {
     use_graph();
     first_mixes_ = synchronize(context_, route_->self, together(lock));
+    context_.membership.models_are_compared();
     if (program_.neighbor_calls.has_mismatch()) {
       name_mismatch(lock);
       return true;
