@@ -10,8 +10,7 @@ constexpr int kFirstPings = 4;
 constexpr Instant kPingEvery = std::chrono::seconds(5), kSpeedMemory = std::chrono::minutes(5);
 constexpr Instant kLongestGuess = std::chrono::milliseconds(200);
 constexpr std::uint64_t kLeastSegmentBytes = 512;
-// Half of the grace must cover TCP, ZMTP, CURVE and HELLO, which take up to six round trips.
-constexpr int kRoundTripsPerGrace = 12, kFramesPerGrace = 4;
+constexpr int kFramesPerGrace = 4;
 }  // namespace
 
 void LinkGauge::begin_session(Instant set_up) {

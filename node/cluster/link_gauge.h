@@ -10,6 +10,9 @@ namespace starling::cluster {
 // window follow from both.
 class LinkGauge {
  public:
+  // Half of the grace must cover TCP, ZMTP, CURVE and HELLO, which take up to six round trips.
+  static constexpr int kRoundTripsPerGrace = 12;
+
   // set_up: how long the connection took to open. It stands in until the first ping returns.
   void begin_session(Instant set_up);
 

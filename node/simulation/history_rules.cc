@@ -4,6 +4,7 @@
 #include <set>
 
 #include "consensus/execution/requirements.h"
+#include "node/cluster/link_gauge.h"
 #include "node/simulation/verdict.h"
 
 namespace starling::simulation {
@@ -79,10 +80,15 @@ void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Conf
                           [&](const Fault& f) { return f.lasts_forever() && f.at_s < first_s; }))
     calm_s += 20;
   // A freeze during the first ping of an edge looks like a long round trip, and raises the grace.
-  if (std::ranges::any_of(plan.faults, [&](const Fault& f) {
-        return f.kind == Fault::Kind::freeze_all && f.at_s < first_s;
-      }))
-    calm_s += config.local.grace_max;
+  double frozen_s = 0;
+  for (const Fault& f : plan.faults)
+    if (f.kind == Fault::Kind::freeze_all && f.at_s < first_s) frozen_s += f.for_s;
+  // So does a slow link.
+  double slowest_s = 0;
+  for (const auto& [ends, factor] : plan.link.slow)
+    slowest_s = std::max(slowest_s, 2 * factor * plan.link.delay_s);
+  calm_s += std::min(cluster::LinkGauge::kRoundTripsPerGrace * (frozen_s + slowest_s),
+                     config.local.grace_max);
   for (const SimEnding* end : all_starts(outcome))
     calm_s = std::max({calm_s, end->keeps_out_until_s, end->at_s < last->at_s + 1 ? end->at_s : 0});
   // A view waits for the gradients in progress, and a later book for members that are about to

@@ -14,6 +14,8 @@ namespace {
 
 // A death takes the shares that had reached the victim, which are at most half of any change.
 constexpr double kLeastShareAfterLosses = 0.5, kRounding = 1e-9;
+// A lost reply leaves at most half of a change with both nodes.
+constexpr double kMostShareAfterMoves = 1.5;
 
 void report(SimVerdict& verdict, const SimEnding& end, const std::string& what) {
   verdict.violations.push_back("mixes: node " + std::to_string(end.node) + ": " + what);
@@ -36,10 +38,9 @@ void judge_counts(const SimOutcome& outcome, const SimEnding& finished, bool mov
       for (const SimView& view : end.views)
         if (view.id != 0) views.push_back(&view);
 
-  const bool may_lose =
-      !outcome.earlier.empty() || moves_mean || std::ranges::any_of(views, [&](auto* view) {
-        return view->id != views[0]->id || view->members.size() < outcome.nodes.size();
-      });
+  const bool may_lose = !outcome.earlier.empty() || std::ranges::any_of(views, [&](auto* view) {
+    return view->id != views[0]->id || view->members.size() < outcome.nodes.size();
+  });
   for (const SimEnding& end : outcome.nodes) {
     const auto has_node = [&](const SimView* view) {
       return std::ranges::binary_search(view->members, end.node);
@@ -50,7 +51,9 @@ void judge_counts(const SimOutcome& outcome, const SimEnding& finished, bool mov
     std::memcpy(&mean, finished.model.data() + at * sizeof mean, sizeof mean);
     const double arrived = mean * static_cast<double>(outcome.nodes.size());
     const auto made = static_cast<double>(end.probe.changes);
-    if (may_lose ? arrived < kLeastShareAfterLosses * made : std::abs(arrived - made) > kRounding)
+    const double least = may_lose || moves_mean ? kLeastShareAfterLosses * made : made - kRounding;
+    const double most = moves_mean ? kMostShareAfterMoves * made : made + kRounding;
+    if (arrived < least || (!may_lose && arrived > most))
       report(verdict, end,
              "of its " + std::to_string(end.probe.changes) + " changes, the last mean has " +
                  std::to_string(arrived));

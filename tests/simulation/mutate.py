@@ -189,6 +189,16 @@ BUGS = {
         "p.has_run && p.has_vote",
         "p.has_run",
     ),
+    "vote_before_the_model": (
+        "node/cluster/membership_start.cc",
+        "if (!options_.mixes_in_place) models_are_compared();",
+        "models_are_compared();",
+    ),
+    "long_grace_not_announced": (
+        "node/cluster/network_timing.cc",
+        "up && silent > options_.grace",
+        "false",
+    ),
     "better_checkpoint_deleted": (
         "node/files/checkpoints.cc",
         "newest = set_aside(h.step);",

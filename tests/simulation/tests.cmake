@@ -102,6 +102,7 @@ simulation_seeds(mudag_after_a_death.slow crashes 21..60 NODES 5..7 LABELS slow
 simulation_seeds(rows_that_return switches 7330001..7330100 NODES 3..6 CONFIG balance)
 simulation_seeds(rows_after_faults mixed 7320914..7320914 NODES 2..7 CONFIG balance)
 simulation_seeds(left_before_the_start mixed 3691..3691)
+simulation_seeds(restarted_before_the_start mixed 1784..1784)
 simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..40)
 simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..60 NODES 10..10)
 simulation_seeds(many mixed 1..10000 LABELS slow)
@@ -134,6 +135,23 @@ foreach(story latecomers backups flaps hangs fetches)
       SET ${pairwise_programs})
   endif()
 endforeach()
+set(late_best_disk --programs --set local.start_limit=4 --set shared.membership.checkpoint_every=2
+  --compute-time 1500ms --speeds constant --latency 5ms)
+foreach(mode bsp pairwise)
+  simulation_seeds(late_best_disk_${mode} ${simulation}/late_best_disk.faults 1..20 NODES 3..3
+    CONFIG programs SET ${late_best_disk} --set shared.synchrony.mode=${mode})
+endforeach()
+# One neighbor of the dead node gives it a longer grace than the other.
+set(slow_ring --programs --set shared.topology.kind=ring --compute-time 200ms --latency 2ms)
+foreach(factor 150 400)
+  simulation_seeds(death_behind_a_slow_link_${factor} "at 12 node 5 kill" 1..3 NODES 8..8
+    CONFIG programs SET ${slow_ring} --slow 5-6:${factor})
+endforeach()
+simulation_seeds(async_node_hangs_at_the_end "at 5 node 1 hung-disk 200" 1..1 NODES 3..3
+  SET ${async} ${few_steps} --set shared.stop.steps=30 --set shared.membership.checkpoint_every=3
+  --compute-time 1s --set local.stall_limit=30)
+set_property(TEST simulation.async_node_hangs_at_the_end
+  PROPERTY FAIL_REGULAR_EXPRESSION " 0  views with fewer members")
 simulation_seeds(gradients_of_hours "at 9000 node 2 kill restart 5" 1..1 NODES 3..3 LABELS slow
   SET ${few_steps} --set shared.stop.steps=4 --set local.stall_limit=0 --compute-time 3000s --slow 1:2)
 simulation_seeds(growth_that_waits growth 1..30 NODES 5..7
@@ -258,6 +276,21 @@ add_test(NAME simulation.programs_find_files_compared_by_step
 set_tests_properties(simulation.programs_find_files_compared_by_step PROPERTIES LABELS simulation
   ENVIRONMENT STARLING_BUG=files_compared_by_step PASS_REGULAR_EXPRESSION "restart: node")
 
+add_test(NAME simulation.programs_find_long_grace_not_announced
+  COMMAND starling-sim-with-bugs --config ${simulation}/programs.toml --executor network
+          --faults "at 12 node 5 kill" --nodes 8..8 --seeds 1..3 ${slow_ring} --slow 5-6:400)
+set_tests_properties(simulation.programs_find_long_grace_not_announced PROPERTIES LABELS simulation
+  ENVIRONMENT STARLING_BUG=long_grace_not_announced PASS_REGULAR_EXPRESSION "alive: node")
+
+foreach(mode bsp pairwise)
+  add_test(NAME simulation.programs_find_early_vote_${mode}
+    COMMAND starling-sim-with-bugs --config ${simulation}/programs.toml --executor network
+            --faults ${simulation}/late_best_disk.faults --nodes 3..3 --seeds 1..20 --first-failure
+            ${late_best_disk} --set shared.synchrony.mode=${mode})
+  set_tests_properties(simulation.programs_find_early_vote_${mode} PROPERTIES LABELS simulation
+    ENVIRONMENT STARLING_BUG=vote_before_the_model PASS_REGULAR_EXPRESSION "restart: node")
+endforeach()
+
 # The tests of pairwise gossip must find its bugs, too.
 add_executable(program_tests_with_bugs $<TARGET_OBJECTS:program_tests>)
 target_link_libraries(program_tests_with_bugs PRIVATE starling_embedding_with_bugs
@@ -287,8 +320,10 @@ add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..100)
 add_test(NAME simulation.donor_restarts COMMAND starling-sim --soak 60 --seeds 455..455)
 # A forged DONE claims a failure two steps before the end.
 add_test(NAME simulation.late_lie COMMAND starling-sim --soak 120 --seeds 620..620)
-set_tests_properties(simulation.donor_restarts simulation.late_lie PROPERTIES LABELS simulation
-  WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+# Asynchronous nodes have made their steps, and wait long for the last one.
+add_test(NAME simulation.wait_at_the_end COMMAND starling-sim --soak 120 --seeds 2422..2422)
+set_tests_properties(simulation.donor_restarts simulation.late_lie simulation.wait_at_the_end
+  PROPERTIES LABELS simulation WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
   COMMAND sh -c [[found=$("$0" --soak 60 --seeds 150..600 --first-failure) ||
