@@ -318,6 +318,15 @@ TEST(OpenJob, TooFewHostsWait) {
   job.finish();
 }
 
+TEST(OpenJob, AProgramThatWaitsLongForATransferNamesItsNeighbor) {
+  OpenJob job(1, {"shared.synchrony.bound=1"}, links_of(0.01, 50e3));
+  job.size = 100'000;  // 16 s on this link
+  job.start_hosts(2);
+  job.run(90);
+  EXPECT_TRUE(says(job.processes[1], "this program has waited 10 s for node")) << job.logs();
+  job.finish();
+}
+
 TEST(OpenJob, AHostThatFindsNobodySaysSoAndGivesUp) {
   OpenJob job(1, {"local.start_limit=20"});
   const Process& process = job.start({7});

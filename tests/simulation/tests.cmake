@@ -322,8 +322,10 @@ add_test(NAME simulation.donor_restarts COMMAND starling-sim --soak 60 --seeds 4
 add_test(NAME simulation.late_lie COMMAND starling-sim --soak 120 --seeds 620..620)
 # Asynchronous nodes have made their steps, and wait long for the last one.
 add_test(NAME simulation.wait_at_the_end COMMAND starling-sim --soak 120 --seeds 2422..2422)
+# In pairwise gossip, the only neighbor of a node hangs.
+add_test(NAME simulation.wait_for_a_reply COMMAND starling-sim --soak 120 --seeds 2506..2506)
 set_tests_properties(simulation.donor_restarts simulation.late_lie simulation.wait_at_the_end
-  PROPERTIES LABELS simulation WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+  simulation.wait_for_a_reply PROPERTIES LABELS simulation WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
   COMMAND sh -c [[found=$("$0" --soak 60 --seeds 150..600 --first-failure) ||

@@ -228,6 +228,14 @@ bool PairGossip::holds_program() const {
   return false;
 }
 
+std::optional<std::size_t> PairGossip::most_overdue() const {
+  std::optional<std::size_t> oldest;
+  for (std::size_t j = 0; j < pairs_.size(); ++j)
+    if (awaits_member(j) && (!oldest || pairs_[j].request->since < pairs_[*oldest].request->since))
+      oldest = j;
+  return oldest;
+}
+
 std::optional<Instant> PairGossip::idle_time(Instant now) const {
   if (now >= asks_again_at_ || (!plan().has_wish() && !holds_program())) return std::nullopt;
   return asks_again_at_ - now;

@@ -65,6 +65,8 @@ class PairGossip {
   std::optional<Instant> idle_time(Instant now) const;
   // Whether the program must wait, because too many mixes have passed without a transfer.
   bool holds_program() const;
+  // The member whose reply has been due for longest.
+  std::optional<std::size_t> most_overdue() const;
   // Begins no further transfer. Returns whether no reply is due from a member.
   bool settle();
   // y gets replaced, so the replies that are still due must not change it. This also ends a copy.

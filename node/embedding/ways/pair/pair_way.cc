@@ -55,7 +55,8 @@ class PairWay final : public Way {
       exchange.announce_wish();
       view.propose(exchange, *wish, view.vote(model_.mixes()));
     }
-    return {gossip().idle_time(context_->now())};
+    const Link* const awaited = holder();
+    return {gossip().idle_time(context_->now()), awaited ? std::optional(awaited) : std::nullopt};
   }
 
   // --- collectives
@@ -101,6 +102,7 @@ class PairWay final : public Way {
       if (early_) continue_early(lock);
       context_->advance_inner(lock);
       serve_program(lock, enough);
+      if (context_->cluster.options.door) watch_holder();
     };
     if (options.door) enter_open_job(options);
   }
@@ -202,10 +204,27 @@ class PairWay final : public Way {
     if (program.says_goodbye || gossip().holds_program() || awaits_hosts()) return;
     context_->cluster.network.flush();
     advise_codec();
+    context_->watch.reset();
     ++model_.history.mixes;
     calls_.answer_with_model();
     context_->end_mix(lock, {.other_call = context_->other_call});
     context_->advance_inner(lock);
+  }
+
+  // The neighbor whose reply would let the program go on; null: the program is not held.
+  const Link* holder() {
+    const ProgramState& program = context_->program;
+    if (!gossip_ || !calls_.pending(Kind::mix) || program.stop_at || program.says_goodbye ||
+        !gossip_->holds_program())
+      return nullptr;
+    const std::optional<std::size_t> j = gossip_->most_overdue();
+    return j ? &peers_->link(*j) : nullptr;
+  }
+  // Elsewhere, the view does this.
+  void watch_holder() {
+    context_->watch.wait_for(holder(), context_->now());
+    context_->watch.expel_if_stalled(context_->now());
+    context_->name_long_wait(context_->now());
   }
 
   Wish choose(ProgramView& view, const Wish& seen) {

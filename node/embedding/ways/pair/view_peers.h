@@ -51,6 +51,7 @@ class ViewPeers : public Peers {
   std::size_t bytes_of_replies(std::size_t j) const override { return outbox_.bytes_of_replies(j); }
   std::optional<Arrival> receive(std::size_t j) override;
   void expel(std::size_t j, const std::string& why) override { network_.expel(id_of(j), why); }
+  const Link& link(std::size_t j) const { return outbox_.link(j); }
 
  protected:
   NodeId id_of(std::size_t j) const { return outbox_.link(j).peer(); }
