@@ -216,6 +216,8 @@ void Network::send_part(NodeId peer, const PartBody& part) {
   Edge* edge = edge_to(peer);
   if (!edge || !edge->session) return;
   edge->parts_end = part.offset + part.bytes.size();
+  // No ASK acknowledges a model of one part. So the next one begins a new fetch.
+  if (part.bytes.size() == part.total) edge->parts_acknowledged = part.total;
   send(*edge, FrameType::PART, encode(part));
 }
 

@@ -218,7 +218,10 @@ void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Config&
   if (!first || config.shared.membership.min_nodes > 0) return;
   const double all_started_s = std::ranges::max(plan.start_s);
   const auto hits_the_start = [&](const Fault& fault) {
-    const double unnoticed_s = fault.kind == Fault::Kind::power_off ? config.local.grace : 0;
+    using enum Fault::Kind;
+    const bool is_silent = fault.kind == power_off || fault.kind == partition ||
+                           fault.kind == block_both || fault.kind == block || fault.kind == freeze;
+    const double unnoticed_s = is_silent ? config.local.grace : 0;
     return all_started_s < fault.at_s + unnoticed_s && fault.at_s < first->at_s;
   };
   if (first->members.size() < outcome.nodes.size() &&

@@ -316,16 +316,17 @@ set_tests_properties(simulation.missed_admission PROPERTIES LABELS simulation)
 
 # Random configurations.
 add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..100)
-# A donor restarts during a fetch, and has another model of the same step.
-add_test(NAME simulation.donor_restarts COMMAND starling-sim --soak 60 --seeds 455..455)
-# A forged DONE claims a failure two steps before the end.
-add_test(NAME simulation.late_lie COMMAND starling-sim --soak 120 --seeds 620..620)
-# Asynchronous nodes have made their steps, and wait long for the last one.
-add_test(NAME simulation.wait_at_the_end COMMAND starling-sim --soak 120 --seeds 2422..2422)
-# In pairwise gossip, the only neighbor of a node hangs.
-add_test(NAME simulation.wait_for_a_reply COMMAND starling-sim --soak 120 --seeds 2506..2506)
-set_tests_properties(simulation.donor_restarts simulation.late_lie simulation.wait_at_the_end
-  simulation.wait_for_a_reply PROPERTIES LABELS simulation WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+function(soak_seed name seed)
+  add_test(NAME simulation.${name} COMMAND starling-sim --soak 60 --seeds ${seed}..${seed})
+  set_tests_properties(simulation.${name} PROPERTIES LABELS simulation
+    WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+endfunction()
+soak_seed(donor_restarts 455)  # during a fetch, and has another model of the same step
+soak_seed(late_lie 620)  # a forged DONE claims a failure two steps before the end
+soak_seed(wait_at_the_end 2422)  # asynchronous nodes wait long for the last one
+soak_seed(wait_for_a_reply 2506)  # in pairwise gossip, the only neighbor of a node hangs
+soak_seed(second_fetch 4879)  # of a small model, in the same session
+soak_seed(cut_off_at_the_start 5431)
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
   COMMAND sh -c [[found=$("$0" --soak 60 --seeds 150..600 --first-failure) ||
