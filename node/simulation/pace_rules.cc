@@ -17,6 +17,8 @@ double usual_step_s(const SimEnding& end) {
   std::vector<double> spans;
   for (std::size_t k = 1; k < end.steps.size(); ++k)
     spans.push_back(end.steps[k].at_s - end.steps[k - 1].at_s);
+  if (end.steps.size() == 1 && !end.views.empty())
+    spans.push_back(end.steps[0].at_s - end.views[0].at_s);
   std::ranges::sort(spans);
   return spans.empty() ? 0 : spans[spans.size() / 2];
 }

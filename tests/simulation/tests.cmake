@@ -327,6 +327,8 @@ soak_seed(wait_at_the_end 2422)  # asynchronous nodes wait long for the last one
 soak_seed(wait_for_a_reply 2506)  # in pairwise gossip, the only neighbor of a node hangs
 soak_seed(second_fetch 4879)  # of a small model, in the same session
 soak_seed(cut_off_at_the_start 5431)
+soak_seed(two_long_steps 6518)
+soak_seed(reset_before_the_first_ping 6802)
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
   COMMAND sh -c [[found=$("$0" --soak 60 --seeds 150..600 --first-failure) ||
