@@ -317,12 +317,19 @@ void Membership::tell_of_late_view(std::unique_lock<std::mutex>& lock, const Set
                                    View view, const Mixing& mixing) {
   if (!options_.on_late_view || is_open() || !fetched_at_ || lacks_nodes(view) ||
       transport_.now() - *fetched_at_ < std::chrono::duration<double>(options_.grace_s / 2) ||
-      std::exchange(told_of_late_view_, true))
+      told_of_late_view_)
     return;
   std::vector<NodeRecord> known;
+  std::vector<Prepared> others;
   for (const NodeId i : view.members)
-    if (const auto& prepared = state_.prepared(i); prepared && prepared->view != 0)
+    if (const auto& prepared = state_.prepared(i); prepared && prepared->view != 0) {
       known.push_back(prepared->record);
+      if (i != options_.self) others.push_back(*prepared);
+    }
+  // A checkpoint of this node may be the best model, which only the view finds out.
+  if (options_.checkpoints && !options_.checkpoints->held().empty() && !majority_runs(others))
+    return;
+  told_of_late_view_ = true;
   if (options_.own_rows) options_.own_rows->begin();
   view.id = 0;
   options_.on_late_view(lock, view, execution::agree(settings, mixing, known));

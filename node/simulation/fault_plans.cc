@@ -4,6 +4,7 @@
 #include <cmath>
 #include <tuple>
 
+#include "node/cluster/link_gauge.h"
 #include "node/simulation/fault_stories.h"
 #include "topology/text.h"
 
@@ -20,8 +21,13 @@ FaultPlan plain_plan(NodeId nodes) {
 bool FaultPlan::may_lose_nodes(double grace_s) const {
   // The rest of the grace is for the time since the last heartbeat (0.2 s) and for retransmissions.
   const double longest = 0.25 * grace_s;
+  // A long link gets its longer grace only when the first ping has returned.
+  constexpr double kTripsToFirstPing = 4;
+  const double trip_s = 2 * link.delay_s;
+  const bool is_long = cluster::LinkGauge::kRoundTripsPerGrace * trip_s > grace_s;
   return std::any_of(faults.begin(), faults.end(), [&](const Fault& f) {
     using Kind = Fault::Kind;
+    if (is_long && f.at_s < std::ranges::max(start_s) + kTripsToFirstPing * trip_s) return true;
     if (f.kind == Kind::kill || f.kind == Kind::power_off || f.kind == Kind::leave) return true;
     if (f.kind == Kind::lie) return true;          // the others continue without it
     if (f.kind == Kind::freeze_all) return false;  // nodes subtract the time in which they slept

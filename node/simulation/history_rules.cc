@@ -82,7 +82,8 @@ void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Conf
   // A freeze during the first ping of an edge looks like a long round trip, and raises the grace.
   double frozen_s = 0;
   for (const Fault& f : plan.faults)
-    if (f.kind == Fault::Kind::freeze_all && f.at_s < first_s) frozen_s += f.for_s;
+    if (f.kind == Fault::Kind::freeze_all && (f.at_s < first_s || !outcome.earlier.empty()))
+      frozen_s += f.for_s;
   // So does a slow link.
   double slowest_s = 0;
   for (const auto& [ends, factor] : plan.link.slow)

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string>
 
-#include "node/cluster/link_gauge.h"
 #include "node/config/in_place.h"
 #include "node/simulation/verdict.h"
 
@@ -119,15 +118,7 @@ void judge_suspicions(const SimOutcome& outcome, const FaultPlan& plan, const Co
     return form_of(fault.kind).restarts || fault.kind == Fault::Kind::leave;
   });
   if (on_links.may_lose_nodes(config.local.grace) || plan.misconfigured) return;
-  // A long link gets its longer grace only when the first ping has returned.
-  constexpr double kTripsToFirstPing = 4;
-  const double trip_s = 2 * plan.link.delay_s;
-  const auto precedes_ping = [&](const Fault& fault) {
-    return cluster::LinkGauge::kRoundTripsPerGrace * trip_s > config.local.grace &&
-           fault.at_s < std::ranges::max(plan.start_s) + kTripsToFirstPing * trip_s;
-  };
-  const bool all_live = on_links.faults.size() == plan.faults.size() &&
-                        std::ranges::none_of(plan.faults, precedes_ping);
+  const bool all_live = on_links.faults.size() == plan.faults.size();
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
       const auto report = [&](const std::string& what) {

@@ -73,6 +73,7 @@ set(async --set shared.synchrony.mode=async --set shared.algorithm.kind=push_dig
   --set shared.membership.checkpoint_every=0
   --set shared.objective.kappa=2 --set shared.stop.gradient_norm=1e-2)
 simulation_seeds(parcels mixed 1..100 SET ${async})
+simulation_seeds(freeze_during_a_ping mixed 8473..8473 NODES 3..7 SET ${async})
 set(pairwise --set shared.synchrony.mode=pairwise --set shared.algorithm.kind=dgd_atc
   --set shared.mixing.steps=1 --set shared.mixing.acceleration=auto
   --set shared.stop.check_every=auto --set shared.stop.gradient_norm=0 --set shared.stop.steps=200)
@@ -328,7 +329,8 @@ soak_seed(wait_for_a_reply 2506)  # in pairwise gossip, the only neighbor of a n
 soak_seed(second_fetch 4879)  # of a small model, in the same session
 soak_seed(cut_off_at_the_start 5431)
 soak_seed(two_long_steps 6518)
-soak_seed(reset_before_the_first_ping 6802)
+soak_seed(reset_before_the_first_ping 7582)
+soak_seed(best_file_and_a_late_view 8491)
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
   COMMAND sh -c [[found=$("$0" --soak 60 --seeds 150..600 --first-failure) ||
