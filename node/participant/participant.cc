@@ -154,6 +154,13 @@ ParticipantResult Participant::run(const RunParameters& parameters,
   ParticipantResult& result = totals.result;
   auto view = std::make_unique<ViewRun<Real>>(*this, parameters, step_, local_.model, totals);
   std::exception_ptr lost;
+  const auto keep_model_after = [&](const std::exception& error) {
+    view->executor().detach();
+    lost = std::current_exception();
+    result.lost = true;
+    result.steps = step_;
+    result.reason = error.what();
+  };
   try {
     while (!view->run(report)) view = next_view<Real>(*view, totals);
     result.status = view->runner().status();
@@ -186,11 +193,9 @@ ParticipantResult Participant::run(const RunParameters& parameters,
                  "), and this node cannot finish its last round");
   } catch (const LostError& error) {
     if (options_.signal() == SIGKILL) throw;
-    view->executor().detach();
-    lost = std::current_exception();
-    result.lost = true;
-    result.steps = step_;
-    result.reason = error.what();
+    keep_model_after(error);
+  } catch (const SettingsError& error) {  // they do not suit the graph of a later view
+    keep_model_after(error);
   }
   result.wall_seconds = elapsed();
   result.gossip_steps = totals.gossip_steps;

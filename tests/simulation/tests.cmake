@@ -330,6 +330,7 @@ soak_seed(second_fetch 4879)  # of a small model, in the same session
 soak_seed(cut_off_at_the_start 5431)
 soak_seed(two_long_steps 6518)
 soak_seed(reset_before_the_first_ping 7582)
+soak_seed(unstable_without_an_edge 8622)
 soak_seed(best_file_and_a_late_view 8491)
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
 add_test(NAME simulation.finds_adopted_rows_replace_own
