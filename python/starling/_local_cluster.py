@@ -225,8 +225,8 @@ def _has_ended(children: list[Child], graph: Graph) -> bool:
             returned.append(id)
     if failures:
         failure, id = min(failures, key=lambda pair: (pair[0].is_effect, pair[0].time))
-        is_explained = (not failure.is_effect or (failure.is_end and returned)
-                        or len(failures) + len(returned) == len(children))
+        # A node that has returned explains no end yet: another may have closed on its way to fail.
+        is_explained = not failure.is_effect or len(failures) + len(returned) == len(children)
         if is_explained or time.monotonic() > failure.time + _WAIT_FOR_CAUSE:
             _raise(failure, id, returned, graph)
     return all(child.end for child in children)

@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 import unittest
 
 from built_package import ENVIRONMENT, load, runs
@@ -110,7 +111,14 @@ class Run(unittest.TestCase):
             with contextlib.closing(node):
                 fails(node)
 
-        for function in (fails, in_a_block, closes_first):
+        def fails_last(node):
+            if node.id == 2:
+                node.close()
+                time.sleep(0.5)
+            if node.id != 0:
+                fails(node)
+
+        for function in (fails, in_a_block, closes_first, fails_last):
             with self.assertRaises(KeyError) as caught:
                 starling.run(function, nx.cycle_graph("abcd"))
             self.assertEqual((caught.exception.args, caught.exception.node), (("key",), 2))
