@@ -11,6 +11,7 @@ only for the parameters that the program has told DDP to leave alone.
 
 import zlib
 from collections.abc import Sequence
+from typing import Any, cast
 
 import torch
 
@@ -59,7 +60,7 @@ def _ignored_by_ddp(models: Sequence[torch.nn.Module]) -> set[int]:
     return {id(parameter) for model in models for ddp in model.modules()
             if isinstance(ddp, torch.nn.parallel.DistributedDataParallel)
             for name, parameter in ddp.module.named_parameters()
-            if name in ddp.parameters_to_ignore}
+            if name in cast(Any, ddp).parameters_to_ignore}
 
 
 class Copies:

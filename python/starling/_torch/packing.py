@@ -85,8 +85,9 @@ def source_of(state: Any) -> Source:
 
     def encode(value: Any) -> Any:
         if isinstance(value, (torch.Tensor, Distant)):
-            tensors.append(values := value if isinstance(value, Distant) else local(value))
-            kind = "shard" if is_sharded(value) else \
+            values: Any = value if isinstance(value, Distant) else local(value)
+            tensors.append(values)
+            kind = "shard" if not isinstance(value, Distant) and is_sharded(value) else \
                 "sparse" if getattr(values, "is_sparse", False) else "tensor"
             return [kind, str(values.dtype).removeprefix("torch."), list(values.shape)]
         if isinstance(value, dict):

@@ -70,7 +70,7 @@ def group_of(models: Sequence[torch.nn.Module], given: Any) -> Group | None:
 
 
 def _default_store() -> Any:
-    world = dist.group.WORLD
+    world: Any = dist.group.WORLD
     if hasattr(world, "get_group_store"):
         return world.get_group_store()
     return dist.distributed_c10d._get_default_store()  # older releases have no public way
