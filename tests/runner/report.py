@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The closing lines of tools/test: the slowest tests, what was skipped or failed and why, counts.
+"""The closing lines of tools/test: slowest tests, reasons of skips and failures, and counts.
 
 usage: report.py JUNIT_FILE    as ctest --output-junit writes it
 
