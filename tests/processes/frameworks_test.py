@@ -478,6 +478,8 @@ class Clock:
                     wait_for(node, lambda: node.progress >= min(11 * own, 40))
                 elif own % 10 == 5:
                     wait_for(node, (self.folder / f"at-1-{own // 10 + 1}").exists)
+                elif own == 30:  # a report travels with the heartbeats, and close() needs none
+                    wait_for(node, lambda: 1 in node.reports)
 
             return self.watch(me, 40, {"total": 40, **place(me, 2, PAIRWISE)}, pace)
 
