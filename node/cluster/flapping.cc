@@ -84,4 +84,11 @@ void Flapping::observe_silence(NodeId node, Instant silent, Instant now) {
   record.heard_at = now;
 }
 
+void Flapping::end_patience_with(NodeId node, Instant now) {
+  const auto found = records_.find(node);
+  if (found == records_.end() || found->second.overdue == Instant(0)) return;
+  found->second.sat_out = patience_;
+  found->second.heard_at = now;
+}
+
 }  // namespace starling::cluster

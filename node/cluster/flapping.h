@@ -15,7 +15,8 @@ namespace starling::cluster {
 //      loss. Each 20 graces that it then takes part make up for one loss.
 //   2. If the last silent node has caused a long change of the view, waiting is cheaper. The next
 //      silent ones get twice that time. Each silence that is sat out uses up a part of it, for
-//      that node alone, and ten times as much calm time gives it back.
+//      that node alone, and ten times as much calm time gives it back. Waiting saves
+//      nothing once another member has given up on that node, because the view changes anyway.
 //
 // Threads   with the lock of the driver.
 class Flapping {
@@ -37,6 +38,7 @@ class Flapping {
   void note_change_of_view(Instant duration, Instant now);
   Instant patience_with(NodeId node, Instant now) const;  // 0: none
   void observe_silence(NodeId node, Instant silent, Instant now);
+  void end_patience_with(NodeId node, Instant now);  // if it is silent now
 
  private:
   struct Record {

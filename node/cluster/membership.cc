@@ -84,6 +84,7 @@ Membership::Start Membership::agree(Settings& settings, const ConstantsIn& own, 
     members_leave_ &= view.id == started_id_;
     if (is_open() && follows_edges(lock, settings, own, local, view)) continue;
     count_losses(view);
+    share_impatience(view);
     judge_endings(local);
     report_waiting(local, view);
     check_requests_to_stop(local, view);

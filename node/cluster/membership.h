@@ -301,7 +301,10 @@ class Membership {
 
   // membership_flapping.cc
   bool has_failed_since_start(const Edge& edge) const;
+  bool has_fallen_silent(const Edge& edge) const;
+  bool take_visit(NodeId absent, const View& view);
   void count_losses(const View& view);
+  void share_impatience(const View& view);
   void measure_change_of_view();
 
   // membership_mixing.cc
@@ -384,6 +387,7 @@ class Membership {
   View view_;                                 // the last one that started
   std::uint64_t started_id_ = 0;              // its id at the start; switches change view_.id
   std::map<Edge, std::uint32_t> started_counters_;
+  std::map<Edge, std::uint32_t> visited_counters_;  // since then; take_visit() has seen them
   std::set<std::uint64_t> prepared_ids_;
   std::uint64_t generation_ = 0;  // of the state at the last changed()
   std::uint64_t version_ = 0;     // the same

@@ -1,7 +1,11 @@
 // Which losses count against a node (flapping.h). One link cannot tell whose fault its failure is.
 // So only a part that can go on without the node counts the loss, and keeps the node out.
+//
+// A pause works only if all members keep it, so their counts must be equal. A member cannot take
+// the count from another one, which may lie. Each reads it from the counters of the edges instead.
 
 #include <algorithm>
+#include <utility>
 
 #include "node/cluster/membership.h"
 
@@ -14,6 +18,26 @@ bool Membership::has_failed_since_start(const Edge& edge) const {
   return !state.up() && state.counter > (then == started_counters_.end() ? 1 : then->second);
 }
 
+bool Membership::has_fallen_silent(const Edge& edge) const {
+  return state_.last_known(edge).cause == Cause::silent && has_failed_since_start(edge);
+}
+
+// Whether this node has reached another member, and was lost again, since the last call. Such a
+// visit may be too short for any view, but it has stopped all members.
+bool Membership::take_visit(NodeId absent, const View& view) {
+  bool found = false;
+  for (const NodeId j : state_.required().neighbors(absent)) {
+    const Edge edge{std::min(absent, j), std::max(absent, j)};
+    if (j == options_.self || !view.holds(j) || !view_.holds(j) || !has_failed_since_start(edge))
+      continue;
+    const auto then = started_counters_.find(edge);
+    const std::uint32_t first_down = then == started_counters_.end() ? 1 : then->second | 1u;
+    const std::uint32_t counter = state_.last_known(edge).counter;
+    found |= counter > std::max(std::exchange(visited_counters_[edge], counter), first_down);
+  }
+  return found;
+}
+
 void Membership::count_losses(const View& view) {
   Flapping& flapping = network_.flapping();
   const Instant now = transport_.now();
@@ -24,6 +48,7 @@ void Membership::count_losses(const View& view) {
       if (state_.prepared(i) && state_.prepared(i)->view == view.id) flapping.note_present(i, now);
       continue;
     }
+    if (take_visit(i, view)) flapping.note_present(i, now);
     if (!flapping.is_present(i)) continue;
     bool has_failed = false, has_left = false;
     for (const NodeId j : state_.required().neighbors(i))
@@ -43,13 +68,22 @@ void Membership::count_losses(const View& view) {
     flapping.admit_all();
 }
 
+// A frozen node would stay a member through those that wait for it, and change the view twice at
+// each freeze. Only the end of the edge that is silent here, too, loses their patience.
+void Membership::share_impatience(const View& view) {
+  if (started_id_ == 0) return;
+  for (const Edge& edge : state_.edges())
+    if (has_fallen_silent(edge) && view.holds(edge.u) && view.holds(edge.v))
+      for (const NodeId end : {edge.u, edge.v})
+        network_.flapping().end_patience_with(end, transport_.now());
+}
+
 // Called while records are missing. Nodes with steps of their own wait for no silent neighbor.
 void Membership::measure_change_of_view() {
   if (started_id_ == 0 || has_own_steps()) return;
-  follows_silence_ =
-      follows_silence_ || std::ranges::any_of(state_.edges(), [&](const Edge& edge) {
-        return state_.last_known(edge).cause == Cause::silent && has_failed_since_start(edge);
-      });
+  follows_silence_ = follows_silence_ || std::ranges::any_of(state_.edges(), [&](const Edge& edge) {
+                       return has_fallen_silent(edge);
+                     });
   const Instant now = transport_.now();
   if (follows_silence_)
     network_.flapping().note_change_of_view(now - std::max(waits_since_, too_few_at_), now);

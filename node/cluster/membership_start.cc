@@ -251,6 +251,7 @@ Membership::Start Membership::start(const Settings& settings, const View& view,
   started_id_ = view.id;
   is_only_listener_ = view.size() > 2 && others_only_dial(view);
   started_counters_ = state_.counters();
+  visited_counters_.clear();
   generation_ = state_.generation();
   has_lost_edge_ = false;
   converged_at_.reset();

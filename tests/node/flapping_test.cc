@@ -46,6 +46,18 @@ TEST(Flapping, AfterACostlyChangeEachNodeMayUseUpTwiceThatTime) {
   EXPECT_EQ(flapping.patience_with(3, 1h), 0s);
 }
 
+TEST(Flapping, PatienceEndsOnlyWithANodeThatIsSilentHereToo) {
+  Flapping flapping(1s);
+  flapping.note_change_of_view(5s, 10s);
+  flapping.observe_silence(2, 100ms, 20s);
+  flapping.observe_silence(3, 1100ms, 20s);
+  for (const NodeId node : {1u, 2u, 3u}) flapping.end_patience_with(node, 20s);
+  EXPECT_EQ(flapping.patience_with(1, 20s), 10s);
+  EXPECT_EQ(flapping.patience_with(2, 20s), 10s);
+  EXPECT_EQ(flapping.patience_with(3, 20s), 0s);
+  EXPECT_EQ(flapping.patience_with(3, 70s), 5s);
+}
+
 // The exact mean, and gossip in step.
 std::vector<Keys> waiting_ways(NodeId nodes) {
   const std::string size = "shared.topology.nodes=" + std::to_string(nodes);

@@ -214,6 +214,16 @@ BUGS = {
         "record.losses < kLossesOfAFlapper",
         "true",
     ),
+    "short_visit_not_counted": (
+        "node/cluster/membership_flapping.cc",
+        "take_visit(i, view)",
+        "false",
+    ),
+    "patience_not_shared": (
+        "node/cluster/membership.cc",
+        "share_impatience(view);",
+        "",
+    ),
     "long_wait_not_named": (
         "node/participant/waiting_limits.cc",
         "now - since_ < named_after_",

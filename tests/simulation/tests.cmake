@@ -136,6 +136,7 @@ foreach(story latecomers backups flaps hangs fetches)
       SET ${pairwise_programs})
   endif()
 endforeach()
+simulation_seeds(flaps_beside_repairs flaps 1..45 NODES 8..8 CONFIG flaps)
 set(late_best_disk --programs --set local.start_limit=4 --set shared.membership.checkpoint_every=2
   --compute-time 1500ms --speeds constant --latency 5ms)
 foreach(mode bsp pairwise)
@@ -264,6 +265,16 @@ simulation_bug(old_request_repeated ${simulation}/old_request.faults 4..4 1..40)
 # These need many seeds.
 set_property(TEST simulation.finds_old_common_checkpoint_wins simulation.finds_blank_disk_votes
   simulation.finds_view_not_checked PROPERTY LABELS slow)
+
+function(bug_with_flaps name first)
+  add_test(NAME simulation.finds_${name}
+    COMMAND starling-sim-with-bugs --config ${simulation}/flaps.toml --executor network
+            --faults flaps --seeds ${first}..500 --first-failure)
+  set_tests_properties(simulation.finds_${name} PROPERTIES LABELS simulation TIMEOUT 3600
+    ENVIRONMENT STARLING_BUG=${name} PASS_REGULAR_EXPRESSION "standstill: ")
+endfunction()
+bug_with_flaps(short_visit_not_counted 1)
+bug_with_flaps(patience_not_shared 49)
 
 add_test(NAME simulation.programs_find_reply_lost
   COMMAND starling-sim-with-bugs --config ${simulation}/programs.toml --executor network --programs
