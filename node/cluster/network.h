@@ -165,6 +165,7 @@ class Network final : public TransportEvents {
   std::pair<Instant, bool> last_data_of(NodeId peer) const;
   const std::string& instance_of(NodeId peer) const { return edge_to(peer)->peer_instance; }
   Instant round_trip(NodeId peer) const { return edge_to(peer)->gauge.round_trip(); }
+  Instant grace() const { return options_.grace; }  // as configured
 
   // --- nodes that must wait
   Flapping& flapping() { return flapping_; }
@@ -300,6 +301,7 @@ class Network final : public TransportEvents {
     bool over = false;             // never dial again
     bool done_sent = false, done_acknowledged = false;
     std::optional<DoneBody> done;  // of the peer, if it says that the run has ended
+    bool is_loss_counted = false;  // of the process at the other end
     bool peer_left = false;        // until it is started again
   };
   struct Edge : PeerState {

@@ -335,7 +335,8 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   ping(edge);
   if (changes && view_ != 0) count_change(edge, Admission::Change::session);
   // A process that is back within the grace may never be missing in a view.
-  if (has_died) count_loss(peer.id);
+  if (has_died && !edge.is_loss_counted) count_loss(peer.id);
+  edge.is_loss_counted = false;
   if (edge.session && !is_guest) flapping_.note_present(peer.id, transport_.now());
 }
 

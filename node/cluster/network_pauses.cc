@@ -13,11 +13,12 @@ std::string in_seconds(Instant pause) {
 }  // namespace
 
 void Network::count_loss(NodeId node) {
+  Edge* const edge = edge_to(node);
+  if (edge) edge->is_loss_counted = true;
   const auto pause = flapping_.note_loss(node, transport_.now());
   if (!pause) return;
   note("node " + std::to_string(node) + " stays out for " + in_seconds(*pause) +
        ", because it is lost again and again");
-  Edge* const edge = edge_to(node);
   if (!edge) return;
   stop_dialing(*edge);
   drop_session(*edge, "it is lost again and again");

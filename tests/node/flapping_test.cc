@@ -128,6 +128,18 @@ TEST(Flapping, AProcessThatCrashesAndReturnsWithinTheGraceStopsNobody) {
   }
 }
 
+// Node 2 sees the death in a view, and much later a new process at the end of its slow link.
+TEST(Flapping, OneDeathCountsOnce) {
+  LinkModel links = links_of(0.005);
+  links.slow[{2, 3}] = 40;
+  GossipJob job({"shared.topology.nodes=4"}, 1, links);
+  job.world.after(10, [&job] { job.newest(3).program->kill(); });
+  job.world.after(20, [&job] { job.start(3); });
+  mixes_of(job);
+  EXPECT_NE(job.logs().find("with node 3 again"), std::string::npos) << job.logs();
+  EXPECT_EQ(job.logs().find("stays out"), std::string::npos) << job.logs();
+}
+
 TEST(Flapping, ADeathAsTheFirstViewBeginsIsADeathLikeAnyOther) {
   for (const Keys& keys : waiting_ways(4))
     for_each_seed([&](std::uint64_t seed, RandomStream&) {
