@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <utility>
 #include <vector>
 
 #include "node/files/checkpoints.h"
@@ -22,7 +23,11 @@ StartRule::StartRule(std::span<const Prepared> records, const Options& options)
     const bool disk_counts = !options.majority_runs && !record.snapshots.empty();
     steps.push_back(std::max(record.step, disk_counts ? record.snapshots.back().step : 0));
   }
-  leader_ = static_cast<NodeId>(std::ranges::max_element(steps) - steps.begin());
+  const auto claim = [&](NodeId rank) {  // a guest has only a copy
+    return std::pair(steps[rank], records[rank].has_run || !records[rank].has_model);
+  };
+  for (NodeId rank = 1; rank < steps.size(); ++rank)
+    if (claim(rank) > claim(leader_)) leader_ = rank;
   std::ranges::sort(steps, std::greater());
   const std::size_t doubted = std::min<std::size_t>(
       options.majority_runs ? (steps.size() > 2 ? 1 : 0) : options.byzantine, steps.size() - 1);

@@ -49,6 +49,13 @@ TEST(StartRule, NewAndRestoredDisksReceiveAndARecentOneKeepsItsModel) {
   EXPECT_EQ(rule.checkpoint_of(3), (HeldSnapshot{280, 1}));
 }
 
+TEST(StartRule, AGuestThatHasFetchedTheBestModelDoesNotLead) {
+  Prepared guest = running(300);
+  guest.has_run = false;
+  const std::vector records{guest, disk({}), disk({{280, 1}, {300, 1}})};
+  EXPECT_EQ(StartRule(records, kRestart).leader(), 2u);
+}
+
 TEST(StartRule, NoStepBeforeAStopIsRepeated) {
   const std::vector records{disk({{100, 1}, {115, kModelOnly}}), disk({{100, 1}}),
                             disk({{100, 1}, {114, kModelOnly}})};
