@@ -55,12 +55,14 @@ void ModelFetch::begin(NodeId donor, Network& network, Instant now) {
   network.ask(donor, 0);
 }
 
-// A program that only receives has no state of an optimizer to give.
+// A program that only receives has no state of an optimizer to give. If others have trained, one of
+// them gets the grace to connect.
 bool ModelFetch::awaits_trainer(const Network& network, NodeId donor, Instant now) {
   const auto news = network.news();
   if (!news || news->counts_of(donor).made > 0) return false;
   if (!first_poll_at_) first_poll_at_ = now;
-  return now - *first_poll_at_ < kTrainerConnects;
+  const Instant patience = news->made() > 0 ? network.grace() : Instant(0);
+  return now - *first_poll_at_ < std::clamp(patience, kTrainerConnects, kNextDonor);
 }
 
 void ModelFetch::poll(Network& network, const std::vector<NodeId>& donors, Instant now) {
