@@ -468,12 +468,14 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
     log->debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);
     // A launcher that reads the progress lines reports lost nodes itself.
     const bool warns = !samples.missing.empty() && !options.progress_lines;
-    log->log(
-        warns ? spdlog::level::warn : spdlog::level::info, "{} (step {}, {:.1f} s); results: {}{}",
-        result.has_last_mean && result.status == RunStatus::stopped
-            ? "finished"
-            : describe_end(result.status, result.steps, result.wall_seconds, config.shared.stop),
-        result.steps, result.wall_seconds, folder.path(), samples.missing);
+    const StopSettings& stop = config.shared.stop;
+    const double used_s = result.is_out_of_time ? stop.seconds : result.wall_seconds;
+    log->log(warns ? spdlog::level::warn : spdlog::level::info,
+             "{} (step {}, {:.1f} s); results: {}{}",
+             result.has_last_mean && result.status == RunStatus::stopped
+                 ? "finished"
+                 : describe_end(result.status, result.steps, used_s, stop),
+             result.steps, result.wall_seconds, folder.path(), samples.missing);
     return {code, result.reason, folder.path()};
   } catch (const std::exception& error) {
     const ExitCode kind = exit_code_of(error);

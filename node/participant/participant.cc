@@ -198,6 +198,7 @@ ParticipantResult Participant::run(const RunParameters& parameters,
     keep_model_after(error);
   }
   result.wall_seconds = elapsed();
+  result.is_out_of_time = view->runner().piggyback().requests & Piggyback::kOutOfTime;
   result.gossip_steps = totals.gossip_steps;
   result.gossip_steps += view->context().gossip_steps();
   result.gradient_use += view->executor().gradient_use();

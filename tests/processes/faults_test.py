@@ -13,18 +13,11 @@ import sys
 import time
 import unittest
 
-import harness
-from harness import ROOT, Cluster, log_times, programs, until
+from harness import GRACE, ROOT, Cluster, heart, log_times, programs, until
 
-# A busy machine can keep a healthy node from running for a second, which is the default grace.
-GRACE = 3.0
 EXIT_WITHIN = GRACE + 4  # seconds from the fault to the end of the last node
 NAMED_WITHIN = GRACE + 1
 LOADED = 1.5  # seconds that a busy machine may add to that
-
-
-def heart(nodes: int, kind: str = "ring", **more) -> dict:
-    return harness.heart(nodes, kind, **{"local.grace": GRACE}, **more)
 
 
 class Faults(unittest.TestCase):
@@ -61,12 +54,24 @@ class Faults(unittest.TestCase):
 
     # --- killed -------------------------------------------------------------------------------
 
+    def has_begun(self, cluster: Cluster, lost: int) -> bool:
+        """A node may die before its record has left it. Then the others still wait to start."""
+        def logs() -> str:
+            return "".join(cluster.log(node.id) for node in self.others(cluster, lost))
+
+        until(lambda: re.search(rf"running with|lost node|waiting for node {lost}\b", logs()), 60,
+              "a start or a wait", cluster.messages)
+        return bool(re.search("running with|lost node", logs()))
+
     def killed(self, kind: str, nodes: int, lost: int, step: int) -> None:
         cluster = Cluster(self, heart(nodes, kind))
         cluster.start(options={lost: ("--kill-at", str(step))})
         codes = cluster.wait(60, [cluster.nodes[lost]])
         began, wall = time.monotonic(), time.time()
         self.assertEqual(codes[lost], 128 + signal.SIGKILL)
+        if step == 0 and not self.has_begun(cluster, lost):  # that is another case
+            cluster.close()
+            return self.killed(kind, nodes, lost, step)
         self.expect_exit(cluster, lost, "connection closed", began, wall)
         for reported in self.lost_at(cluster, lost, "connection closed"):
             self.assertTrue(step - 2 <= reported <= step + 1, f"{reported}, killed at {step}")
@@ -243,6 +248,13 @@ class Pauses(unittest.TestCase):
 
 
 class Stop(unittest.TestCase):
+    def test_a_node_that_has_started_late_knows_that_the_time_is_over(self):
+        cluster = Cluster(self, heart(3, **{"shared.stop.seconds": 2.0})).start([0, 1])
+        cluster.until_logged("waiting for node 2")
+        cluster.start([2]).finish()
+        for i in range(3):
+            self.assertIn("finished: all seconds of the budget used", cluster.log(i))
+
     def expect_one_step(self, cluster: Cluster) -> None:
         summaries = [cluster.summary(i) for i in range(cluster.size)]
         self.assertEqual({s["status"] for s in summaries}, {"stopped"})

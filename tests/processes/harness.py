@@ -21,6 +21,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 DATA = ROOT / "data"
 # tools/install-deps puts here what it does not install into the system.
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "starling")
+# A busy machine can keep a healthy node from running for a second, which is the default grace.
+GRACE = 3.0
 sys.path.insert(0, str(ROOT / "tools"))
 sys.path.insert(0, str(ROOT / "tests/runner"))
 
@@ -340,5 +342,7 @@ def heart(nodes: int, kind: str = "ring", **more) -> dict:
         "shared.stop.steps": 1_000_000_000,
         "shared.membership.on_death": "wait",
         "local.hold_limit": 0.0,
+        # At the start, news may take a part of the grace, which a short limit has no room for.
+        **({} if "local.start_limit" in more else {"local.grace": GRACE}),
         **more,
     }
