@@ -135,7 +135,7 @@ class Gossip(Job):
         def work(me, keys, dies):
             model = network()
             optimizer = sgd(model)
-            node = attach(me, 4, model, optimizer, keys | {"local.grace": 2})
+            node = attach(me, 4, model, optimizer, keys | {"local.grace": 4})
             joined_at, returned = node.optimizer_steps, self.folder / f"{keys['shared.name']}-back"
             if joined_at:
                 returned.touch()

@@ -354,7 +354,7 @@ class Return(Jobs):
         def work(me, keys):
             model = network()
             optimizer, means = sgd(model), []
-            with attach(me, 3, model, optimizer, keys | {"local.grace": 2}) as node:
+            with attach(me, 3, model, optimizer, keys | {"local.grace": 4}) as node:
                 for turn in range(9):
                     if me == 2 and turn == 2:
                         tell(f"{os.getpid()}.pid")

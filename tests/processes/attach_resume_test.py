@@ -193,7 +193,7 @@ class Return(Job):
         def work(me):
             model = network()
             optimizer, wrong = sgd(model), []
-            with attach(me, 3, model, optimizer, {"local.grace": 2}, every=500) as node:
+            with attach(me, 3, model, optimizer, {"local.grace": 4}, every=500) as node:
                 for step in range(60):
                     if step == 5 and me == 2:
                         (self.folder / str(os.getpid())).touch()

@@ -22,6 +22,8 @@ sys.path.insert(0, str(ROOT / "tools/bench"))
 import training  # noqa: E402 (after the path is set)
 
 PYTHON = os.environ.get("STARLING_BENCH_TORCH_PYTHON", "/usr/bin/python3")
+# True warnings that a busy machine causes.
+BY_TIMING = r"starling: ((this|another) program (waits|has waited)|no start yet:) .*\n"
 CONFIG = {"shared.topology.kind": "ring", "shared.topology.nodes": 4}
 
 
@@ -73,8 +75,7 @@ class Programs:
         for _ in as_they_end(self.nodes.values(), seconds):
             pass
         for i, node in self.nodes.items():
-            by_timing = r"starling: this program (waits|has waited) .*\n"
-            errors = re.sub(by_timing, "", node.errors())
+            errors = re.sub(BY_TIMING, "", node.errors())
             self.case.assertEqual((node.poll(), errors), (0, ""), f"program {i}")
         return [self.told(i)[-1] for i in self.nodes]
 

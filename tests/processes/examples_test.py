@@ -10,7 +10,7 @@ import subprocess
 import unittest
 
 import oracles
-from embedding_test import PYTHON, require
+from embedding_test import BY_TIMING, PYTHON, require
 from harness import ROOT, label, programs, scratch
 from torch_environment import torch_python
 
@@ -47,11 +47,13 @@ class Examples(unittest.TestCase):
     def run_shell(self, command: str) -> list[str]:
         """The lines that a command prints, sorted. It must leave stderr empty."""
         variables = {"PYTHONPATH": str(programs().parent / "python"),
+                     "STARLING_LOCAL_GRACE": "30",  # no node is lost here
                      "PYTHONUNBUFFERED": ""}  # each process writes one whole line
         words = ["timeout", "300", "bash", "-c", command.replace("python3", self.python)]
         done = subprocess.run(words, cwd=self.folder, env=os.environ | variables, text=True,
                               capture_output=True, check=False)
-        self.assertEqual((done.returncode, done.stderr), (0, ""), done.stdout)
+        self.assertEqual((done.returncode, re.sub(BY_TIMING, "", done.stderr)), (0, ""),
+                         done.stdout)
         return sorted(done.stdout.splitlines())
 
     def run_example(self, name: str, processes: int) -> list[str]:

@@ -40,7 +40,8 @@ class NewUser(unittest.TestCase):
     def setUp(self):
         self.folder = scratch(self)
         self.environment = {"PATH": "/usr/bin:/bin", "HOME": "/nonexistent",
-                            "PYTHONDONTWRITEBYTECODE": "1", "STARLING_PYTHON": sys.executable}
+                            "PYTHONDONTWRITEBYTECODE": "1", "STARLING_PYTHON": sys.executable,
+                            "STARLING_LOCAL_GRACE": "30"}  # no node is lost here
 
     def call(self, *command, code=0):
         done = subprocess.run(list(map(str, command)), cwd=self.folder, env=self.environment,

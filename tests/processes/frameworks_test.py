@@ -7,7 +7,6 @@ import json
 import logging
 import os
 import re
-import socket
 import subprocess
 import sys
 import time
@@ -21,7 +20,7 @@ torch_environment.enter()
 
 import starling.torch  # noqa: E402 (in the Python that has torch)
 import torch  # noqa: E402
-from harness import ROOT, patience, run, skip, until  # noqa: E402
+from harness import ROOT, TcpAddresses, patience, run, skip, until  # noqa: E402
 from torch_jobs import (WAYS, Job, Replicas, attach, loss_of, network, place,  # noqa: E402
                         refusal, sgd, train, values)
 
@@ -36,9 +35,11 @@ def require(*modules: str) -> None:
 
 
 def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    """No other test and no outgoing connection gets it, until the script ends."""
+    held = TcpAddresses(1)
+    unittest.addModuleCleanup(held.close)
+    held.release()
+    return int(held.addresses[0].rpartition(":")[2])
 
 
 def as_worker(rank: int, size: int, port: int) -> None:
@@ -99,9 +100,7 @@ with open(f"result-{node.id}", "w") as file:
             with starling.torch.attach(model, sgd(model), **place(None, 2)) as node:
                 return node.id, node.mean(float(worker))
 
-        with socket.socket() as other:  # so that the two ports differ
-            other.bind(("127.0.0.1", 0))
-            ports = other.getsockname()[1], free_port()
+        ports = free_port(), free_port()
         self.assertEqual(self.run_all(4, work, ports), [(0, 1.5)] * 2 + [(1, 1.5)] * 2)
 
 
@@ -459,7 +458,11 @@ class Clock:
 
     def test_a_limit_below_the_total_is_named_and_scales_the_schedule(self):
         def work(me, steps, way):
-            return self.watch(me, steps, {"total": 12, **place(me, 2, way)})
+            def begin_together(node, model):  # the advice depends on the progress so far
+                if not model.seen.rows:
+                    node.mean(0.0)
+
+            return self.watch(me, steps, {"total": 12, **place(me, 2, way)}, begin_together)
 
         for seen in self.run_all(2, work, 6, {}):
             self.assertEqual(seen.said, [])
@@ -603,7 +606,7 @@ class Clock:
         token = self.folder / "token"
         self.assertEqual(run("starling", "token", "--out", token).returncode, 0)
         address = f"127.0.0.1:{free_port()}"
-        common = {"total": 30, "token_file": token, "set": {"local.start_limit": 180}}
+        common = {"total": 30, "token_file": token, "set": {"local.start_limit": 180, "local.grace": 4}}
         self.start(lambda: self.watch(1, 30, {"listen": address, **common}, save_at=20))()
 
         def with_empty_disk():

@@ -67,7 +67,9 @@ def means():
         node.finish(results["finish"])
     for start in ("mean", 2):
         results[f"start {start}"] = values_of(ME)
-        node_of(results[f"start {start}"], f"start-{start}", start=start).close(leave=True)
+        node = node_of(results[f"start {start}"], f"start-{start}", start=start)
+        node.mean(0)  # now all have their start values
+        node.close(leave=True)
     np.savez(FOLDER / f"results-{ME}.npz", **results)
 
 
@@ -127,12 +129,12 @@ def pause():
         for step in range(25):
             x[ME] += 1
             if ME == 3 and step == 5:
+                last = node.step + 10
                 (FOLDER / "paused").touch()
-                wait_for("resume")
-            if ME == 0 and step == 5:
+                while node.step < last:
+                    time.sleep(0.01)
+            if ME != 3 and step == 5:
                 wait_for("paused")
-            if ME == 0 and step == 15:
-                (FOLDER / "resume").touch()
             node.mix(x)
         node.finish(x)
     tell(x=list(x))

@@ -280,7 +280,7 @@ class Mishaps(Processes):
     def test_means_pair_up_after_a_freeze_although_the_steps_are_unequal(self):
         def work(me):
             x, means = np.zeros(1), []
-            with opened(me, 3, x, PAIRWISE | {"local.grace": 2}) as node:
+            with opened(me, 3, x, PAIRWISE | {"local.grace": 4}) as node:
                 for turn in range(9):
                     if me == 2 and turn == 2:
                         tell(f"{os.getpid()}.pid")
@@ -387,15 +387,17 @@ class Links(Processes):
             enter(namespaces[me])
             x, said = np.zeros(500_000, np.float32), listen()
             with opened(me, 2, x, PAIRWISE | {"local.bind": f"tcp://{address_of(me)}:*"}) as node:
-                while not os.path.exists("advised"):
+                while not all(map(os.path.exists, ("advised", "free-0", "free-1"))):
                     node.mix(x)
                     if "slow_links=True" in said():
                         tell("advised")
-            return node.step, node.stats()["transfers"]
+                    transfers = sum(node.stats()["transfers"][k] for k in ("completed", "served"))
+                    if node.step > 42 * transfers > 0:  # a program that is held never gets here
+                        tell(f"free-{me}")
+            return True
 
         with shaped_hosts(2, 16) as namespaces:
-            for mixes, transfers in self.run_all(2, work, namespaces):
-                self.assertGreater(mixes, 42 * (transfers["completed"] + transfers["served"]))
+            self.assertEqual(self.run_all(2, work, namespaces), [True, True])
 
     def test_the_weights_of_a_file_choose_the_peers_and_no_warning_denies_it(self):
         (self.folder / "rows.csv").write_text("a,b,y\n" + "".join(

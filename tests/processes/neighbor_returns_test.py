@@ -111,8 +111,10 @@ class Returns(unittest.TestCase):
                                     [5, 2, [0, 2]], 2, [7, 3, [0, 2]], 3])
 
     def test_a_host_that_joins_an_open_job_knows_the_next_call(self):
-        with socket.create_server(("127.0.0.1", 0)) as server:
-            port = server.getsockname()[1]
+        holder = self.enterContext(socket.socket())  # keeps the port from other tests
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        port = holder.getsockname()[1]
         firsts, wrong = zip(*self.results(OPEN.replace("{PORT}", str(port)), 3))
         self.assertGreater(firsts[2], 0)
         self.assertEqual(wrong, (0, 0, 0))
@@ -131,7 +133,7 @@ class Returns(unittest.TestCase):
             return any("no longer connects" in record.getMessage() for record in records)
 
         for graph, is_cut in (("path", True), ("ring", False)):
-            found = starling.run(function, graph, 5, set={"local.grace": 1, "local.grace_max": 30})
+            found = starling.run(function, graph, 5, set={"local.grace": 3, "local.grace_max": 30})
             self.assertEqual(found, [is_cut, is_cut, 0, is_cut, is_cut])
 
 

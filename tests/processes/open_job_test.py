@@ -215,9 +215,10 @@ class Replacements(unittest.TestCase):
 
         start()
         job.until_all_mix(job.hosts)
-        for _ in range(7):
-            start()
-        job.until_all_mix(job.hosts)
+        for hosts in (6, 1):  # a host that must wait at the door may begin a job of its own
+            for _ in range(hosts):
+                start()
+            job.until_all_mix(job.hosts)
         stays = job.hosts[7]
         calm, quarters = phase(times // 10 + 1, False), [phase(times // 4, True) for _ in range(4)]
         for name, (speed, control, memory) in zip(["calm", 1, 2, 3, 4], [calm, *quarters]):

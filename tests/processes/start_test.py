@@ -4,7 +4,6 @@
 import gzip
 import json
 import os
-import pathlib
 import re
 import signal
 import subprocess
@@ -155,23 +154,13 @@ class Addresses(StartCase):
 
     def test_a_second_process_before_the_start_is_refused_and_the_run_still_starts(self):
         cluster = Cluster(self, heart(5, **{"shared.stop.steps": 30})).start([0, 1, 2, 3])
-        # Node 0 connects to node 1, which connects to node 2. The kernel lists both ends of each.
-        until(lambda: len(established(cluster.port(1))) >= 2, SOON, "node 0 connects to node 1")
-        until(lambda: len(established(cluster.port(2))) >= 2, SOON, "node 1 connects to node 2")
+        cluster.until_logged("node 1 has connected", [0, 2], SOON)
         book = [*cluster.addresses]
         book[1] = cluster.fresh_addresses(1)[0]
         node = cluster.launch_double(1, cluster.write_config("double.toml", book))
         self.assertEqual(cluster.wait(SOON, [node]), {1: 2}, cluster.messages())
         self.assertIn("started twice?", self.one_line(node))
         cluster.start([4]).finish(SOON)
-
-
-def established(port: int) -> list[str]:
-    """Open connections with this local or remote port. The kernel lists both ends."""
-    lines = pathlib.Path("/proc/net/tcp").read_text("ascii").splitlines()[1:]
-    ends = f":{port:04X}"
-    fields = (line.split() for line in lines)
-    return [f[1] for f in fields if f[3] == "01" and (f[1].endswith(ends) or f[2].endswith(ends))]
 
 
 class MissingNodes(StartCase):
@@ -187,7 +176,7 @@ class MissingNodes(StartCase):
             self.assertRegex(self.one_line(node), words)
         # The first node that gives up ends the others, which may have started later.
         first = min(node.ended for node in cluster.nodes.values())
-        self.assertGreaterEqual(first - min(node.began for node in cluster.nodes.values()), limit)
+        self.assertGreaterEqual(first - began, limit)
 
     def test_after_start_limit_the_missing_node_is_named(self):
         self.missing("ring", 5, [2], r"start_limit.*node 2 is missing")

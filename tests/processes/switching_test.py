@@ -15,10 +15,10 @@ import unittest
 
 import oracles
 from contraction_test import write_npy
-from harness import Cluster, heart, label, scratch, until
+from harness import GRACE, Cluster, heart, label, scratch, until
 from optimum_test import check_optimum, configuration, problem
 
-EXIT_WITHIN = 5.0
+EXIT_WITHIN = GRACE + 4
 STEP_SIZE = 0.6  # needs 2207 steps, so that every switch comes before the end
 PREPARING, SWITCHED, REFUSED = "preparing to switch", "switched at step", "switch refused"
 

@@ -57,6 +57,7 @@ class Job(unittest.TestCase):
             try:
                 succeeded, value = pickle.loads(reader.recv_bytes())
             except EOFError:
+                process.join()  # until then, it keeps its folder and its port
                 return None
             self.assertTrue(succeeded, value)
             return value

@@ -16,7 +16,7 @@ from launcher.arguments import Partition
 from optimum_test import Problem, check_optimum, configuration, problem, samples_of
 
 GRACE = 1.0
-CONTINUE = {"shared.membership.on_death": "drop", "local.hold_limit": 20.0}
+CONTINUE = {"shared.membership.on_death": "drop", "local.hold_limit": 20.0, "local.grace": GRACE}
 JOINED = r"joining with a neighbor's model of step \d+(.|\n)*running: nodes=8"
 
 
@@ -180,7 +180,8 @@ class Views(unittest.TestCase):
             self.assertEqual(cluster.summary(i)["views"][-1]["members"], list(range(8)))
 
     def test_if_too_few_nodes_would_stay_all_stop_at_the_same_step(self):
-        _, cluster = self.cluster("ring", **{"shared.membership.min_nodes": 8})
+        endless = {"shared.stop.gradient_norm": 0.0, "shared.stop.steps": 10**9}
+        _, cluster = self.cluster("ring", **{"shared.membership.min_nodes": 8}, **endless)
         cluster.start().reach(20)
         cluster.nodes[6].signal(signal.SIGTERM)
         cluster.finish(60)
