@@ -606,7 +606,8 @@ class Clock:
         token = self.folder / "token"
         self.assertEqual(run("starling", "token", "--out", token).returncode, 0)
         address = f"127.0.0.1:{free_port()}"
-        common = {"total": 30, "token_file": token, "set": {"local.start_limit": 180, "local.grace": 4}}
+        common = {"total": 30, "token_file": token,
+                  "set": {"local.start_limit": 180, "local.grace": 4}}
         self.start(lambda: self.watch(1, 30, {"listen": address, **common}, save_at=20))()
 
         def with_empty_disk():
