@@ -10,11 +10,13 @@ import subprocess
 import unittest
 
 import oracles
-from embedding_test import BY_TIMING, PYTHON, require
+from embedding_test import PYTHON, require
 from harness import ROOT, label, programs, scratch
 from torch_environment import torch_python
 
 EXAMPLES = (ROOT / "docs/examples.md").read_text("utf-8")
+# A busy machine causes these warnings. No example may leave a program training on alone.
+BY_TIMING = r"starling: (this program (waits|has waited)|no start yet:) .*\n"
 SCIKIT_LEARN = """
 import numpy as np
 from sklearn.datasets import load_breast_cancer

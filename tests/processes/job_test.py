@@ -387,17 +387,20 @@ class Links(Processes):
             enter(namespaces[me])
             x, said = np.zeros(500_000, np.float32), listen()
             with opened(me, 2, x, PAIRWISE | {"local.bind": f"tcp://{address_of(me)}:*"}) as node:
-                while not all(map(os.path.exists, ("advised", "free-0", "free-1"))):
+                while not all(map(os.path.exists, ("free-0", "free-1"))):
                     node.mix(x)
                     if "slow_links=True" in said():
                         tell("advised")
                     transfers = sum(node.stats()["transfers"][k] for k in ("completed", "served"))
-                    if node.step > 42 * transfers > 0:  # a program that is held never gets here
+                    # A starved program needs longer, and one that is held never gets here.
+                    if os.path.exists("advised") and node.step > 42 * transfers > 0:
+                        counts = node.step, transfers
                         tell(f"free-{me}")
-            return True
+            return counts
 
         with shaped_hosts(2, 16) as namespaces:
-            self.assertEqual(self.run_all(2, work, namespaces), [True, True])
+            for mixes, transfers in self.run_all(2, work, namespaces):
+                self.assertGreater(mixes, 42 * transfers)
 
     def test_the_weights_of_a_file_choose_the_peers_and_no_warning_denies_it(self):
         (self.folder / "rows.csv").write_text("a,b,y\n" + "".join(
