@@ -30,6 +30,7 @@ struct LocalSettings {
   std::string data_store, test_data, test_labels, switch_file, secret_key_file, bind;
   std::string proxy, proxy_password_file, web, web_token_file;
   std::string listen, join, token_file;
+  std::string on_jump = "auto";
 
   template <class Keys>
   void list_keys(Keys& key) {
@@ -62,15 +63,22 @@ struct LocalSettings {
     key("stall_limit", stall_limit,
         "seconds to wait for a neighbor that is alive but sends no vector; 0: no limit")
         .from(0, 1e9);
+    key("on_jump", on_jump,
+        "in pairwise gossip: a change that makes x 100 times larger; auto: drop in an open job or "
+        "with attach, else keep and warn")
+        .one_of("auto keep drop");
     key("data", data, "samples of this node only, instead of shared.objective.data; {id} is its id")
         .file();
     key("labels", labels, "labels of an IDX or NPY file in local.data").file();
     key("site", site, "name of this node on the live page, and its level with site_effects")
         .literal();
-    key("min_rows", min_rows, "fewest rows of local.data with which this node takes part")
+    key("min_rows", min_rows,
+        "fewest rows of local.data with which this node takes part; with missing = mean, also the "
+        "fewest measured values in a column")
         .from(1)
         .optional();
-    key("min_level_rows", min_level_rows, "the same for each class and level in local.data")
+    key("min_level_rows", min_level_rows,
+        "fewest rows of each class and level in local.data, and of any other small cell")
         .from(1)
         .optional();
     key("data_store", data_store, "folder that keeps the rows on its disk instead of in memory")

@@ -184,8 +184,10 @@ void require_rows(const Dataset& data, const std::string& file, std::uint64_t le
     if (!cells.all().empty()) throw ConfigError(file + ": " + cells.all()[0].text() + limit);
   };
   if (least > 1 && data.fills_missing)
-    refuse_any(SmallCells(data, 0, least), ", but local.min_rows = " + std::to_string(least) +
-                                               ": leave the column out, or remove these values");
+    refuse_any(SmallCells(data, 0, least),
+               ", but local.min_rows = " + std::to_string(least) +
+                   " also limits the measured values of a column, because their mean leaves this "
+                   "site; leave the column out, remove these values, or lower local.min_rows");
   if (least_per_level > 1)
     refuse_any(SmallCells(data, least_per_level, least_per_level),
                ", but local.min_level_rows = " + std::to_string(least_per_level) +

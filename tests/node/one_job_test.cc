@@ -227,10 +227,27 @@ void train(GossipJob& job, const std::function<double(const Process&)>& jump) {
   job.run();
 }
 
+Keys dropping(Keys keys) {
+  keys.push_back("local.on_jump=drop");
+  return keys;
+}
+
+TEST(DivergedHost, ByDefaultALargeChangeCountsAndAllNameTheKey) {
+  for (const std::string rule : {"auto", "keep"}) {
+    GossipJob job(on(4, {kPairwise, "local.on_jump=" + rule}), 1, uneven_links());
+    job.continues = [](const Process& p) { return p.calls < 200; };
+    job.change = [](Process& p) { p.x[0] += p.id == 1 && p.calls == 20 ? 1e6 + 1 : 1; };
+    job.run();
+    EXPECT_NEAR(job.expect_one_model()[0], 200 + 1e6 / 4, 1e-6) << job.logs();
+    for (const Process& process : job.processes)
+      EXPECT_EQ(process.program->log.find("local.on_jump") != std::string::npos, rule == "auto");
+  }
+}
+
 TEST(DivergedHost, IsNamedByAllAndOnlyReceives) {
   for (const Keys& keys : {kFree[0], kFree[1]})
     for (const NodeId nodes : {2u, 5u}) {
-      GossipJob job(on(nodes, keys), 1, uneven_links());
+      GossipJob job(on(nodes, dropping(keys)), 1, uneven_links());
       train(job, [](const Process& p) { return p.id == 1 && p.calls >= 20 ? 1e6 : 0; });
       job.expect_one_model();
       for (const Process& process : job.processes) {
@@ -242,7 +259,7 @@ TEST(DivergedHost, IsNamedByAllAndOnlyReceives) {
 
 TEST(DivergedHost, IsAlsoNamedIfItGrowsInManySteps) {
   for (const double factor : {3.0, 50.0}) {
-    GossipJob job(on(4, {kPairwise}), 1, uneven_links());
+    GossipJob job(on(4, dropping({kPairwise})), 1, uneven_links());
     train(job,
           [=](const Process& p) { return p.id == 1 && p.calls >= 20 ? (factor - 1) * p.x[3] : 0; });
     EXPECT_NEAR(job.expect_one_model()[3], 3, 1) << job.logs();
@@ -251,14 +268,14 @@ TEST(DivergedHost, IsAlsoNamedIfItGrowsInManySteps) {
 }
 
 TEST(DivergedHost, VeryDifferentDataAreNoDivergence) {
-  GossipJob job(on(4, {kPairwise}), 1, uneven_links());
+  GossipJob job(on(4, dropping({kPairwise})), 1, uneven_links());
   train(job, [](const Process& p) { return p.id == 1 ? 1e9 : 0; });
   EXPECT_GT(job.expect_one_model()[3], 1e9);
   EXPECT_EQ(job.logs().find("diverged"), std::string::npos) << job.logs();
 }
 
 TEST(DivergedHost, AJumpOfAllProgramsCounts) {
-  GossipJob job(on(4, {kPairwise}), 1, uneven_links());
+  GossipJob job(on(4, dropping({kPairwise})), 1, uneven_links());
   job.continues = [](const Process& p) { return p.calls < 200; };
   job.change = [](Process& p) { p.x[0] += p.calls == 0 ? 1 : p.calls == 20 ? 1e6 : 0; };
   job.run();

@@ -303,7 +303,7 @@ class Mishaps(Processes):
     def test_a_host_that_diverges_is_named_and_only_receives(self):
         def work(me):
             x, said = np.ones(100), listen()
-            with opened(me, 3, x, PAIRWISE) as node:
+            with opened(me, 3, x, PAIRWISE | {"local.on_jump": "drop"}) as node:
                 for step in range(40):
                     x += 0.1 * (me - x)
                     if me == 2 and step >= 20:

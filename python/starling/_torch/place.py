@@ -77,6 +77,8 @@ class Place:
         self.usual = Usual() if not slow_links else \
             _SLOW_AND_PAIRWISE if is_pairwise else _SLOW_AND_WAITING
         self._add_defaults(self.usual.keys)
+        if is_pairwise:  # no sound step of an optimizer makes a model a hundred times larger
+            self._add_defaults({"local.on_jump": "drop"})
         meet = self.options["meet"]
         where = os.path.abspath(meet) if meet else (config and os.path.abspath(config), self._name)
         # Two nodes cannot have the same address.

@@ -13,10 +13,13 @@ constexpr double kJump = 100, kFading = 1.1;  // of the growth, in each mix
 constexpr double kAfterJump = 1.25;  // a program that has jumped may not even grow by this factor
 constexpr std::uint64_t kFirstMixes = 3;  // they show the scale of this program
 constexpr Instant kMemory = std::chrono::seconds(30);
+constexpr const char* kHowToDrop =
+    "; if that program has diverged, set local.on_jump = \"drop\" on all nodes, or else \"keep\"";
 
 }  // namespace
 
 bool JumpGuard::admits(const Request& request, const Payload& seen, Instant now) {
+  if (rule_ == Rule::keep) return true;
   const Collective& part = request.collective;
   const double size = request.largest ? *request.largest : largest_in(part.type, request.values);
   const bool is_suspect = ++mixes_ > kFirstMixes && (size > largest_ || jumped_at_) && !is_common_;
@@ -28,21 +31,30 @@ bool JumpGuard::admits(const Request& request, const Payload& seen, Instant now)
     largest_ = std::max(largest_, size);
     return true;
   }
+  if (!std::exchange(jumped_at_, now)) news_.set_far(true);
+  if (!std::exchange(has_said_, true)) name_own_jump(std::max(received, largest_) / growth_, size);
+  if (rule_ == Rule::warn) return true;
   held_ = allocate(seen.bytes.size());
   half_difference(part.type, request.values.data(), seen.bytes.data(), part.count,
                   held_.bytes.data());
   held_part_ = part;
   held_largest_ = size;
-  if (!std::exchange(jumped_at_, now)) news_.set_far(true);
-  if (std::exchange(has_said_, true)) return false;
-  say_("the model of node " + std::to_string(news_.self()) +
-       " has diverged: its largest value has jumped from " +
-       with_digits(std::max(received, largest_) / growth_, 3) + " to " + with_digits(size, 3) +
-       "; such mixes only receive, unless most nodes jump alike");
   return false;
 }
 
+void JumpGuard::name_own_jump(double from, double to) {
+  const std::string model = "the model of node " + std::to_string(news_.self()),
+                    jump = "its largest value has jumped from " + with_digits(from, 3) + " to " +
+                           with_digits(to, 3);
+  say_(rule_ == Rule::warn
+           ? model + " may have diverged: " + jump + ", and this change counts" + kHowToDrop
+           : model + " has diverged: " + jump +
+                 "; such mixes only receive, unless most nodes jump alike; if the change is right, "
+                 "set local.on_jump = \"keep\"");
+}
+
 void JumpGuard::watch(const std::vector<NodeId>& members, const FineValues& y, Instant now) {
+  if (rule_ == Rule::keep) return;
   if (jumped_at_ && now - *jumped_at_ > kMemory) {
     jumped_at_.reset();
     held_ = {};
@@ -59,7 +71,9 @@ void JumpGuard::watch(const std::vector<NodeId>& members, const FineValues& y, I
   }
   for (const NodeId id : far)
     if (id != news_.self() && !is_common_ && named_.insert(id).second)
-      say_("the model of node " + std::to_string(id) + " has diverged, so that node only receives");
+      say_("the model of node " + std::to_string(id) +
+           (rule_ == Rule::warn ? std::string(" has jumped, and that change counts") + kHowToDrop
+                                : " has diverged, so that node only receives"));
 }
 
 }  // namespace starling::embedding

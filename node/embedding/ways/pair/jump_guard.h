@@ -21,11 +21,15 @@ namespace starling::embedding {
 // If most programs jump, none is far from the others. They learn that from the news, and then
 // release what they have held back.
 //
+// A large change may also be right, as a burst in a program that counts events. So the guard can
+// instead let each change in, and only name the programs that jump (local.on_jump).
+//
 // Keeps     the latest change that it has held back, for a while.
 class JumpGuard {
  public:
   using Say = std::function<void(const std::string&)>;
-  JumpGuard(JobNews& news, Say say) : news_(news), say_(std::move(say)) {}
+  enum class Rule { keep, warn, drop };
+  JumpGuard(Rule rule, JobNews& news, Say say) : rule_(rule), news_(news), say_(std::move(say)) {}
 
   // Whether the change from `seen` to the values of this mix or finish may enter the model.
   bool admits(const Request& request, const Payload& seen, Instant now);
@@ -33,6 +37,9 @@ class JumpGuard {
   void watch(const std::vector<NodeId>& members, const FineValues& y, Instant now);
 
  private:
+  void name_own_jump(double from, double to);
+
+  const Rule rule_;
   JobNews& news_;
   const Say say_;
   double largest_ = 0;  // of each x so far

@@ -11,6 +11,7 @@
 
 #include "node/cli/error.h"
 #include "node/cluster/door.h"
+#include "node/config/open_job.h"
 #include "node/embedding/views/program_view.h"
 #include "node/embedding/ways/pair/jump_guard.h"
 #include "node/embedding/ways/pair/pair_gossip.h"
@@ -22,12 +23,19 @@ namespace {
 
 constexpr Instant kSlowTransfer = std::chrono::milliseconds(500);  // and a codec would help
 
+JumpGuard::Rule rule_for_jumps(const Config& config) {
+  const std::string& given = config.local.on_jump;
+  if (given == "keep") return JumpGuard::Rule::keep;
+  return given == "drop" || is_open(config) ? JumpGuard::Rule::drop : JumpGuard::Rule::warn;
+}
+
 class PairWay final : public Way {
  public:
   PairWay(const Config& config, SharedModel& model, Calls& calls)
       : Way(model, calls),
         codec_(config.values.at("shared.compression.codec").text),
-        has_default_bound_(config.values.at("shared.synchrony.bound").origin == "default") {
+        has_default_bound_(config.values.at("shared.synchrony.bound").origin == "default"),
+        on_jump_(rule_for_jumps(config)) {
     model.let_move_alone();
   }
 
@@ -90,7 +98,7 @@ class PairWay final : public Way {
     };
     options.door ? make(std::type_identity<OpenPeers>()) : make(std::type_identity<ViewPeers>());
     if (!guard_ || options.door)
-      guard_.emplace(*context.program.clock->news(),
+      guard_.emplace(on_jump_, *context.program.clock->news(),
                      [this](const std::string& text) { context_->notify(text); });
     options.mixing_need = [](const Settings&, bool) { return MixingNeed::weights; };
     options.on_late_view = [this](Lock&, const View& view, RunParameters known) {
@@ -333,6 +341,7 @@ class PairWay final : public Way {
 
   const std::string codec_;
   const bool has_default_bound_;
+  const JumpGuard::Rule on_jump_;
   Storage rest_;  // of y()
   std::optional<JumpGuard> guard_;
   std::vector<NodeId> members_;
