@@ -165,32 +165,37 @@ double late_step_factor(const Settings& settings, const AlgorithmEntry& algorith
   return algorithm.late_step_factor;
 }
 
-// Sets the mix of the parameters, and returns a step size that is stable with it. Without one, the
-// mix gets more gossip steps, unless the user has chosen their number for this graph: a run must
-// not end because a death has left a worse graph.
-double plan_steps(const Settings& settings, RunParameters& parameters, int steps, bool checks) {
+// Sets the mix and the step size of the parameters. If no step size is stable with that mix, it
+// gets more gossip steps, unless the user has chosen their number for this graph. The check assumes
+// the worst curvatures that the constants allow, so such a run may well converge. It gets the step
+// size of the algorithm's rule and a warning, and fails if the nodes fly apart.
+void plan_steps(const Settings& settings, RunParameters& parameters, int steps, bool checks) {
   constexpr int kMostTried = 1024;
   const AlgorithmEntry& algorithm = *find_algorithm(settings.algorithm.kind);
-  const auto step_size_with = [&](int k) {
+  const auto step_size_with = [&](int k, bool is_checked) {
     parameters.mix = parameters.schedule ? schedule_mix(*parameters.schedule, k)
                                          : mixer_of(settings, nature_of(parameters))
                                                .make(parameters.matrix, parameters.spectrum, k);
-    return step_size(settings, algorithm, parameters, checks);
+    return step_size(settings, algorithm, parameters, is_checked);
   };
   int enough = steps;
-  std::optional<double> step = step_size_with(steps);
-  while (!step && enough < kMostTried) step = step_size_with(enough += 1 + enough / 2);
-  const bool fewer = parameters.matrix.graph.nodes() < settings.topology.nodes;
-  if (step && (enough == steps || settings.mixing.steps == 0 || fewer)) return *step;
+  std::optional<double> step = step_size_with(steps, checks);
+  while (!step && enough < kMostTried) step = step_size_with(enough += 1 + enough / 2, checks);
+  const bool follows_loss =
+      parameters.follows_loss || parameters.matrix.graph.nodes() < settings.topology.nodes;
+  parameters.step_doubt.clear();
+  if (step && (enough == steps || settings.mixing.steps == 0 || follows_loss)) {
+    parameters.step_size = *step;
+    return;
+  }
   const std::string name = in_quotes(algorithm.name);
-  if (!step)
-    throw SettingsError("shared.algorithm.step_size = \"auto\": no step size of " + name +
-                        " is known to be stable for this objective; set one, or use "
-                        "shared.algorithm.kind = \"gradient_tracking\"");
-  throw SettingsError("shared.mixing.steps = " + std::to_string(steps) +
-                      ": with such weak mixes, " + name +
-                      " is unstable on this graph, also with shorter steps; use " +
-                      std::to_string(enough) + " or \"auto\"");
+  parameters.step_doubt =
+      step ? "shared.mixing.steps = " + std::to_string(steps) + ": with such weak mixes, " + name +
+                 " may be unstable on this graph; use " + std::to_string(enough) + " or \"auto\""
+           : "shared.algorithm.step_size = \"auto\": no step size of " + name +
+                 " is known to be stable for this objective; set one, or use "
+                 "shared.algorithm.kind = \"gradient_tracking\"";
+  parameters.step_size = step_size_with(steps, false).value();
 }
 
 }  // namespace
@@ -213,8 +218,8 @@ Tuning tune(const Settings& settings, const RunParameters& parameters, const Spe
   tuned.spectrum = interval;
   const int steps = settings.mixing.steps != 0 ? settings.mixing.steps
                                                : chosen_steps(settings, parameters, interval);
-  const double step = plan_steps(settings, tuned, steps, true);
-  return {std::move(tuned.mix), step};
+  plan_steps(settings, tuned, steps, true);
+  return {std::move(tuned.mix), tuned.step_size, std::move(tuned.step_doubt)};
 }
 
 MixingMatrix make_matrix(const Settings& settings, const Graph& graph,
@@ -347,8 +352,7 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
         "none; use shared.stop.steps or seconds");
   parameters.curvature_ratio = curvature_ratio(settings, records, parameters.constants);
   // With spectrum = "gossip", tune() replaces the mix before the first step.
-  parameters.step_size =
-      plan_steps(settings, parameters, steps, settings.topology.spectrum != "gossip");
+  plan_steps(settings, parameters, steps, settings.topology.spectrum != "gossip");
   parameters.late_step_factor = late_step_factor(settings, algorithm, parameters.matrix.graph);
   if (!(parameters.step_size > 0) || !std::isfinite(parameters.step_size))
     throw SettingsError(

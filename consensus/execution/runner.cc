@@ -200,7 +200,9 @@ int Runner<Real>::reach() const {
 template <class Real>
 void Runner<Real>::tune(const Spectrum& interval) {
   interval_ = interval;
-  context_.tune(execution::tune(settings_, *parameters_, interval));
+  Tuning tuning = execution::tune(settings_, *parameters_, interval);
+  step_doubt_ = tuning.step_doubt;
+  context_.tune(std::move(tuning));
   context_.recorder().clear();  // its records belong to another plan
 }
 
@@ -381,6 +383,7 @@ void Runner<Real>::make_switch() {
     return;
   switched_ = std::move(entered_switch_);
   parameters_ = &switched_->parameters;
+  step_doubt_ = parameters_->step_doubt;
   context_.adopt(*parameters_);
   next_switch_(true);
 }
@@ -411,7 +414,8 @@ bool Runner<Real>::decide() {
     end(RunStatus::converged);
   } else if (!(piggyback_.requests & (Piggyback::kTogether | Piggyback::kDiverged)) &&
              !monitor_.breach()) {
-    context_.fit().note = why_nodes_fly_apart(settings_);
+    context_.fit().note =
+        why_nodes_fly_apart(settings_) + (step_doubt_.empty() ? "" : "; " + step_doubt_);
     end(RunStatus::failed);
   } else {
     end_on_request();
@@ -447,9 +451,11 @@ void Runner<Real>::end(RunStatus status) {
   context_.unpark(false);
   if (algorithm_->uses_sums() || status_ == RunStatus::failed || status_ == RunStatus::left) return;
   evaluates_ = settings_.objective.is_function() && !settings_.privacy.on();
-  if (status_ != RunStatus::converged)
-    context_.fit().note = note_on_short_steps(settings_, *algorithm_, context_.constants(),
-                                              *parameters_, context_.start_step_size());
+  if (status_ == RunStatus::converged) return;
+  context_.fit().note = !step_doubt_.empty()
+                            ? step_doubt_
+                            : note_on_short_steps(settings_, *algorithm_, context_.constants(),
+                                                  *parameters_, context_.start_step_size());
 }
 
 template <class Real>

@@ -186,7 +186,8 @@ class Runner {
   const std::function<void(std::uint64_t)> before_step_;
   const AlgorithmEntry* algorithm_;
   AlgorithmChoice choice_;
-  Spectrum interval_;  // for which the current plan was made
+  Spectrum interval_;                                 // for which the current plan was made
+  std::string step_doubt_ = parameters_->step_doubt;  // of that plan
   std::optional<SpectrumEstimate> estimate_;
   ContractionMonitor monitor_;
   // For a robust rule, an attack or parcels. They promise no contraction.

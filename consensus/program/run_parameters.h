@@ -96,6 +96,7 @@ struct RunParameters : Mixing, LocalWork {
   double curvature_ratio = 1;  // by which the Hessians of two nodes may differ in one direction
   NodeId diameter = 0;
   double step_size = 0;
+  std::string step_doubt;       // a warning if the automatic step size may be unstable; else empty
   double late_step_factor = 1;  // of the step size, once a gradient has been late
   AlgorithmChoice algorithm;
   FitSettings fit;
@@ -105,6 +106,7 @@ struct RunParameters : Mixing, LocalWork {
 struct Tuning {
   MixPlan mix;
   double step_size = 0;
+  std::string step_doubt = {};  // as in RunParameters
 };
 
 // A cost, divided into the share of the algorithm and that of the monitor.

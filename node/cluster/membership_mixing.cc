@@ -25,7 +25,9 @@ Mixing Membership::mixing_in(Settings settings, const View& view, bool whole, Mi
     return whole_mixing_->second;
   }
   if (need != MixingNeed::spectrum) rule = "metropolis";
-  return make_mixing(settings, view.graph, std::move(schedule), samples);
+  Mixing mixing = make_mixing(settings, view.graph, std::move(schedule), samples);
+  mixing.follows_loss = !whole;
+  return mixing;
 }
 
 }  // namespace starling::cluster

@@ -264,6 +264,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
   log.info("running with {} of {} nodes, algorithm {}{}", parameters.matrix.graph.nodes(),
            run.state.listed().size(), parameters.algorithm.kind,
            why.empty() ? "" : " (auto: " + why + ")");
+  if (!parameters.step_doubt.empty()) log.warn("{}", parameters.step_doubt);
   if (const auto& route = parameters.mix.sum)
     log.info("exact sums: route {}, gossip steps {}", route->name(), route->steps);
   log.debug(

@@ -138,10 +138,6 @@ class Judge {
       return {};
     if (!may_lose_) return violation_without_losses(end, i);
     if (reference_.allows(end.code) || end.result.status == RunStatus::left) return {};
-    // The edges that remain need more gossip steps than the user has set.
-    if (end.code == exit_code(ExitCode::usage) && mentions(end, "is unstable on this graph") &&
-        !end.model.empty())
-      return {};
     // The node was asked to leave while it waited for others. Before the start, all end with it.
     if (lost && node_left_ && mentions(end, "stopped by a signal")) return {};
     if (lost && mentions(end, "has removed node " + std::to_string(end.node))) return {};

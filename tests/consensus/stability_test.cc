@@ -235,7 +235,7 @@ class Stability : public testing::TestWithParam<AlgorithmEntry> {};
 INSTANTIATE_TEST_SUITE_P(Registry, Stability, testing::ValuesIn(all_algorithms()),
                          testing::PrintToStringParamName());
 
-TEST_P(Stability, EachRunWithAutomaticSettingsConvergesOrIsRefused) {
+TEST_P(Stability, EachRunWithAutomaticSettingsConvergesOrWarnsOrIsRefused) {
   const std::uint32_t cases = full_sweeps() ? 600 : 24;
   const std::uint64_t steps = full_sweeps() ? 2000 : 600;
   const auto rule_is_stable = [&](const Case& c, RunParameters parameters) {
@@ -260,6 +260,14 @@ TEST_P(Stability, EachRunWithAutomaticSettingsConvergesOrIsRefused) {
       continue;
     }
     Outcome outcome = outcome_of(c, *parameters, steps);
+    if (const std::string& doubt = parameters->step_doubt; !doubt.empty()) {
+      ++counts["warned"];
+      counts["warned for other curvatures"] += outcome.verdict != "diverged";
+      EXPECT_TRUE(doubt.starts_with("shared.mixing.steps")) << c.name << ": " << doubt;
+      EXPECT_GT(c.settings.mixing.steps, 0) << c.name << ": " << doubt;
+      EXPECT_TRUE(outcome.status == RunStatus::failed || outcome.note == doubt) << c.name;
+      continue;
+    }
     // A run with very short steps may still be in its first swing.
     if (outcome.verdict == "diverged") outcome = outcome_of(c, *parameters, 30 * steps);
     ++counts[outcome.verdict];
@@ -271,7 +279,7 @@ TEST_P(Stability, EachRunWithAutomaticSettingsConvergesOrIsRefused) {
   std::cout << GetParam().name << " in " << cases << " runs";
   for (const auto& [verdict, count] : counts) std::cout << "; " << verdict << ": " << count;
   std::cout << "\n";
-  EXPECT_LE(2 * counts["refused"], cases);
+  EXPECT_LE(2 * (counts["refused"] + counts["warned"]), cases);
   EXPECT_GT(counts["converged"] + counts["slow"], 0u);
 }
 
@@ -304,20 +312,29 @@ TEST(StableSteps, TheCheckFindsTheSharpLimitOfGradientTracking) {
   }
 }
 
-TEST(StableSteps, ARefusalNamesEnoughGossipStepsAndADeathTakesThem) {
+TEST(StableSteps, AWarningNamesEnoughGossipStepsAndALossTakesThem) {
   for (const char* algorithm : {"mudag", "quasi_global"}) {
     Case c = on_path(algorithm, 1);
-    int enough = 0;
-    try {
-      parameters_of(c);
-    } catch (const SettingsError& error) {
-      const std::string text = error.what();
-      enough = std::stoi(text.substr(text.rfind("use ") + 4));
-    }
+    const RunParameters weak = parameters_of(c);
+    const std::string& doubt = weak.step_doubt;
+    ASSERT_FALSE(doubt.empty()) << algorithm;
+    const int enough = std::stoi(doubt.substr(doubt.rfind("use ") + 4));
     ASSERT_GT(enough, 1) << algorithm;
+    EXPECT_EQ(weak.mix.steps(), 1);
+    EXPECT_EQ(weak.step_size, find_algorithm(algorithm)->step_size(weak));
+    EXPECT_NE(outcome_of(c, weak, 2000).note.find(doubt), doubt.npos) << algorithm;
+
+    Mixing after_lost_edge = make_mixing(c.settings, c.graph, nullptr, {});
+    after_lost_edge.follows_loss = true;
+    const NodeRecord record = propose(c.settings, after_lost_edge, weak.constants);
+    const RunParameters stronger = agree(c.settings, after_lost_edge, {&record, 1});
+    EXPECT_GE(stronger.mix.steps(), enough);
+    EXPECT_EQ(stronger.step_doubt, "");
+
     c.settings.topology.nodes = 9;
     EXPECT_GE(parameters_of(c).mix.steps(), enough);
     c = on_path(algorithm, enough);
+    EXPECT_EQ(parameters_of(c).step_doubt, "");
     EXPECT_NE(outcome_of(c, parameters_of(c), 2000).status, RunStatus::failed);
   }
 }

@@ -97,7 +97,7 @@ simulation_seeds(missing_node ${simulation}/missing_node.faults 1..20 NODES 5..9
   SET --set shared.topology.degree=1 --set shared.membership.min_nodes=3)
 simulation_seeds(mudag_after_a_death crashes 1..20 NODES 5..7
   SET --set shared.algorithm.kind=mudag)
-# On some of these graphs, two gossip steps are refused as unstable.
+# On some of these graphs, two gossip steps are unstable.
 simulation_seeds(mudag_after_a_death.slow crashes 21..60 NODES 5..7 LABELS slow
   SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=4)
 simulation_seeds(rows_that_return switches 7330001..7330100 NODES 3..6 CONFIG balance)
