@@ -46,23 +46,35 @@ class FitCensor {
           "allow them with local.min_level_rows = 1";
   }
 
-  // blurred  whether the fit has used Concealment::blurred()
-  void hide_fill(bool blurred) {
-    const auto fill = std::ranges::find(model_.tensors, "training.fill", &ModelTensor::name);
-    if (fill == model_.tensors.end() || !blurred || all_.census.guards == 0) return;
-    const auto& variables = data_.form.variables;
-    for (std::size_t j = 0, column = 0; j < variables.size();
-         column += variables[j++].encoded_columns()) {
-      if (!variables[j].is_term() || variables[j].encoded_columns() == 0) continue;
-      const std::uint64_t present = all_.statistics.present[column];
-      if (present < all_.rows && rules_.blurs(j))
+  // For a fit that has scaled its columns with the exact means.
+  void hide_means() {
+    const auto is_mean = [](const ModelTensor& tensor) { return tensor.name == "training.mean"; };
+    for_each_term([&](std::size_t place, std::size_t) {
+      if (rules_.blurs(place) && std::erase_if(model_.tensors, is_mean) > 0)
+        fit_["hidden"]["means"] = "the means of the columns, which count the rows of small cells";
+    });
+  }
+
+  // For a fit that has used Concealment::blurred().
+  void name_rounded_fill() {
+    if (!model_.find("training.fill")) return;
+    for_each_term([&](std::size_t place, std::size_t column) {
+      if (all_.statistics.present[column] < all_.rows && rules_.blurs(place))
         fit_["hidden"]["fill"] =
             "the exact means of columns with small cells; rounded ones have filled "
             "in their missing values";
-      // A constant column has the coefficient 0, so no prediction changes.
-      if (present < kLeastSiteRows && all_.statistics.deviation[column] == 0 && !rules_.blurs(j))
-        fill->values[column] = 0;
-    }
+    });
+  }
+
+  // A constant column has the coefficient 0, so no prediction changes without its value.
+  void hide_rare_constants(const std::string& name) {
+    const auto tensor = std::ranges::find(model_.tensors, name, &ModelTensor::name);
+    if (tensor == model_.tensors.end()) return;
+    for_each_term([&](std::size_t place, std::size_t column) {
+      if (all_.statistics.present[column] < kLeastSiteRows &&
+          all_.statistics.deviation[column] == 0 && !rules_.blurs(place))
+        tensor->values[column] = 0;
+    });
   }
 
   void hide_validation(nlohmann::json& found, std::uint64_t site_rows) {
@@ -94,6 +106,15 @@ class FitCensor {
     return is_small(events) || is_small(rows - events);
   }
 
+  // Calls visit(place, first column), unless no site guards its small cells.
+  template <class Visit>
+  void for_each_term(Visit visit) const {
+    const auto& variables = data_.form.variables;
+    for (std::size_t j = 0, column = 0; j < variables.size() && all_.census.guards > 0;
+         column += variables[j++].encoded_columns())
+      if (variables[j].is_term() && variables[j].encoded_columns() > 0) visit(j, column);
+  }
+
   const Dataset& data_;
   const Portrait& all_;
   const Concealment rules_;
@@ -109,7 +130,13 @@ void conceal_fit(const Settings& settings, const Experiment& experiment, Model& 
   FitCensor censor(experiment.data, *experiment.study.all, model, fit);
   censor.hide_outcomes();
   censor.hide_covariance();
-  censor.hide_fill(may_blur_scaling(settings));
+  if (may_blur_scaling(settings)) {
+    censor.name_rounded_fill();
+    censor.hide_rare_constants("training.fill");
+  } else {
+    censor.hide_means();
+  }
+  censor.hide_rare_constants("training.mean");
   if (!fit.contains("by_site")) return;
   for (nlohmann::json& site : fit["by_site"])
     if (site.contains("validation") && site["validation"].contains("rows"))

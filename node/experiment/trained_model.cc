@@ -99,7 +99,6 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
     if (model.objective == "softmax")
       subtract_mean(model.tensors[1].values, std::vector<bool>(outputs, false));
     if (experiment.objective->survival) model.tensors[1].values = {0};
-    scaling.mean.clear();  // those of two models, one row apart, would give that row
   }
   std::vector<double> fill = data.fill;
   for (const auto& [name, values] :

@@ -100,8 +100,9 @@ class Reader:
             if name.split("[")[0] != self.column:
                 continue
             factors = self.only(name[:-1].split("[")[1]) if "[" in name else self.numbers
-            if "training.fill" in tensors:
-                self.add("fill", None, factors, n * tensors["training.fill"][1][j])
+            for source in ("fill", "mean"):
+                if f"training.{source}" in tensors:
+                    self.add(source, None, factors, n * tensors[f"training.{source}"][1][j])
             mean = (factors * self.truth).sum() / n  # the choice among the roots of a square
             with np.errstate(all="ignore"):
                 scale = np.divide(tensors["x"][1][j], tensors["coefficients"][1][j])

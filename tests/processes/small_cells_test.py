@@ -67,7 +67,8 @@ class Planted(Study):
             self.assertEqual(bounds, (12, 12), seed)
             sources |= reader.sources
         self.assertEqual(sources, {"rows", "counts", "moments", "report", "events", "null deviance",
-                                   "groups", "fill", "x", "scale", "covariance", "validated rows"})
+                                   "groups", "fill", "mean", "x", "scale", "covariance",
+                                   "validated rows"})
 
 
 class Rules(Study):

@@ -8,7 +8,6 @@ import shutil
 import unittest
 
 from harness import ROOT, Node, as_they_end, end, patience, programs, scratch
-from oracles import read_safetensors
 from studies import Study, follow_up, patients, thirds
 
 
@@ -111,10 +110,6 @@ class Report(Study):
         page = (folder / "report.html").read_text("utf-8")
         self.assertEqual(data_table(page)["arm: a"], ["64 (42.7 %)", "hidden"])
         self.assertNotIn("events: ", page)
-
-    def test_a_linear_model_has_no_means(self):
-        self.fit(patients("age dose died"), "logistic", scale="standardize")
-        self.assertNotIn("training.mean", read_safetensors(self.model))
 
     def test_the_folder_of_one_site_says_converged_and_has_r2(self):
         self.fit(patients("age dose score"), live=True)
