@@ -5,6 +5,7 @@ import importlib.util
 import os
 import pathlib
 import shlex
+import sys
 import tempfile
 from dataclasses import dataclass, field
 
@@ -29,7 +30,8 @@ Writes a small project that runs as it is, and prints the next command. It overw
 
 With a TABLE, such as a CSV file, it proposes label, categories and model from the names and values
 of the columns, and says why. It leaves out identifiers and dates, and does not copy the table.
-If the outcome, its event or its time has rival readings, it names them and writes nothing.
+If the outcome, its event or its time has rival readings, it names them and writes nothing. With
+--label, it guesses an unclear event instead, and warns.
 Without a TABLE, the study has two sites with made-up patients."""
 
 STUDY = """\
@@ -51,7 +53,9 @@ nodes = 2  # the number of sites
 on_death = "wait"  # never finish without the rows of a site
 
 [local]
-min_rows = {least_rows}  # a smaller site refuses to take part, since the result may reveal its rows
+# A site with fewer rows refuses to take part, since the result may reveal them. With
+# missing = "mean", each column also needs this many measured values, or none.
+min_rows = {least_rows}
 """
 IGNORED = "# Secret keys, and what a run writes.\n*.secret\nmeet/\nruns/\n"
 
@@ -96,6 +100,8 @@ def _study(given: argparse.Namespace) -> Project:
     proposal = propose(table, Choices(given.label, given.time, given.model, given.event))
     text = _study_file(proposal)
     _check_with_a_node(given.bin, text, file)
+    if proposal.warning:
+        print(f"{NAME}: warning: {proposal.warning}", file=sys.stderr)
     run = f"{starling_command(given.bin)} run --config run.toml"
     notes = [f"A proposal from {table.rows} rows. Read it before you trust a result:",
              *_explanation(proposal), ""]

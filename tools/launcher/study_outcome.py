@@ -3,6 +3,7 @@
 A wrong term costs the user one edit. A wrong outcome gives a fit that looks right and answers
 another question, and the wrong event turns every ratio around. So where names and values allow
 rival readings, we name them and ask. The question is a UsageError with the option that answers it.
+Only for a label that the user has named, we guess an unclear event, and warn.
 """
 
 import re
@@ -65,6 +66,7 @@ class Outcome:
     taken: list[Column] = field(default_factory=list)
     follow_ups: list[Column] = field(default_factory=list)  # the outcome ends them: no terms
     doubts: list[str] = field(default_factory=list)
+    warning: str = ""  # a doubt that must not be overlooked
 
 
 def _names(columns: Sequence[Column]) -> str:
@@ -243,18 +245,32 @@ def _known_event(label: Column, model: str) -> tuple[str, str] | None:
     return None
 
 
-def _event(label: Column, model: str, chosen: str | None) -> tuple[str, str]:
-    values = ", ".join(sorted(quoted(value.text) for value in label.present))
+def _likely_event(label: Column, model: str) -> str:
+    """Of a label with two values, or with codes for causes."""
+    if label.levels > 2:
+        return "> 0"
+    first, last = sorted(label.present,
+                         key=lambda value: (_meaning(value.text, False), value.number, -value.rows))
+    censorings = _CENSORINGS | {"censor"} | (_SURVIVALS if model == "cox" else set())
+    return first.text if label.has(censorings) else last.text
+
+
+def _event(label: Column, model: str, given: Choices, outcome: Outcome) -> tuple[str, str]:
+    values, chosen = ", ".join(sorted(quoted(value.text) for value in label.present)), given.event
     if chosen is None:
         if known := _known_event(label, model):
             return known
-        if model == "logistic" and not (_is_event(label) or label.has(_OUTCOMES)):
-            # As for two species, either class may serve.
-            last = max(label.present, key=lambda value: (value.number, -value.rows))
-            return last.text, (f"a guess, the {'rarer' if label.is_text else 'larger'} of "
-                               f"{values}; --event chooses the other")
-        raise UsageError(f"which value of {quoted(label.name)} is the event? It has {values}. "
-                         "Name it with --event")
+        # As for two species, either class may serve.
+        is_arbitrary = model == "logistic" and not (_is_event(label) or label.has(_OUTCOMES))
+        if not (is_arbitrary or given.label and (label.levels == 2 or _has_causes(label))):
+            raise UsageError(f"which value of {quoted(label.name)} is the event? It has {values}. "
+                             "Name it with --event")
+        guess = _likely_event(label, model)
+        if not is_arbitrary:
+            outcome.warning = (f"{quoted(label.name)} has {values}, and the event {quoted(guess)} "
+                               "is only a guess. The wrong one turns every ratio around; name it "
+                               "with --event")
+        return guess, f"a guess among {values}; --event chooses another"
     texts = {folded(value.text) for value in label.present} | {f"{n:g}" for n in label.numbers}
     if folded(chosen) not in texts and (label.is_text or not chosen.startswith(("<", ">"))):
         raise UsageError(f"--event {quoted(chosen)}: {quoted(label.name)} has only {values}")
@@ -322,7 +338,7 @@ def choose_outcome(table: Table, usable: Sequence[Column], given: Choices) -> Ou
 
     outcome = Outcome({"kind": (model, why_model), "label": (label.name, why_label)}, [label])
     if model in ("logistic", "cox"):
-        outcome.keys["event"] = _event(label, model, given.event)
+        outcome.keys["event"] = _event(label, model, given, outcome)
         ends_time = model == "logistic" and (_is_event(label) or label.has(_OUTCOMES))
         outcome.follow_ups = times.follow_ups or (times.best if ends_time else [])
     if label.has_level_none or any(value.text[0] in "<>" for value in label.present):

@@ -31,6 +31,7 @@ class Proposal:
     categories: list[str] = field(default_factory=list)
     left_out: list[str] = field(default_factory=list)
     doubts: list[str] = field(default_factory=list)
+    warning: str = ""
 
 
 def _doubt_about_numbers(column: Column) -> str:
@@ -88,7 +89,8 @@ def propose(table: Table, given: Choices) -> Proposal:
         raise UsageError(f"a site needs at least {LEAST_ROWS} rows, but the table has {table.rows}")
     reasons = [(column, _why_left_out(column, table)) for column in table.columns]
     outcome = choose_outcome(table, [column for column, why in reasons if not why], given)
-    proposal, taken = Proposal(outcome.keys, doubts=outcome.doubts), outcome.taken
+    proposal = Proposal(outcome.keys, doubts=outcome.doubts, warning=outcome.warning)
+    taken = outcome.taken
     reasons = [(column, "it seems to be a follow-up, which is known only with the outcome"
                 if column in outcome.follow_ups else why) for column, why in reasons]
     usable = [column for column, why in reasons if not why]
