@@ -108,29 +108,36 @@ class StarlingCallback(Callback):
     """Calls attach() with these arguments when the training begins, and close() when it ends.
 
     `start` is 0 by default: all processes begin with the model of node 0, as with DDP, unless
-    another one has a later checkpoint. Each process shuffles in its own way.
+    another one has a later checkpoint.
 
-    total  the training ends when all hosts together have made so many steps; give Trainer the same
-           number as max_steps
-    node   the result of attach(), once the training has begun
+    total   the training ends when all hosts together have made so many steps; give Trainer the same
+            number as max_steps
+    reseed  True: each process gets its own seed in the global generators and in all samplers.
+            False: all seeds stay. None: as True with `total` or in an open job; otherwise only the
+            shuffling samplers of PyTorch and the frameworks get their own seed.
+    node    the result of attach(), once the training has begun
 
     The checkpoints of Lightning include node.state_dict(), and the last one has the final model.
     With `total`, schedulers with the interval "step" follow the progress of the job.
     """
 
-    def __init__(self, config: Any = None, *, total: float | None = None, **options: Any) -> None:
-        self._config, self._total = config, checked_total(total)
+    def __init__(self, config: Any = None, *, total: float | None = None,
+                 reseed: bool | None = None, **options: Any) -> None:
+        self._config, self._total, self._reseed = config, checked_total(total), reseed
         self._options: dict[str, Any] = {"start": 0, **options}
         self._saved: dict[str, Any] | None = None
         self._run: Run | None = None  # during the training
         self._schedules: list[tuple[Any, int]] = []  # with their true frequencies
+        self._last_state: dict[str, Any] = {}  # from before close(), while it is saved again
         self._loaders: Any = None
         self._generator = torch.get_rng_state()  # right after the checkpoint was loaded
         self._missed_batches = 0
         self.node: Any = None
 
     def state_dict(self) -> dict[str, Any]:
-        state = self._run.state() if self._run else {}
+        if not self._run:
+            return self._last_state
+        state = self._run.state()
         return state and {**state, "generator": [self.node.id, _checksum(torch.get_rng_state())]}
 
     def load_state_dict(self, state_dict: dict[str, Any]) -> None:
@@ -148,7 +155,7 @@ class StarlingCallback(Callback):
                 warnings.filterwarnings("ignore", "starling: .* misses any epoch")  # see below
             run = Run("Lightning", trainer.world_size, module, trainer.optimizers, self._config,
                       self._options, steps=_steps_of(trainer), saved=lambda _: saved,
-                      total=self._total, limit=_limit_of(trainer))
+                      total=self._total, limit=_limit_of(trainer), reseed=self._reseed)
         self._run, self.node = run, run.node
         self._missed_batches = 0
         if run.has_moved:
@@ -161,22 +168,28 @@ class StarlingCallback(Callback):
 
     def _reorder(self, trainer: Any, run: Run, saved: dict[str, Any]) -> None:
         self._loaders = trainer.fit_loop._combined_loader
-        fetches = not run.reorder(self._loaders.flattened) and _can_fetch_again(trainer)
+        order = run.order
+        order.change(self._loaders.flattened)
+        order.begin_epoch(self.node.optimizer_steps)
+        fetches = order.has_changed and not order.is_restored and _can_fetch_again(trainer)
         # Lightning does not restore the global generators, but the program may have done so.
         is_restored = not run.has_moved \
             and saved.get("generator") == [self.node.id, _checksum(self._generator)]
-        if not run.as_first_rank(is_restored):
-            reseed(seed_of(run.seed, self.node.optimizer_steps))
-        elif fetches:
-            torch.set_rng_state(self._generator)
+        if run.as_first_rank(is_restored):
+            if fetches:
+                torch.set_rng_state(self._generator)
+        elif order.reseeds:
+            reseed(seed_of(order.seed, self.node.optimizer_steps))
         if fetches:  # Lightning has begun to load, still in the old order
             self._loaders.reset()
             iter(trainer.fit_loop._data_fetcher)
 
     def on_train_epoch_start(self, trainer: Any, module: Any) -> None:
-        if self._run and self._loaders is not trainer.fit_loop._combined_loader:  # reloaded
+        assert self._run
+        if self._loaders is not trainer.fit_loop._combined_loader:  # reloaded
             self._loaders = trainer.fit_loop._combined_loader
-            self._run.reorder(self._loaders.flattened)
+            self._run.order.change(self._loaders.flattened)
+        self._run.order.begin_epoch(self.node.optimizer_steps)
 
     def on_train_batch_start(self, trainer: Any, *_: Any) -> None:
         assert self._run
@@ -202,11 +215,18 @@ class StarlingCallback(Callback):
         trainer.should_stop |= self._run.is_done()
 
     def on_train_end(self, trainer: Any, module: Any) -> None:
+        assert self._run
+        keepers = [keeper for keeper in trainer.checkpoint_callbacks
+                   if isinstance(keeper, ModelCheckpoint) and not trainer.fast_dev_run]
+        state = self.state_dict() if keepers else {}  # on all ranks
+        self._last_state = state if self._run.is_exact_to_resume() else {}
         self._stop()
-        self.node.close()
-        for keeper in trainer.checkpoint_callbacks:
-            if isinstance(keeper, ModelCheckpoint) and not trainer.fast_dev_run:
+        try:
+            self.node.close()
+            for keeper in keepers:
                 _save_again(trainer, keeper)
+        finally:
+            self._last_state = {}
 
     def on_exception(self, trainer: Any, module: Any, exception: BaseException) -> None:
         self._stop()

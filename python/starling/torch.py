@@ -180,7 +180,8 @@ class FurtherModel(LeadFront):
 def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None = None,
            overlap: bool = False, fragments: int | None = None, slow_links: bool = False,
            weight: float = 1.0, start: str | int = "equal", stateful: Sequence[Any] = (),
-           steps: int | None = None, group: Any = None, **node: Any) -> ModelNode | FurtherModel:
+           steps: int | None = None, own_steps: bool = False, group: Any = None,
+           **node: Any) -> ModelNode | FurtherModel:
     """Mixes the model with those of the other nodes after every `every` steps of the optimizer.
 
     The optimizer, its schedulers and GradScaler work as before. The model keeps its tensors.
@@ -200,6 +201,8 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     stateful    further objects with a state_dict() that a joining process receives
     steps       the steps in this process's own checkpoint. If `start` is an id, all begin with the
                 model that has the most steps instead.
+    own_steps   where mixes do not wait: a resumed process keeps its count and its optimizer, even
+                if another has more steps. A loop over node.steps() does that, too.
     group       the process group whose ranks hold copies of the model, if it is not wrapped in DDP
     node        id, meet, sites, listen, join, token_file, out and set, as for starling.Node;
                 torchrun needs none of them
@@ -225,7 +228,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     host, crew = (found, found.crew) if isinstance(found, Host) else (None, found)
     is_further = host or crew and not crew.has_ended
     team = Team(models, training, crew) if is_further else team_of(models, training, place, group)
-    team.saved_steps = steps
+    team.saved_steps, team.keeps_steps = steps, bool(own_steps)
     if team.crew and not team.crew.group.leads:
         follower: Any = Follower(team, weight)
         open_places[place.address] = team.crew

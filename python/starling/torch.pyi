@@ -73,7 +73,7 @@ class FurtherModel(_Attached):
 def attach(model: _Models, optimizer: _Optimizers | None, config: _Path | None = None, *,
            every: int | None = None, overlap: bool = False, fragments: int | None = None,
            slow_links: bool = False, weight: float = 1.0, start: _Start = "equal",
-           stateful: Sequence[_Stateful] = ..., steps: int | None = None,
+           stateful: Sequence[_Stateful] = ..., steps: int | None = None, own_steps: bool = False,
            group: torch.distributed.ProcessGroup | None = None, id: int | None = ...,
            meet: _Path | None = ..., out: _Path | None = ..., sites: _Path | None = ...,
            listen: str | None = ..., join: str | Iterable[str] | None = ...,

@@ -38,18 +38,22 @@ class StarlingCallback(TrainerCallback):
     """Calls attach() with these arguments when the training begins, and close() when it ends.
 
     `start` is 0 by default: all processes begin with the model of node 0, as with DDP, unless
-    another one has a later checkpoint. Each process shuffles in its own way.
+    another one has a later checkpoint.
 
-    total  the training ends when all hosts together have made so many steps; give Trainer the same
-           number as max_steps
-    node   the result of attach(), once the training has begun
+    total   the training ends when all hosts together have made so many steps; give Trainer the same
+            number as max_steps
+    reseed  True: each process gets its own seed in the global generators and in all samplers.
+            False: all seeds stay. None: as True with `total` or in an open job; otherwise only the
+            shuffling samplers of PyTorch and the frameworks get their own seed.
+    node    the result of attach(), once the training has begun
 
     Each checkpoint gets a file with node.state_dict(). Each process reports the loss whenever
     Trainer logs it. With `total`, the scheduler follows the progress of the job.
     """
 
-    def __init__(self, config: Any = None, *, total: float | None = None, **options: Any) -> None:
-        self._config, self._total = config, checked_total(total)
+    def __init__(self, config: Any = None, *, total: float | None = None,
+                 reseed: bool | None = None, **options: Any) -> None:
+        self._config, self._total, self._reseed = config, checked_total(total), reseed
         self._options: dict[str, Any] = {"start": 0, **options}
         self._shares_folder = False
         self._run: Run | None = None  # during the training
@@ -59,12 +63,14 @@ class StarlingCallback(TrainerCallback):
     def on_train_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         run = Run("Trainer", args.world_size, parts["model"], parts["optimizer"], self._config,
                   self._options, steps=state.global_step, total=self._total, limit=state.max_steps,
-                  saved=lambda node: _saved_state(args, state, node))
+                  saved=lambda node: _saved_state(args, state, node), reseed=self._reseed)
         self._run, self.node = run, run.node
         self._jump = state.global_step, self.node.optimizer_steps
         state.global_step = self.node.optimizer_steps
-        reseed(run.seed)  # Trainer may still restore the global generators from its checkpoint
-        run.reorder([parts["train_dataloader"]], has_own_generator=run.has_moved)
+        if run.order.reseeds:  # Trainer may still restore the global generators from its checkpoint
+            reseed(run.order.seed)
+        run.order.change([parts["train_dataloader"]], has_own_generator=run.has_moved)
+        run.order.begin_epoch(state.global_step)
 
     def on_step_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         assert self._run

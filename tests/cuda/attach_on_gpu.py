@@ -138,7 +138,7 @@ def mix_large_tensor(rank, device, folder):
 
 def take_own_gpu(rank, identities, _):
     os.environ.update(LOCAL_RANK=str(rank), LOCAL_WORLD_SIZE="2")
-    torch.cuda.set_device(starling.torch.hide_launcher())
+    torch.cuda.set_device(starling.torch.hide_launcher(own_gpu=True))
     assert torch.cuda.device_count() == 1
     assert str(torch.cuda.get_device_properties(0).uuid) == identities[rank]
 

@@ -402,7 +402,7 @@ class Launch(Job):
         with warnings.catch_warnings(record=True, action="always") as said, mock.patch.multiple(
                 torch.cuda, device_count=lambda: len(visible()), set_device=lambda _: None,
                 is_initialized=lambda: has_started):
-            numbers = {starling.torch.hide_launcher(), starling.torch.hide_launcher()}
+            numbers = {starling.torch.hide_launcher(own_gpu=True) for _ in range(2)}
         return numbers, "".join(visible()), bool(said)
 
     def test_each_worker_sees_only_its_own_gpu(self):

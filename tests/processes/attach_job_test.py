@@ -438,6 +438,7 @@ class Resume(Jobs):
         with attach(me, 3, model, optimizer, PAIRWISE | keys, start=start, steps=steps) as node:
             if loads:
                 node.load_state_dict(saved.get("node"))
+            node.steps(100)
             of_adam = [int(state["step"]) for state in optimizer.state.values()]
             found = node.optimizer_steps, of_adam, node.progress, model[0].detach().clone()
             node.mean(0.0)

@@ -262,7 +262,7 @@ class Restart(Job):
                 train(model, optimizer, 1, [7])
             return began, values(model)
 
-        for keys in WAYS[:2]:  # in pairwise gossip, a host keeps its own (attach_job_test.py)
+        for keys in WAYS:
             for began, state in self.run_all(3, work, keys):
                 self.assertEqual(began, 7)
                 self.assert_close(state, values(self.trained(8)[0]), 1e-6)

@@ -5,24 +5,29 @@ of a mixture are such parameters if DDP or FSDP2 ignores them. They may even beg
 ranks compare checksums in attach(), and again before each mix. A checksum is computed on the device
 of its tensor, and costs less than a step of the optimizer.
 
+Parameters that the ranks train together may differ, too: an Embedding with max_norm shortens the
+rows of each batch in place. The values of the first rank then count, and a warning says so.
+
 Ranks with a node each may differ, as in local SGD: a mix takes the mean of them all. That is wrong
 only for the parameters that the program has told DDP to leave alone.
 """
 
 import zlib
 from collections.abc import Sequence
-from typing import Any, cast
+from typing import Any
 
 import torch
 
 from .. import Refused
+from .notices import say
 from .passage import Passage, portions
 from .ranks import Channel
 from .shares import Share
-from .tensors import Change, Slot, changing_range, listed, local, range_of, slots_of
+from .tensors import Change, Slot, changing_range, is_sharded, listed, local, range_of, slots_of
 
 _PIECE_ON_HOST, _PIECE_ON_DEVICE = 1 << 16, 1 << 21  # values that are summed at once
 _WORDS = {1: torch.uint8, 2: torch.int16}  # by the bytes of a value; larger ones count in int32
+_EMBEDDINGS = (torch.nn.Embedding, torch.nn.EmbeddingBag)
 _SCRAMBLE = 2654435761  # 2^32 over the golden ratio
 
 # Of one parameter on one rank: checksums of its shape, of which share it is, and of its values.
@@ -55,12 +60,30 @@ def _refusal(names: str) -> Refused:
                    "the modules that the ranks share")
 
 
+def _wrappers_in(models: Sequence[torch.nn.Module]) -> list[Any]:
+    return [module for model in models for module in model.modules()
+            if isinstance(module, torch.nn.parallel.DistributedDataParallel)]
+
+
 def _ignored_by_ddp(models: Sequence[torch.nn.Module]) -> set[int]:
-    """The id() of each such parameter."""
-    return {id(parameter) for model in models for ddp in model.modules()
-            if isinstance(ddp, torch.nn.parallel.DistributedDataParallel)
-            for name, parameter in ddp.module.named_parameters()
-            if name in cast(Any, ddp).parameters_to_ignore}
+    """The id() of each such parameter. A framework passes the module without its wrapper."""
+    lists = [(ddp.module, ddp.parameters_to_ignore) for ddp in _wrappers_in(models)]
+    lists += [(module, vars(module).get("_ddp_params_and_buffers_to_ignore"))
+              for model in models for module in model.modules()]
+    return {id(parameter) for module, names in lists if names
+            for name, parameter in module.named_parameters() if name in names}
+
+
+def _trained_together(models: Sequence[torch.nn.Module], ranks: int) -> set[int]:
+    """The id() of each parameter whose gradient is averaged over all ranks. Without a wrapper and
+    without shards, the program has promised that by its argument `group`."""
+    parameters: list[Any] = [one for model in models for one in model.parameters()]
+    found = [one for ddp in _wrappers_in(models) for one in ddp.parameters()]
+    if shards := list(filter(is_sharded, parameters)):
+        found += [one for one in shards if one.device_mesh.size() == ranks]
+    elif not found:
+        found = parameters
+    return set(map(id, found)) - _ignored_by_ddp(models)
 
 
 class Copies:
@@ -74,7 +97,13 @@ class Copies:
                        for slot, share in zip(self._slots, shares)]
         self._copied = [k for k, share in enumerate(shares) if share.parts < ranks]
         self._versions: dict[int, int] = {}
-        self._ignored = _ignored_by_ddp(models)
+        ignored, together = _ignored_by_ddp(models), _trained_together(models, ranks)
+        self._ignored = {slot.number for slot in self._slots if id(slot.source()) in ignored}
+        self._together = {slot.number for slot in self._slots if id(slot.source()) in together}
+        self._shortened = together & {id(module.weight) for model in models
+                                      for module in model.modules()
+                                      if isinstance(module, _EMBEDDINGS) and module.max_norm}
+        self._has_named_drift = False
 
     def marks(self, all_anew: bool = True) -> list[list[int]]:
         """all_anew  False: a frozen parameter keeps its checksum unless PyTorch has seen a write"""
@@ -84,6 +113,11 @@ class Copies:
         for k, checksum in zip(stale, _checksums([self._slots[k] for k in stale])):
             self._marks[k][-1], self._versions[k] = checksum, sources[k]._version
         return self._marks
+
+    def first_marks(self) -> list[Mark]:
+        """For attach(). With max_norm, a forward pass before it has already changed the values."""
+        return [[*mark[:-1], 0] if id(slot.source()) in self._shortened else mark
+                for slot, mark in zip(self._slots, self.marks())]
 
     def exchange(self, channel: Channel, all_anew: bool = False) -> list[list[Mark]]:
         """The marks of each rank."""
@@ -109,9 +143,23 @@ class Copies:
         if not self.are_equal(of_ranks):
             raise _refusal(listed(self.differing(of_ranks)) or "this rank has fewer")
 
+    def require_shared(self, of_ranks: Sequence[Sequence[Mark]]) -> None:
+        """For ranks with one node."""
+        shapes = [[(shape, 0, 0) for shape, *_ in marks] for marks in of_ranks]
+        if not self.are_equal(shapes):
+            raise _refusal(listed(self.differing(shapes)) or "this rank has fewer")
+        drifting = self.differing(of_ranks)
+        if own := [slot for slot in drifting if slot.number not in self._together]:
+            raise _refusal(listed(own))
+        if drifting and not self._has_named_drift:
+            self._has_named_drift = True
+            say(f"the ranks of this replica have drifted apart in {listed(drifting)}, and each mix "
+                "keeps the values of the first rank; if each rank should keep its own, attach only "
+                "the modules that the ranks share")
+
     def require_mixable(self, of_ranks: Sequence[Sequence[Mark]]) -> None:
         """For ranks with a node each."""
-        if own := [slot for slot in self.differing(of_ranks) if id(slot.source()) in self._ignored]:
+        if own := [slot for slot in self.differing(of_ranks) if slot.number in self._ignored]:
             raise _refusal(listed(own))
 
     def average(self, channel: Channel, seed: int) -> None:

@@ -63,7 +63,7 @@ class Follower(Front):
         return dict(self._crew.figures["stats"])
 
     def after_step(self, *_: Any) -> None:
-        self._training.note_step()
+        self._team.note_step()
         self._follow("a step", assemble=False)
 
     def mean(self, value: Any, *, weight: float = 1.0, channel: int = 1) -> Any:

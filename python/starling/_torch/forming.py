@@ -23,7 +23,7 @@ def team_of(models: Sequence[torch.nn.Module], training: Training, place: Place,
     if group is None:
         return Team(models, training)
     copies = Copies(models, len(group.ranks))
-    own = [*place.claim(), place.has_checkpoints_of_shards(), copies.marks()]
+    own = [*place.claim(), place.has_checkpoints_of_shards(), copies.first_marks()]
     answers, store = meet(group, own, place.seconds)
     *claims, marks = zip(*answers)
     ids, meshes, had_shards = map(set, claims)

@@ -2,7 +2,7 @@
 
 import contextlib
 import math
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from typing import Any
 
 import torch
@@ -12,6 +12,7 @@ from .. import Ended, Lost, Refused, _checked, _job
 from ..torch import FurtherModel, ModelNode, attach
 from .host import Host, open_places
 from .notices import say
+from .order import Order
 from .place import Place
 from .saving import misfit
 from .training import _SCHEDULERS
@@ -40,19 +41,21 @@ class Run:
                open job, where a host that returns gets any free one.
     total      the progress at which the training ends, or None
     limit      the steps for which the framework has planned; may be infinite
+    reseed     as given to the callback
     has_moved  the process does not continue its checkpoint, but at node.optimizer_steps
-    seed       for the order of the data; a process that continues its checkpoint has it again
+    order      of the data; a process that continues its checkpoint has the same seed again
     """
 
     def __init__(self, framework: str, ranks: int, model: Any, optimizer: Any, config: Any,
                  options: Mapping[str, Any], *, steps: int, saved: Callable[[int | None], Any],
-                 total: float | None, limit: float) -> None:
+                 total: float | None, limit: float, reseed: bool | None) -> None:
         place = Place(config, options, slow_links=False)
         if ranks > 1 and place.claim()[0] is None:
             raise Refused(f"{framework} already averages each gradient over {ranks} processes; "
                           "call starling.torch.hide_other_hosts() or hide_launcher() first in the "
                           "program, or pass the number of this host as id")
-        options = {"group": torch.distributed.group.WORLD if ranks > 1 else None, **options}
+        options = {"group": torch.distributed.group.WORLD if ranks > 1 else None,
+                   "own_steps": total is not None, **options}
         node: Any = attach(model, optimizer, config, **options, steps=steps)
         self.node = node
         self._ranks, self._total, self._limit = ranks, total, limit
@@ -62,7 +65,10 @@ class Run:
         self.has_moved = node.joined_state is not None or node.optimizer_steps > steps
         if not self.has_moved:
             node.optimizer_steps = steps
-        self._choose_seed(state.get("seed") if state and not self.has_moved else None)
+        if reseed is None and (total is not None or place.is_open):
+            reseed = True  # such hosts have no fixed shares of the data
+        seed = self._choose_seed(state.get("seed") if state and not self.has_moved else None)
+        self.order = Order(seed, ranks, reseed, warns=node.size > 1 and bool(_host_of(node)))
         ids = [node.id] * ranks
         if total is not None and ranks > 1:
             torch.distributed.all_gather_object(ids, node.id)
@@ -70,10 +76,11 @@ class Run:
         if total is not None:
             self._name_early_end(framework, total)
 
-    def _choose_seed(self, saved: int | None) -> None:
+    def _choose_seed(self, saved: int | None) -> int:
         """The id counts again, because all hosts may have loaded copies of one checkpoint."""
         seed = _job.seed_of(self.node.seed, self.node.optimizer_steps) if saved is None else saved
-        self._saved_seed, self.seed = self.as_first_rank((seed, _job.seed_of(seed, self.node.id)))
+        self._saved_seed, own = self.as_first_rank((seed, _job.seed_of(seed, self.node.id)))
+        return int(own)
 
     def as_first_rank(self, value: Any) -> Any:
         """The ranks split one permutation, but only the first one needs the state of the node."""
@@ -104,31 +111,6 @@ class Run:
         with contextlib.suppress(Ended, Lost):  # the next step tells that
             self.node.report(loss=loss)
 
-    def reorder(self, loaders: Iterable[Any], *, has_own_generator: bool = False) -> bool:
-        """Gives the samplers that shuffle the seed of this process.
-
-        has_own_generator  no sampler may depend on the global generators
-        Returns whether one has a generator that the program has restored from a checkpoint.
-        """
-        is_restored = False
-        for sampler in _samplers_in(loaders):
-            # Samplers that split one permutation among several hosts must keep one seed.
-            if getattr(sampler, "num_replicas", 1) > self._ranks \
-                    or not getattr(sampler, "shuffle", True):
-                continue
-            name = "seed" if hasattr(sampler, "shuffle") else "initial_seed"  # that of Accelerate
-            generator = getattr(sampler, "generator", False)
-            if isinstance(seed := getattr(sampler, name, None), int):
-                setattr(sampler, name, _job.seed_of(self.seed, seed))
-            elif isinstance(generator, torch.Generator):
-                if (seed := generator.initial_seed()) >> 32 == self.seed:  # the mark from below
-                    is_restored = True
-                else:
-                    generator.manual_seed(self.seed << 32 | _job.seed_of(self.seed, seed))
-            elif generator is None and has_own_generator:
-                sampler.generator = torch.Generator().manual_seed(self.seed)
-        return is_restored
-
     def state(self) -> dict[str, Any]:
         """Empty on all ranks but the first. After the end of a run, the model must be saved."""
         try:
@@ -137,18 +119,10 @@ class Run:
             return {}
         return {**state, "seed": self._saved_seed} if "rhythm" in state else {}
 
-
-def _samplers_in(loaders: Iterable[Any]) -> list[Any]:
-    """Each once, however deeply it is wrapped."""
-    found: dict[int, Any] = {}
-    unseen = list(loaders)
-    while unseen:
-        outer = unseen.pop()
-        for name in ("sampler", "batch_sampler"):
-            if (inner := getattr(outer, name, None)) is not None and id(inner) not in found:
-                found[id(inner)] = inner
-                unseen.append(inner)
-    return list(found.values())
+    def is_exact_to_resume(self) -> bool:
+        """Whether state() before close() is a better start than the model after it."""
+        host = _host_of(self.node)
+        return not host or host.can.waits or not host.can.plain
 
 
 def _host_of(node: Attached) -> Host | None:

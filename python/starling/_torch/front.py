@@ -44,6 +44,7 @@ class Front:
                 raise Ended("the program has closed this node")
 
         checked = _checked(_job.checked_total, total)
+        self._team.follow_clock()
         if not self._has_reseeded:
             reseed(self.seed)
         self._has_reseeded = self._training.follows_clock = True
@@ -53,12 +54,13 @@ class Front:
         """Moves a scheduler forward to the step `scale * progress`. Errors: Refused."""
         if not 0 <= scale < math.inf:
             raise Refused(f"scale = {scale}: expected a finite number from 0 on")
+        self._team.follow_clock()
         self._training.follow(scheduler, int(scale * self._team.agree(self.progress)))
 
     @property
     def optimizer_steps(self) -> int:
         """The steps of this optimizer. A process that joins begins with the count of the others.
-        Where mixes do not wait, a restarted process continues its own count."""
+        Where mixes do not wait, one that returns to a running job continues its own count."""
         return self._training.steps
 
     @optimizer_steps.setter
@@ -107,5 +109,4 @@ class LeadFront(Front):
         host = self._host
         with host.turn("load_state_dict()"), host.without_joiners(), host.at_start():
             resume.load(host, self._replica, state)
-            host.door.choose_seed()
         self._team.equalize_peers()

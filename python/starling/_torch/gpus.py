@@ -31,6 +31,21 @@ def local_rank() -> tuple[int, bool]:
     return 0, False
 
 
+def count_gpus() -> int:
+    """The visible ones. The program may still change their list afterwards."""
+    forget = getattr(torch.cuda.device_count, "cache_clear", lambda: None)  # PyTorch 1 keeps it
+    forget()
+    count = torch.cuda.device_count()
+    forget()
+    return count
+
+
+def own_device() -> int:
+    """The local rank. But srun may have hidden the GPUs of the other tasks, unlike torchrun."""
+    rank, _ = local_rank()
+    return rank if rank == 0 or "LOCAL_RANK" in os.environ else rank % (count_gpus() or rank + 1)
+
+
 def _has_driver_started() -> bool:
     """torch.cuda.is_available() starts it, but torch.cuda.is_initialized() does not show that."""
     if torch.cuda.is_initialized():
@@ -49,7 +64,7 @@ def keep_own_gpu() -> int:
         return rank
     name = "HIP_VISIBLE_DEVICES" if "HIP_VISIBLE_DEVICES" in os.environ else "CUDA_VISIBLE_DEVICES"
     gpus = os.environ[name].split(",") if name in os.environ \
-        else [str(k) for k in range(torch.cuda.device_count() or rank + 1)]
+        else [str(k) for k in range(count_gpus() or rank + 1)]
     own = rank % len(gpus)
     if len(gpus) > 1 and _has_driver_started():
         warnings.warn("starling: CUDA has started before hide_launcher(), so Trainer and Lightning "
@@ -58,5 +73,4 @@ def keep_own_gpu() -> int:
         torch.cuda.set_device(own)
         return own
     os.environ[name] = gpus[own]
-    getattr(torch.cuda.device_count, "cache_clear", lambda: None)()  # PyTorch 1 keeps the count
-    return 0 if torch.cuda.device_count() else rank
+    return 0 if count_gpus() else rank

@@ -15,7 +15,7 @@ from .host import MODELS, Host
 from .notices import name_unequal_every
 from .packing import Source, pack, source_of
 from .replica import Replica
-from .resume import assume_progress, follow_most_steps, name_unused_steps
+from .resume import assume_progress, follow_most_steps, level_steps, name_unused_steps
 from .tensors import Role
 
 
@@ -29,7 +29,10 @@ def begin_first(host: Host, start: str | int, steps: int | None) -> None:
             host.own_training = pack(host.first.team.state())
     host.first.rhythm.restart(host.mixes)
     host.first.training.steps = host.first.rhythm.steps_before(host.mixes)
-    if not (host.received or leads) and host.node.step > 0:
+    has_checkpoint = not (host.received or leads) and host.node.step > 0
+    resumes = has_checkpoint or not host.received and steps is not None \
+        and not isinstance(start, str)
+    if has_checkpoint:
         _continue_checkpoint(host)
     elif not host.received:
         if steps is not None:
@@ -41,6 +44,8 @@ def begin_first(host: Host, start: str | int, steps: int | None) -> None:
     if steps and host.door.has_joined:
         name_unused_steps(host, steps)
     host.door.choose_seed()
+    if resumes:
+        level_steps(host)
 
 
 def _lead_if_ahead(host: Host, steps: int) -> bool:

@@ -2,14 +2,24 @@
 
 All processes seed their generators alike, to build one model. So all would also shuffle alike, and
 a process that returns would repeat its first batches.
+
+But a program may also rely on that: each process draws the same permutation, and takes its own
+part. So a callback changes only the samplers of the libraries, which never do this, unless the
+program allows more.
 """
 
 import random
 import sys
+from collections.abc import Iterable
+from typing import Any
 
 import torch
 
 from .._job import seed_of
+from .notices import say
+
+_LIBRARIES = {"torch", "accelerate", "transformers", "lightning", "lightning_fabric",
+              "pytorch_lightning"}
 
 
 def reseed(seed: int) -> None:
@@ -19,3 +29,91 @@ def reseed(seed: int) -> None:
     random.seed(seed_of(seed, random.getrandbits(64)))
     if numpy := sys.modules.get("numpy"):
         numpy.random.seed(seed_of(seed, int(numpy.random.randint(1 << 31))))
+
+
+def _samplers_in(loader: Any) -> list[Any]:
+    """Each once, however deeply it is wrapped."""
+    found: dict[int, Any] = {}
+    unseen = [loader]
+    while unseen:
+        outer = unseen.pop()
+        for name in ("sampler", "batch_sampler"):
+            if (inner := getattr(outer, name, None)) is not None and id(inner) not in found:
+                found[id(inner)] = inner
+                unseen.append(inner)
+    return list(found.values())
+
+
+def _is_of_a_library(sampler: Any) -> bool:
+    return type(sampler).__module__.partition(".")[0] in _LIBRARIES
+
+
+class Order:
+    """For the loaders of a framework.
+
+    ranks    those of one replica; they split one permutation
+    reseeds  True: all samplers and the global generators. None: only the samplers of libraries.
+    warns    if it has found nothing to change
+    """
+
+    def __init__(self, seed: int, ranks: int, reseeds: bool | None, warns: bool) -> None:
+        self.seed, self.reseeds = seed, reseeds
+        self._ranks, self._warns = ranks, warns and reseeds is None
+        self._lent: list[torch.Generator] = []  # to samplers that would use the global one
+        self._epoch_at: int | None = None  # the steps at which they were seeded last
+        self.has_changed = bool(reseeds)  # the order of some loader
+        self.is_restored = False  # the program has loaded a generator from a checkpoint
+
+    def change(self, loaders: Iterable[Any], *, has_own_generator: bool = False) -> None:
+        """Gives the samplers that shuffle the seed of this process.
+
+        has_own_generator  no sampler may depend on the global generators
+        """
+        lends, done = has_own_generator or not self.reseeds, set()
+        self._lent, self._epoch_at = [], None
+        for samplers in map(_samplers_in, loaders if self.reseeds is not False else ()):
+            splits = any(map(self._splits_among_hosts, samplers))
+            if not self.reseeds and (splits or not all(map(_is_of_a_library, samplers))):
+                changed = False
+            else:
+                changed = any([id(one) in done or self._change(one, lends) for one in samplers])
+                done |= set(map(id, samplers))
+            self.has_changed |= changed
+            if self._warns and not (changed or splits):
+                self._warns = False
+                say("the callback has not changed the order of the data, because no sampler of a "
+                    "library shuffles them. If the processes draw from the same data with the same "
+                    "seed, pass reseed=True; if each has its own part, pass reseed=False")
+
+    def begin_epoch(self, steps: int) -> None:
+        """Depends only on the count, so that a resumed process has the same order."""
+        if self.reseeds or steps == self._epoch_at:
+            return
+        self._epoch_at = steps
+        for k, generator in enumerate(self._lent):
+            generator.manual_seed(seed_of(self.seed, torch.initial_seed(), steps, k))
+
+    def _splits_among_hosts(self, sampler: Any) -> bool:
+        """Then all hosts must keep one seed."""
+        return any(getattr(sampler, name, 1) > self._ranks
+                   for name in ("num_replicas", "num_processes"))
+
+    def _change(self, sampler: Any, lends: bool) -> bool:
+        """Returns whether this sampler shuffles with the seed of this process now."""
+        if self._splits_among_hosts(sampler) or not getattr(sampler, "shuffle", True):
+            return False
+        name = "seed" if hasattr(sampler, "shuffle") else "initial_seed"  # that of Accelerate
+        generator = getattr(sampler, "generator", False)
+        if isinstance(seed := getattr(sampler, name, None), int):
+            setattr(sampler, name, seed_of(self.seed, seed))
+        elif isinstance(generator, torch.Generator):
+            if (seed := generator.initial_seed()) >> 32 == self.seed:  # the mark from below
+                self.is_restored = True
+            else:
+                generator.manual_seed(self.seed << 32 | seed_of(self.seed, seed))
+        elif generator is None and lends:
+            sampler.generator = torch.Generator().manual_seed(self.seed)
+            self._lent.append(sampler.generator)
+        else:
+            return False
+        return True

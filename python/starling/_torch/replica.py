@@ -132,7 +132,7 @@ class Replica:
 
     def note_step(self) -> bool:
         """Returns whether a mix is due."""
-        self.training.note_step()
+        self.team.note_step()
         self.masters.after_step()
         self.missed = False
         return self.rhythm.step()

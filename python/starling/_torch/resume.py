@@ -4,7 +4,10 @@ The processes compare their files, and the winner gives its state to those that 
 travel as exact means, the only call of a node that reaches all members.
 
 Where mixes wait, all processes have one count of steps. Elsewhere a slow one has fewer steps, but
-perhaps the newest model. Then only the model travels to a process that has a file of its own.
+perhaps the newest model, so the model and the count may come from different processes. A program
+that loops over its own steps needs one count, or its means would pair with the wrong calls. So all
+take the highest, with its optimizer. A program that follows the progress of the job needs none, but
+shows that only later, by node.steps(). Its process then returns to its own (loan.py).
 
 The hosts of an open job start one by one, so they compare no files. A host whose file is ahead of
 the job gives that model to its node, and the other nodes then come to this one.
@@ -89,6 +92,24 @@ def follow_most_steps(host: Host, steps: int, start: str | int) -> str | int:
     return leader
 
 
+def level_steps(host: Host) -> None:
+    """At the start of a job whose mixes do not wait, in all processes."""
+    if host.can.waits or not host.can.means or host.place.is_open:
+        return
+    team, training = host.first.team, host.first.training
+    own = team.loan.own_steps if team.loan and training.steps == team.loan.steps else training.steps
+    counts = _counts_of_all(host, [own, team.loan.steps if team.loan else 0,
+                                   team.keeps_steps or training.follows_clock])
+    leader = max(counts, key=lambda k: counts[k][0])
+    most = counts[leader][0]
+    behind = [k for k, (steps, _, keeps) in counts.items() if steps < most and not keeps]
+    lacking = [k for k in behind if counts[k][1] != most]
+    state = _broadcast(host, team.state() if host.node.id == leader else None,
+                       host.node.id in lacking) if lacking else None
+    if host.node.id in behind:
+        team.borrow(state, own, most)
+
+
 def assume_progress(host: Host, steps: int) -> None:
     """At the start of a job, in all processes. steps: those that this one has given to attach()."""
     made = steps if host.first.weight else 0
@@ -136,7 +157,8 @@ def load(host: Host, replica: Replica, state: Mapping[str, Any] | None) -> None:
     is_fresh = not replica.training.has_stepped
     has_model_of_job = host.door.has_joined or host.node.step > 0 and not host.can.means
     leads = host.may_lead and _progress_in(host, state) > host.node.progress
-    if is_fresh and has_model_of_job and not leads:
+    has_joined = is_fresh and has_model_of_job and not leads
+    if has_joined:
         if replica is host.first:
             _keep_if_ahead(host, state)
         state = None
@@ -150,6 +172,9 @@ def load(host: Host, replica: Replica, state: Mapping[str, Any] | None) -> None:
         restore(host, replica, state)
     elif is_fresh and replica is host.first:
         host.stream.write()  # the program may have loaded an older model since attach()
+    host.door.choose_seed()
+    if not has_joined:
+        level_steps(host)
 
 
 def _refuse_together(host: Host, replica: Replica, state: Any) -> None:

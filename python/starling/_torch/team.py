@@ -17,6 +17,7 @@ from .. import Ended, Lost, Refused
 from .._signals import is_in_handler, later_signals
 from .copies import Copies
 from .door import Door
+from .loan import Loan
 from .packing import Distant, completed, mapped
 from .passage import Passage, portions
 from .ranks import Channel
@@ -162,6 +163,7 @@ class Team:
 
     crew   None: this process has a node of its own
     peers  connects ranks with a node each, whose models must stay equal all the same
+    loan   until the first step, if this process has taken the count of another
     lent   the sharded tensors of state() in this turn, by numbers below those of the slots
     """
 
@@ -170,6 +172,8 @@ class Team:
         self.models, self.training, self.crew, self._peers = models, training, crew, peers
         self.is_sharded = self.closed = False
         self.saved_steps: int | None = None  # of the checkpoint that this rank has named
+        self.keeps_steps = False  # attach(own_steps=True)
+        self.loan: Loan | None = None
         self.lent: dict[int, torch.Tensor] = {}
         if channel := crew.channel if crew else peers:
             self._channel, self._passage = channel, Passage(channel)
@@ -215,7 +219,7 @@ class Team:
     def require_copies(self, all_anew: bool = False) -> None:
         """Before a mix. Errors: Refused if it would overwrite a parameter of another rank."""
         if self.crew:
-            self._copies.require_equal(self._marks(all_anew))
+            self._copies.require_shared(self._marks(all_anew))
         elif self._peers:
             self._copies.require_mixable(self._marks(all_anew))
 
@@ -255,6 +259,35 @@ class Team:
     @_on_all_ranks
     def skip(self, steps: int) -> None:
         self.training.skip(steps)
+
+    def borrow(self, state: dict[str, Any] | None, own_steps: int, steps: int) -> None:
+        """The state of a process with more steps. None: an earlier call has brought it."""
+        self._keep_own_state()
+        if state:
+            self.load(state, 0)
+        self._begin_loan(own_steps, steps)
+
+    @_on_all_ranks
+    def _keep_own_state(self) -> None:
+        self.loan = self.loan or Loan(self.training)
+
+    @_on_all_ranks
+    def _begin_loan(self, own_steps: int, steps: int) -> None:
+        assert self.loan
+        self.loan.begin(own_steps, steps)
+
+    def follow_clock(self) -> None:
+        """On each rank, before the program reads the progress for its loop."""
+        loan, self.loan = self.loan, None
+        if loan:
+            loan.give_back()
+
+    def note_step(self) -> None:
+        """On each rank."""
+        loan, self.loan = self.loan, None
+        if loan and (not self.crew or self.crew.group.leads):
+            loan.name()
+        self.training.note_step()
 
     @_on_all_ranks
     def ranks_agree(self) -> bool:

@@ -15,8 +15,8 @@ from typing import Any
 import torch.distributed
 
 from .. import Lost, Refused
-from .gpus import keep_own_gpu, local_rank
-from .notices import naming_long_wait
+from .gpus import count_gpus, keep_own_gpu, local_rank, own_device
+from .notices import naming_long_wait, say
 
 _NEEDED = ("MASTER_ADDR", "MASTER_PORT", "RANK", "WORLD_SIZE")
 _HIDDEN = (*_NEEDED, "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "TORCHELASTIC_RUN_ID")
@@ -28,29 +28,48 @@ _servers: list[Any] = []
 _device: list[int] = []  # what hide_launcher() has returned
 
 
-def hide_launcher() -> int:
+def hide_launcher(*, own_gpu: bool | None = None) -> int:
     """Hides torchrun from Accelerate, Trainer and Lightning, which would average each gradient.
 
     Each process then trains on its own, and only Starling connects them. Call this first in the
-    program. If torchrun, srun or mpirun has started several workers on this host, each then sees
-    only its own GPU. Returns the number of that device: 0 with CUDA, otherwise the local rank.
+    program. Returns the local rank, which tells the process its GPU. Under srun or mpirun, that is
+    a number among the visible GPUs. Without a launcher, it is 0.
+
+    own_gpu  True: each worker of a host sees only its own GPU, as Trainer and Lightning need, and
+             the result is the number of that device, 0. False: the program chooses its GPU.
+             None: as False, with a warning if that choice matters.
     """
     if "LOCAL_RANK" not in _hidden:
-        _device[:] = [keep_own_gpu()]
+        _device[:] = [keep_own_gpu() if own_gpu else own_device()]
+        _, shares_host = local_rank()
+        if own_gpu is None and shares_host and (gpus := count_gpus()) and (gpus > 1 or _device[0]):
+            say(f"hide_launcher() returns {_device[0]}, and hides no GPU; this worker sees {gpus}. "
+                "Trainer, Lightning and cuda() take the first one in all workers, unless you pass "
+                "own_gpu=True. If the program chooses its GPU itself, pass own_gpu=False")
     if all(name in os.environ for name in _NEEDED):
         _hidden.update({name: os.environ.pop(name) for name in _HIDDEN if name in os.environ})
         os.environ.update(STARLING_ID=_hidden["RANK"], STARLING_SIZE=_hidden["WORLD_SIZE"])
     return _device[0]
 
 
+def _named_device() -> int:
+    (rank, _), device = local_rank(), own_device()
+    if device != rank:
+        say(f"hide_other_hosts() returns {device}, the number of a GPU that this task sees, and "
+            f"not its local rank {rank}; read that from the launcher, as in SLURM_LOCALID. Without "
+            "torchrun, the call hides nothing")
+    return device
+
+
 def hide_other_hosts() -> int:
     """Makes the workers of torchrun on this host look like a job of their own.
 
     DDP and FSDP2 then work inside each host, and only Starling connects the hosts. Call this first
-    in the program. Returns the local rank. Without a launcher, it is 0. Errors: Lost.
+    in the program. Returns the local rank, which tells the process its GPU. Under srun or mpirun,
+    that is a number among the visible GPUs. Without a launcher, it is 0. Errors: Lost.
     """
     if _hidden or not all(name in os.environ for name in (*_NEEDED, *_OF_HOSTS)):
-        return _device[0] if _device else local_rank()[0]
+        return _device[0] if _device else _named_device()
     _hidden.update({name: os.environ.get(name, "") for name in _REPLACED})
     rank, host, workers, hosts = (os.environ[name] for name in _OF_HOSTS)
     store = _store(_HOST_SECONDS)

@@ -167,7 +167,7 @@ class Training:
         if self._paces is None:
             self._paces = [_Pace(scheduler, self._missed.get(id(scheduler), 0),
                                  self._ends.get(id(scheduler), [0] if self.steps == 1 else []))
-                           for scheduler in self._schedulers()]
+                           for scheduler in self.schedulers()]
         else:
             for pace in self._paces:
                 pace.note_step(self.steps - 1)
@@ -217,7 +217,7 @@ class Training:
             scheduler.last_epoch = -1
             getattr(scheduler, "_initial_step", scheduler.step)()  # as its constructor does
 
-    def _schedulers(self) -> list[Any]:
+    def schedulers(self) -> list[Any]:
         """An optimizer does not know its schedulers, so this searches all objects of Python."""
         kinds, unseen = set(), list(_SCHEDULERS)
         while unseen:
@@ -250,7 +250,7 @@ class Training:
         return {
             "steps": self.steps,
             "optimizers": [_state_of(optimizer) for optimizer in self.optimizers],
-            "schedulers": [describe(scheduler) for scheduler in self._schedulers()],
+            "schedulers": [describe(scheduler) for scheduler in self.schedulers()],
             "stateful": [item.state_dict() for item in self.stateful],
         }
 
@@ -280,8 +280,21 @@ class Training:
             item.load_state_dict(completed(received, item.state_dict()))
         self.steps = state["steps"] + lag
         self._waiting = ({**state, "stateful": None}, lag)
-        if len(self._schedulers()) >= len(state["schedulers"]):
+        if len(self.schedulers()) >= len(state["schedulers"]):
             self._before_step()
+
+    def forget_waiting_state(self) -> bool:
+        """Returns whether load() had not reached the optimizers yet."""
+        waiting, self._waiting = self._waiting, None
+        return waiting is not None
+
+    def restore(self, optimizers: Sequence[Any], schedulers: Sequence[tuple[Any, Any]]) -> None:
+        """Earlier states of this process. Each scheduler comes with its state."""
+        for optimizer, state in zip(self.optimizers, optimizers):
+            if state is not None:
+                _load_optimizer(optimizer, state)
+        for scheduler, state in schedulers:
+            scheduler.load_state_dict(completed(state, scheduler.state_dict(), as_own_setting))
 
     def _before_step(self) -> None:
         if self._waiting is None:
@@ -290,7 +303,7 @@ class Training:
         if len(state["optimizers"]) != len(self.optimizers):
             raise Refused(f"this process has {len(self.optimizers)} optimizers, "
                           f"but the others have {len(state['optimizers'])}")
-        own = self._schedulers()
+        own = self.schedulers()
         rates = [[{**group} for group in one.param_groups] for one in self.optimizers]
         for optimizer, received in zip(self.optimizers, state["optimizers"]):
             _load_optimizer(optimizer, received)
