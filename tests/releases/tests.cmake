@@ -1,15 +1,23 @@
 # Files and programs of earlier releases (README.md).
-starling_process_test(stored_data ../releases/stored_data_test.py)
+function(release_test name script)
+  cmake_parse_arguments(T "" "" "LABELS" ${ARGN})
+  starling_script(processes.${name} releases/${script} LABELS processes releases ${T_LABELS}
+    ${T_UNPARSED_ARGUMENTS})
+endfunction()
+
+release_test(stored_data stored_data_test.py)
 if(STARLING_SANITIZE)
   set(release_options --no-library)
 else()
-  starling_process_test(program_1 ../releases/program_1_test.py ARGUMENTS ${PROJECT_BINARY_DIR})
-  starling_process_test(program_2 ../releases/program_2_test.py ARGUMENTS ${PROJECT_BINARY_DIR})
-  starling_process_test(program_3 ../releases/program_3_test.py ARGUMENTS ${PROJECT_BINARY_DIR})
+  release_test(program_1 program_1_test.py ARGUMENTS ${PROJECT_BINARY_DIR})
+  release_test(program_2 program_2_test.py ARGUMENTS ${PROJECT_BINARY_DIR})
+  release_test(program_3 program_3_test.py ARGUMENTS ${PROJECT_BINARY_DIR})
+  release_test(old_behaviors ../processes/old_behaviors_test.py)
+  release_test(attach_old_behaviors ../processes/attach_old_behaviors_test.py LABELS pytorch)
 endif()
-starling_process_test(release_b7ac39f ../releases/b7ac39f_test.py
-  ARGUMENTS ${PROJECT_BINARY_DIR} ${release_options})
-starling_process_test(release_e805fc6 ../releases/e805fc6_test.py
-  ARGUMENTS ${PROJECT_BINARY_DIR} ${release_options})
-starling_process_test(release_9860a6e ../releases/9860a6e_test.py
-  ARGUMENTS ${PROJECT_BINARY_DIR} ${release_options})
+set(of_release ARGUMENTS ${PROJECT_BINARY_DIR} ${release_options})
+release_test(release_b7ac39f b7ac39f_test.py ${of_release})
+release_test(release_e805fc6 e805fc6_test.py ${of_release})
+release_test(release_9860a6e 9860a6e_test.py ${of_release})
+release_test(release_c6b417c c6b417c_test.py ${of_release})
+starling_script(tools.last_release_test releases/last/run_test.py LABELS tools)
