@@ -13,7 +13,9 @@ from typing import TYPE_CHECKING, Any
 import torch
 
 from ._job import seed_of
+from ._torch.copies import checksum_of
 from ._torch.frameworks import Run, checked_total, moves_by_count
+from ._torch.notices import say
 from ._torch.order import reseed
 from ._torch.training import _advance, _position
 
@@ -112,9 +114,9 @@ class StarlingCallback(Callback):
 
     total   the training ends when all hosts together have made so many steps; give Trainer the same
             number as max_steps
-    reseed  True: each process gets its own seed in the global generators and in all samplers.
-            False: all seeds stay. None: as True with `total` or in an open job; otherwise only the
-            shuffling samplers of PyTorch and the frameworks get their own seed.
+    reseed  True: each process gets its own seed in the global generators and in the samplers.
+            False: all seeds stay. None: as True with `total` or in an open job. Otherwise only the
+            shuffling samplers of PyTorch and the frameworks get one, and a warning says so.
     node    the result of attach(), once the training has begun
 
     The checkpoints of Lightning include node.state_dict(), and the last one has the final model.
@@ -148,6 +150,10 @@ class StarlingCallback(Callback):
 
     def on_train_start(self, trainer: Any, module: Any) -> None:
         saved, self._saved = self._saved, None
+        if saved and "final_model" in saved and saved["final_model"] != checksum_of(module):
+            say("the weights are not those that the training had saved at its end, so the job "
+                "continues from them, without the state of Starling")
+            saved = None
         self._schedules = [(one, one.frequency) for one in trainer.lr_scheduler_configs
                            if module.automatic_optimization and moves_by_count(one.scheduler)]
         with warnings.catch_warnings():
@@ -223,6 +229,8 @@ class StarlingCallback(Callback):
         self._stop()
         try:
             self.node.close()
+            if self._last_state:  # it has the model from before close(), which would hide an edit
+                self._last_state["final_model"] = checksum_of(module)
             for keeper in keepers:
                 _save_again(trainer, keeper)
         finally:

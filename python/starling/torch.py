@@ -202,7 +202,8 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     steps       the steps in this process's own checkpoint. If `start` is an id, all begin with the
                 model that has the most steps instead.
     own_steps   where mixes do not wait: a resumed process keeps its count and its optimizer, even
-                if another has more steps. A loop over node.steps() does that, too.
+                if another has more steps. Otherwise it gets them back only when it calls
+                node.steps().
     group       the process group whose ranks hold copies of the model, if it is not wrapped in DDP
     node        id, meet, sites, listen, join, token_file, out and set, as for starling.Node;
                 torchrun needs none of them

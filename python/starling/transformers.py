@@ -42,9 +42,9 @@ class StarlingCallback(TrainerCallback):
 
     total   the training ends when all hosts together have made so many steps; give Trainer the same
             number as max_steps
-    reseed  True: each process gets its own seed in the global generators and in all samplers.
-            False: all seeds stay. None: as True with `total` or in an open job; otherwise only the
-            shuffling samplers of PyTorch and the frameworks get their own seed.
+    reseed  True: each process gets its own seed in the global generators and in the samplers.
+            False: all seeds stay. None: as True with `total` or in an open job. Otherwise only the
+            shuffling samplers of PyTorch and the frameworks get one, and a warning says so.
     node    the result of attach(), once the training has begun
 
     Each checkpoint gets a file with node.state_dict(). Each process reports the loss whenever

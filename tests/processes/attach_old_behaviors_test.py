@@ -95,6 +95,16 @@ class Drift(Job):
             self.assertEqual((first[:3], second[:3]), ((0, 2, 1), (0, 2, 0)))
             self.assert_one_model([first[3], second[3]])
 
+    def test_any_parameter_of_ddp_may_drift_also_if_attach_gets_the_bare_module(self):
+        def work(rank):
+            ddp, said = wrapped("ddp", network(), 0, rank), listen()
+            with attach(0, 1, ddp.module, None, ALONE, group=ddp.process_group) as node:
+                ddp.module[2].bias.data.fill_(1 + rank)
+                node.after_step()
+            return ddp.module[2].bias.tolist(), "drifted apart in 2.bias" in said()
+
+        self.assertEqual(self.run_all(2, work), [([1] * 3, True), ([1] * 3, False)])
+
     def test_a_parameter_outside_ddp_is_still_refused(self):
         def work(rank, how):
             model = self.embedded()
@@ -172,16 +182,27 @@ class Resume(Job):
             self.assertEqual([(found, warned) for found, _, warned in results],
                              [(self.of_node(me), False) for me in range(2)])
 
-    def test_a_rate_that_the_program_sets_after_attach_stays(self):
-        def work(me):
-            model = network()
-            optimizer = sgd(model)
+    def test_what_the_program_sets_or_loads_after_attach_stays(self):
+        def work(me, change):
+            model, said = network(), listen()
+            optimizer = torch.optim.Adam(model.parameters(), lr=0.01 * (1 + me))
+            train(model, optimizer, me, range(self.SAVED[me]))
+            other = torch.optim.Adam(model.parameters(), lr=0.25)
+            train(model, other, me, range(2))
             with attach(me, 2, model, optimizer, PAIRWISE, start=0, steps=self.SAVED[me]) as node:
-                optimizer.param_groups[0]["lr"] = 0.5
+                if change == "rate":
+                    optimizer.param_groups[0]["lr"] = 0.5
+                elif change == "load":
+                    optimizer.load_state_dict(other.state_dict())
+                else:
+                    self.assertEqual(node.optimizer_steps, 7)
                 node.steps(100)
-                return node.optimizer_steps, optimizer.param_groups[0]["lr"]
+                return (node.optimizer_steps, int(optimizer.state[model[0].bias]["step"]),
+                        optimizer.param_groups[0]["lr"], "own_steps=True" in said())
 
-        self.assertEqual(self.run_all(2, work), [(7, 0.5), (3, 0.5)])
+        for change, expected in (("rate", (3, 3, 0.5, False)), ("load", (3, 2, 0.25, False)),
+                                 ("read", (3, 3, 0.02, True))):
+            self.assertEqual(self.run_all(2, work, change)[1], expected)
 
     def test_all_ranks_of_a_replica_take_the_count_and_give_it_back(self):
         def work(worker, kind):
@@ -264,8 +285,9 @@ class Orders:
     def test_a_sampler_of_pytorch_gets_its_own_order_unless_the_program_forbids_it(self):
         for options, differs in (({}, True), ({"reseed": False}, False)):
             (first, second), said = self.rows(lambda _: data.RandomSampler(range(ROWS)), **options)
-            self.assertEqual((sorted(first), first != second, said),
-                             (list(range(ROWS)), differs, ("", "")))
+            warnings = ["reseed=False" in text for text in said]
+            self.assertEqual((sorted(first), first != second, warnings),
+                             (list(range(ROWS)), differs, [differs] * 2))
 
 
 class Trainer(Orders, Job):
@@ -306,6 +328,11 @@ class Lightning(Orders, Job):
         for cut in (10, 20):  # between two mixes, and right after one
             self.run_all(2, work, cut)
             self.assert_close(self.run_all(2, work, 30, cut), expected, 1e-6)
+        for file in self.folder.glob("saved-*/checkpoint-20"):
+            edited = torch.load(file, weights_only=False)
+            edited["state_dict"]["model.network.2.bias"].fill_(-50)
+            torch.save(edited, file)
+        self.assertLess(self.run_all(2, work, 30, 20)[0]["2.bias"].max(), -40)
 
 
 if __name__ == "__main__":

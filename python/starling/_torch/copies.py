@@ -24,6 +24,7 @@ from .passage import Passage, portions
 from .ranks import Channel
 from .shares import Share
 from .tensors import Change, Slot, changing_range, is_sharded, listed, local, range_of, slots_of
+from .training import instances_of
 
 _PIECE_ON_HOST, _PIECE_ON_DEVICE = 1 << 16, 1 << 21  # values that are summed at once
 _WORDS = {1: torch.uint8, 2: torch.int16}  # by the bytes of a value; larger ones count in int32
@@ -54,36 +55,38 @@ def _checksums(slots: Sequence[Slot]) -> list[int]:
     return [sum(column) for column in zip(*(one.tolist() for one in sums.values()))]
 
 
+def checksum_of(model: torch.nn.Module) -> int:
+    """Of all values of its parameters that this rank holds."""
+    slots = [slot for slot in slots_of([model], caches=False) if slot.is_parameter]
+    return zlib.crc32(repr(_checksums(slots)).encode())
+
+
 def _refusal(names: str) -> Refused:
     return Refused(f"the ranks of this replica hold different parameters ({names}), and a mix "
                    "would overwrite them; shard them as one DTensor over all ranks, or attach only "
                    "the modules that the ranks share")
 
 
-def _wrappers_in(models: Sequence[torch.nn.Module]) -> list[Any]:
-    return [module for model in models for module in model.modules()
-            if isinstance(module, torch.nn.parallel.DistributedDataParallel)]
+def _wrappers_of(models: Sequence[torch.nn.Module]) -> list[Any]:
+    """Those of DDP. A framework passes the module without its wrapper, which it does not know."""
+    kind = torch.nn.parallel.DistributedDataParallel
+    inside = [module for model in models for module in model.modules() if isinstance(module, kind)]
+    return inside or instances_of({kind, *kind.__subclasses__()}, models)
 
 
-def _ignored_by_ddp(models: Sequence[torch.nn.Module]) -> set[int]:
-    """The id() of each such parameter. A framework passes the module without its wrapper."""
-    lists = [(ddp.module, ddp.parameters_to_ignore) for ddp in _wrappers_in(models)]
-    lists += [(module, vars(module).get("_ddp_params_and_buffers_to_ignore"))
-              for model in models for module in model.modules()]
-    return {id(parameter) for module, names in lists if names
-            for name, parameter in module.named_parameters() if name in names}
+def _ignored_by(wrappers: Sequence[Any]) -> set[int]:
+    """The id() of each such parameter."""
+    return {id(parameter) for ddp in wrappers for name, parameter in ddp.module.named_parameters()
+            if name in ddp.parameters_to_ignore}
 
 
-def _trained_together(models: Sequence[torch.nn.Module], ranks: int) -> set[int]:
-    """The id() of each parameter whose gradient is averaged over all ranks. Without a wrapper and
-    without shards, the program has promised that by its argument `group`."""
-    parameters: list[Any] = [one for model in models for one in model.parameters()]
-    found = [one for ddp in _wrappers_in(models) for one in ddp.parameters()]
-    if shards := list(filter(is_sharded, parameters)):
-        found += [one for one in shards if one.device_mesh.size() == ranks]
-    elif not found:
-        found = parameters
-    return set(map(id, found)) - _ignored_by_ddp(models)
+def _trained_together(slots: Sequence[Slot], wrappers: Sequence[Any], ranks: int) -> set[int]:
+    """The id() of each parameter whose gradient DDP or FSDP2 averages over all ranks."""
+    found = [one for ddp in wrappers if ddp.process_group.size() == ranks
+             for one in ddp.parameters()]
+    found += [slot.source() for slot in slots
+              if is_sharded(slot.source()) and slot.source().device_mesh.size() == ranks]
+    return set(map(id, found))
 
 
 class Copies:
@@ -97,12 +100,12 @@ class Copies:
                        for slot, share in zip(self._slots, shares)]
         self._copied = [k for k, share in enumerate(shares) if share.parts < ranks]
         self._versions: dict[int, int] = {}
-        ignored, together = _ignored_by_ddp(models), _trained_together(models, ranks)
-        self._ignored = {slot.number for slot in self._slots if id(slot.source()) in ignored}
-        self._together = {slot.number for slot in self._slots if id(slot.source()) in together}
-        self._shortened = together & {id(module.weight) for model in models
-                                      for module in model.modules()
-                                      if isinstance(module, _EMBEDDINGS) and module.max_norm}
+        wrappers = _wrappers_of(models)
+        self._ignored = _ignored_by(wrappers)
+        self._shortened = {id(module.weight) for model in models for module in model.modules()
+                           if isinstance(module, _EMBEDDINGS) and module.max_norm} - self._ignored
+        self._may_drift = _trained_together(self._slots, wrappers, ranks) - self._ignored \
+            | self._shortened
         self._has_named_drift = False
 
     def marks(self, all_anew: bool = True) -> list[list[int]]:
@@ -149,7 +152,7 @@ class Copies:
         if not self.are_equal(shapes):
             raise _refusal(listed(self.differing(shapes)) or "this rank has fewer")
         drifting = self.differing(of_ranks)
-        if own := [slot for slot in drifting if slot.number not in self._together]:
+        if own := [slot for slot in drifting if id(slot.source()) not in self._may_drift]:
             raise _refusal(listed(own))
         if drifting and not self._has_named_drift:
             self._has_named_drift = True
@@ -159,7 +162,7 @@ class Copies:
 
     def require_mixable(self, of_ranks: Sequence[Sequence[Mark]]) -> None:
         """For ranks with a node each."""
-        if own := [slot for slot in self.differing(of_ranks) if slot.number in self._ignored]:
+        if own := [slot for slot in self.differing(of_ranks) if id(slot.source()) in self._ignored]:
             raise _refusal(listed(own))
 
     def average(self, channel: Channel, seed: int) -> None:

@@ -61,6 +61,8 @@ class Front:
     def optimizer_steps(self) -> int:
         """The steps of this optimizer. A process that joins begins with the count of the others.
         Where mixes do not wait, one that returns to a running job continues its own count."""
+        if self._team.loan:
+            self._team.loan.is_known = True
         return self._training.steps
 
     @optimizer_steps.setter

@@ -53,7 +53,7 @@ class Order:
 
     ranks    those of one replica; they split one permutation
     reseeds  True: all samplers and the global generators. None: only the samplers of libraries.
-    warns    if it has found nothing to change
+    warns    once, unless the program has chosen, or its samplers split the data among the hosts
     """
 
     def __init__(self, seed: int, ranks: int, reseeds: bool | None, warns: bool) -> None:
@@ -73,17 +73,15 @@ class Order:
         self._lent, self._epoch_at = [], None
         for samplers in map(_samplers_in, loaders if self.reseeds is not False else ()):
             splits = any(map(self._splits_among_hosts, samplers))
-            if not self.reseeds and (splits or not all(map(_is_of_a_library, samplers))):
-                changed = False
-            else:
-                changed = any([id(one) in done or self._change(one, lends) for one in samplers])
+            if self.reseeds or not splits and all(map(_is_of_a_library, samplers)):
+                self.has_changed |= any([self._change(one, lends) for one in samplers
+                                         if id(one) not in done])
                 done |= set(map(id, samplers))
-            self.has_changed |= changed
-            if self._warns and not (changed or splits):
+            if self._warns and not splits:
                 self._warns = False
-                say("the callback has not changed the order of the data, because no sampler of a "
-                    "library shuffles them. If the processes draw from the same data with the same "
-                    "seed, pass reseed=True; if each has its own part, pass reseed=False")
+                say("without total or reseed, only the shuffling samplers of libraries get a seed "
+                    "of their own in each process. If the processes draw from the same data, pass "
+                    "reseed=True; if each has its own data or its own part, pass reseed=False")
 
     def begin_epoch(self, steps: int) -> None:
         """Depends only on the count, so that a resumed process has the same order."""

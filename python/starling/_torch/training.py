@@ -30,7 +30,7 @@ def _inner(optimizer: Any) -> Any:
     return optimizer
 
 
-def _instances(kinds: set[type], older: Sequence[Any]) -> list[Any]:
+def instances_of(kinds: set[type], older: Sequence[Any]) -> list[Any]:
     """All objects of these types.
 
     The collector hides what gc.freeze() has frozen. If it hides one of the `older` objects, this
@@ -223,7 +223,7 @@ class Training:
         while unseen:
             kinds.add(unseen[-1])
             unseen += unseen.pop().__subclasses__()
-        found = _instances(kinds, self.optimizers)
+        found = instances_of(kinds, self.optimizers)
         parts = {id(part) for item in found for part in getattr(item, "_schedulers", ())}
         result = []
         for optimizer in self.optimizers:
@@ -288,14 +288,6 @@ class Training:
         waiting, self._waiting = self._waiting, None
         return waiting is not None
 
-    def restore(self, optimizers: Sequence[Any], schedulers: Sequence[tuple[Any, Any]]) -> None:
-        """Earlier states of this process. Each scheduler comes with its state."""
-        for optimizer, state in zip(self.optimizers, optimizers):
-            if state is not None:
-                _load_optimizer(optimizer, state)
-        for scheduler, state in schedulers:
-            scheduler.load_state_dict(completed(state, scheduler.state_dict(), as_own_setting))
-
     def _before_step(self) -> None:
         if self._waiting is None:
             return
@@ -306,7 +298,7 @@ class Training:
         own = self.schedulers()
         rates = [[{**group} for group in one.param_groups] for one in self.optimizers]
         for optimizer, received in zip(self.optimizers, state["optimizers"]):
-            _load_optimizer(optimizer, received)
+            load_optimizer(optimizer, received)
         for kind, received, position, per_step, lacks, ends in state["schedulers"]:
             scheduler = next((item for item in own if type(item).__name__ == kind), None)
             if scheduler is None:
@@ -371,7 +363,7 @@ def _in_layout_of(parameter: torch.Tensor, value: torch.Tensor) -> torch.Tensor:
     return torch.empty_like(parameter.detach(), dtype=value.dtype, device=value.device).copy_(value)
 
 
-def _load_optimizer(optimizer: Any, received: dict[str, Any] | None) -> None:
+def load_optimizer(optimizer: Any, received: dict[str, Any] | None) -> None:
     own = _state_of(optimizer)
     if own is None or received is None:
         warnings.warn("starling: the state of a ZeroRedundancyOptimizer does not travel, so this "
