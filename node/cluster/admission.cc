@@ -26,15 +26,15 @@ bool Admission::count(Change change, std::size_t edges, Instant now) {
 // Two processes use one id, or one process restarted before its death was noticed. In the second
 // case the old process sends nothing after the new one has dialed, but frames may still be on their
 // way. Until this is clear, the new one must dial again.
-Admission::Rival Admission::judge_rival(const std::string& instance, const SilenceDetector& silence,
+Admission::Rival Admission::judge_rival(const std::string& instance, const FailureDetector& holder,
                                         Instant now) {
-  if (silence.silent_for(now) >= grace_) return Rival::replaces;
+  if (holder.silent_for(now) >= grace_) return Rival::replaces;
   if (duplicate_instance_ != instance) {
     duplicate_instance_ = instance;
     duplicate_since_ = now;
   }
-  return silence.last_frame_at() <= duplicate_since_ + grace_ / 2 ? Rival::undecided
-                                                                  : Rival::duplicate;
+  return holder.last_frame_at() <= duplicate_since_ + grace_ / 2 ? Rival::undecided
+                                                                 : Rival::duplicate;
 }
 
 }  // namespace starling::cluster

@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <string>
 
-#include "node/cluster/silence_detector.h"
+#include "node/cluster/failure_detector.h"
 
 namespace starling::cluster {
 
@@ -33,8 +33,8 @@ class Admission {
   bool count(Change change, std::size_t edges, Instant now);
 
   // Judges a process that calls while another one with its id has a session.
-  // silence: of the process in the session.
-  Rival judge_rival(const std::string& instance, const SilenceDetector& silence, Instant now);
+  // holder: of the process in the session.
+  Rival judge_rival(const std::string& instance, const FailureDetector& holder, Instant now);
 
  private:
   struct Changes {  // of the view, since this moment

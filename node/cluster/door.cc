@@ -43,12 +43,6 @@ std::string difference_of(const std::map<std::string, std::string>& caller,
   return "";
 }
 
-// A number for the address without its port. Two machines may get the same, which costs only time.
-NodeId machine_of(const std::string& address) {
-  const std::string first = address.substr(0, address.find(' '));
-  return static_cast<NodeId>(secure_word(first.substr(0, first.rfind(':'))) % kSeats);
-}
-
 std::string seconds_in(Instant span) {
   return std::to_string(std::chrono::round<std::chrono::seconds>(span).count()) + " s";
 }
@@ -59,7 +53,7 @@ Door::Door(Transport& transport, Options options)
     : transport_(transport),
       options_(std::move(options)),
       leads_(transport, options_.join),
-      flapping_(options_.grace) {
+      flapping_(options_.grace, options_.grace) {
   flapping_.allow_pauses(true);
 }
 
@@ -89,10 +83,11 @@ const Entry& Door::enter(std::optional<std::uint64_t> disk,
       name_wait(since, has_warned);
       continue;
     }
-    next_ = {draw() | 1,
-             0,
-             true,
-             {{0, {Seat{}.next_ticket(draw()), false, 0, false, options_.address}}}};
+    next_ = {
+        draw() | 1,
+        0,
+        true,
+        {{0, {Seat{}.next_ticket(draw()), false, 0, false, options_.address, options_.origin}}}};
     if (!options_.join.empty() && !has_met_any_ && !has_stood_)
       next_->notice =
           "no member answers, so this host begins a job of its own: " + leads_.describe();
@@ -139,6 +134,7 @@ void Door::end_stay() {
   for (const NodeId i : state_->listed())
     if (i != entry_.seat && state_->seat(i).has_model) leads_.miss(state_->seat(i));
   for (const ConnectionId connection : std::exchange(of_network_, {})) transport_.close(connection);
+  members_.clear();  // this host has left them, so their absence is no loss
   state_ = nullptr;
   network_ = nullptr;
 }
@@ -190,23 +186,33 @@ void Door::knock() {
   if (const auto address = leads_.take()) knocks_[transport_.dial(*address)] = {*address, at};
 }
 
-// In pairwise gossip, a loss costs nothing, and rented hosts may die often.
+// A host is lost if it was a member of the view, and is none now, without having said goodbye. In
+// pairwise gossip, a loss costs nothing, and rented hosts may die often.
 void Door::count_losses() {
-  std::map<std::uint64_t, NodeId> lost = std::exchange(machines_, {});
-  if (!standing_.needs_view) return;
-  for (const NodeId i : state_->listed()) {
-    if (std::ranges::binary_search(network_->missing_seats(), i)) continue;
+  if (!standing_.needs_view) return members_.clear();
+  if (std::exchange(counted_generation_, state_->generation()) == state_->generation() &&
+      !members_.empty())
+    return;
+  std::map<std::uint64_t, Member> absent = std::exchange(members_, {});
+  for (const NodeId i : state_->view(entry_.seat).members) {
     const Seat& seat = state_->seat(i);
-    if (auto known = lost.extract(seat.ticket))
-      machines_.insert(std::move(known));
-    else
-      flapping_.note_present(machines_[seat.ticket] = machine_of(seat.address), now());
+    if (i == entry_.seat || !seat.is_taken()) continue;
+    members_[seat.ticket] = {i, seat.origin};
+    if (absent.erase(seat.ticket) == 0) flapping_.note_present(seat.origin, now());
   }
-  for (const auto& [ticket, machine] : lost) flapping_.note_loss(machine, now());
+  for (const auto& [ticket, member] : absent) {
+    const NodeId i = member.seat;
+    const bool has_left =
+        state_->wishes(i).left || std::ranges::any_of(state_->graph().neighbors(i), [&](NodeId j) {
+          return state_->edge(state_->edge_index(i, j)).cause == Cause::left;
+        });
+    if (!has_left) flapping_.note_loss(member.origin, now());
+  }
 }
 
 Visit Door::own_visit(Visit::Kind kind) const {
   Visit visit{kind, options_.instance, options_.address, standing_, may_found()};
+  visit.origin = options_.origin;
   visit.failed_entries = num_failed_entries_;
   if (kind == Visit::Kind::knock) visit.shared = options_.shared;
   if (!network_) return visit;
@@ -293,10 +299,9 @@ std::optional<Visit> Door::compare(const Visit& other, const std::string& addres
 
 std::string Door::reason_to_wait(const Visit& other) const {
   if (standing_.is_busy) return "the members are taking their last mean";
-  if (const auto pause = flapping_.pause_of(machine_of(other.address), now());
-      pause && standing_.needs_view)
-    return "the members go on without this machine for " + seconds_in(*pause) +
-           ", because they have lost its hosts again and again";
+  if (const auto pause = flapping_.pause_of(other.origin, now()); pause && standing_.needs_view)
+    return "the members go on without this host for " + seconds_in(*pause) +
+           ", because they have lost it again and again";
   const auto members = static_cast<std::size_t>(std::ranges::count_if(
       state_->listed(), [this](NodeId i) { return state_->seat(i).has_model; }));
   const bool has_room = state_->listed().size() - members < std::max(members, kLeastNewcomers);
@@ -318,8 +323,8 @@ Visit Door::invitation_for(const Visit& other, const std::string& address) {
     return visit;
   }
   const NodeId seat = visit.offered = free[draw() % free.size()];
-  network_->merge_seat(seat,
-                       {state_->seat(seat).next_ticket(draw()), false, 0, false, other.address});
+  network_->merge_seat(
+      seat, {state_->seat(seat).next_ticket(draw()), false, 0, false, other.address, other.origin});
   if (!address.empty()) network_->introduce(seat, address, true);
   std::ranges::sort(members, {}, [seat](NodeId i) { return distance_of(seat, i); });
   members.resize(std::min(members.size(), kSeatsInInvitation));

@@ -47,6 +47,7 @@ class Door final : public Transport, TransportEvents {
   struct Options {
     std::string instance;                       // random
     std::string address;                        // Seat::address
+    std::uint32_t origin = 0;                   // Seat::origin
     std::vector<std::string> join;              // endpoints
     bool may_found = false;                     // it begins a job if it finds none
     bool keeps_model = false;                   // in memory, when it moves
@@ -124,9 +125,14 @@ class Door final : public Transport, TransportEvents {
   Transport& transport_;
   const Options options_;
   Leads leads_;
-  Flapping flapping_;                         // by machine, because each process is a new host
-  std::map<std::uint64_t, NodeId> machines_;  // of the members, by ticket
-  TransportEvents* events_ = nullptr;         // of the network, during poll()
+  struct Member {
+    NodeId seat = 0;
+    std::uint32_t origin = 0;
+  };
+  Flapping flapping_;                        // by origin, because each process is a new host
+  std::map<std::uint64_t, Member> members_;  // by ticket
+  std::uint64_t counted_generation_ = 0;     // of the state, when they were listed
+  TransportEvents* events_ = nullptr;        // of the network, during poll()
   ClusterState* state_ = nullptr;
   Network* network_ = nullptr;
   std::set<ConnectionId> of_network_;

@@ -11,8 +11,8 @@ constexpr Instant kShortestPause = std::chrono::seconds(4);
 // A node that fails connects once more, to say why.
 constexpr Instant kOneLoss = std::chrono::seconds(1);
 constexpr int kGracesPerLoss = 20, kCalmPerSilence = 10;
-// A second silent node alone prolongs a change of the view by one grace.
-constexpr int kGracesOfALongChange = 2;
+// A second silent node alone prolongs a change of the view by one limit of silence.
+constexpr int kSilencesOfALongChange = 2;
 constexpr Instant kPatienceLasts = std::chrono::minutes(10);
 }  // namespace
 
@@ -59,7 +59,7 @@ void Flapping::admit_all() {
 
 // A node that goes and returns causes two changes.
 void Flapping::note_change_of_view(Instant duration, Instant now) {
-  if (duration <= kGracesOfALongChange * grace_) return;
+  if (duration <= kSilencesOfALongChange * silence_) return;
   patience_ = std::max(2 * duration, now < patient_until_ ? patience_ : Instant(0));
   patient_until_ = now + kPatienceLasts;
 }
@@ -78,7 +78,7 @@ Instant Flapping::patience_with(NodeId node, Instant now) const {
 void Flapping::observe_silence(NodeId node, Instant silent, Instant now) {
   if (now >= patient_until_) return;
   Record& record = records_[node];
-  const Instant before = std::exchange(record.overdue, silent > grace_ ? silent : Instant(0));
+  const Instant before = std::exchange(record.overdue, silent > silence_ ? silent : Instant(0));
   if (record.overdue >= before) return;
   record.sat_out = std::min(used_patience(record, now) + before, patience_);
   record.heard_at = now;

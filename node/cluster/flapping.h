@@ -21,7 +21,8 @@ namespace starling::cluster {
 // Threads   with the lock of the driver.
 class Flapping {
  public:
-  explicit Flapping(Instant grace) : grace_(grace) {}
+  // silence: after which a frozen node counts as dead
+  Flapping(Instant grace, Instant silence) : grace_(grace), silence_(silence) {}
 
   // --- rule 1
   void allow_pauses(bool allowed) { allows_pauses_ = allowed; }  // at first, they are not
@@ -45,13 +46,13 @@ class Flapping {
     int losses = 0;
     bool is_present = false;
     Instant calm_since{0}, lost_at{0}, pause{0};
-    Instant overdue{0};               // its present silence, if that exceeds the grace
+    Instant overdue{0};               // its present silence, if that exceeds the usual limit
     Instant sat_out{0}, heard_at{0};  // its earlier ones, and the end of the latest
   };
   int recent_losses(const Record& record, Instant now) const;
   static Instant used_patience(const Record& record, Instant now);
 
-  Instant grace_;
+  Instant grace_, silence_;
   bool allows_pauses_ = false;
   std::map<NodeId, Record> records_;
   Instant patience_{0}, patient_until_{0};

@@ -151,7 +151,9 @@ Proposal proposal_of(const Json& json) {
   return {whole<std::uint64_t>(json.at(0)), whole<NodeId>(json.at(1)), text_of(json.at(2))};
 }
 
-Json seat_json(const Seat& s) { return {s.ticket, s.is_gone, s.revision, s.has_model, s.address}; }
+Json seat_json(const Seat& s) {
+  return {s.ticket, s.is_gone, s.revision, s.has_model, s.address, s.origin};
+}
 
 // The transport would throw at an address that it cannot dial.
 const std::string& address_in(const Json& json) {
@@ -167,8 +169,9 @@ const std::string& address_in(const Json& json) {
 }
 
 Seat seat_of(const Json& json) {
-  return {whole<std::uint64_t>(json.at(0)), boolean(json.at(1)), whole<std::uint64_t>(json.at(2)),
-          boolean(json.at(3)), address_in(json.at(4))};
+  return {whole<std::uint64_t>(json.at(0)), boolean(json.at(1)),
+          whole<std::uint64_t>(json.at(2)), boolean(json.at(3)),
+          address_in(json.at(4)),           whole<std::uint32_t>(json.at(5))};
 }
 
 NodeId seat_number(const Json& json) {
@@ -256,6 +259,7 @@ std::string encode(const Visit& body) {
   return dump({{"kind", body.kind},
                {"instance", body.instance},
                {"address", body.address},
+               {"origin", body.origin},
                {"standing", {s.has_model, s.progress, s.has_ended}},
                {"founds", body.may_found},
                {"failed", body.failed_entries},
@@ -272,6 +276,7 @@ std::optional<Visit> decode_visit(std::span<const std::byte> bytes) {
     body.kind = Visit::Kind{whole<std::uint8_t>(json.at("kind"))};
     body.instance = text_of(json.at("instance"));
     body.address = address_in(json.at("address"));
+    body.origin = whole<std::uint32_t>(json.at("origin"));
     body.standing = {boolean(standing.at(0)), whole<std::uint64_t>(standing.at(1)),
                      boolean(standing.at(2))};
     body.may_found = boolean(json.at("founds"));

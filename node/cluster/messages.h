@@ -87,6 +87,7 @@ struct Visit {
   NodeId offered = 0;                           // of an invitation
   Seats seats{};                                // the same
   std::string refusal{};                        // or the reason to wait
+  std::uint32_t origin = 0;                     // Seat::origin
 };
 
 // A greeting is the first message that needs packets of full size.

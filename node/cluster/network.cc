@@ -26,7 +26,7 @@ Network::Network(NetworkOptions options, ClusterState& state, Transport& transpo
 void Network::start() {
   started_ = true;
   last_poll_ = started_at_ = drops_since_ = transport_.now();
-  for (auto& edge : edges_) edge->silence.restart(last_poll_);
+  for (auto& edge : edges_) edge->detector.restart(last_poll_);
 }
 
 std::vector<Link*> Network::links() {
@@ -70,7 +70,7 @@ std::vector<NeighborReport> Network::neighbor_reports() const {
     const CostShares& sent = edge->link.data_bytes();
     reports.push_back({peer, edge->session != 0, sent.algorithm + sent.monitor, edge->data_received,
                        edge->last_error.text, edge->peer_beat,
-                       transport_.protection(edge->connection)});
+                       transport_.protection(edge->connection), edge->is_suspect});
   }
   return reports;
 }
@@ -87,7 +87,7 @@ void Network::poll(Instant timeout) {
   last_poll_ = transport_.now();
   if (paused > kPaused)
     for (auto& edge : edges_) {
-      edge->silence.exclude(paused, last_poll_);
+      edge->detector.exclude(paused, last_poll_);
       edge->gauge.end_frame();
     }
   if (!started_) return;
@@ -190,6 +190,7 @@ void Network::closed(ConnectionId connection, const Closure& closure) {
   if (closure.code == Closure::Code::unknown_key && !options_.keys_arrive_late)
     edge->last_error.text += "; if that book has removed this node, stop it";
   if (edge->dialer.attempt() == connection) {
+    if (!edge->dialer.is_open() && !edge->session) edge->detector.note_refused_call();
     edge->dialer.give_up();
     // This call only served to acknowledge the DONE of the peer. The peer has ended.
     edge->over |= edge->done.has_value();
@@ -197,6 +198,7 @@ void Network::closed(ConnectionId connection, const Closure& closure) {
   if (edge->connection == connection) {
     edge->connection = 0;
     edge->session = 0;
+    edge->detector.note_end_of_connection(transport_.now());
     edge->dialer.restart(transport_.now());
   }
 }
@@ -206,6 +208,7 @@ void Network::drop_session(Edge& edge, const std::string& reason) {
   by_connection_.erase(edge.connection);
   transport_.close(std::exchange(edge.connection, 0));
   edge.session = 0;
+  edge.detector.note_end_of_connection(transport_.now());
   edge.last_error = {reason};
   edge.dialer.restart(transport_.now());
 }
@@ -326,7 +329,7 @@ bool Network::finished() const {
       if (edge->done && (!edge->dialer.we_dial() || edge->over)) continue;
       if (!state_of(*edge).up() && !edge->dialer.attempt()) continue;
     }
-    if (is_silent(*edge)) continue;
+    if (verdict_on(*edge) == FailureDetector::Verdict::dead) continue;
     return false;
   }
   return true;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <functional>
 #include <memory>
@@ -14,6 +15,7 @@
 #include "node/cli/error.h"
 #include "node/cluster/admission.h"
 #include "node/cluster/dialer.h"
+#include "node/cluster/failure_detector.h"
 #include "node/cluster/flapping.h"
 #include "node/cluster/job_news.h"
 #include "node/cluster/link.h"
@@ -21,7 +23,6 @@
 #include "node/cluster/messages.h"
 #include "node/cluster/seating.h"
 #include "node/cluster/signatures.h"
-#include "node/cluster/silence_detector.h"
 
 namespace starling::cluster {
 
@@ -55,9 +56,10 @@ struct NetworkOptions {
   std::set<NodeId> dial_only;                 // nodes that do not listen
   Link::Limits limits;
   Instant grace{std::chrono::seconds(1)}, grace_max{std::chrono::seconds(30)};
-  Instant beat{std::chrono::milliseconds(200)};  // between two heartbeats
-  std::size_t part_bytes = 128 * 1024;           // of x in one frame to a guest
-  std::uint64_t seed = 1;                        // of the random part of redial pauses
+  Instant silence_limit{std::chrono::seconds(5)};  // counts as at least the grace
+  Instant beat{std::chrono::milliseconds(200)};    // between two heartbeats
+  std::size_t part_bytes = 128 * 1024;             // of x in one frame to a guest
+  std::uint64_t seed = 1;                          // of the random part of redial pauses
   std::string secret;  // all nodes of the cluster know it; empty: none is necessary
   // Nothing: the cluster state is not signed.
   std::optional<KeyBook> keys;
@@ -67,6 +69,10 @@ struct NetworkOptions {
   std::uint64_t job = 0;     // of an open job (door.h)
   // Puts the endpoints of a seat into the order in which this host should try them.
   std::function<std::string(const std::string&)> sorted_addresses = [](auto& all) { return all; };
+
+  FailureDetector::Limits detector_limits() const {
+    return {grace, std::max(silence_limit, grace), grace_max};
+  }
 };
 
 // Among NetworkOptions::shared: the number of the book in a meeting folder, if that has grown.
@@ -116,11 +122,12 @@ struct NeighborReport {
   std::string last_error;
   BeatBody beat;               // the latest one
   Protection protection = {};  // of its connection
+  bool is_suspect = false;
 };
 
 // The edges of this node. The network dials, makes and resumes sessions, sends heartbeats, notices
-// silence, and spreads the cluster state. For each edge, a Dialer decides when to call, and an
-// Admission whether the neighbor has to wait.
+// silence, and spreads the cluster state. For each edge, a Dialer decides when to call, an
+// Admission whether the neighbor has to wait, and a FailureDetector whether it is dead.
 //
 //   network.cc            poll(): time, sending, the end
 //   network_handshake.cc  how a session begins
@@ -144,6 +151,8 @@ class Network final : public TransportEvents {
 
   // --- sessions
   bool in_session(NodeId peer) const;  // with equal has_model on both ends
+  // It has been silent for the grace, but its edge is still up.
+  bool is_suspect(NodeId peer) const { return edge_to(peer)->is_suspect; }
   // Neighbors that say that the run has ended. Each speaks only for itself.
   std::vector<std::pair<NodeId, DoneBody>> endings() const;
   // Whether all connected neighbors have said that.
@@ -255,7 +264,9 @@ class Network final : public TransportEvents {
  private:
   struct PeerState {  // in an open job, it begins again with each holder of the seat
     PeerState(const NetworkOptions& options, NodeId peer)
-        : dialer(options.self, peer), admission(options.grace) {}
+        : dialer(options.self, peer),
+          admission(options.grace),
+          detector(options.detector_limits()) {}
     std::uint64_t ticket = 0;   // of that holder; 0: none
     std::string met_at;         // an address that has led to it
     std::size_t num_calls = 0;  // that have failed
@@ -287,8 +298,8 @@ class Network final : public TransportEvents {
     std::string_view told_fallback;  // the latest Protection::why_curve in the log
     LinkGauge gauge;
     Instant data_at{0};
-    SilenceDetector silence;
-    bool fell_silent = false;  // the last session ended because of silence
+    FailureDetector detector;
+    bool is_suspect = false;  // at the latest poll
 
     std::uint32_t initial_counter = 0;  // when the current view or graph began
     bool state_due = false;
@@ -348,9 +359,11 @@ class Network final : public TransportEvents {
 
   // network_timing.cc
   void measure_links();
-  Instant grace_of(const Edge& edge) const;
-  bool is_silent(const Edge& edge) const;  // for longer than its grace
+  FailureDetector::Needs needs_of(const Edge& edge) const;
+  Instant grace_of(const Edge& edge) const { return edge.detector.grace(needs_of(edge)); }
+  FailureDetector::Verdict verdict_on(const Edge& edge) const;
   void check_silence();
+  void set_suspect(Edge& edge, bool is_suspect);
   void send_beats();
   void send_news();
   void ping(Edge& edge);
@@ -423,7 +436,7 @@ class Network final : public TransportEvents {
   Instant news_at_{0};                                      // when the state last changed
   std::optional<NodeId> repair_to_;
   std::set<NodeId> blocked_;
-  Flapping flapping_{options_.grace};
+  Flapping flapping_{options_.grace, options_.detector_limits().silence};
   std::map<NodeId, Reason> later_books_;  // by the node that has one
   std::vector<NodeId> removed_;
   bool started_ = false;

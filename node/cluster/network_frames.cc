@@ -53,7 +53,7 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
                                ReceivedBytes payload) {
   const NodeId from = edge.link.peer();
   const FrameHeader& header = frame.header;
-  edge.silence.reset(transport_.now());
+  edge.detector.hear_frame(transport_.now());
   edge.gauge.end_frame();
   moved_here_ |= header.type == FrameType::DATA || header.type == FrameType::PART;
   edge.peer_has_model |= header.type == FrameType::DATA || (header.flags & kFlagHasModel) != 0;
@@ -128,7 +128,7 @@ void Network::compare_keys(Edge& edge, std::uint64_t digest) {
 void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
                       ReceivedBytes payload) {
   edge.link.count_data_frame();
-  edge.data_at = edge.silence.last_frame_at();
+  edge.data_at = edge.detector.last_frame_at();
   edge.data_received += head.bytes().size() + payload.bytes().size();
   const bool is_of_view = !Link::outlives_views(frame.header.stream);
   if (is_of_view && frame.header.view != expected_view_) {
@@ -148,7 +148,7 @@ void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
 // The other end has begun a session. This news may be faster than its WELCOME.
 void Network::await_welcome(Edge& edge) {
   const Instant now = transport_.now();
-  edge.silence.restart(now);
+  edge.detector.restart(now);
   edge.dialer.expect_answer_by(now + grace_of(edge) / 2);
 }
 

@@ -14,7 +14,7 @@ Network::Edge& Network::add_edge(NodeId peer) {
   edges_.push_back(std::make_unique<Edge>(options_, peer));
   Edge& added = *edges_.back();
   added.link.begin_view(expected_view_);
-  added.silence.restart(transport_.now());
+  added.detector.restart(transport_.now());
   std::sort(edges_.begin(), edges_.end(),
             [](const auto& a, const auto& b) { return a->link.peer() < b->link.peer(); });
   return added;
@@ -136,7 +136,7 @@ void Network::use(const Graph& by_listed_rank, std::uint32_t first_stream) {
 void Network::reactivate(Edge& edge) {
   edge.retired = edge.over = false;
   edge.link.deactivate();
-  edge.silence.restart(transport_.now());
+  edge.detector.restart(transport_.now());
   edge.dialer.restart(transport_.now());
 }
 
@@ -150,7 +150,8 @@ void Network::close_retired_edges() {
     const bool is_repair = state_.is_repair_edge(options_.self, link.peer());
     const auto finished =
         is_repair ? std::min(link.finished_here(), link.finished_there()) : link.finished_there();
-    if (finished <= edge->retired_at && !is_silent(*edge)) continue;
+    if (finished <= edge->retired_at && verdict_on(*edge) != FailureDetector::Verdict::dead)
+      continue;
     if (is_repair) {  // it belongs to every graph, so its failure must be noticed
       edge->retired = false;
       edge->link.drop_streams();
@@ -235,7 +236,7 @@ bool Network::may_dial(const Edge& edge) const {
 // process with the id of this node, and then it answers our call with that reason.
 bool Network::peer_is_late(const Edge& edge) const {
   if (edge.retired || edge.done || done_) return false;
-  return !listens(options_.self) || edge.silence.silent_for(last_poll_) > kLate;
+  return !listens(options_.self) || edge.detector.silent_for(last_poll_) > kLate;
 }
 
 void Network::block_peers(std::set<NodeId> nodes) {

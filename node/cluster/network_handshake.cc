@@ -190,7 +190,7 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
   }
   std::optional<Admission::Rival> rival;
   if (edge && edge->session && edge->peer_instance != hello->instance)
-    rival = edge->admission.judge_rival(hello->instance, edge->silence, transport_.now());
+    rival = edge->admission.judge_rival(hello->instance, edge->detector, transport_.now());
   if (rival == Admission::Rival::undecided)
     return ignore("a HELLO of another process with the same id");
   if (edge && (!edge->admission.admits(transport_.now()) || jumps(*edge, *hello)))
@@ -307,7 +307,7 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   edge.link.set_peer_window(peer.window);
   edge.link.begin_session();
   edge.dialer.reset_backoff();
-  edge.silence.reset(transport_.now());
+  edge.detector.begin_session(transport_.now());
   EdgeState state = state_of(edge);
   const bool changes = counter > state.counter;
   if (changes) {
@@ -321,7 +321,7 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   edge.peer_has_model = peer.has_model;
   edge.refusal.reset();
   if (restarted) edge.done.reset();
-  edge.fell_silent = edge.peer_left = false;
+  edge.peer_left = false;
   // Positions of another view mean nothing here.
   if (!is_guest && peer.view == expected_view_) edge.link.resume(peer);
   edge.state_due = true;

@@ -20,9 +20,9 @@ void Network::measure_links() {
       note("the link to node " + std::to_string(edge->link.peer()) +
            " keeps the slower cipher of CURVE, because " + std::string(now.why_curve));
     if (!edge->gauge.observe(transport_.traffic(edge->connection), last_poll_)) continue;
-    edge->silence.restart(last_poll_);
+    edge->detector.restart(last_poll_);
     // Only a long frame holds back the heartbeats.
-    moved_here_ |= last_poll_ - edge->silence.last_frame_at() > 2 * options_.beat;
+    moved_here_ |= last_poll_ - edge->detector.last_frame_at() > 2 * options_.beat;
   }
 }
 
@@ -35,40 +35,49 @@ std::pair<NodeId, Instant> Network::slowest_link() const {
   return slowest;
 }
 
-Instant Network::grace_of(const Edge& edge) const {
-  Instant needed = std::max(edge.gauge.grace_for_delay(), grace_for_speed_);
-  if (edge.session || edge.fell_silent)  // a process that has closed its connection is not frozen
-    needed = std::max(needed, flapping_.patience_with(edge.link.peer(), last_poll_));
-  return std::max(options_.grace, std::min(needed, options_.grace_max));
+FailureDetector::Needs Network::needs_of(const Edge& edge) const {
+  return {std::max(edge.gauge.grace_for_delay(), grace_for_speed_),
+          flapping_.patience_with(edge.link.peer(), last_poll_)};
 }
 
-bool Network::is_silent(const Edge& edge) const {
-  return edge.silence.silent_for(last_poll_) >=
-         edge.silence.limit(grace_of(edge), options_.grace_max);
+FailureDetector::Verdict Network::verdict_on(const Edge& edge) const {
+  return edge.detector.judge(last_poll_, needs_of(edge));
 }
 
 void Network::check_silence() {
+  using Verdict = FailureDetector::Verdict;
   for (auto& edge : edges_) {
     const bool up = state_of(*edge).up();
-    if ((!up && !edge->session) || edge->done || edge->retired) continue;
-    const Instant silent = edge->silence.silent_for(last_poll_);
-    flapping_.observe_silence(edge->link.peer(), silent, last_poll_);
-    if (silent < options_.grace / 2) continue;
-    // Perhaps only the connection is broken, so try another one while there is time.
-    if (edge->session && silent >= edge->silence.limit(grace_of(*edge) / 2, options_.grace_max)) {
-      end_session(edge->link.peer(), "silent");
-      edge->fell_silent = true;
+    if ((!up && !edge->session) || edge->done || edge->retired) {
+      edge->is_suspect = false;
+      continue;
     }
-    if (!is_silent(*edge)) {
-      // A slow link has a longer grace. The next view waits for its end, and so must the others.
+    FailureDetector& detector = edge->detector;
+    const Instant silent = detector.silent_for(last_poll_);
+    flapping_.observe_silence(edge->link.peer(), silent, last_poll_);
+    const Verdict verdict = silent < options_.grace / 2 ? Verdict::alive : verdict_on(*edge);
+    if (detector.should_replace_connection(last_poll_, needs_of(*edge))) {
+      end_session(edge->link.peer(), "silent");
+      detector.note_replacement();
+    }
+    if (verdict != Verdict::dead) {
+      set_suspect(*edge, up && verdict == Verdict::suspect);
+      // The next view waits for the end of this silence, and so must the others.
       moved_here_ |= up && silent > options_.grace;
       continue;
     }
     if (up)
       update_.audit.push_back("the link to node " + std::to_string(edge->link.peer()) +
-                              " is lost: " + (edge->fell_silent ? "silent" : "closed"));
-    mark_down(*edge, edge->fell_silent ? Cause::silent : Cause::closed);
+                              " is lost: " + (detector.seems_gone() ? "closed" : "silent"));
+    edge->is_suspect = false;
+    mark_down(*edge, detector.seems_gone() ? Cause::closed : Cause::silent);
   }
+}
+
+void Network::set_suspect(Edge& edge, bool is_suspect) {
+  if (std::exchange(edge.is_suspect, is_suspect) == is_suspect) return;
+  update_.audit.push_back("node " + std::to_string(edge.link.peer()) +
+                          (is_suspect ? " is silent, and suspect" : " is no longer suspect"));
 }
 
 // The counter `motion` grows while any node receives vectors, computes for the next view, or is

@@ -21,6 +21,7 @@ struct Seat {
   std::uint64_t revision = 0;  // of the fields below; only the host raises it
   bool has_model = false;
   std::string address = {};  // its endpoints, separated by spaces; empty: it only dials
+  std::uint32_t origin = 0;  // the same for a process and those that are started in its place
 
   static constexpr int kRandomBits = 24;
   std::uint64_t next_ticket(std::uint64_t random) const {

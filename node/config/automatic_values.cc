@@ -160,6 +160,18 @@ void note_use_of_weights(Config& config) {
     config.warnings.push_back("shared.topology.weights = \"file\": " + *use);
 }
 
+// local.grace and local.grace_max are older than the limit for silence, and were limits for it.
+void complete_silence_limit(Config& config) {
+  LocalSettings& local = config.local;
+  ConfigValue& limit = config.values.at("local.silence_limit");
+  if (limit.origin != "default") return;
+  const bool follows_grace = config.values.at("local.grace").origin != "default";
+  if (!follows_grace && local.grace_max >= local.silence_limit) return;
+  const std::string key = follows_grace ? "local.grace" : "local.grace_max";
+  local.silence_limit = follows_grace ? local.grace : local.grace_max;
+  limit = {config.values.at(key).toml, key, config.values.at(key).text};
+}
+
 }  // namespace
 
 void resolve_automatic_values(Config& config) {
@@ -171,6 +183,7 @@ void resolve_automatic_values(Config& config) {
   complete_steps(config);
   choose_synchrony(config);
   note_use_of_weights(config);
+  complete_silence_limit(config);
 }
 
 }  // namespace starling::config

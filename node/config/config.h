@@ -22,7 +22,7 @@ struct LocalSettings {
   std::string device = "cpu", tensor_cores = "none", cpus = "any";
   int threads = 1;
   std::string solver = "gradient";
-  double grace = 1, grace_max = 30;
+  double grace = 1, silence_limit = 5, grace_max = 30;
   std::uint64_t link_window = 128 << 20;
   double start_limit = 60, hold_limit = 60, stall_limit = 3600;
   std::string data, labels, site;
@@ -45,9 +45,14 @@ struct LocalSettings {
     key("solver", solver, "how local steps are computed")
         .one_of("gradient hogwild atomic striped locked");
     key("grace", grace,
-        "seconds of silence after which a link may count as dead; slow links get more")
+        "seconds after which a neighbor is dead if its connection has closed, and else suspect; "
+        "slow links get more")
         .above(0, kDay);
-    key("grace_max", grace_max, "seconds of silence after which a link always counts as dead")
+    key("silence_limit", silence_limit,
+        "seconds after which a silent neighbor is dead, at least the grace; if you set only the "
+        "grace, that counts here, too")
+        .above(0, kDay);
+    key("grace_max", grace_max, "most seconds to which a slow link may raise these two limits")
         .above(0, kDay);
     key("link_window", link_window,
         "most bytes in flight, per stream and link; beyond 1 MiB only as bandwidth and delay need")

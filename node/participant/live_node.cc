@@ -103,6 +103,7 @@ NodeId take_seat(const Config& config, const LiveNodeOptions& options, const Res
   if (!lasting.open) {
     Door::Options door;
     door.instance = random_instance();
+    door.origin = origin_of(*lasting.folder);
     door.keeps_model = program != nullptr;
     if (program) door.shared["the number of values of x"] = program->values;
     door.warn = [&log, program](const std::string& text) {

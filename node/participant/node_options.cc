@@ -52,6 +52,7 @@ NetworkOptions network_options(const Config& config, std::uint32_t id, std::stri
     return std::chrono::duration_cast<Instant>(std::chrono::duration<double>(s));
   };
   options.grace = duration(config.local.grace);
+  options.silence_limit = duration(config.local.silence_limit);
   options.grace_max = duration(config.local.grace_max);
   options.seed = config.shared.seed;
   options.awaits_books =

@@ -1,6 +1,12 @@
 #include "node/participant/open_host.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <array>
+#include <climits>
+#include <filesystem>
+#include <fstream>
 #include <random>
 #include <utility>
 
@@ -82,6 +88,15 @@ Door::Options completed(Door::Options options, const Config& config, const std::
 OpenHost::OpenHost(const Config& config, Door::Options options)
     : transport_(where_to_listen(config), options_with_token(config)),
       door_(transport_, completed(std::move(options), config, transport_.bound_endpoint())) {}
+
+std::uint32_t origin_of(const NodeFolder& folder) {
+  std::array<char, HOST_NAME_MAX + 1> name{};
+  gethostname(name.data(), name.size() - 1);
+  std::string machine;
+  std::ifstream("/etc/machine-id") >> machine;  // containers often have none
+  const std::string path = std::filesystem::absolute(folder.path()).lexically_normal();
+  return static_cast<std::uint32_t>(secure_word(machine + " " + name.data() + " " + path));
+}
 
 std::uint32_t take_free_folder(const std::string& out, std::optional<NodeFolder>& folder) {
   for (std::uint32_t number = 0;; ++number) {

@@ -34,6 +34,10 @@ class OpenHost {
 // Returns the number.
 std::uint32_t take_free_folder(const std::string& out, std::optional<NodeFolder>& folder);
 
+// Seat::origin: a process that starts again has the same machine and folder. An address would not
+// do, because containers may have equal private ones, and the hosts behind a hub share that of it.
+std::uint32_t origin_of(const NodeFolder& folder);
+
 // Gives the rows of an experiment for one node to this seat.
 void move_to_seat(Experiment& experiment, NodeId seat);
 

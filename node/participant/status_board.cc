@@ -142,6 +142,7 @@ void StatusBoard::update_links() {
     update(neighbor.received_bytes, link.received_bytes, link.received_bytes_per_s);
     link.peer = neighbor.peer;
     link.connected = neighbor.connected;
+    link.suspect = neighbor.is_suspect;
     link.last_error = neighbor.last_error;
     link.cipher = neighbor.connected ? neighbor.protection.cipher : "";
     link.why_curve = neighbor.connected ? neighbor.protection.why_curve : "";

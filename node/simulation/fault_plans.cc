@@ -185,15 +185,15 @@ bool blocks(Fault::Kind kind) {
 
 // Blocks the links of some nodes (FaultRecipe::Also).
 void clog(FaultPlan& plan, Draw& draw, const Graph& graph, bool forever, double span_s,
-          double grace_s) {
+          Graces graces) {
   const NodeId nodes = graph.nodes();
   double at_s = draw.between(0, span_s);
   for (NodeId k = 0; k < (forever ? (nodes - 1) / 2 : nodes); ++k) {
     if (k > 0 && draw.with(0.5)) continue;
     const NodeId i = draw.node();
     Fault fault;
-    fault.at_s = at_s += draw.between(0, grace_s / 2);
-    fault.for_s = forever ? Fault::kForever_s : draw.between(0.3, 4) * grace_s;
+    fault.at_s = at_s += draw.between(0, graces.closed_s / 2);
+    fault.for_s = forever ? Fault::kForever_s : graces.silence_of(draw.between(0.3, 4));
     fault.kind = draw.with(0.5) ? Fault::Kind::partition : Fault::Kind::block;
     fault.side.assign(nodes, false);
     if (fault.kind == Fault::Kind::partition) {
@@ -254,7 +254,8 @@ void change_book(FaultPlan& plan, Draw& draw, NodeId nodes, double span_s) {
 const FaultRecipe* find_fault_recipe(std::string_view name) { return find_named(kRecipes, name); }
 
 FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t seed,
-                    double span_s, double grace_s, std::uint64_t steps) {
+                    double span_s, Graces graces, std::uint64_t steps) {
+  const double grace_s = graces.closed_s;
   const NodeId nodes = graph.nodes();
   const auto edges = graph.edge_list();
   FaultPlan plan = plain_plan(nodes);
@@ -302,13 +303,14 @@ FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t
         std::swap(fault.node, fault.other);
       if (blocks(fault.kind)) {
         const bool lasts = recipe.lasting && draw.with(0.5);
-        fault.for_s = grace_s * (lasts ? draw.between(1.5, 4) : draw.between(0.12, 0.25));
+        fault.for_s = graces.silence_of(lasts ? draw.between(1.5, 4) : draw.between(0.12, 0.25));
         if (!recipe.lasting) {
           fault.at_s = next_block;
           next_block += grace_s * draw.between(1.3, 2);
         }
       }
-      if (fault.kind == Fault::Kind::freeze_all) fault.for_s = grace_s * draw.between(1.5, 4);
+      if (fault.kind == Fault::Kind::freeze_all)
+        fault.for_s = graces.silence_of(draw.between(1.5, 4));
       if (fault.kind == Fault::Kind::full_disk) fault.for_s = draw.between(0.1, 0.5) * span_s;
       if (fault.kind == Fault::Kind::kill_all) {
         fault.at_s += all_up;
@@ -323,11 +325,11 @@ FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t
     }
   }
   if (recipe.also == FaultRecipe::Also::swizzle || recipe.also == FaultRecipe::Also::minority)
-    clog(plan, more, graph, recipe.also == FaultRecipe::Also::minority, span_s, grace_s);
+    clog(plan, more, graph, recipe.also == FaultRecipe::Also::minority, span_s, graces);
   if (recipe.also == FaultRecipe::Also::growth) add_newcomers(plan, more, nodes, span_s);
   if (recipe.also == FaultRecipe::Also::book) change_book(plan, more, nodes, span_s);
   add_story(plan, recipe.story, RandomStream(seed, Purpose::simulation, 1 + nodes, 2), steps,
-            grace_s);
+            graces);
   std::stable_sort(plan.faults.begin(), plan.faults.end(),
                    [](const Fault& a, const Fault& b) { return a.at_s < b.at_s; });
   return plan;

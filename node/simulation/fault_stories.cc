@@ -13,8 +13,8 @@ constexpr double kGuestIsGone_s = 10;  // for its donor
 
 class Teller {
  public:
-  Teller(FaultPlan& plan, RandomStream draw, double grace_s)
-      : plan_(plan), draw_(draw), grace_s_(grace_s), cast_(plan.start_s.size()) {
+  Teller(FaultPlan& plan, RandomStream draw, Graces graces)
+      : plan_(plan), draw_(draw), graces_(graces), cast_(plan.start_s.size()) {
     std::iota(cast_.begin(), cast_.end(), 0);
     for (std::size_t k = cast_.size(); k > 1; --k) std::swap(cast_[k - 1], cast_[draw_.below(k)]);
   }
@@ -54,7 +54,8 @@ class Teller {
   void flaps() {
     const bool freezes = draw_.below(2) == 0;
     for (double at_s = between(3, 6); at_s < 0.9 * kRun_s;) {
-      const double away_s = grace_s_ * (freezes ? between(1.2, 1.6) : between(0.5, 1.2));
+      const double away_s = freezes ? graces_.silent_s + graces_.closed_s * between(0.2, 0.6)
+                                    : graces_.closed_s * between(0.5, 1.2);
       if (freezes)
         add(Fault::Kind::freeze, cast_[0], at_s, away_s);
       else
@@ -73,7 +74,7 @@ class Teller {
     plan_.link.delay_s = 0.05;
     constexpr int kRounds = 3;
     for (int round = 0; round < kRounds; ++round) {
-      const double at_s = 5 + round * kRun_s / kRounds, back_s = at_s + 2 * grace_s_;
+      const double at_s = 5 + round * kRun_s / kRounds, back_s = at_s + 2 * graces_.closed_s;
       const double frozen_s = back_s + between(0.3, 1.2);
       kill(cast_[0], at_s, back_s - at_s);
       add(Fault::Kind::freeze, cast_[0], frozen_s, kGuestIsGone_s + 5);
@@ -98,19 +99,19 @@ class Teller {
 
   FaultPlan& plan_;
   RandomStream draw_;
-  const double grace_s_;
+  const Graces graces_;
   std::vector<NodeId> cast_;  // all nodes, in a random order
 };
 
 }  // namespace
 
 void add_story(FaultPlan& plan, Story story, RandomStream draw, std::uint64_t steps,
-               double grace_s) {
+               Graces graces) {
   if (story == Story::none) return;
   plan.speeds.kind = Speeds::Kind::constant;
   plan.speeds.gradient_s = std::min(kRun_s / static_cast<double>(steps + 1), kLongestGradient_s);
   plan.expected_s += kRun_s;
-  Teller teller(plan, draw, grace_s);
+  Teller teller(plan, draw, graces);
   switch (story) {
     case Story::latecomers:
       return teller.latecomers();

@@ -9,7 +9,6 @@ namespace starling::simulation {
 // fixes the order, and draws nodes and times. Its gradients stretch the run to about 100 s.
 //
 // steps   of a run without faults
-void add_story(FaultPlan& plan, Story story, RandomStream draw, std::uint64_t steps,
-               double grace_s);
+void add_story(FaultPlan& plan, Story story, RandomStream draw, std::uint64_t steps, Graces graces);
 
 }  // namespace starling::simulation

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <optional>
 #include <span>
@@ -135,13 +136,26 @@ const FaultRecipe* find_fault_recipe(std::string_view name);
 // How many of these nodes may be new ones in a plan of the preset "growth".
 inline NodeId most_newcomers(NodeId nodes) { return nodes > 3 ? 2 : 1; }
 
+// After these times, a node counts as dead: one that is gone, and one that is silent.
+struct Graces {
+  double closed_s = 1, silent_s = 5;
+
+  // The length of a silent fault that relates to silent_s as `graces` relates to closed_s. From 1.5
+  // to 2.25, it passes through the lengths at which a node is only suspect.
+  double silence_of(double graces) const {
+    constexpr double kFirst = 1.5, kRamp = 0.75;
+    return graces * closed_s +
+           (silent_s - closed_s) * std::clamp((graces - kFirst) / kRamp, 0.0, 1.0);
+  }
+};
+
 // span_s: the duration of a run on the links of plain_plan; the faults are spread over it.
 // steps: of that run.
 //
 // Unless recipe.lasting is set, no node is declared dead: faults that block a link come one at a
 // time and last an eighth to a quarter of the grace, and other delays stay below the rest of it.
 FaultPlan draw_plan(const FaultRecipe& recipe, const Graph& graph, std::uint64_t seed,
-                    double span_s, double grace_s, std::uint64_t steps = 100);
+                    double span_s, Graces graces, std::uint64_t steps = 100);
 
 // One line: "at 0.750 node 3 kill restart 1.908", "at 1.295 nodes 0,2 partition 0.245".
 std::string describe(const Fault& fault);

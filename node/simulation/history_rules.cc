@@ -28,12 +28,19 @@ double after_calm(const FaultPlan& plan, double from_s, double span_s) {
   return from_s + span_s;
 }
 
-void judge_deaths(const SimOutcome& outcome, const FaultPlan& plan, double grace_s,
+void judge_deaths(const SimOutcome& outcome, const FaultPlan& plan, Graces graces,
                   SimVerdict& verdict) {
   const auto starts = all_starts(outcome);
   for (const SimEnding* dead : starts) {
     if (dead->code != SimEnding::kKilled) continue;
-    const double due_s = after_calm(plan, dead->at_s, 2 * grace_s + 1);
+    // The others may learn of a death only after another fault, which is silent.
+    const bool is_silent = std::ranges::any_of(plan.faults, [&](const Fault& f) {
+      return (f.kind == Fault::Kind::power_off || f.kind == Fault::Kind::close ||
+              f.for_s > graces.closed_s) &&
+             f.at_s <= dead->at_s + graces.closed_s && dead->at_s < f.end_s() + graces.silent_s;
+    });
+    const double limit_s = is_silent ? graces.silent_s : graces.closed_s;
+    const double due_s = after_calm(plan, dead->at_s, limit_s + graces.closed_s + 1);
     for (const SimEnding* end : starts)
       for (const SimView& view : end->views)
         if (view.at_s < dead->at_s && view.until_s > due_s &&
@@ -162,7 +169,7 @@ double seconds_to_settle(const SimOutcome& outcome, const Config& config) {
 
 void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                    SimVerdict& verdict) {
-  judge_deaths(outcome, plan, config.local.grace, verdict);
+  judge_deaths(outcome, plan, graces_of(config), verdict);
   judge_signals(outcome, plan, verdict);
   judge_progress(outcome, plan, config, verdict);
   judge_transfers(outcome, verdict);

@@ -44,15 +44,17 @@ bool hit_only(const FaultPlan& plan, NodeId node) {
 }
 
 // The pauses of a node that flaps double, so it is lost about six times in 100 s. Each loss costs
-// up to two graces, two steps and two gradients, and a repair edge may take one grace per node.
+// the time to notice it, a grace, two steps and two gradients. A repair edge may take one grace per
+// node.
 void judge_standstill(const SimEnding& end, const FaultPlan& plan, const Config& config,
                       SimVerdict& verdict) {
   constexpr double kLosses = 8, kLongest_s = 120;
-  constexpr std::size_t kFaultsOfAFlapper = 20;
+  constexpr std::size_t kFaultsOfAFlapper = 12;
   if (plan.faults.size() < kFaultsOfAFlapper || plan.last_s() > kLongest_s || end.configured < 3 ||
       end.node == plan.faults[0].node || !hit_only(plan, plan.faults[0].node))
     return;
   const double usual_s = usual_step_s(end), grace_s = config.local.grace;
+  const double notice_s = plan.contains(Fault::Kind::freeze) ? graces_of(config).silent_s : grace_s;
   double lost_s = 0;
   for (std::size_t k = 1; k < end.steps.size(); ++k) {
     const double from_s = end.steps[k - 1].at_s, to_s = end.steps[k].at_s;
@@ -61,8 +63,8 @@ void judge_standstill(const SimEnding& end, const FaultPlan& plan, const Config&
     };
     if (std::ranges::any_of(end.views, begins)) lost_s += std::max(to_s - from_s - usual_s, 0.0);
   }
-  if (lost_s >
-      kLosses * 2 * (grace_s + usual_s + plan.speeds.gradient_s) + end.configured * grace_s)
+  if (lost_s > kLosses * (notice_s + grace_s + 2 * (usual_s + plan.speeds.gradient_s)) +
+                   end.configured * grace_s)
     verdict.violations.push_back("standstill: node " + std::to_string(plan.faults[0].node) +
                                  " alone has stopped " + name_of(end) + " for " +
                                  std::to_string(lost_s) + " s");

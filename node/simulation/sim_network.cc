@@ -29,6 +29,8 @@ Instant LinkModel::draw(RandomStream& stream, bool& lost) const {
 
 namespace {
 constexpr std::string_view kScheme = "sim://";
+constexpr const char* kOtherKey = "the handshake has failed";
+constexpr Instant kUntilNextHeartbeat = std::chrono::milliseconds(200);
 constexpr Instant kConnectTimeout = std::chrono::seconds(3);
 }  // namespace
 
@@ -45,9 +47,17 @@ std::string SimNetwork::endpoint(NodeId node) {
   return std::string(kScheme) + std::to_string(node);
 }
 
+// A host that has its power back answers the next heartbeat of an old connection with a reset.
 void SimNetwork::attach(NodeId node, SimTransport& transport) {
   hosts_[node].transport = &transport;
-  hosts_[node].unreachable = false;
+  if (!std::exchange(hosts_[node].unreachable, false)) return;
+  for (const Shared& c : connections_of(node)) {
+    const int own = c->host[0] == node ? 0 : 1;
+    if (!c->silent || c->end[1 - own] != End::open) continue;
+    events_.at(events_.now() + kUntilNextHeartbeat, [this, c, own] {
+      put(c, own, {Item::Kind::end, {}, {}, {}, {}, "connection reset"});
+    });
+  }
 }
 
 void SimNetwork::detach(NodeId node, bool silent) {
@@ -199,6 +209,10 @@ void SimNetwork::accept(const Shared& c) {
     events_.at(host.transport->frozen_until(), [this, c] { accept(c); });
     return;
   }
+  if (host.key != hosts_[c->host[0]].key) {
+    c->end[1] = End::closed;
+    return put(c, 1, {Item::Kind::end, {}, {}, {}, {}, kOtherKey});
+  }
   c->end[1] = End::open;
   put(c, 1, {Item::Kind::opened, {}, {}, {}, {}, {}});
 }
@@ -327,7 +341,9 @@ void SimTransport::poll(Instant timeout, TransportEvents& events) {
     const Arrival arrival = std::move(inbox_.front());
     inbox_.pop_front();
     if (arrival.kind == Arrival::Kind::opened) events.opened(arrival.connection);
-    if (arrival.kind == Arrival::Kind::closed) events.closed(arrival.connection, {arrival.reason});
+    const auto code = arrival.reason == kOtherKey ? Closure::Code::handshake : Closure::Code::other;
+    if (arrival.kind == Arrival::Kind::closed)
+      events.closed(arrival.connection, {arrival.reason, code});
     if (arrival.kind != Arrival::Kind::frame) continue;
     const auto bytes = [](const auto& part) {
       return part ? ReceivedBytes(part->data(), part->size(), part) : ReceivedBytes();

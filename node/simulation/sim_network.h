@@ -113,6 +113,8 @@ class SimNetwork {
   void block(NodeId from, NodeId to, Instant until);
   void refuse(NodeId to, Instant until);  // refuses new connections to this host
   void add_firewall(NodeId to) { hosts_[to].firewalled = true; }  // drops them without an answer
+  // Hosts with different keys fail in the handshake, as with another token. At first, all have 0.
+  void set_key(NodeId host, int key) { hosts_[host].key = key; }
   // Damages the next frame in this direction that is longer than a header. A flipped bit stands for
   // faulty memory or a faulty network card, because TCP's checksum has accepted the frame.
   enum class Damage { flipped, truncated, duplicated };
@@ -157,6 +159,7 @@ class SimNetwork {
     SimTransport* transport = nullptr;
     bool unreachable = false, firewalled = false;
     Instant refuses_until{0};
+    int key = 0;
   };
 
   static ConnectionId id_of(const Connection& c, int end) {

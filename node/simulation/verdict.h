@@ -27,6 +27,10 @@ struct SimReference {
   }
 };
 
+inline Graces graces_of(const Config& config) {
+  return {config.local.grace, std::max(config.local.silence_limit, config.local.grace)};
+}
+
 // The objectives of the members of a view, by rank.
 using ObjectivesOf = std::function<std::vector<Objective*>(const SimView& view)>;
 

@@ -221,7 +221,7 @@ void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Config&
     using enum Fault::Kind;
     const bool is_silent = fault.kind == power_off || fault.kind == partition ||
                            fault.kind == block_both || fault.kind == block || fault.kind == freeze;
-    const double unnoticed_s = is_silent ? config.local.grace : 0;
+    const double unnoticed_s = is_silent ? graces_of(config).silent_s : 0;
     return all_started_s < fault.at_s + unnoticed_s && fault.at_s < first->at_s;
   };
   if (first->members.size() < outcome.nodes.size() &&

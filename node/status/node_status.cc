@@ -64,6 +64,7 @@ Json status_json(const NodeStatus& status) {
   for (const LinkStatus& link : status.links)
     json["links"].push_back({{"peer", link.peer},
                              {"connected", link.connected},
+                             {"suspect", link.suspect},
                              {"sent_bytes", link.sent_bytes},
                              {"received_bytes", link.received_bytes},
                              {"sent_bytes_per_s", link.sent_bytes_per_s},

@@ -34,6 +34,7 @@ struct LinkStatus {
   double sent_bytes_per_s = 0, received_bytes_per_s = 0;
   std::string last_error;
   std::string cipher = {}, why_curve = {};  // as transport::Protection; empty without a connection
+  bool suspect = false;                     // silent, but not dead yet
 };
 
 // One program of a job, as far as its news have arrived.

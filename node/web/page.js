@@ -107,9 +107,10 @@ function linkRow(status, link) {
   const cipher = link.cipher === "none" ? "" : `, ${link.cipher}`;
   const up = `up${cipher}${link.why_curve ? `: ${link.why_curve}` : ""}`;
   const peer = `${link.peer} ${status.names[link.peer]}`.trim();
-  const cells = [peer, link.connected ? up : down, speed(link.sent_bytes_per_s),
+  const state = link.suspect ? "suspect" : link.connected ? up : down;
+  const cells = [peer, state, speed(link.sent_bytes_per_s),
     speed(link.received_bytes_per_s)];
-  return html("tr", { class: link.connected ? "" : "down" },
+  return html("tr", { class: link.connected && !link.suspect ? "" : "down" },
     ...cells.map((cell) => html("td", {}, cell)));
 }
 

@@ -3,7 +3,6 @@
 #include <gtest/gtest.h>
 
 #include "node/cluster/network.h"
-#include "node/cluster/silence_detector.h"
 #include "topology/random.h"
 
 namespace starling::tests::cluster_state_test {
@@ -342,29 +341,6 @@ TEST(Messages, NameTheDifferentKeyAndBothValues) {
   const auto stranger = compare_shared(2, {{"shared.name", "b"}}, theirs);
   ASSERT_TRUE(stranger);
   EXPECT_FALSE(stranger->is_mismatch()) << "another cluster's node must not end ours";
-}
-
-TEST(SilenceDetector, DerivesItsLimitFromTheGapsBetweenFrames) {
-  using std::chrono::milliseconds, std::chrono::seconds;
-  SilenceDetector fast, slow;
-  for (int i = 1; i <= 100; ++i) fast.reset(milliseconds(1) * i);
-  for (int i = 1; i <= 100; ++i)
-    slow.reset(seconds(3) * i + seconds(i / 8));  // gaps of 3 s, and every eighth of 4 s
-  EXPECT_EQ(fast.limit(seconds(1), seconds(30)), seconds(1)) << "never below grace";
-  EXPECT_EQ(slow.limit(seconds(1), seconds(30)), seconds(3)) << "median 3 s, MAD 0";
-  EXPECT_EQ(slow.limit(seconds(1), seconds(2)), seconds(2)) << "never above grace_max";
-}
-
-TEST(SilenceDetector, IgnoresTimeInWhichThisNodeDidNotRun) {
-  using std::chrono::seconds;
-  SilenceDetector link;
-  link.reset(seconds(10));
-  link.exclude(seconds(20), seconds(31));
-  EXPECT_EQ(link.silent_for(seconds(31)), seconds(1));
-  EXPECT_EQ(link.last_frame_at(), seconds(10)) << "no frame arrived";
-  link.reset(seconds(52));  // the first frame after another pause of 20 s
-  link.exclude(seconds(20), seconds(52));
-  EXPECT_EQ(link.silent_for(seconds(53)), seconds(1)) << "never moved into the future";
 }
 
 // A run on a changing graph waits until the state is complete.

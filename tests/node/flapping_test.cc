@@ -15,7 +15,7 @@ using Keys = std::vector<std::string>;
 constexpr double kWork_s = 0.1, kTrouble_s = 60, kBegin_s = 2;
 
 TEST(Flapping, PausesDoubleAndCalmTimeMakesUpForLosses) {
-  Flapping flapping(1s);
+  Flapping flapping(1s, 1s);
   flapping.allow_pauses(true);
   const auto lose = [&](Instant back, Instant lost) {
     flapping.note_present(3, back);
@@ -32,7 +32,7 @@ TEST(Flapping, PausesDoubleAndCalmTimeMakesUpForLosses) {
 }
 
 TEST(Flapping, AfterACostlyChangeEachNodeMayUseUpTwiceThatTime) {
-  Flapping flapping(1s);
+  Flapping flapping(1s, 1s);
   flapping.note_change_of_view(2s, 10s);
   EXPECT_EQ(flapping.patience_with(3, 10s), 0s);
   flapping.note_change_of_view(5s, 10s);
@@ -47,7 +47,7 @@ TEST(Flapping, AfterACostlyChangeEachNodeMayUseUpTwiceThatTime) {
 }
 
 TEST(Flapping, PatienceEndsOnlyWithANodeThatIsSilentHereToo) {
-  Flapping flapping(1s);
+  Flapping flapping(1s, 1s);
   flapping.note_change_of_view(5s, 10s);
   flapping.observe_silence(2, 100ms, 20s);
   flapping.observe_silence(3, 1100ms, 20s);

@@ -133,7 +133,7 @@ TEST_F(Membership, ARunThatWaitsForADeadNodeGoesOnWhenItIsRemoved) {
 
 TEST_F(Membership, ANodeThatWasCutOffForLongOnlyReceives) {
   plan_.link.delay_s = 0.01;
-  const SimEnding end = run("at 0.5 nodes 3 partition 3", {"shared.stop.steps=1000"}).nodes[3];
+  const SimEnding end = run("at 0.5 nodes 3 partition 7", {"shared.stop.steps=1000"}).nodes[3];
   ASSERT_EQ(end.fetched.size(), 1u) << end.log;
   EXPECT_EQ(end.views[1].model, end.fetched[0]);
 }

@@ -258,7 +258,7 @@ TEST(NeighborCalls, ANodeThatReturnsTakesPartInAllCallsFromTheAnnouncedOne) {
       SimProgram& program = *process.program;
       if (&process == &job.processes[job.victim] && process.number == 5 + job.world.seed % 6)
         job.world.after(0.1 * job.draw.uniform(), [&job, &program, restarts] {
-          if (!restarts) return program.freeze(3 + job.draw.uniform());
+          if (!restarts) return program.freeze(7 + job.draw.uniform());
           program.kill(job.world.seed % 4 == 0);
           job.world.after(3 * job.draw.uniform(), [&job] { job.start(job.victim); });
         });

@@ -50,6 +50,7 @@ class OpenJob {
         [this, &process](SimProgram&, const Values& answer) { react(process, answer); });
     Door::Options& door = process.program->door.emplace();
     door.address = address_of(at);
+    door.origin = at;
     for (const NodeId other : join) door.join.push_back(address_of(other));
     door.may_found = join.empty();
     door.keeps_model = true;

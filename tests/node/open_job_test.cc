@@ -57,7 +57,7 @@ TEST_P(OpenJobWays, HostsThatStartAtOnceAllMixAlsoBehindFirewalls) {
     for (const Process& process : job.processes) {
       EXPECT_GT(model[process.host], 0);
       EXPECT_EQ(process.progress(), job.steps());
-      EXPECT_EQ(process.program->entries, 1) << job.logs();
+      EXPECT_EQ(process.program->entries.size(), 1) << job.logs();
     }
   });
 }
@@ -109,7 +109,7 @@ TEST_P(OpenJobWays, TheLastHostKeepsTheWorkAndTheJobGrowsAgain) {
     EXPECT_GT(last.steps, steps);
     const Values model = job.finish();
     EXPECT_GT(last.progress(), progress);
-    EXPECT_EQ(last.program->entries, 1);
+    EXPECT_EQ(last.program->entries.size(), 1);
     for (NodeId host = 0; host < 6; ++host) EXPECT_GT(model[host], 0.5 * before[host]);
   });
 }
@@ -128,7 +128,7 @@ TEST_P(OpenJobWays, TheFirstHostRestartsWithItsOldCommandAndAnEmptyDisk) {
     job.run(0.5);
     EXPECT_GT(job.finish()[0], 0.5 * work);
     for (NodeId host = 1; host < 4; ++host)
-      EXPECT_EQ(job.processes[host].program->entries, 1) << job.logs();
+      EXPECT_EQ(job.processes[host].program->entries.size(), 1) << job.logs();
   });
 }
 
@@ -167,7 +167,7 @@ TEST_P(OpenJobWays, AHostThatHasSleptTakesTheModelOfTheOthers) {
     job.run(1);
     job.finish();
     for (const Process& process : job.processes)
-      EXPECT_TRUE(&process == &sleeper || process.program->entries == 1) << job.logs();
+      EXPECT_TRUE(&process == &sleeper || process.program->entries.size() == 1) << job.logs();
   });
 }
 
@@ -227,8 +227,11 @@ TEST_P(OpenJobWays, AHostThatKeepsCrashingStopsNeitherTheStepsNorTheEnd) {
 }
 
 TEST_P(OpenJobWays, AHostThatKeepsFreezingDoesNotStopTheOthers) {
-  for (const double seconds : {1.2, 2.5, 5.0}) {
-    OpenJob job(1, way());
+  // Each freeze is longer than the limit for silence: the default one, or that of a set grace.
+  for (const double seconds : {1.2, 2.5, 5.0, 5.2, 6.5, 9.0}) {
+    std::vector<std::string> keys = way();
+    if (seconds <= 5) keys.emplace_back("local.grace=1");
+    OpenJob job(1, keys);
     job.start_hosts(4);
     ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
     while (job.world.seconds() < 120) {

@@ -235,7 +235,7 @@ TEST(OwnRows, OtherColumnsEndEveryHostWithTheirNames) {
   three.folder_.write("rows-2.csv", "a,c,y\n1,2,0\n2,1,1\n");
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
     const FaultPlan plan =
-        draw_plan(*find_fault_recipe("delays"), cluster->experiment.graph, seed, 1, 1);
+        draw_plan(*find_fault_recipe("delays"), cluster->experiment.graph, seed, 1, {});
     SimCluster::Options options;
     options.seed = seed;
     const SimOutcome outcome =

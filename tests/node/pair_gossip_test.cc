@@ -66,15 +66,15 @@ TEST(PairGossip, KeepsTheWeightedMeanAndAgreesThroughDelaysAndCuts) {
   });
 }
 
-// The link is down for longer than the grace, so the view changes twice.
+// The link is down for longer than the limit for silence, so the view changes twice.
 TEST(PairGossip, ATransferOutlastsViewsAndTheLossOfItsLink) {
   for_each_seed([](std::uint64_t seed, RandomStream& draw) {
     GossipJob job(pairwise(4, {"shared.topology.kind=complete"}), seed, links_of(0.02));
-    job.continues = [&](const Process&) { return job.world.seconds() < 12; };
+    job.continues = [&](const Process&) { return job.world.seconds() < 16; };
     job.change = [](Process& p) { p.x[p.id] += 1; };
     job.world.after(1 + draw.uniform(), [&] {
-      job.world.network.block(0, 1, job.world.events.now() + std::chrono::seconds(4));
-      job.world.network.block(1, 0, job.world.events.now() + std::chrono::seconds(4));
+      job.world.network.block(0, 1, job.world.events.now() + std::chrono::seconds(8));
+      job.world.network.block(1, 0, job.world.events.now() + std::chrono::seconds(8));
     });
     job.run();
     const Values model = job.expect_one_model();
@@ -97,11 +97,12 @@ TEST(PairGossip, CrossingRequestsDoNotSwapTwoModels) {
 
 TEST(PairGossip, ASlowFrozenOrDeadHostDelaysNoOther) {
   GossipJob job(pairwise(8), 1, links_of(0.025));
-  job.continues = [&](const Process&) { return job.world.seconds() < 20; };
+  job.continues = [&](const Process&) { return job.world.seconds() < 32; };
   job.work_s = [](const Process& p) { return p.id == 0 ? 2 : 0.1; };
   job.world.after(3, [&] { job.newest(1).program->freeze(3); });
-  job.world.after(9, [&] { job.newest(2).program->kill(true); });
-  job.world.after(13, [&] { job.start(2); });
+  job.world.after(7, [&] { job.newest(1).program->freeze(7); });
+  job.world.after(17, [&] { job.newest(2).program->kill(true); });
+  job.world.after(25, [&] { job.start(2); });
   job.run();
   job.expect_one_model();
   for (NodeId i = 3; i < 8; ++i) EXPECT_LT(job.newest(i).longest_wait, 1e-4) << job.logs();

@@ -127,6 +127,7 @@ class Job {
     all.insert(all.begin(), {"shared.topology.nodes=" + std::to_string(nodes_),
                              std::string("shared.topology.kind=") + kinds[draw_.below(5)],
                              "shared.chunk=128", "local.link_window=512"});
+    if (plan_.freezes) all.emplace_back("local.grace=1");  // some of them are losses then
     return all;
   }
 

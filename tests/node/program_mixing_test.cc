@@ -90,7 +90,7 @@ std::optional<Label> decoded(const LabelWords& words) {
   return decode_label(std::as_bytes(std::span(words)));
 }
 
-// These are the words of wire version 4.
+// These words belong to the wire version.
 TEST(Labels, EachMessageHasItsWords) {
   const auto bits = [](double value) { return std::bit_cast<std::uint64_t>(value); };
   const Collective mix{Kind::mix, 0, 5, 9, ValueType::float32};

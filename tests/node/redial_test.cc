@@ -29,18 +29,22 @@ TEST_F(TwoNodes, ReplaceAStalledConnectionBeforeTheEdgeGoesDown) {
   meet();
   const EdgeState before = state[0].edge(0);
   wires.stalled.insert(wires.made);
-  run(milliseconds(900));
-  EXPECT_EQ(wires.dials.size(), 1u);
-  run(seconds(5));
+  run(milliseconds(2900));
+  EXPECT_EQ(wires.dials.size(), 2u) << "after so long a silence, both ends call";
+  run(seconds(10));
   EXPECT_TRUE(networks[0]->in_session(1) && networks[1]->in_session(0));
   EXPECT_EQ(state[0].edge(0), before);
   EXPECT_EQ(networks[0]->drops().at("a session ended: silent"), 1u);
 }
 
-TEST_F(TwoNodes, MarkTheEdgeAsSilentAfterTheGrace) {
+TEST_F(TwoNodes, MarkTheEdgeAsSilentAfterItsLimit) {
   meet();
   wires.all_stalled = true;
   run(milliseconds(750));
+  EXPECT_FALSE(networks[0]->is_suspect(1));
+  run(milliseconds(500));
+  EXPECT_TRUE(networks[0]->is_suspect(1) && networks[1]->is_suspect(0));
+  run(milliseconds(3500));
   EXPECT_TRUE(state[0].edge(0).up());
   run(milliseconds(500));
   for (std::size_t side : {0u, 1u}) {

@@ -117,7 +117,7 @@ TEST(Faults, AreReadAsTheyArePrinted) {
   for (std::uint64_t seed = 1; seed <= 60; ++seed)
     for (const char* recipe :
          {"mixed", "cuts", "switches", "lies", "growth", "disks", "books", "backups", "hangs"})
-      for (const Fault& fault : draw_plan(*find_fault_recipe(recipe), graph, seed, 1, 1).faults) {
+      for (const Fault& fault : draw_plan(*find_fault_recipe(recipe), graph, seed, 1, {}).faults) {
         const std::string line = describe(fault);
         EXPECT_EQ(describe(parse_fault(line, 6)), line);
         kinds.insert(fault.kind);

@@ -28,6 +28,9 @@ function(simulation_seeds name faults seeds)
   set_tests_properties(simulation.${name} PROPERTIES LABELS "${T_LABELS}" TIMEOUT 3600)
 endfunction()
 
+# For stored orders of faults in which a silence of two seconds is a loss.
+set(one_limit --set local.grace=1)
+
 simulation_seeds(delays delays 1..30)
 simulation_seeds(cuts cuts 1..70)
 simulation_seeds(outages outages 1..150)
@@ -91,7 +94,8 @@ simulation_seeds(quick_restart ${simulation}/quick_restart.faults 1..40)
 simulation_seeds(old_request ${simulation}/old_request.faults 1..40 NODES 4..4)
 simulation_seeds(done_and_dead ${simulation}/done_and_dead.faults 1..40 NODES 4..7)
 set(each_step --set shared.membership.checkpoint_every=1 --set shared.membership.on_death=wait)
-simulation_seeds(two_views ${simulation}/two_views.faults 1..40 NODES 3..3 SET ${each_step})
+simulation_seeds(two_views ${simulation}/two_views.faults 1..40 NODES 3..3
+  SET ${each_step} ${one_limit})
 simulation_seeds(power_back ${simulation}/power_back.faults 1..200 NODES 5..5)
 simulation_seeds(missing_node ${simulation}/missing_node.faults 1..20 NODES 5..9
   SET --set shared.topology.degree=1 --set shared.membership.min_nodes=3)
@@ -105,7 +109,8 @@ simulation_seeds(rows_after_faults mixed 7320914..7320914 NODES 2..7 CONFIG bala
 simulation_seeds(left_before_the_start mixed 3691..3691)
 simulation_seeds(restarted_before_the_start mixed 1784..1784)
 simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..40)
-simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..60 NODES 10..10)
+simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..60 NODES 10..10
+  SET ${one_limit})
 simulation_seeds(many mixed 1..10000 LABELS slow)
 simulation_seeds(many_parcels mixed 1..10000 NODES 3..7 LABELS slow SET ${async})
 simulation_seeds(many_late_gradients mixed 1..10000 LABELS slow
@@ -266,10 +271,11 @@ simulation_bug(old_request_repeated ${simulation}/old_request.faults 4..4 1..40)
 set_property(TEST simulation.finds_old_common_checkpoint_wins simulation.finds_blank_disk_votes
   simulation.finds_view_not_checked PROPERTY LABELS slow)
 
+# With a limit of 5 s, a run has too few freezes to show these.
 function(bug_with_flaps name first)
   add_test(NAME simulation.finds_${name}
     COMMAND starling-sim-with-bugs --config ${simulation}/flaps.toml --executor network
-            --faults flaps --seeds ${first}..500 --first-failure)
+            --faults flaps --seeds ${first}..500 --first-failure ${one_limit})
   set_tests_properties(simulation.finds_${name} PROPERTIES LABELS simulation TIMEOUT 3600
     ENVIRONMENT STARLING_BUG=${name} PASS_REGULAR_EXPRESSION "standstill: ")
 endfunction()

@@ -5,6 +5,7 @@
 
 #include "node/cli/error.h"
 #include "tools/sim/command_line.h"
+#include "tools/sim/open_jobs.h"
 #include "tools/sim/seeds.h"
 
 namespace starling::tools {
@@ -56,6 +57,29 @@ int run_one(const Arguments& arguments, const SeedsOptions& options) {
   return exit_code(ExitCode::failed);
 }
 
+// --soak, --open-jobs and --scenario.
+int run_without_config(const Arguments& arguments, SeedsOptions options) {
+  const auto scenario = arguments.value("scenario");
+  const std::string why = scenario                ? ": --scenario has the whole run"
+                          : arguments.has("soak") ? ": --soak draws its own runs"
+                                                  : ": --open-jobs draws its own runs";
+  std::vector<std::string> others{"config", "set",      "faults",       "nodes",   "seed",
+                                  "speeds", "slow",     "compute-time", "latency", "bandwidth",
+                                  "deaths", "programs", "curve",        "out",     "trace"};
+  if (scenario) others.insert(others.end(), {"soak", "open-jobs", "seeds"});
+  for (const std::string& name : others)
+    if (arguments.has(name)) throw ConfigError("--" + name + why + "; remove one of the two");
+  if (scenario) return run_scenario(*scenario, options.json);
+  std::optional<double> minutes;
+  if (const auto given = arguments.integer("soak", 1, 1'000'000))
+    minutes = static_cast<double>(*given);
+  std::tie(options.first, options.last) =
+      range("--seeds", arguments.value("seeds").value_or(minutes ? "1..1000000000" : "1..1"), 0,
+            UINT64_MAX - 1);
+  return arguments.has("open-jobs") ? soak_open_jobs(options, minutes)
+                                    : soak(options, minutes.value_or(0));
+}
+
 }  // namespace
 
 int run_network(const Arguments& arguments) {
@@ -63,17 +87,8 @@ int run_network(const Arguments& arguments) {
   options.json = arguments.has("json");
   options.first_failure = arguments.has("first-failure");
   options.signal = catch_signals();
-  if (const auto minutes = arguments.integer("soak", 1, 1'000'000)) {
-    for (const char* name :
-         {"config", "set", "faults", "nodes", "seed", "speeds", "slow", "compute-time", "latency",
-          "bandwidth", "deaths", "programs", "curve", "out", "trace"})
-      if (arguments.has(name))
-        throw ConfigError("--" + std::string(name) +
-                          ": --soak draws its own runs; remove one of the two");
-    std::tie(options.first, options.last) =
-        range("--seeds", arguments.value("seeds").value_or("1..1000000000"), 0, UINT64_MAX - 1);
-    return soak(options, static_cast<double>(*minutes));
-  }
+  if (arguments.has("soak") || arguments.has("open-jobs") || arguments.has("scenario"))
+    return run_without_config(arguments, options);
   const std::string faults = arguments.value("faults").value_or("none");
   options.recipe = find_fault_recipe(faults);
   if (!options.recipe) {

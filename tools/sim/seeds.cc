@@ -219,8 +219,8 @@ class Seeds {
     const std::uint64_t steps = !setup.objectives[0]        ? ProbeProgram::kMixes
                                 : setup.reference.steps > 0 ? setup.reference.steps
                                                             : config.shared.stop.steps;
-    FaultPlan plan =
-        draw_plan(*options_.recipe, setup.cluster->experiment.graph, seed, span_s, grace_s, steps);
+    FaultPlan plan = draw_plan(*options_.recipe, setup.cluster->experiment.graph, seed, span_s,
+                               graces_of(config), steps);
     if (options_.faults) plan.faults = given_faults(setup.cluster->experiment.graph);
     options_.conditions.apply_to(plan);
     std::optional<SimulatedRun> run;

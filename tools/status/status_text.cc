@@ -72,7 +72,9 @@ void print_details(std::ostream& out, const Json& state) {
   for (const Json& link : state.at("links")) {
     out << "\n  link to node " << link.at("peer") << ": ";
     const std::string error = text_of(link.at("last_error"));
-    if (link.at("connected") == true)
+    if (link.value("suspect", Json(false)) == true)
+      out << "suspect (it is silent, but not dead yet)";
+    else if (link.at("connected") == true)
       out << "sending " << speed_text(link.at("sent_bytes_per_s")) << ", receiving "
           << speed_text(link.at("received_bytes_per_s")) << cipher_text(link);
     else

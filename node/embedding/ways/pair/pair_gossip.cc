@@ -118,7 +118,7 @@ void PairGossip::take(const Arrival& frame, const FineValues& y, Instant now) {
 bool PairGossip::is_busy(std::size_t bytes) const {
   std::size_t owed = 0;
   for (std::size_t j = 0; j < pairs_.size(); ++j) {
-    if (!is_member(j)) continue;
+    if (!is_active(j)) continue;
     owed += peers_.bytes_of_replies(j);
     if (const auto& service = pairs_[j].service) {
       const PairCodec& codec = codec_for(service->is_copy);
@@ -223,8 +223,12 @@ void PairGossip::count_mix(const Collective& part, std::uint64_t mixes) {
 
 bool PairGossip::holds_program() const {
   if (!copies_ && mixes_without_transfer_ <= options_.bound) return false;
+  // A bound that the user has set holds even if all neighbors are suspect.
+  const bool spares_suspects = options_.bound_counts_chunks && !copies_;
   for (std::size_t j = 0; j < peers_.count(); ++j)
-    if (peers_.status(j).ticket) return true;
+    if (const Peers::Status peer = peers_.status(j);
+        peer.ticket && !(peer.is_suspect && spares_suspects))
+      return true;
   return false;
 }
 
@@ -249,7 +253,7 @@ bool PairGossip::ask(Instant now) {
   std::size_t open = 0;
   std::vector<Collective> punctual;
   for (std::size_t j = 0; j < pairs_.size(); ++j) {
-    if (!awaits_member(j)) continue;
+    if (!pairs_[j].request || !is_active(j)) continue;
     if (now - pairs_[j].request->since < overdue) punctual.push_back(pairs_[j].request->part);
     ++open;
   }
@@ -261,8 +265,7 @@ bool PairGossip::ask(Instant now) {
   std::vector<std::size_t> free;
   for (std::size_t j = 0; j < pairs_.size(); ++j) {
     if (pairs_[j].request || pairs_[j].service || pairs_[j].tried) continue;
-    if (const Peers::Status peer = peers_.status(j); peer.is_member && peer.is_connected)
-      free.push_back(j);
+    if (is_active(j) && peers_.status(j).is_connected) free.push_back(j);
   }
   if (free.empty() && punctual.empty()) {
     plan().skip();

@@ -108,6 +108,10 @@ class PairGossip {
   TransferPlan& plan() const { return copies_ ? *whole_ : *plan_; }
   Storage room_for(std::size_t bytes) const;
   bool is_member(std::size_t j) const { return peers_.status(j).is_member; }
+  bool is_active(std::size_t j) const {  // a suspect must not hold up the transfers with others
+    const Peers::Status peer = peers_.status(j);
+    return peer.is_member && !peer.is_suspect;
+  }
   bool awaits_member(std::size_t j) const { return pairs_[j].request && is_member(j); }
   void require_of(const Arrival& frame, bool holds, const char* fault) const;
   void lose_request(Pair& pair) {

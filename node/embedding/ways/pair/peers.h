@@ -20,6 +20,7 @@ class Peers {
     bool is_member = false;  // the ticket still holds, so the peer's model is current
     bool is_connected = false;
     std::uint32_t window = 1;  // chunks that may be on their way
+    bool is_suspect = false;   // it is silent, and may be dead
   };
   virtual ~Peers() = default;
 

@@ -56,8 +56,12 @@ std::vector<std::size_t> ViewPeers::refresh() {
 
 Peers::Status ViewPeers::status(std::size_t j) const {
   const EdgeState& edge = edge_to(j);
-  return {id_of(j), tickets_[j], edge.up() && tickets_[j] == edge.counter,
-          network_.in_session(id_of(j)), outbox_.link(j).window()};
+  return {id_of(j),
+          tickets_[j],
+          edge.up() && tickets_[j] == edge.counter,
+          network_.in_session(id_of(j)),
+          outbox_.link(j).window(),
+          network_.is_suspect(id_of(j))};
 }
 
 // Without any other member, this node may have been frozen, and have an old model itself.

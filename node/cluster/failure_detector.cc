@@ -1,0 +1,102 @@
+#include "node/cluster/failure_detector.h"
+
+#include <algorithm>
+#include <stdexcept>
+#include <vector>
+
+namespace starling::cluster {
+
+namespace {
+
+constexpr int kDeviationsOfAGap = 8;
+// A neighbor hangs up after half of the limit, and its count began up to one heartbeat earlier.
+constexpr int kPausesPerSilence = 3;
+
+Instant median_of(std::vector<Instant>& values) {
+  const auto middle = values.begin() + static_cast<std::ptrdiff_t>(values.size() / 2);
+  std::nth_element(values.begin(), middle, values.end());
+  return *middle;
+}
+
+}  // namespace
+
+FailureDetector::FailureDetector(const Limits& limits) : limits_(limits) {
+  if (limits.silence < limits.grace) throw std::logic_error("a silence limit below the grace");
+}
+
+void FailureDetector::begin_session(Instant now) {
+  connection_ = Connection::open;
+  greeted_at_ = now;
+  hear_frame(now);
+}
+
+void FailureDetector::hear_frame(Instant now) {
+  if (since_ > Instant(0)) gaps_[num_gaps_++ % kGaps] = now - since_;
+  since_ = last_frame_at_ = now;
+}
+
+void FailureDetector::note_end_of_connection(Instant now) {
+  const bool was_given_up = last_frame_at_ == greeted_at_;  // nothing has followed the greeting
+  connection_ = was_given_up ? Connection::replaced : Connection::ended;
+  ended_at_ = now;
+  explain_end();
+}
+
+void FailureDetector::exclude(Instant paused, Instant now) {
+  if (paused >= limits_.silence / kPausesPerSilence) woke_at_ = now;
+  since_ = std::min(since_ + paused, now);
+  explain_end();
+  if (connection_ == Connection::replaced) count_from_waking(now);
+}
+
+// An open connection keeps what the neighbor has sent during a pause. Without one, the neighbor may
+// have been awake and calling. But if the grace is the only limit, all of the silence counts.
+void FailureDetector::count_from_waking(Instant woke_at) {
+  if (limits_.silence > limits_.grace) since_ = std::max(since_, woke_at);
+}
+
+// This node may read of the end just before it notices its own pause, or just after.
+void FailureDetector::explain_end() {
+  if (connection_ != Connection::ended || !woke_at_) return;
+  if (std::chrono::abs(ended_at_ - *woke_at_) > limits_.grace / 2) return;
+  connection_ = Connection::replaced;
+  count_from_waking(*woke_at_);
+}
+
+bool FailureDetector::seems_gone() const {
+  return connection_ == Connection::ended || connection_ == Connection::refused;
+}
+
+Instant FailureDetector::bounded(Instant limit) const {
+  return std::max(limits_.grace, std::min(limit, limits_.most));
+}
+
+Instant FailureDetector::grace(const Needs& needs) const {
+  return bounded(std::max(needs.of_link, seems_gone() ? Instant(0) : needs.patience));
+}
+
+Instant FailureDetector::silence_limit(const Needs& needs) const {
+  const Instant slowness = bounded(needs.of_link) - limits_.grace;
+  return std::max(limits_.silence, bounded(std::max(limits_.silence + slowness, needs.patience)));
+}
+
+Instant FailureDetector::beyond_usual_gaps(Instant limit) const {
+  std::vector<Instant> gaps(gaps_.begin(), gaps_.begin() + std::min(num_gaps_, kGaps));
+  if (gaps.empty()) return limit;
+  const Instant usual = median_of(gaps);
+  for (Instant& gap : gaps) gap = std::chrono::abs(gap - usual);
+  return std::max(limit, std::min(usual + kDeviationsOfAGap * median_of(gaps), limits_.most));
+}
+
+FailureDetector::Verdict FailureDetector::judge(Instant now, const Needs& needs) const {
+  const Instant silent = silent_for(now), least = bounded(needs.of_link);
+  if (silent < least || silent < beyond_usual_gaps(least)) return Verdict::alive;
+  return seems_gone() || silent >= silence_limit(needs) ? Verdict::dead : Verdict::suspect;
+}
+
+bool FailureDetector::should_replace_connection(Instant now, const Needs& needs) const {
+  const Instant silent = silent_for(now), half = silence_limit(needs) / 2;
+  return connection_ == Connection::open && silent >= half && silent >= beyond_usual_gaps(half);
+}
+
+}  // namespace starling::cluster

@@ -1,0 +1,85 @@
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+
+#include "node/transport/transport.h"
+
+namespace starling::cluster {
+
+// Decides whether the neighbor on one edge is dead.
+//
+// A limit that is short enough for a kill takes a stall for a death, and one that is long enough
+// for a stall makes each kill expensive. But the two leave different evidence:
+//
+//   the connection has ended, or a call is refused   the process is gone     dead after `grace`
+//   the connection is open, but silent               frozen, or cut off      suspect after `grace`,
+//                                                                            dead after `silence`
+//
+// Both times count from the last sign of life, and without the time in which this node did not run.
+// A slow link prolongs both by the same amount, up to `most`. Neither is shorter than the median of
+// the last 64 gaps between frames, plus 8 median absolute deviations.
+//
+// A silent connection may itself be broken, so this node replaces it after half of the limit. That
+// is no evidence of a death. Neither is it at the other end, when that wakes up and finds the
+// connection closed; nor is a call that the neighbor gives up after its greeting. In these cases,
+// only a refused call is.
+//
+// Threads   one. It has no clock: each call gives the time.
+class FailureDetector {
+ public:
+  struct Limits {  // local.grace, local.silence_limit and local.grace_max
+    Instant grace{std::chrono::seconds(1)}, silence{std::chrono::seconds(5)};
+    Instant most{std::chrono::seconds(30)};
+  };
+  struct Needs {          // reasons for a longer limit
+    Instant of_link{0};   // its delay and its speed (link_gauge.h)
+    Instant patience{0};  // with a silent neighbor, because a new view is costly (flapping.h)
+  };
+  enum class Verdict : std::uint8_t { alive, suspect, dead };
+
+  // Requires  silence >= grace.
+  explicit FailureDetector(const Limits& limits);
+
+  // --- evidence
+  void begin_session(Instant now);
+  void hear_frame(Instant now);
+  // Another sign of life, such as a part of a frame; or a reason to begin counting anew.
+  void restart(Instant now) { since_ = now; }
+  void note_end_of_connection(Instant now);
+  void note_replacement() { connection_ = Connection::replaced; }  // of a silent one, by this node
+  void note_refused_call() { connection_ = Connection::refused; }
+  void exclude(Instant paused, Instant now);  // this node did not run for so long, until now
+
+  // --- decisions
+  Verdict judge(Instant now, const Needs& needs) const;
+  bool should_replace_connection(Instant now, const Needs& needs) const;
+  bool seems_gone() const;  // false: at most frozen or cut off
+  // The time that a call and its answer may take on this edge, twice.
+  Instant grace(const Needs& needs) const;
+
+  Instant silent_for(Instant now) const { return now - since_; }
+  Instant last_frame_at() const { return last_frame_at_; }
+
+ private:
+  enum class Connection : std::uint8_t { refused, open, ended, replaced };
+  static constexpr std::size_t kGaps = 64;
+
+  void explain_end();
+  void count_from_waking(Instant woke_at);
+  Instant bounded(Instant limit) const;
+  Instant silence_limit(const Needs& needs) const;
+  Instant beyond_usual_gaps(Instant limit) const;
+
+  Limits limits_;
+  Connection connection_ = Connection::refused;  // before the first session, too
+  Instant since_{0};                             // the silence counts from here
+  Instant greeted_at_{0}, last_frame_at_{0}, ended_at_{0};
+  std::optional<Instant> woke_at_;  // from a pause in which the neighbor may have hung up
+  std::array<Instant, kGaps> gaps_{};
+  std::size_t num_gaps_ = 0;  // so far
+};
+
+}  // namespace starling::cluster
