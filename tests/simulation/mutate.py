@@ -266,6 +266,59 @@ BUGS = {
         "program.way->has_own_pace()",
         "false",
     ),
+    # Open jobs: joining, the clock and pairwise gossip. tests/simulation/open/ has their scenarios.
+    "host_behind_invites": (
+        "node/cluster/door.cc",
+        "rank_of(own) < rank_of(other)",
+        "rank_of(other) < rank_of(own)",
+    ),
+    "checkpoint_not_told": (
+        "node/cluster/door.cc",
+        "standing_ = {disk.has_value(), disk.value_or(0)};",
+        "standing_ = {};",
+    ),
+    "other_settings_admitted": (
+        "node/cluster/door.cc",
+        "!difference.empty()",
+        "false",
+    ),
+    "newcomer_keeps_start_values": (
+        "node/embedding/ways/pair/pair_way.cc",
+        "gossip().copy_model(y());",
+        "",
+    ),
+    "member_never_moves": (
+        "node/cluster/door.cc",
+        "if (standing_.has_ended) return; next_ = {invitation.job, invitation.offered, false, "
+        "invitation.seats};",
+        "if (standing_.has_ended || network_) return; next_ = Entry({invitation.job, "
+        "invitation.offered, false, invitation.seats});",
+    ),
+    "step_counted_twice": (
+        "node/embedding/calls/job_clock.cc",
+        "own_.made += weight > 0 ? 1 : 0;",
+        "own_.made += own_.steps % 10 == 0 ? 2 : 1;",
+    ),
+    "counts_of_old_part_kept": (
+        "node/cluster/job_news.cc",
+        "made_ = earlier_ = 0;",
+        "",
+    ),
+    "mix_counted_as_one_step": (
+        "node/embedding/calls/job_clock.cc",
+        "mixed_ = of_all.earlier + of_all.steps;",
+        "mixed_ = of_all.earlier + 1;",
+    ),
+    "half_of_a_reply_taken": (
+        "node/embedding/ways/pair/pair_gossip.cc",
+        "-reply.factor",
+        "-reply.factor / (copies_ ? 1 : 2)",
+    ),
+    "copy_changes_the_giver": (
+        "node/embedding/ways/pair/pair_gossip.cc",
+        "request.wants_copy ? 0 : request.weight",
+        "request.wants_copy ? 1 : request.weight",
+    ),
     "states_not_restored": (
         "consensus/execution/runner.cc",
         "if (resumed_) restore();",

@@ -380,3 +380,28 @@ soak_bug(slowest_node_sets_the_step steps 13)
 soak_bug(parts_of_two_copies_joined transfer 161)
 
 include(${simulation}/mutants/tests.cmake)
+
+# --- Open jobs. Each stored scenario passes, but breaks its rule with the bug of the same name.
+function(scenario_breaks test program file comment)
+  file(STRINGS ${file} rule REGEX "^# ${comment}: ")
+  string(REPLACE "# ${comment}: " "" rule "${rule}")
+  add_test(NAME simulation.${test} COMMAND ${program} --scenario ${file})
+  set_tests_properties(simulation.${test} PROPERTIES LABELS simulation
+    PASS_REGULAR_EXPRESSION "\n${rule}: " ${ARGN})
+endfunction()
+file(GLOB scenarios CONFIGURE_DEPENDS ${simulation}/open/*.scenario)
+foreach(file IN LISTS scenarios)
+  get_filename_component(name ${file} NAME_WE)
+  add_test(NAME simulation.open_without_${name} COMMAND starling-sim --scenario ${file})
+  set_tests_properties(simulation.open_without_${name} PROPERTIES LABELS simulation)
+  scenario_breaks(open_finds_${name} starling-sim-with-bugs ${file} "with the bug of this name"
+    ENVIRONMENT STARLING_BUG=${name})
+endforeach()
+
+# Faults of the product that are not fixed yet. After a fix, such a test fails, so the soak
+# cannot go on excusing that rule.
+file(GLOB scenarios CONFIGURE_DEPENDS ${simulation}/open/known/*.scenario)
+foreach(file IN LISTS scenarios)
+  get_filename_component(name ${file} NAME_WE)
+  scenario_breaks(open_known_${name} starling-sim ${file} breaks)
+endforeach()

@@ -40,6 +40,8 @@ CliProgram describe() {
       {"faults", "PRESET|FILE", std::string(kFaultPresets) + "; or a file"},
       {"seeds", "A..B", "network: one run with random faults per seed (default: 1..1)"},
       {"soak", "MINUTES", "run random configurations and faults; shrink those that fail"},
+      {"open-jobs", "", "run random open jobs with faults, for --seeds or --soak"},
+      {"scenario", "FILE|TEXT", "run one open job with these starts and faults"},
       {"first-failure", "", "network: stop after the first violation"},
       {"trace", "FILE", "network: write the events of the last seed, for chrome://tracing"},
       {"programs", "", "network: the nodes are programs that check the results of their mixes"},
@@ -77,7 +79,8 @@ void note_seed_of_graph(const Config& config) {
 }
 
 int run(const Arguments& arguments) {
-  if (arguments.has("soak")) return run_network(arguments);
+  if (arguments.has("soak") || arguments.has("open-jobs") || arguments.has("scenario"))
+    return run_network(arguments);
   const bool runs =
       !arguments.has("print-config") && !arguments.has("keys") && !arguments.has("check");
   const std::optional<std::string> given = arguments.value("executor");

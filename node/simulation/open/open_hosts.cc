@@ -1,0 +1,210 @@
+#include "node/simulation/open/open_hosts.h"
+
+#include <algorithm>
+#include <csignal>
+#include <utility>
+
+#include "topology/text.h"
+
+namespace starling::simulation {
+
+namespace {
+
+constexpr double kMostEventsPerSecond = 200'000;
+constexpr std::uint64_t kForeignProgress = 2000;  // more than most jobs have made when they meet it
+
+std::string address_of_host(NodeId host) { return "tcp://" + std::to_string(host) + ":1"; }
+
+std::vector<std::string> settings_of_open_job(std::vector<std::string> settings) {
+  settings.emplace_back("local.listen=host:1");
+  return settings;
+}
+
+LinkModel links_of_scenario(const Scenario& scenario) {
+  LinkModel links;
+  links.jitter = LinkModel::Jitter::exponential;
+  links.delay_s = scenario.delay_s;
+  links.jitter_s = scenario.delay_s / 2;
+  links.bandwidth = scenario.bytes_per_s;
+  return links;
+}
+
+void add_to_each_copy(SimProgram::Values& x, std::size_t entry) {
+  for (std::size_t k = entry; k < x.size(); k += ModelRecord::kSize) x[k] += 1;
+}
+
+}  // namespace
+
+std::string HostProcess::name() const {
+  return "host " + std::to_string(host()) + " (started at " + with_digits(started_s, 5) + " s)";
+}
+
+OpenHosts::OpenHosts(const Scenario& scenario, Observer observer)
+    : world(settings_of_open_job(scenario.settings), scenario.seed, links_of_scenario(scenario),
+            Scenario::kHosts),
+      scenario_(scenario),
+      observer_(std::move(observer)) {}
+
+void OpenHosts::apply(const HostEvent& event) {
+  using Kind = HostEvent::Kind;
+  Machine& machine = machines_[event.hosts[0]];
+  HostProcess* const process =
+      machine.process && machine.process->lives() ? machine.process : nullptr;
+  if (process && process->started_s == world.seconds())  // its fiber has not begun yet
+    return world.after(1e-6, [this, event] { apply(event); });
+  switch (event.kind) {
+    case Kind::start:
+      return start(event);
+    case Kind::backup:
+      machine.has_foreign_backup = machine.is_foreign;
+      return machine.disk->back_up();
+    case Kind::reset:
+      return world.network.reset(event.hosts[0], event.hosts[1]);
+    case Kind::partition:
+      for (NodeId other = 0; other < Scenario::kHosts; ++other)
+        for (const NodeId host : event.hosts) {
+          if (std::ranges::count(event.hosts, other) > 0) continue;
+          world.network.block(host, other, world.events.now() + seconds_of(event.for_s));
+          world.network.block(other, host, world.events.now() + seconds_of(event.for_s));
+        }
+      return;
+    default:
+      break;
+  }
+  if (!process) return;
+  if (event.kind == Kind::freeze) return process->program->freeze(event.for_s);
+  process->is_told_to_end = true;
+  if (event.kind == Kind::leave)
+    process->program->signal(SIGTERM);
+  else
+    process->program->kill(event.kind == Kind::power_off);
+}
+
+// A foreign disk is that of a real job with one host, other start values and another token.
+void OpenHosts::prepare_disk(const HostEvent& event, Machine& machine) const {
+  using Disk = HostEvent::Disk;
+  if (event.disk == Disk::blank) machine.disk->replace();
+  if (event.disk == Disk::old) machine.disk->restore();
+  if (event.disk != Disk::kept)
+    machine.is_foreign =
+        event.disk == Disk::old ? machine.has_foreign_backup : event.disk == Disk::foreign;
+  if (event.disk != Disk::foreign) return;
+  OpenHosts other(scenario_, [](auto&&...) {});
+  other.is_foreign_ = true;
+  other.start({HostEvent::Phase::trouble, 0, HostEvent::Kind::start, {0}, 0.001, true});
+  const HostProcess& founder = other.processes[0];
+  while (founder.lives() && founder.progress < kForeignProgress && other.world.seconds() < 60)
+    other.run(0.1);
+  machine.disk = other.machines_[0].disk;
+}
+
+// An earlier process of this host that still lives is killed first.
+void OpenHosts::start(const HostEvent& event) {
+  const NodeId host = event.hosts[0];
+  Machine& machine = machines_[host];
+  if (machine.process && machine.process->lives()) {
+    machine.process->is_told_to_end = true;
+    machine.process->program->kill();
+  }
+  HostProcess& process = processes.emplace_back(HostProcess{event, world.seconds()});
+  machine.process = &process;
+  SimProgram::Values first(ModelRecord::kSize * ModelRecord::kCopies);
+  add_to_each_copy(first, ModelRecord::kOne);
+  if (is_foreign_) add_to_each_copy(first, ModelRecord::kForeign);
+  world.network.set_key(host, event.flaw == HostEvent::Flaw::other_token ? 1 : 0);
+  process.program = std::make_unique<SimProgram>(
+      world, host, first,
+      [this, &process](SimProgram&, const SimProgram::Values& answer) { react(process, answer); });
+
+  if (world.config.shared.membership.checkpoint_every > 0) {
+    prepare_disk(event, machine);
+    SimDisk& disk = *machine.disk;
+    disk.node_starts(RandomStream(world.seed, Purpose::simulation), disk, {});
+    if (!disk.held().empty())
+      process.stored_progress = progress_in(disk.read(disk.held().back()), 1);
+    process.has_foreign_disk = machine.is_foreign && process.stored_progress;
+    process.program->disk = machine.disk;
+  }
+
+  Door::Options& door = process.program->door.emplace();
+  door.address = address_of_host(host);
+  door.origin = host;
+  for (const NodeId other : event.joins) door.join.push_back(address_of_host(other));
+  door.may_found = event.listens;
+  door.keeps_model = true;
+  door.shared = shared_values(world.config);
+  if (event.flaw == HostEvent::Flaw::other_settings) door.shared["shared.seed"] = "another";
+  door.start_limit = seconds_of(world.config.local.start_limit);
+  door.grace = seconds_of(world.config.local.grace);
+}
+
+void OpenHosts::react(HostProcess& process, const SimProgram::Values& answer) {
+  using Kind = embedding::Collective::Kind;
+  SimProgram& program = *process.program;
+  if (!process.lives()) return;
+  const std::uint64_t progress = program.state.clock->read();
+  observer_(process, answer, progress);
+  process.progress = progress;
+  process.x = answer;
+  if (process.asked) process.trained_since_s = std::min(process.trained_since_s, world.seconds());
+  process.probes_made = process.probes_begun;
+  if (process.asked == Kind::finish) {
+    process.last = answer;
+    return program.close();
+  }
+  process.asked.reset();
+  world.after(process.start.for_s, [this, &process] { ask(process); });
+}
+
+void OpenHosts::ask(HostProcess& process) {
+  using Kind = embedding::Collective::Kind;
+  if (!process.lives()) return;
+  SimProgram::Values x = process.x;
+  process.asked = finishes_ ? Kind::finish : Kind::mix;
+  if (!finishes_) {
+    ++process.steps;
+    add_to_each_copy(x, ModelRecord::kWork);
+    add_to_each_copy(x, ModelRecord::kOfHost + process.host());
+    if (process.probes_begun < process.most_probes) {
+      ++process.probes_begun;
+      add_to_each_copy(x, ModelRecord::kProbe);
+    }
+  }
+  process.program->ask(*process.asked, std::move(x));
+}
+
+bool OpenHosts::run(double seconds) {
+  const auto is_over = std::make_shared<bool>(false);
+  world.after(seconds, [is_over] { *is_over = true; });
+  for (double events = 0; !*is_over; world.events.step())
+    if (++events > kMostEventsPerSecond * std::max(seconds, 1.0)) return false;
+  return true;
+}
+
+std::vector<HostProcess*> OpenHosts::living() {
+  std::vector<HostProcess*> found;
+  for (HostProcess& process : processes)
+    if (process.lives() && process.is_right()) found.push_back(&process);
+  return found;
+}
+
+bool OpenHosts::are_one_job() {
+  const std::vector<HostProcess*> all = living();
+  return std::ranges::all_of(all, [&](const HostProcess* process) {
+    const SimProgram& program = *process->program;
+    return program.cluster && program.state.has_seat && !process->x.empty() &&
+           program.entries.back().job == all[0]->program->entries.back().job &&
+           program.cluster->view(program.entries.back().seat).size() == all.size();
+  });
+}
+
+std::string OpenHosts::logs() const {
+  std::string all;
+  for (const HostProcess& process : processes)
+    all += process.name() + ", after " + std::to_string(process.steps) + " steps at progress " +
+           std::to_string(process.progress) + ": " + process.program->end + "\n" +
+           process.program->log;
+  return all;
+}
+
+}  // namespace starling::simulation

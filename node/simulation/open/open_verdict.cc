@@ -1,0 +1,297 @@
+#include "node/simulation/open/open_verdict.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "node/config/in_place.h"
+#include "node/simulation/open/open_hosts.h"
+#include "topology/text.h"
+
+namespace starling::simulation {
+
+namespace {
+
+// The longest pause of a host that flaps is 256 s.
+constexpr double kDeadline_s = 300, kLook_s = 0.25;
+constexpr double kSteady_s = 3;  // hosts that are one job for so long have no join on its way
+constexpr std::uint64_t kProbeSteps = 8;
+constexpr double kModelTolerance = 1e-6;
+constexpr double kTrainedWork = 5;
+
+class OpenJudge {
+ public:
+  using Phase = HostEvent::Phase;
+  using Values = SimProgram::Values;
+
+  explicit OpenJudge(const Scenario& scenario)
+      : scenario_(scenario),
+        hosts_(scenario, [this](const auto&... seen) { check_answer(seen...); }),
+        is_pairwise_(names_pairwise(hosts_.world.config)) {
+    const Config& config = hosts_.world.config;
+    const std::string codec = "shared.compression.codec", &name = config.values.at(codec).text;
+    if (name != "none" && !(is_pairwise_ && (name == "bfloat16" || name == "float32")))
+      throw ConfigError(shown(config, codec) + "simulated programs cannot check its results");
+    if (config.shared.outer.kind != "none")
+      throw ConfigError(shown(config, "shared.outer.kind") +
+                        "simulated programs cannot check its results");
+  }
+
+  OpenVerdict judge() {
+    wait(schedule(Phase::trouble));
+    check_founders();
+    verdict_.exemption = why_no_progress_is_due();
+    if (verdict_.exemption.empty() && heals() && passes_calm_phase()) finish();
+    check_founders();
+    verdict_.logs = hosts_.logs();
+    return std::move(verdict_);
+  }
+
+ private:
+  void violate(const std::string& rule, const std::string& text) {
+    verdict_.violations.try_emplace(rule,
+                                    text + ", at " + with_digits(hosts_.world.seconds(), 5) + " s");
+  }
+
+  // --- safety
+
+  void check_answer(const HostProcess& process, const Values& x, std::uint64_t progress) {
+    using Record = ModelRecord;
+    if (!process.is_right()) {
+      for (NodeId host = 0; host < Scenario::kHosts; ++host)
+        if (x[Record::kOfHost + host] > 0 && steps_of(host) > 0)
+          violate("stranger", process.name() + " has the work of host " + std::to_string(host));
+      return;
+    }
+    check_whole(process, x);
+    const bool had_own_job = !process.x.empty() && process.x[Record::kForeign] < kModelTolerance;
+    if (x[Record::kForeign] > kModelTolerance && had_own_job && process.x[Record::kWork] > 0)
+      violate("foreign",
+              "the checkpoint of another job has replaced the model of " + process.name());
+    if (!process.x.empty() && process.x[Record::kWork] >= kTrainedWork && x[Record::kWork] < 1)
+      violate("untrained", process.name() + " has lost its trained model for start values");
+    if (process.x.empty()) check_newcomer(process, x);
+    if (progress < process.progress)
+      violate("falls", "the progress of " + process.name() + " has fallen from " +
+                           std::to_string(process.progress) + " to " + std::to_string(progress));
+    if (!has_met_foreign_disk()) check_once(process, x, progress);
+  }
+
+  // Half of the work is what an average with its start values would give.
+  void check_newcomer(const HostProcess& process, const Values& x) {
+    constexpr double kLeastShare = 0.6;
+    std::optional<double> least;
+    for (const HostProcess& other : hosts_.processes)
+      if (!other.program->entries.empty() && &other != &process &&
+          other.program->entries.back().job == process.program->entries.back().job &&
+          other.lives() && (!other.x.empty() || other.program->entries.back().founds))
+        least =
+            std::min(least.value_or(INFINITY), other.x.empty() ? 0 : other.x[ModelRecord::kWork]);
+    if (least >= kTrainedWork && x[ModelRecord::kWork] < kLeastShare * *least)
+      violate("untrained", process.name() + " has joined with far less work than any member has");
+  }
+
+  // In pairwise gossip, each frame of a transfer sees the model at another moment.
+  void check_whole(const HostProcess& process, const Values& x) {
+    for (std::size_t k = 0; k < x.size(); ++k) {
+      const std::size_t entry = k % ModelRecord::kSize;
+      const double expected = entry == ModelRecord::kOne ? 1 : is_pairwise_ ? x[k] : x[entry];
+      if (!(std::abs(x[k] - expected) <= kModelTolerance))
+        return violate("torn", "value " + std::to_string(k) + " of " + process.name() + " is " +
+                                   shortest(x[k]) + " instead of " + shortest(expected));
+    }
+  }
+
+  void check_once(const HostProcess& process, const Values& x, std::uint64_t progress) {
+    std::uint64_t all = 0;
+    for (NodeId host = 0; host < Scenario::kHosts; ++host) {
+      all += steps_of(host);
+      if (x[ModelRecord::kOfHost + host] > static_cast<double>(steps_of(host)) + kModelTolerance)
+        violate("twice", "the model of " + process.name() + " has more steps of host " +
+                             std::to_string(host) + " than that has made");
+    }
+    if (progress > all)
+      violate("twice", process.name() + " sees the progress " + std::to_string(progress) +
+                           " after " + std::to_string(all) + " steps of all hosts");
+  }
+
+  void check_founders() {
+    for (const HostProcess& process : hosts_.processes) {
+      const std::vector<Entry>& entries = process.program->entries;
+      const auto trained_before = [&](NodeId host) {
+        return std::ranges::any_of(hosts_.processes, [&](const HostProcess& other) {
+          return other.host() == host && &other != &process && other.is_right() && other.lives() &&
+                 other.trained_since_s < process.started_s;
+        });
+      };
+      if (process.is_right() && !entries.empty() && entries[0].founds &&
+          entries[0].notice.empty() && !process.stored_progress &&
+          std::ranges::any_of(process.start.joins, trained_before))
+        violate("second job", process.name() + " has founded a job without a warning");
+    }
+  }
+
+  std::uint64_t steps_of(NodeId host) const {
+    std::uint64_t steps = 0;
+    for (const HostProcess& process : hosts_.processes)
+      if (process.host() == host && process.is_right()) steps += process.steps;
+    return steps;
+  }
+  bool has_met_foreign_disk() const {
+    return std::ranges::any_of(hosts_.processes, &HostProcess::has_foreign_disk);
+  }
+
+  // --- time
+
+  // Returns the time until the last of these events is over.
+  double schedule(Phase phase) {
+    double last_s = 0;
+    for (const HostEvent& event : scenario_.events) {
+      if (event.phase != phase) continue;
+      hosts_.world.after(event.at_s, [this, &event] { hosts_.apply(event); });
+      last_s = std::max(last_s, event.at_s + event.for_s);
+    }
+    return last_s;
+  }
+
+  bool wait(double seconds) {
+    for (double left = seconds; left > 0 && !is_stuck_; left -= 1)
+      is_stuck_ = !hosts_.run(std::min(left, 1.0));
+    if (is_stuck_) violate("stuck", "the hosts poll without a pause");
+    return !is_stuck_;
+  }
+
+  template <class Condition>
+  bool comes_true(Condition condition) {
+    for (const double end_s = hosts_.world.seconds() + kDeadline_s; !condition();)
+      if (hosts_.world.seconds() > end_s || !wait(kLook_s)) return false;
+    return true;
+  }
+
+  // --- progress
+
+  // Only the addresses that a user has given count, although hosts remember others.
+  std::string why_no_progress_is_due() {
+    std::vector<const HostProcess*> staying;
+    for (const HostProcess& process : hosts_.processes)
+      if (process.is_right() && !process.is_told_to_end) staying.push_back(&process);
+    if (std::ranges::none_of(staying, [](const HostProcess* one) { return one->start.listens; }))
+      return "no host that listens is left";
+    std::vector<const HostProcess*> reached{staying[0]};
+    for (std::size_t next = 0; next < reached.size(); ++next)
+      for (const HostProcess* other : staying)
+        if (std::ranges::count(reached, other) == 0 &&
+            (std::ranges::count(other->start.joins, reached[next]->host()) > 0 ||
+             std::ranges::count(reached[next]->start.joins, other->host()) > 0))
+          reached.push_back(other);
+    return reached.size() < staying.size() ? "some hosts have no address of the others" : "";
+  }
+
+  bool nobody_has_failed() {
+    for (const HostProcess& process : hosts_.processes)
+      if (process.is_right() && !process.lives() && !process.is_told_to_end)
+        violate(process.program->end.find("configurations differ") == std::string::npos ? "ends"
+                                                                                        : "refused",
+                process.name() + " has ended: " + process.program->end);
+    return !verdict_.violations.contains("ends") && !verdict_.violations.contains("refused");
+  }
+
+  bool heals() {
+    double apart_s = hosts_.world.seconds();
+    const bool has_healed = comes_true([&] {
+      if (!hosts_.are_one_job() ||
+          std::ranges::any_of(hosts_.living(), &HostProcess::is_told_to_end))
+        apart_s = hosts_.world.seconds();
+      return !nobody_has_failed() || hosts_.world.seconds() - apart_s >= kSteady_s;
+    });
+    if (!has_healed && !is_stuck_) violate("one job", "the hosts are still apart");
+    if (!has_healed || !nobody_has_failed()) return false;
+    for (const HostProcess* process : hosts_.living())
+      if (process->progress < process->stored_progress && !process->has_foreign_disk)
+        violate("checkpoint", process->name() + " had a checkpoint of progress " +
+                                  std::to_string(*process->stored_progress) +
+                                  ", but the job is at " + std::to_string(process->progress));
+    return true;
+  }
+
+  std::uint64_t steps_of_all() const {
+    std::uint64_t steps = 0;
+    for (NodeId host = 0; host < Scenario::kHosts; ++host) steps += steps_of(host);
+    return steps;
+  }
+
+  bool passes_calm_phase() {
+    members_ = hosts_.living();
+    for (HostProcess* process : members_) {
+      // An exact mean that some programs miss, because they wait in finish, has other weights.
+      process->most_probes = is_pairwise_ ? UINT64_MAX : kProbeSteps;
+      progress_at_calm_ = std::max(progress_at_calm_, process->progress);
+    }
+    steps_at_calm_ = steps_of_all();
+    const auto has_stepped = [](const HostProcess* process) {
+      return process->probes_made >= kProbeSteps;
+    };
+    if (!wait(schedule(Phase::calm))) return false;
+    if (comes_true(
+            [&] { return !nobody_has_failed() || std::ranges::all_of(members_, has_stepped); }))
+      return nobody_has_failed();
+    if (!is_stuck_) violate("one job", "a host of the whole job makes no steps");
+    return false;
+  }
+
+  void finish() {
+    const auto in_finish = [this](auto test) {
+      return std::ranges::any_of(scenario_.events, [&](const HostEvent& event) {
+        return event.phase == Phase::finish && test(event);
+      });
+    };
+    const bool is_hit = in_finish([](const HostEvent&) { return true; });
+    const bool may_split = in_finish([](const HostEvent& event) { return event.for_s > 0; });
+    hosts_.finish();
+    schedule(Phase::finish);
+    if (!comes_true([&] { return std::ranges::none_of(members_, &HostProcess::lives); })) {
+      if (!is_stuck_) violate("finish", "some processes have not ended");
+      return;
+    }
+    const HostProcess* first = nullptr;
+    for (const HostProcess* process : members_) {
+      if (process->program->end != "stopped" || process->last.empty()) {
+        if (!process->is_told_to_end && !may_split)
+          violate("finish", process->name() + " has ended: " + process->program->end);
+        continue;
+      }
+      if (!first) first = process;
+      if (process->last != first->last)
+        violate(may_split ? "split end" : "one model",
+                first->name() + " and " + process->name() + " succeed with different models");
+      if (!is_hit) check_calm_steps(*process);
+    }
+  }
+
+  void check_calm_steps(const HostProcess& process) {
+    double added = 0;
+    for (const HostProcess* member : members_)
+      added += static_cast<double>(member->probes_made) / static_cast<double>(members_.size());
+    for (std::size_t k = ModelRecord::kProbe; k < process.last.size(); k += ModelRecord::kSize)
+      if (!(std::abs(process.last[k] - added) <= kModelTolerance))
+        violate("calm", "the hosts have added " + shortest(added) +
+                            " on average, but the last model has " + shortest(process.last[k]));
+    const std::uint64_t due = progress_at_calm_ + steps_of_all() - steps_at_calm_;
+    if (process.progress < due)
+      violate("calm", process.name() + " ends at progress " + std::to_string(process.progress) +
+                          " instead of at least " + std::to_string(due));
+  }
+
+  const Scenario& scenario_;
+  OpenVerdict verdict_;
+  OpenHosts hosts_;
+  const bool is_pairwise_;
+  bool is_stuck_ = false;
+  std::vector<HostProcess*> members_;  // from the calm phase on
+  std::uint64_t progress_at_calm_ = 0, steps_at_calm_ = 0;
+};
+
+}  // namespace
+
+OpenVerdict judge_open_job(const Scenario& scenario) { return OpenJudge(scenario).judge(); }
+
+}  // namespace starling::simulation

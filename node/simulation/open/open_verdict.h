@@ -1,0 +1,41 @@
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "node/simulation/open/scenario.h"
+
+namespace starling::simulation {
+
+struct OpenVerdict {
+  std::map<std::string, std::string> violations;  // by rule: the first sentence
+  std::string exemption;                          // why progress was not checked; empty: it was
+  std::string logs;                               // of all processes
+};
+
+// Runs an open job, and checks it. These rules of safety hold at each answer to a program:
+//
+//   torn        no model is made of parts of different models.
+//   twice       no step counts twice, neither in the progress nor in the model.
+//   falls       the progress that a process sees does not fall.
+//   untrained   an untrained model never replaces a trained one, or stays in a newcomer.
+//   foreign     the checkpoint of another job never replaces a running model.
+//   second job  a host that should join a trained job founds none without a warning.
+//   stranger    a host with another token or other settings never gets the model.
+//
+// Then the faults end, and each of the following phases has one generous deadline:
+//
+//   ends        only a process that is told to end does so before finish.
+//   refused     a host with the right token and settings is never refused.
+//   one job     hosts that can reach each other become one job, and all go on stepping.
+//   checkpoint  that job is as far as the checkpoints of its hosts were.
+//   calm        each step from then on is in the last model once, and in the last progress.
+//   finish      all processes end, and succeed unless a fault hits the finish.
+//   one model   all that report success have equal bits.
+//   split end   the same, after a host was frozen or cut off during the finish.
+//   stuck       virtual time passes.
+//
+// Errors    ConfigError for a wrong setting.
+OpenVerdict judge_open_job(const Scenario& scenario);
+
+}  // namespace starling::simulation

@@ -1,0 +1,179 @@
+// Random scenarios. Independent times would hardly ever hit a join, which takes milliseconds. So
+// many faults follow a start closely, and many starts follow a death.
+
+#include <algorithm>
+#include <cmath>
+
+#include "node/simulation/open/scenario.h"
+#include "topology/random.h"
+
+namespace starling::simulation {
+
+namespace {
+
+constexpr double kTrouble_s = 20, kLongestStall_s = 4, kLongestSilence_s = 12;
+constexpr NodeId kMostRightHosts = 6;  // the others have a wrong token or wrong settings
+
+class ScenarioDraw {
+ public:
+  using Kind = HostEvent::Kind;
+  using Phase = HostEvent::Phase;
+
+  explicit ScenarioDraw(std::uint64_t seed) : stream_(seed, Purpose::simulation) {
+    scenario_.seed = seed;
+  }
+
+  Scenario take() {
+    draw_settings();
+    draw_hosts();
+    for (auto faults = stream_.below(6); faults > 0; --faults) draw_fault();
+    if (with(0.15)) draw_flapping();
+    if (with(0.1)) draw_outage();
+    if (with(0.2)) draw_stranger();
+    draw_harmless_faults();
+    if (with(0.3)) draw_fault_in_finish();
+    std::ranges::stable_sort(scenario_.events, {},
+                             [](const HostEvent& e) { return std::pair(e.phase, e.at_s); });
+    return std::move(scenario_);
+  }
+
+ private:
+  static double rounded(double seconds) { return std::round(1000 * seconds) / 1000; }
+  bool with(double probability) { return stream_.uniform() < probability; }
+  double between(double low, double high) {
+    return rounded(low + (high - low) * stream_.uniform());
+  }
+  template <class Value>
+  Value one_of(std::initializer_list<Value> values) {
+    return values.begin()[stream_.below(values.size())];
+  }
+  NodeId any_host() { return static_cast<NodeId>(stream_.below(starts_.size())); }
+  HostEvent& add(Phase phase, double at_s, Kind kind, std::vector<NodeId> hosts, double for_s = 0) {
+    return scenario_.events.emplace_back(
+        HostEvent{phase, rounded(at_s), kind, std::move(hosts), for_s});
+  }
+  HostEvent& start(NodeId host, double at_s) {
+    HostEvent& event = scenario_.events.emplace_back(starts_[host]);
+    event.at_s = rounded(at_s);
+    return event;
+  }
+
+  void draw_settings() {
+    const bool waits = with(0.5);
+    if (waits) scenario_.settings.emplace_back("shared.synchrony.mode=bsp");
+    if (!waits && with(0.3)) scenario_.settings.emplace_back("shared.compression.codec=bfloat16");
+    if (with(0.7)) scenario_.settings.emplace_back("shared.chunk=512");
+    has_disks_ = with(0.5);
+    if (has_disks_) scenario_.settings.emplace_back("shared.membership.checkpoint_every=10");
+    scenario_.delay_s = one_of({0.0002, 0.002, 0.02});
+    scenario_.bytes_per_s = one_of({1e5, 1e6, 1e9});
+  }
+
+  // Host 0 only listens. All others know its address, and perhaps that of another host.
+  void draw_hosts() {
+    const auto hosts = static_cast<NodeId>(2 + stream_.below(kMostRightHosts - 1));
+    const bool together = with(0.4);
+    for (NodeId host = 0; host < hosts; ++host) {
+      HostEvent event{Phase::trouble, 0, Kind::start, {host}, one_of({0.02, 0.1, 0.1, 0.3})};
+      event.listens = host == 0 || with(0.5);
+      if (host > 0 || with(0.2)) event.joins = {0};
+      if (const auto other = static_cast<NodeId>(stream_.below(hosts)); other > 0 && with(0.4))
+        event.joins.push_back(other);
+      starts_.push_back(event);
+      start(host, together || host == 0 ? between(0, 0.2) : between(0, kTrouble_s / 2));
+    }
+  }
+
+  double time_of_fault() {
+    const HostEvent& earlier = scenario_.events[stream_.below(scenario_.events.size())];
+    if (earlier.kind != Kind::start || with(0.5)) return between(2, kTrouble_s);
+    return earlier.at_s + between(0, 0.05 + 20 * scenario_.delay_s);
+  }
+
+  std::vector<NodeId> side() {
+    std::vector<NodeId> hosts{any_host()};
+    if (const NodeId other = any_host(); other != hosts[0] && with(0.5)) hosts.push_back(other);
+    return hosts;
+  }
+
+  void draw_fault() {
+    const double at_s = time_of_fault();
+    const NodeId host = any_host();
+    const Kind kind = one_of({Kind::kill, Kind::kill, Kind::power_off, Kind::leave, Kind::freeze,
+                              Kind::partition, Kind::reset});
+    if (kind == Kind::reset) {
+      add(Phase::trouble, at_s, kind, {host, any_host()});
+    } else if (kind == Kind::freeze || kind == Kind::partition) {
+      add(Phase::trouble, at_s, kind, kind == Kind::freeze ? std::vector{host} : side(),
+          between(0.5, kLongestSilence_s));
+    } else {
+      add(Phase::trouble, at_s, kind, {host});
+      if (host == 0 || with(0.8))
+        draw_return(host, at_s + (with(0.5) ? between(0.001, 1) : between(1, 8)));
+    }
+  }
+
+  void draw_return(NodeId host, double at_s) {
+    using Disk = HostEvent::Disk;
+    const Disk disk =
+        has_disks_ && with(0.4) ? one_of({Disk::blank, Disk::old, Disk::foreign}) : Disk::kept;
+    if (disk == Disk::old) add(Phase::trouble, between(0, at_s), Kind::backup, {host});
+    start(host, at_s).disk = disk;
+  }
+
+  // One host dies again and again. While it is kept out, the others may stand still.
+  void draw_flapping() {
+    const NodeId host = any_host();
+    double at_s = between(4, kTrouble_s);
+    for (auto deaths = 2 + stream_.below(3); deaths > 0; --deaths) {
+      add(Phase::trouble, at_s += between(1.5, 4), Kind::kill, {host});
+      start(host, at_s += between(0.001, 2));
+    }
+    if (with(0.5)) add(Phase::trouble, at_s + between(0, 1), Kind::freeze, {0}, between(1, 4));
+  }
+
+  void draw_outage() {
+    const double at_s = between(kTrouble_s / 2, kTrouble_s);
+    for (NodeId host = 0; host < starts_.size(); ++host) {
+      add(Phase::trouble, at_s + between(0, 0.5), Kind::kill, {host});
+      draw_return(host, at_s + between(1, 4));
+    }
+  }
+
+  void draw_stranger() {
+    const auto host = static_cast<NodeId>(kMostRightHosts + stream_.below(2));
+    HostEvent& event = add(Phase::trouble, between(0, kTrouble_s), Kind::start, {host}, 0.1);
+    event.listens = with(0.5);
+    event.joins = {any_host()};
+    event.flaw = one_of({HostEvent::Flaw::other_token, HostEvent::Flaw::other_settings});
+  }
+
+  // A stall begins when the connections are back, because a reset looks like its death.
+  void draw_harmless_faults() {
+    constexpr double kResets_s = 0.5, kRedial_s = 1;
+    for (auto resets = stream_.below(8); resets > 0; --resets)
+      add(Phase::calm, between(0, kResets_s), Kind::reset, {any_host(), any_host()});
+    if (with(0.3))
+      add(Phase::calm, kResets_s + kRedial_s, Kind::freeze, {any_host()},
+          between(0.5, kLongestStall_s));
+  }
+
+  void draw_fault_in_finish() {
+    const double at_s = between(0, 0.3 + 20 * scenario_.delay_s);
+    const NodeId host = any_host();
+    const Kind kind = one_of({Kind::kill, Kind::power_off, Kind::freeze, Kind::partition});
+    const bool lasts = kind == Kind::freeze || kind == Kind::partition;
+    add(Phase::finish, at_s, kind, {host}, lasts ? between(0.5, kLongestSilence_s) : 0);
+  }
+
+  RandomStream stream_;
+  Scenario scenario_;
+  std::vector<HostEvent> starts_;  // by host
+  bool has_disks_ = false;
+};
+
+}  // namespace
+
+Scenario draw_scenario(std::uint64_t seed) { return ScenarioDraw(seed).take(); }
+
+}  // namespace starling::simulation

@@ -1,0 +1,64 @@
+// The language of the scenarios of open jobs, and what the simulator makes of one.
+
+#include "node/simulation/open/scenario.h"
+
+#include <gtest/gtest.h>
+
+#include "node/cli/error.h"
+#include "node/simulation/open/open_verdict.h"
+
+namespace starling::tests::scenario_test {
+namespace {
+
+using simulation::draw_scenario;
+using simulation::HostEvent;
+using simulation::judge_open_job;
+using simulation::read_scenario;
+using simulation::Scenario;
+
+TEST(Scenarios, EachWordHasItsMeaning) {
+  const Scenario scenario = read_scenario(
+      "seed 7; delay 0.5  # of each link; in seconds\r\nrate 1e5\nset local.grace=2\n"
+      "at 1.5 host 3 start listen join 0,2 step 0.25 other-token old-disk\n"
+      "at finish+2 host 1,4 partition 9");
+  EXPECT_EQ(scenario.seed, 7u);
+  EXPECT_EQ(scenario.delay_s, 0.5);
+  EXPECT_EQ(scenario.bytes_per_s, 1e5);
+  EXPECT_EQ(scenario.settings, std::vector<std::string>{"local.grace=2"});
+  ASSERT_EQ(scenario.events.size(), 2u);
+  const HostEvent &start = scenario.events[0], &partition = scenario.events[1];
+  EXPECT_EQ(std::tuple(start.at_s, start.hosts, start.listens, start.joins, start.for_s),
+            std::tuple(1.5, std::vector<NodeId>{3}, true, std::vector<NodeId>{0, 2}, 0.25));
+  EXPECT_EQ(start.flaw, HostEvent::Flaw::other_token);
+  EXPECT_EQ(start.disk, HostEvent::Disk::old);
+  EXPECT_EQ(partition.phase, HostEvent::Phase::finish);
+  EXPECT_EQ(partition.kind, HostEvent::Kind::partition);
+  EXPECT_EQ(std::tuple(partition.at_s, partition.hosts, partition.for_s),
+            std::tuple(2.0, std::vector<NodeId>{1, 4}, 9.0));
+}
+
+TEST(Scenarios, AWrongStatementIsNamed) {
+  for (const std::string wrong :
+       {"sed 1", "seed -1", "delay nan", "rate 0", "at 1 host 8 start listen", "at 1 host 0 freeze",
+        "at 1 host 0 kill now", "at later+1 host 0 kill", "at 1 host 0,1 kill"}) {
+    try {
+      read_scenario("at 0 host 0 start listen; " + wrong);
+      ADD_FAILURE() << wrong;
+    } catch (const ConfigError& error) {
+      EXPECT_NE(std::string(error.what()).find(wrong), std::string::npos) << error.what();
+    }
+  }
+}
+
+TEST(Scenarios, TheTextOfADrawnOneRepeatsItsRun) {
+  for (std::uint64_t seed = 1; seed <= 6; ++seed) {
+    const Scenario drawn = draw_scenario(seed);
+    const auto first = judge_open_job(drawn), again = judge_open_job(read_scenario(text_of(drawn)));
+    EXPECT_NE(first.logs, "");
+    EXPECT_EQ(first.logs, again.logs) << text_of(drawn);
+    EXPECT_EQ(first.violations, again.violations);
+  }
+}
+
+}  // namespace
+}  // namespace starling::tests::scenario_test
