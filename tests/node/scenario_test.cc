@@ -37,6 +37,11 @@ TEST(Scenarios, EachWordHasItsMeaning) {
             std::tuple(2.0, std::vector<NodeId>{1, 4}, 9.0));
 }
 
+TEST(Scenarios, AByteOrderMarkAndTabsDoNoHarm) {
+  EXPECT_EQ(text_of(read_scenario("\xEF\xBB\xBF# Windows\r\nat 0\thost 0 start listen\r\n")),
+            text_of(read_scenario("at 0 host 0 start listen")));
+}
+
 TEST(Scenarios, AWrongStatementIsNamed) {
   for (const std::string wrong :
        {"sed 1", "seed -1", "delay nan", "rate 0", "at 1 host 8 start listen", "at 1 host 0 freeze",

@@ -171,8 +171,11 @@ std::string text_of(const Scenario& scenario) {
 
 Scenario read_scenario(const std::string& text) {
   Scenario scenario;
-  std::istringstream lines(text);
+  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+  std::istringstream lines(text.starts_with(kByteOrderMark) ? text.substr(kByteOrderMark.size())
+                                                            : text);
   for (std::string line; std::getline(lines, line);) {
+    std::ranges::replace(line, '\t', ' ');
     std::istringstream statements(line.substr(0, line.find_first_of("#\r")));
     for (std::string statement; std::getline(statements, statement, ';');)
       StatementReader(statement).add_to(scenario);
