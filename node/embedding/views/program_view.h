@@ -34,8 +34,11 @@ class ProgramView {
   std::uint64_t vote(std::uint64_t mixes, bool takes_schedule = true);
   // Whether a collective should be made only for a switch. seen: the wish of other members.
   bool wants_vote(const Wish& seen);
-  void propose(Exchange& exchange, const Collective& wish, std::uint64_t vote) {
-    exchange.begin(wish, vote_ = vote, context_.own_laggards());
+  // decides: if all votes are equal, the switch follows this collective.
+  void propose(Exchange& exchange, const Collective& wish, std::uint64_t vote,
+               bool decides = true) {
+    vote_ = decides ? vote : 0;
+    exchange.begin(wish, vote, context_.own_laggards());
   }
 
  private:

@@ -80,7 +80,7 @@ void PairGossip::advance(const FineValues& y, Instant now) {
       peers_.expel(j, error.what());
     }
   }
-  while (ask(now)) {
+  while (!pauses_ && ask(now)) {
   }
   for (std::size_t j = 0; j < pairs_.size(); ++j) send_chunks(j, y);
 }
@@ -305,9 +305,7 @@ bool PairGossip::settle() {
   plan().clear();
   latest_part_.reset();
   asks_again_at_ = Instant(0);
-  for (std::size_t j = 0; j < pairs_.size(); ++j)
-    if (awaits_member(j)) return false;
-  return true;
+  return !most_overdue();
 }
 
 void PairGossip::forget_requests() {

@@ -25,8 +25,7 @@ namespace starling::embedding {
 //   i        y_i -= 2 m_j / (m_i + m_j) d
 //
 // So no delay changes the sum of m y, and neither does the rounding of d. A reply is lost only with
-// one of its two processes, or if it is still on an edge that a switch closes.
-// A TransferPlan chooses the values, and a PairCodec how they travel.
+// one of its two processes. A TransferPlan chooses the values, and a PairCodec how they travel.
 //
 // If two nodes served each other at once, they would swap their models. So the lower id declines a
 // request that crosses its own, and no node asks a neighbor that it serves.
@@ -67,6 +66,9 @@ class PairGossip {
   bool holds_program() const;
   // The member whose reply has been due for longest.
   std::optional<std::size_t> most_overdue() const;
+  // While this is set, this node serves requests, but makes none.
+  void pause(bool pauses) { pauses_ = pauses; }
+  bool is_paused() const { return pauses_; }
   // Begins no further transfer. Returns whether no reply is due from a member.
   bool settle();
   // y gets replaced, so the replies that are still due must not change it. This also ends a copy.
@@ -133,7 +135,7 @@ class PairGossip {
   const std::unique_ptr<TransferPlan> whole_, plan_;  // the first is for a copy
   std::vector<Pair> pairs_;                           // by the number of the peer
   std::optional<Collective> latest_part_;
-  bool copies_ = false;
+  bool copies_ = false, pauses_ = false;
   std::uint64_t mixes_ = 0, mixes_without_transfer_ = 0;
   std::optional<double> weight_;
   std::optional<Instant> usual_time_;  // of a transfer

@@ -2,6 +2,9 @@
 // model moves with each transfer (pair_gossip.h), in views and between them. Only means, switches
 // and the end of the run are collectives. Each program counts its own mixes.
 //
+// A switch closes edges, and would lose the replies on them. So it takes two votes. After the
+// first, all nodes pause their requests, and each gives the second when it has its replies.
+//
 // Keeps     two copies of the model, and for values of 16 bits their rest (fine_values.h).
 
 #include <csignal>
@@ -61,7 +64,7 @@ class PairWay final : public Way {
     serve_program(lock, true);
     if (const Wish wish = exchange.begun() ? Wish() : choose(view, exchange.smallest())) {
       exchange.announce_wish();
-      view.propose(exchange, *wish, view.vote(model_.mixes()));
+      view.propose(exchange, *wish, view.vote(model_.mixes()), gossip().is_paused());
     }
     const Link* const awaited = holder();
     return {gossip().idle_time(context_->now()), awaited ? std::optional(awaited) : std::nullopt};
@@ -79,6 +82,8 @@ class PairWay final : public Way {
   }
   void commit(const Exchange::Outcome& outcome) override {
     context_->program.makes_last_mean = rests_ = outcome.collective.kind == Kind::settle;
+    const SwitchVotes& votes = outcome.votes;
+    gossip().pause(!gossip().is_paused() && votes.least != 0 && votes.least == votes.most);
     if (rests_) {
       gossip().forget_requests();
       y().round(noise_of({context_->cluster.options.self, model_.mixes()}));
@@ -128,7 +133,10 @@ class PairWay final : public Way {
     context_->result.mixing.steps = 1;
     context_->result.mixing.contraction_promised = 1;
   }
-  void end_view() override { context_->program.makes_last_mean = rests_ = false; }
+  void end_view() override {
+    context_->program.makes_last_mean = rests_ = false;
+    if (gossip_) gossip_->pause(false);
+  }
 
   bool has_own_models() const override { return true; }
   bool has_own_pace() const override { return true; }
@@ -240,6 +248,7 @@ class PairWay final : public Way {
     context_->look_for_end(seen);
     program.must_finish |= is_a(seen, Kind::settle);
     context_->other_call = seen.value_or(Collective{}).other_call();
+    if (gossip().is_paused()) return gossip().most_overdue() ? Wish() : Collective{Kind::vote};
     // A process that joins after the last mean must not make the others wait for a second one.
     if (program.says_goodbye && calls_.has_finished() && !program.stop_at)
       return Collective{Kind::stop, 0, program.neighbor_calls.count()};
