@@ -5,6 +5,7 @@
 #include <ucontext.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cstring>
 #include <new>
 #include <utility>
@@ -44,6 +45,7 @@ void exchange(Handled& handled) {
 }
 
 Fiber* current = nullptr;  // fibers run in one thread
+std::atomic<std::uint64_t> turns_so_far{0};
 
 }  // namespace
 
@@ -141,7 +143,10 @@ void Fiber::run() {
   context_->go_out(true);
 }
 
+std::uint64_t Fiber::turns() { return turns_so_far.load(std::memory_order_relaxed); }
+
 void Fiber::resume() {
+  turns_so_far.store(turns() + 1, std::memory_order_relaxed);
   Fiber* const before = std::exchange(current, this);
   context_->go_in();
   current = before;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <exception>
 #include <functional>
 #include <memory>
@@ -27,6 +28,8 @@ class Fiber {
   // Called on a fiber: returns to the caller of resume().
   static void suspend();
   bool done() const { return done_; }
+  // The calls of resume() so far, of all fibers. A signal handler may ask.
+  static std::uint64_t turns();
 
  private:
   struct Context;

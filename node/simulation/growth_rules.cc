@@ -32,8 +32,11 @@ class GrowthJudge {
       if (all_are_present && end->growth && end->growth->has_model &&
           end->at_s < join_.at_s + join_.for_s * editors / end->configured - kRounding_s)
         report(*end, "grew before all members admitted");
-      if (!end->views.empty() && end->views.back().until_s > due_s)
+      if (end->views.empty() || end->views.back().until_s <= larger_began_s) continue;
+      if (end->views.back().until_s > due_s)
         report(*end, "ran in the smaller cluster after the larger one had begun");
+      else
+        verdict_.exemptions.emplace("growth: nodes returned with an old address book, and ran");
     }
   }
 
@@ -134,10 +137,10 @@ void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config
   });
   const bool all_are_present =
       !others.may_lose_nodes(config.local.grace) && !others.contains(Fault::Kind::kill_all);
-  if (config.shared.membership.min_nodes == 0)
-    judge.judge_order(all_are_present,
-                      kNotice_s + config.local.grace * static_cast<double>(outcome.nodes.size()));
-  if (all_are_present) judge.judge_completion(plan.last_s() + seconds_to_settle(outcome, config));
+  const double notice_s =
+      kNotice_s + config.local.grace * static_cast<double>(outcome.nodes.size());
+  if (config.shared.membership.min_nodes == 0) judge.judge_order(all_are_present, notice_s);
+  if (all_are_present && outcome.stuck.empty()) judge.judge_completion(plan.last_s() + notice_s);
 }
 
 }  // namespace starling::simulation

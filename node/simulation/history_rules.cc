@@ -4,7 +4,6 @@
 #include <set>
 
 #include "consensus/execution/requirements.h"
-#include "node/cluster/link_gauge.h"
 #include "node/simulation/verdict.h"
 
 namespace starling::simulation {
@@ -67,54 +66,58 @@ void judge_signals(const SimOutcome& outcome, const FaultPlan& plan, SimVerdict&
                                    at(*end->signaled_s) + " and ended" + at(end->at_s));
 }
 
-// A node that waits for a first view may use up start_limit before it is due.
-void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
-                    SimVerdict& verdict) {
-  if (plan.contains(Fault::Kind::lie) || plan.misconfigured) return;  // nodes are kept out
-  double calm_s = plan.last_s(), first_s = config.local.start_limit;
+// Whether the last view has begun by due_s, with all nodes that were alive then.
+void judge_healing(const SimOutcome& outcome, const FaultPlan& plan, double due_s,
+                   SimVerdict& verdict) {
   const SimView *first = nullptr, *last = nullptr;  // of the node that ran longest
-  for (const SimEnding* end : all_starts(outcome)) {
-    if (!end->views.empty() && end->views[0].at_s > config.local.start_limit / 2) return;
-    if (!end->views.empty()) first_s = std::min(first_s, end->views[0].at_s);
+  for (const SimEnding* end : all_starts(outcome))
     if (!end->views.empty() && (!last || end->views.back().until_s > last->until_s)) {
       first = &end->views.front();
       last = &end->views.back();
     }
-  }
   if (!last) return;
-  // The first start looks for other paths after 10 s, and gives each edge 10 s more.
-  if (std::ranges::any_of(plan.faults,
-                          [&](const Fault& f) { return f.lasts_forever() && f.at_s < first_s; }))
-    calm_s += 20;
-  // A freeze during the first ping of an edge looks like a long round trip, and raises the grace.
-  double frozen_s = 0;
-  for (const Fault& f : plan.faults)
-    if (f.kind == Fault::Kind::freeze_all && (f.at_s < first_s || !outcome.earlier.empty()))
-      frozen_s += f.for_s;
-  // So does a slow link.
-  double slowest_s = 0;
-  for (const auto& [ends, factor] : plan.link.slow)
-    slowest_s = std::max(slowest_s, 2 * factor * plan.link.delay_s);
-  calm_s += std::min(cluster::LinkGauge::kRoundTripsPerGrace * (frozen_s + slowest_s),
-                     config.local.grace_max);
-  for (const SimEnding* end : all_starts(outcome))
-    calm_s = std::max({calm_s, end->keeps_out_until_s, end->at_s < last->at_s + 1 ? end->at_s : 0});
-  // A view waits for the gradients in progress, and a later book for members that are about to
-  // follow.
-  calm_s += 10 * plan.speeds.gradient_s + (plan.change_of_book() ? 5 : 0);
-  const double due_s = calm_s + seconds_to_settle(outcome, config);
   const SimView* settled = last;  // a view that only divides the rows anew may come at any time
   while (settled != first && settled[-1].members == settled->members &&
          settled[-1].paces != settled->paces)
     --settled;
   if (settled->at_s > due_s)
-    verdict.violations.push_back("progress: the last fault ended" + at(calm_s) +
+    verdict.violations.push_back("progress: the last fault ended" + at(plan.last_s()) +
                                  ", and the last view began" + at(settled->at_s));
   if (last->until_s < due_s || std::ranges::any_of(plan.faults, &Fault::lasts_forever)) return;
   for (const SimEnding& end : outcome.nodes)
     if (end.at_s > due_s && !std::ranges::binary_search(last->members, end.node))
       verdict.violations.push_back("progress: " + node_of(end) + " was alive, but no member" +
                                    at(due_s));
+}
+
+// There is one deadline. Only the waits that the manual promises come on top, as exemptions.
+void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                    SimVerdict& verdict) {
+  const double healed_s = plan.last_s(), allowed_s = seconds_to_heal(plan);
+  const auto is_met_from = [&](double from_s) {
+    SimVerdict found;
+    judge_healing(outcome, plan, from_s + allowed_s, found);
+    return found.violations.empty();
+  };
+  if (is_met_from(healed_s)) return;
+  double paused_until_s = 0;
+  for (const SimEnding* end : all_starts(outcome))
+    paused_until_s = std::max(paused_until_s, end->keeps_out_until_s);
+  const bool waits_for_rows = !config.local.data.empty() && uses_sums(config.shared);
+  const bool starts_late = std::ranges::any_of(all_starts(outcome), [&](const SimEnding* end) {
+    return !end->views.empty() && end->views[0].members.size() < outcome.nodes.size() &&
+           end->views[0].at_s > end->started_s + config.local.start_limit / 2;
+  });
+  if (plan.contains(Fault::Kind::lie))
+    verdict.exemptions.emplace("a member has lied");
+  else if (is_met_from(std::max(healed_s, paused_until_s)))
+    verdict.exemptions.emplace("progress: a node that flaps had to sit out its pause");
+  else if (starts_late && is_met_from(healed_s + config.local.start_limit))
+    verdict.exemptions.emplace("progress: the start waited for a node until local.start_limit");
+  else if (waits_for_rows && is_met_from(healed_s + config.local.hold_limit))
+    verdict.exemptions.emplace("progress: masked sums waited for rows until local.hold_limit");
+  else
+    judge_healing(outcome, plan, healed_s + allowed_s, verdict);
 }
 
 void judge_transfers(const SimOutcome& outcome, SimVerdict& verdict) {
@@ -132,14 +135,16 @@ void judge_transfers(const SimOutcome& outcome, SimVerdict& verdict) {
 // history is linearizable if one order of the requests explains all reads. A request that was in
 // force before another one was made must come first.
 void judge_switches(const SimOutcome& outcome, SimVerdict& verdict) {
+  constexpr std::chrono::microseconds kMoment{1};
   const std::size_t count = outcome.requested_s.size();
   if (count == 0) return;
   std::vector<std::set<std::size_t>> later(count + 1);  // by request; 0: the configured graph
   for (const SimEnding* end : all_starts(outcome)) {
     std::map<double, std::size_t> reads;
     for (const SimView& view : end->views) reads[view.at_s] = view.settings->topology.from_step;
-    for (const auto& s : end->result.switches)
-      reads[std::chrono::duration<double>(s.at - EventQueue::kStart).count()] = s.made->at_step;
+    for (const auto& s : end->result.switches)  // it may come in the first moment of its view
+      reads[std::chrono::duration<double>(s.at - EventQueue::kStart + kMoment).count()] =
+          s.made->at_step;
     std::size_t before = 0;
     for (const auto& [at_s, request] : reads) {
       if (request > count) return;  // the configuration has a from_step of its own
@@ -159,21 +164,22 @@ void judge_switches(const SimOutcome& outcome, SimVerdict& verdict) {
 
 }  // namespace
 
-// Nodes dial again after at most 6.25 s, a call times out after 3 s, and repair calls go to one
-// node per grace. Masked sums wait for lost rows.
-double seconds_to_settle(const SimOutcome& outcome, const Config& config) {
-  const bool waits_for_rows = !config.local.data.empty() && uses_sums(config.shared);
-  return (waits_for_rows ? config.local.hold_limit : 0) + 10 +
-         static_cast<double>(outcome.nodes.size() + 2) * config.local.grace;
+// A view also waits for the steps in progress. The first one may pass over all mini-batches.
+double seconds_to_heal(const FaultPlan& plan) {
+  constexpr double kHealing_s = 45, kGradients = 50;
+  return kHealing_s + kGradients * plan.speeds.slowest_gradient_s();
 }
 
-void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
-                   SimVerdict& verdict) {
+void judge_history(const SimOutcome& outcome, SimVerdict& verdict) {
+  judge_transfers(outcome, verdict);
+  judge_switches(outcome, verdict);
+}
+
+void judge_deadlines(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                     SimVerdict& verdict) {
   judge_deaths(outcome, plan, graces_of(config), verdict);
   judge_signals(outcome, plan, verdict);
   judge_progress(outcome, plan, config, verdict);
-  judge_transfers(outcome, verdict);
-  judge_switches(outcome, verdict);
 }
 
 }  // namespace starling::simulation

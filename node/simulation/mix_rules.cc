@@ -14,7 +14,7 @@ namespace {
 
 // A death takes the shares that had reached the victim, which are at most half of any change.
 constexpr double kLeastShareAfterLosses = 0.5, kRounding = 1e-9;
-// A lost reply leaves at most half of a change with both nodes.
+// A mix that only some nodes complete by gossip leaves at most half of a change with both sides.
 constexpr double kMostShareAfterMoves = 1.5;
 
 void report(SimVerdict& verdict, const SimEnding& end, const std::string& what) {
@@ -62,8 +62,7 @@ void judge_counts(const SimOutcome& outcome, const SimEnding& finished, bool mov
 
 }  // namespace
 
-void judge_mixes(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
-                 SimVerdict& verdict) {
+void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict) {
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings)
       if (!end.probe.wrong.empty()) report(verdict, end, end.probe.wrong);
@@ -82,11 +81,13 @@ void judge_mixes(const SimOutcome& outcome, const FaultPlan& plan, const Config&
   if (!in_step && waits) judge_equal_bits(outcome, verdict);
   // For a switch, or for a program that is already in its next call, a mix in step becomes an exact
   // mean. Far nodes may have completed it by gossip.
-  // In pairwise gossip, a switch closes the old edges, also if a fault has delayed a reply there.
-  const bool switches = !outcome.requested_s.empty();
-  const bool moves_mean =
-      in_step ? !waits || switches : names_pairwise(config) && switches && plan.faults.size() > 1;
-  for (const auto& [view, end] : finished) judge_counts(outcome, *end, moves_mean, verdict);
+  const bool may_move_mean = in_step && (!waits || !outcome.requested_s.empty());
+  for (const auto& entry : finished) {
+    const SimEnding& end = *entry.second;
+    verdict.excuse_if(may_move_mean, "mixes: a mix in step became an exact mean on some nodes only",
+                      [&] { judge_counts(outcome, end, false, verdict); });
+    if (may_move_mean) judge_counts(outcome, end, true, verdict);
+  }
 }
 
 }  // namespace starling::simulation

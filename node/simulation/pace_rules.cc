@@ -24,7 +24,7 @@ double usual_step_s(const SimEnding& end) {
 }
 
 // Parts that run on their own, robust rules and nodes that count their own steps may go back.
-void judge_steps(const SimEnding& end, const Config& config, SimVerdict& verdict) {
+void judge_own_steps(const SimEnding& end, const Config& config, SimVerdict& verdict) {
   const Settings& s = config.shared;
   if (s.membership.min_nodes > 0 || s.mixing.robust() || s.synchrony.parcels() ||
       names_pairwise(config))
@@ -116,12 +116,15 @@ void judge_farewell(const SimOutcome& outcome, const FaultPlan& plan, const Conf
 
 }  // namespace
 
+void judge_steps(const SimOutcome& outcome, const Config& config, SimVerdict& verdict) {
+  for (const auto* endings : {&outcome.earlier, &outcome.nodes})
+    for (const SimEnding& end : *endings) judge_own_steps(end, config, verdict);
+}
+
 void judge_pace(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                 bool spares_one, SimVerdict& verdict) {
-  if (plan.contains(Fault::Kind::lie)) return;
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
-      judge_steps(end, config, verdict);
       if (spares_one) judge_standstill(end, plan, config, verdict);
       judge_waits(end, plan, verdict);
     }

@@ -11,6 +11,9 @@ namespace starling::simulation {
 namespace {
 
 constexpr std::uint64_t kMostEvents = 100'000'000;
+constexpr std::uint64_t kEventsPerLook = 1024;
+// A node that waits has far fewer events than this. One that polls without a pause has a million.
+constexpr double kIdleEvents = 1e6, kIdleEventsPerSecond = 1e4;
 constexpr double kReturn_s = 1;     // of a node after FaultPlan::deaths_per_s
 constexpr double kReload_s = 0.01;  // a node that grows reads its data again
 
@@ -189,10 +192,14 @@ SimOutcome SimCluster::run() {
     events_.step();
     ++outcome.events;
     if (options_.signal && *options_.signal) return {};
+    if (outcome.events % kEventsPerLook == 0 && stands_still(outcome.events)) break;
   }
   outcome.virtual_s = seconds();
   if (!ended()) outcome.stuck = describe_stuck();
-  for (const auto& node : nodes_) outcome.nodes.push_back(node ? node->ending() : SimEnding{});
+  for (const auto& node : nodes_) {
+    SimEnding& end = outcome.nodes.emplace_back(node ? node->ending() : SimEnding{});
+    if (node && !node->ended()) end.at_s = outcome.virtual_s;
+  }
   if (target_) {
     target_->conclude(outcome.nodes);
     outcome.virtual_s = target_->reached_s().value_or(outcome.virtual_s);
@@ -286,6 +293,16 @@ bool SimCluster::ended() const {
   return pending_starts_ == 0 && std::all_of(nodes_.begin(), nodes_.end(), [](const auto& node) {
            return node && node->ended();
          });
+}
+
+bool SimCluster::stands_still(std::uint64_t events) {
+  std::uint64_t moves = frame_counter_.counts().data + frame_counter_.counts().parts;
+  for (const auto& node : nodes_) moves += node ? node->step() : 0;
+  if (moves != last_move_.moves) last_move_ = {moves, events, seconds()};
+  const double idle_s = seconds() - last_move_.at_s;
+  return std::min(idle_s, seconds() - plan_.last_s()) > options_.standstill_s ||
+         static_cast<double>(events - last_move_.events) >
+             static_cast<double>(nodes_.size()) * (kIdleEvents + kIdleEventsPerSecond * idle_s);
 }
 
 std::string SimCluster::describe_stuck() const {

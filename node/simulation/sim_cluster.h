@@ -1,5 +1,6 @@
 #pragma once
 
+#include <cmath>
 #include <csignal>
 #include <memory>
 #include <optional>
@@ -50,6 +51,8 @@ class SimCluster {
   struct Options {
     std::uint64_t seed = 1;
     double limit_s = 600;  // of virtual time; nodes that still run then are stuck
+    // So are nodes that make no step and send no vector for so long, after the last fault.
+    double standstill_s = INFINITY;
     bool keep_trace = false;
     std::vector<double> rounding;  // of each node (ParticipantOptions), or empty
     bool watch_target = false;     // stop.relative_error is tested by RelativeTarget
@@ -87,6 +90,7 @@ class SimCluster {
   void request_graph(NodeId node);
   SimOutcome::Disks disks_now() const;
   bool ended() const;
+  bool stands_still(std::uint64_t events);
   std::string describe_stuck() const;
 
   Stage all_;
@@ -116,6 +120,10 @@ class SimCluster {
   RandomStream death_draws_;
   std::vector<Fault> deaths_;
   int pending_starts_ = 0;
+  struct {
+    std::uint64_t moves = 0, events = 0;
+    double at_s = 0;
+  } last_move_;
 };
 
 }  // namespace starling::simulation

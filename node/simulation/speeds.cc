@@ -7,6 +7,12 @@
 
 namespace starling::simulation {
 
+double Speeds::slowest_gradient_s() const {
+  double most = 1;
+  for (const auto& [node, factor] : slow) most = std::max(most, factor);
+  return most * gradient_s;
+}
+
 Speeds::Kind Speeds::kind_of(const std::string& name) {
   static const std::map<std::string, Kind> kinds{{"constant", Kind::constant},
                                                  {"uniform", Kind::uniform},

@@ -17,6 +17,8 @@ struct Speeds {
   double gradient_s = 0;          // the mean on a normal node; 0: no time
   std::map<NodeId, double> slow;  // these nodes take this many times as long
 
+  double slowest_gradient_s() const;  // the mean on the slowest node
+
   // Errors    ConfigError with the allowed names.
   static Kind kind_of(const std::string& name);
 };

@@ -98,16 +98,18 @@ bool timing_decides(const Settings& settings) {
          mixes_in_place(settings);
 }
 
-// No step size is known to be safe for every delay of the gradients in L-BFGS.
+// The optimizer L-BFGS has no line search, so no step size is known to be safe here.
 bool may_diverge(const Settings& settings) {
-  return settings.synchrony.late_gradients() && settings.optimizer.kind == "lbfgs";
+  return settings.optimizer.kind == "lbfgs" &&
+         (settings.synchrony.late_gradients() || settings.algorithm.participation < 1);
 }
 
 class Judge {
  public:
   Judge(const SimOutcome& outcome, const FaultPlan& plan, const SimReference& reference,
-        const Config& config)
-      : outcome_(outcome),
+        const Config& config, SimVerdict& verdict)
+      : verdict_(verdict),
+        outcome_(outcome),
         plan_(plan),
         reference_(reference),
         grace_s_(config.local.grace),
@@ -128,25 +130,30 @@ class Judge {
       // Without an answer from the others, a node names the missing node and not the key.
       const bool named = end.code == exit_code(ExitCode::usage) ? mentions(end, "shared.seed")
                                                                 : mentions(end, "start_limit");
+      if (named) return {};
       // All other nodes may be frozen when this node starts. Then it ends before they notice.
-      return named || ((may_lose_ || all_froze_) && (lost || reference_.allows(end.code)))
-                 ? std::string()
+      return (may_lose_ || all_froze_) && (lost || reference_.allows(end.code))
+                 ? exempt("misconfigured: another fault has hidden the difference")
                  : "misconfigured: " + describe(end);
     }
     if (full_disk(end) && plan_.contains(Fault::Kind::full_disk)) return {};
     if (may_diverge_ && end.code == exit_code(ExitCode::failed) && mentions(end, "diverged"))
-      return {};
+      return exempt("ends: L-BFGS has diverged with steps that are late or left out");
     if (!may_lose_) return violation_without_losses(end, i);
     if (reference_.allows(end.code) || end.result.status == RunStatus::left) return {};
     // The node was asked to leave while it waited for others. Before the start, all end with it.
     if (lost && node_left_ && mentions(end, "stopped by a signal")) return {};
     if (lost && mentions(end, "has removed node " + std::to_string(end.node))) return {};
-    const bool allowed = lost && (!enough_ || no_view_began(outcome_) || missed_the_end(end) ||
-                                  left_behind(end, outcome_, reference_));
-    return allowed && (mentions(end, "node") || mentions(end, "link") ||
-                       mentions(end, "the run has ended"))
-               ? std::string()
-               : "survivors: " + describe(end);
+    const bool says_why = lost && (mentions(end, "node") || mentions(end, "link") ||
+                                   mentions(end, "the run has ended"));
+    if (says_why && (!enough_ || left_behind(end, outcome_, reference_))) return {};
+    if (says_why && no_view_began(outcome_))  // the first start needs all nodes
+      return std::ranges::any_of(outcome_.nodes, gone)
+                 ? std::string()
+                 : exempt("survivors: all nodes are there, but the start has failed");
+    if (says_why && missed_the_end(end))
+      return exempt("survivors: the others ended while a member was cut off");
+    return "survivors: " + describe(end);
   }
 
   void judge_frames(std::vector<std::string>& violations) const {
@@ -166,6 +173,11 @@ class Judge {
   }
 
  private:
+  std::string exempt(const char* exemption) const {
+    verdict_.exemptions.emplace(exemption);
+    return {};
+  }
+
   // Others finished the run while this node was frozen or cut off for long.
   bool missed_the_end(const SimEnding& end) const {
     for (const Fault& f : plan_.faults) {
@@ -195,11 +207,11 @@ class Judge {
             return reference_.allows(other.code) && other.start < end.start;
           });
       const bool lost = end.code == exit_code(ExitCode::lost);
-      if (lost && (finished_without_it || (disks.diverged && mentions(end, "resume = "))))
-        return {};
+      if (lost && disks.diverged && mentions(end, "resume = ")) return {};
       // A node that has finished does not start again. A majority may continue without it.
       const bool fewer = !end.views.empty() && end.views[0].members.size() < outcome_.nodes.size();
-      if (finished_without_it && fewer && reference_.allows(end.code)) return {};
+      if (finished_without_it && (lost || (fewer && reference_.allows(end.code))))
+        return exempt("bits: some nodes had finished before the outage");
       const bool before_the_outage = std::ranges::any_of(
           outcome_.nodes, [&](const SimEnding& other) { return other.start > end.start; });
       if (disks.common && !before_the_outage && !in_place_ &&
@@ -218,6 +230,7 @@ class Judge {
                : "bits: " + describe(end);
   }
 
+  SimVerdict& verdict_;
   const SimOutcome& outcome_;
   const FaultPlan& plan_;
   const SimReference& reference_;
@@ -249,35 +262,35 @@ void judge_members(const SimOutcome& outcome, const MembershipSettings& settings
 SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimReference& reference,
                  const Config& config, const ObjectivesOf& objectives_of) {
   SimVerdict verdict;
-  auto& violations = verdict.violations;
-  const Judge judge(outcome, plan, reference, config);
-  judge.judge_frames(violations);
-  if (!outcome.stuck.empty()) {
-    violations.push_back("ends: " + outcome.stuck);
-    return verdict;
-  }
-  // A member that lies can shorten the wait for a missing node. No run waits for a new node.
-  // Nodes that mix in place report a view only when they have compared their models in it.
+  const Judge judge(outcome, plan, reference, config, verdict);
+  if (!outcome.stuck.empty()) verdict.violations.push_back("ends: " + outcome.stuck);
+  const auto unless_one_lies = [&](auto rules) {
+    verdict.excuse_if(plan.contains(Fault::Kind::lie), "a member has lied", rules);
+  };
+
+  // Safety. No run waits for a new node.
   const Fault* const join = plan.first_of(Fault::Kind::join);
-  const bool may_hide_start =
-      mixes_in_place(config.shared) && plan.may_lose_nodes(config.local.grace);
-  if (!plan.contains(Fault::Kind::lie) && !may_hide_start && !outcome.removed &&
-      (!join || join->node == outcome.nodes.size()))
-    judge_start(outcome, plan, config, verdict);
+  judge.judge_frames(verdict.violations);
+  if (!outcome.removed && (!join || join->node == outcome.nodes.size()))
+    unless_one_lies([&] { judge_start(outcome, plan, config, verdict); });
   judge_members(outcome, config.shared.membership, join ? join->node : outcome.nodes.size(),
                 verdict);
-  judge_history(outcome, plan, config, verdict);
-  // With rows of its own, the others may wait for a lost node.
-  const bool spares_one = !reference.needs_all_nodes && config.local.data.empty() &&
-                          config.shared.membership.min_nodes < outcome.nodes.size();
-  judge_pace(outcome, plan, config, spares_one, verdict);
+  judge_history(outcome, verdict);
+  unless_one_lies([&] { judge_steps(outcome, config, verdict); });
   judge_restarts(outcome, config, verdict);
   judge_suspicions(outcome, plan, config, verdict);
   judge_views(outcome, config.shared, reference, objectives_of, verdict);
-  if (mixes_in_place(config.shared)) judge_mixes(outcome, plan, config, verdict);
+  if (mixes_in_place(config.shared)) judge_mixes(outcome, config, verdict);
+  if (!outcome.stuck.empty()) return verdict;
+
+  // Progress. With rows of its own, the others may wait for a lost node.
+  const bool spares_one = !reference.needs_all_nodes && config.local.data.empty() &&
+                          config.shared.membership.min_nodes < outcome.nodes.size();
+  judge_deadlines(outcome, plan, config, verdict);
+  unless_one_lies([&] { judge_pace(outcome, plan, config, spares_one, verdict); });
   for (std::size_t i = 0; i < outcome.nodes.size(); ++i)
     if (std::string violation = judge.violation_of(outcome.nodes[i], i); !violation.empty())
-      violations.push_back(std::move(violation));
+      verdict.violations.push_back(std::move(violation));
   return verdict;
 }
 

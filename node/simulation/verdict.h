@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -37,12 +38,25 @@ using ObjectivesOf = std::function<std::vector<Objective*>(const SimView& view)>
 struct SimVerdict {
   std::vector<std::string> violations;  // one sentence each
   std::uint64_t compared = 0;           // nodes whose models were compared with lockstep
+  // Why a rule was broken without blame, or could not be checked. Each exemption may hide a fault,
+  // so the soak counts them, and fails if one is frequent.
+  std::set<std::string> exemptions = {};
+
+  // Applies some rules. If `holds`, all that they find counts as this exemption.
+  template <class Rules>
+  void excuse_if(bool holds, const char* exemption, Rules rules) {
+    const std::size_t before = violations.size();
+    rules();
+    if (!holds || violations.size() == before) return;
+    violations.resize(before);
+    exemptions.emplace(exemption);
+  }
 };
 
-// Checks a simulated run against these rules:
+// Checks a simulated run. The rules of safety hold at any time, also in a run that is stuck.
+// Progress is due when the faults are over, within seconds_to_heal().
 //
 //   ends           every node ends. It ends as in the reference, or its message says why not.
-//                  Only L-BFGS on late gradients may diverge.
 //   bits           if no node may be declared dead, every model has the bytes of the reference,
 //                  also after all nodes were killed at once, unless their checkpoints had no step
 //                  in common.
@@ -58,7 +72,7 @@ struct SimVerdict {
 //   frames         no session ends because of a bad frame, unless the network damaged frames.
 //   credit         no node sends more frames than its credit allows.
 //   deadline       nodes leave a view soon after the death of a member, and end soon after SIGTERM.
-//   progress       soon after the last fault, the last view begins, with all nodes that can join.
+//   progress       after the faults, the last view begins in time, with all nodes that can join.
 //   transfer       a node joins with a model that a neighbor had.
 //   restart        a run continues at most one checkpoint interval behind the best disk of its
 //                  members. No node begins with an older model, or with none. A better
@@ -103,12 +117,12 @@ SimOutcome stage_of(const SimOutcome& outcome, const Fault& change, bool later);
 void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                   SimVerdict& verdict);
 
-// The longest time from the last fault to the last view.
-double seconds_to_settle(const SimOutcome& outcome, const Config& config);
+// The longest time from the end of the last fault to the last view.
+double seconds_to_heal(const FaultPlan& plan);
 
 // Parts of judge(), which add to a verdict (the files *_rules.cc).
-void judge_mixes(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
-                 SimVerdict& verdict);
+void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
+void judge_steps(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
 void judge_pace(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                 bool spares_one, SimVerdict& verdict);
 void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);
@@ -116,8 +130,9 @@ void judge_suspicions(const SimOutcome& outcome, const FaultPlan& plan, const Co
                       SimVerdict& verdict);
 void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                  SimVerdict& verdict);
-void judge_history(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
-                   SimVerdict& verdict);
+void judge_history(const SimOutcome& outcome, SimVerdict& verdict);
+void judge_deadlines(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
+                     SimVerdict& verdict);
 void judge_views(const SimOutcome& outcome, const Settings& settings, const SimReference& reference,
                  const ObjectivesOf& objectives_of, SimVerdict& verdict);
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstring>
+#include <deque>
 #include <limits>
 #include <map>
 
@@ -45,10 +46,20 @@ struct BegunByMembers {
   NodeId rank(NodeId node) const {
     return static_cast<NodeId>(std::distance(by_node.begin(), by_node.find(node)));
   }
-  std::vector<double> numbers;  // of the first one
-  std::uint32_t start = 0;      // of the first node, when it began this view
-  bool reused_id = false;
+  std::vector<double> numbers;          // of the first one
+  double remembered_until_s = 0;        // the end of the last of these processes
+  std::vector<const SimEnding*> ended;  // the run in this view
 };
+
+// Each agreed view that a process has begun, by that time.
+auto views_in_order(const SimOutcome& outcome) {
+  std::multimap<double, std::pair<const SimEnding*, const SimView*>> all;
+  for (const auto* endings : {&outcome.earlier, &outcome.nodes})
+    for (const SimEnding& end : *endings)
+      for (const SimView& view : end.views)
+        if (view.id != 0) all.insert({view.at_s, {&end, &view}});
+  return all;
+}
 
 std::string describe(const SimEnding& end, std::uint64_t view) {
   char text[64];
@@ -181,7 +192,10 @@ void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>
     for (const SimEnding* end : ended)
       if (ended_with_all(*end)) events[view.rank(end->node)] = end->result.events;
     // Lockstep needs the events of all nodes.
-    if (std::count(events.begin(), events.end(), "") > 0) return;
+    if (std::count(events.begin(), events.end(), "") > 0) {
+      verdict.exemptions.emplace("rounds: the events of a member are missing");
+      return;
+    }
     lockstep.replay(events);
   }
   const bool watched = lockstep.parcels() && ended[0]->result.progress.relative_error >= 0;
@@ -222,10 +236,15 @@ void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Config&
     const bool is_silent = fault.kind == power_off || fault.kind == partition ||
                            fault.kind == block_both || fault.kind == block || fault.kind == freeze;
     const double unnoticed_s = is_silent ? graces_of(config).silent_s : 0;
-    return all_started_s < fault.at_s + unnoticed_s && fault.at_s < first->at_s;
+    FaultPlan alone = plan;
+    alone.faults = {fault};
+    return all_started_s < fault.at_s + unnoticed_s && fault.at_s < first->at_s &&
+           (fault.kind == kill_all || alone.may_lose_nodes(config.local.grace));
   };
-  if (first->members.size() < outcome.nodes.size() &&
-      std::ranges::none_of(plan.faults, hits_the_start))
+  if (first->members.size() == outcome.nodes.size()) return;
+  if (std::ranges::any_of(plan.faults, hits_the_start))
+    verdict.exemptions.emplace("start: a node was lost between the last start and the first view");
+  else
     verdict.violations.push_back("start: the first view has only " +
                                  std::to_string(first->members.size()) + " nodes");
 }
@@ -236,44 +255,43 @@ void judge_views(const SimOutcome& outcome, const Settings& settings, const SimR
   const bool forgotten =
       std::all_of(outcome.nodes.begin(), outcome.nodes.end(),
                   [](const SimEnding& end) { return end.start > 0 || end.views.empty(); });
-  std::map<std::uint64_t, BegunByMembers> views;
-  std::map<std::uint64_t, std::vector<const SimEnding*>> last;
   const std::size_t violations = verdict.violations.size();
   const bool in_place = mixes_in_place(settings);
-  for (const auto* endings : {&outcome.earlier, &outcome.nodes})
-    for (const SimEnding& end : *endings) {
-      for (const SimView& view : end.views) {
-        if (view.id == 0) continue;
-        BegunByMembers& begun = views[view.id];
-        if (!begun.first) {
-          begun.first = &view;
-          begun.numbers = numbers_of(view, in_place);
-          begun.start = end.start;
-        }
-        const bool twice = !begun.by_node.emplace(end.node, &view).second;
-        begun.reused_id |= forgotten && (twice || end.start != begun.start);
-        if (begun.reused_id) continue;
-        if (twice)
-          verdict.violations.push_back("agreement: " + describe(end, view.id) + " began twice");
-        if (begun.numbers != numbers_of(view, in_place))
-          verdict.violations.push_back("agreement: " + describe(end, view.id) +
-                                       " has other members or parameters");
-      }
-      const bool finished =
-          end.code == exit_code(ExitCode::done) || end.code == exit_code(ExitCode::budget);
-      if (finished && !end.views.empty()) last[end.views.back().id].push_back(&end);
+  std::deque<BegunByMembers> views;
+  std::map<std::uint64_t, BegunByMembers*> latest;  // by id
+  for (const auto& [at_s, record] : views_in_order(outcome)) {
+    const auto& [end, view] = record;
+    BegunByMembers*& begun = latest[view->id];
+    if (!begun || (forgotten && at_s > begun->remembered_until_s)) {
+      begun = &views.emplace_back();
+      begun->first = view;
+      begun->numbers = numbers_of(*view, in_place);
     }
-  for (const auto& [a, one] : views)  // any two views share a member
-    for (const auto& [b, other] : views)
-      if (a < b && !forgotten && settings.membership.min_nodes == 0 &&
-          std::ranges::find_first_of(one.first->members, other.first->members) ==
-              one.first->members.end())
-        verdict.violations.push_back("parts: two parts of the cluster ran on their own");
+    begun->remembered_until_s = std::max(begun->remembered_until_s, end->at_s);
+    if (!begun->by_node.emplace(end->node, view).second)
+      verdict.violations.push_back("agreement: " + describe(*end, view->id) + " began twice");
+    if (begun->numbers != numbers_of(*view, in_place))
+      verdict.violations.push_back("agreement: " + describe(*end, view->id) +
+                                   " has other members or parameters");
+    const bool finished =
+        end->code == exit_code(ExitCode::done) || end->code == exit_code(ExitCode::budget);
+    if (finished && view == &end->views.back()) begun->ended.push_back(end);
+  }
+  verdict.excuse_if(forgotten, "parts: every node was started again", [&] {
+    for (auto one = views.begin(); one != views.end(); ++one)  // any two views share a member
+      for (auto other = views.begin(); other != one; ++other)
+        if (settings.membership.min_nodes == 0 &&
+            std::ranges::find_first_of(one->first->members, other->first->members) ==
+                one->first->members.end())
+          verdict.violations.push_back("parts: two parts of the cluster ran on their own");
+  });
   if (verdict.violations.size() > violations || in_place) return;
-  for (const auto& [id, ended] : last) {
-    const BegunByMembers& begun = views[id];
-    if (begun.reused_id || begun.by_node.size() < begun.first->members.size()) continue;
-    if (settings.precision == Precision::float32)
+  for (const BegunByMembers& begun : views) {
+    const std::vector<const SimEnding*>& ended = begun.ended;
+    if (ended.empty()) continue;
+    if (begun.by_node.size() < begun.first->members.size())
+      verdict.exemptions.emplace("rounds: a member has never begun the last view");
+    else if (settings.precision == Precision::float32)
       repeat_view<float>(begun, ended, reference, objectives_of, verdict);
     else
       repeat_view<double>(begun, ended, reference, objectives_of, verdict);

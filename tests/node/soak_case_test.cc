@@ -6,6 +6,8 @@
 #include <filesystem>
 #include <string>
 
+#include "tools/sim/exemptions.h"
+
 namespace starling::tests::soak_case_test {
 namespace {
 
@@ -19,6 +21,16 @@ TEST(SoakCases, HaveEveryFeature) {
         "relative_error=", "objective.scale=", "objective.upper=", "topology.weights=",
         "--programs", "mode=pairwise"})
     EXPECT_NE(commands.find(feature), std::string::npos) << feature;
+}
+
+TEST(Exemptions, AreTooFrequentAboveATwentiethOfALongSeries) {
+  Exemptions exemptions;
+  for (int seed = 0; seed < 11; ++seed) exemptions.add("often");
+  for (int seed = 0; seed < 10; ++seed) exemptions.add("seldom");
+  EXPECT_EQ(exemptions.too_frequent(200),
+            std::vector<std::string>{"11 of 200 seeds have the exemption \"often\""});
+  EXPECT_TRUE(exemptions.too_frequent(199).empty());
+  EXPECT_TRUE(exemptions.too_frequent(220).empty());
 }
 
 TEST(SoakData, StayOnlyForACommandThatReadsThem) {

@@ -3,18 +3,17 @@
 #include <chrono>
 #include <cstdio>
 #include <filesystem>
-#include <map>
 
 #include "node/cli/error.h"
 #include "node/files/file.h"
 #include "node/simulation/open/open_verdict.h"
+#include "tools/sim/exemptions.h"
+#include "tools/sim/seed_guard.h"
 
 namespace starling::tools {
 namespace {
 
 constexpr std::size_t kMostScenarioBytes = 1 << 20;
-// An exemption that holds for more seeds leaves too much unchecked.
-constexpr std::uint64_t kSeedsPerExemption = 20, kLeastSeedsToCount = 200;
 
 // Removes events and settings, one at a time, while the rule stays broken. Returns its sentence.
 std::string shrink_scenario(Scenario& scenario, const std::string& rule, std::string sentence) {
@@ -71,16 +70,17 @@ int soak_open_jobs(const SeedsOptions& options, std::optional<double> minutes) {
            std::chrono::steady_clock::now() - began < std::chrono::duration<double>(60 * *minutes);
   };
   std::uint64_t runs = 0, failed = 0;
-  std::map<std::string, std::uint64_t> exemptions;
+  Exemptions exemptions;
   Json failures = Json::object();  // by rule
   for (std::uint64_t seed = options.first; seed <= options.last && has_time() && !*options.signal &&
                                            !(options.first_failure && failed > 0);
        ++seed) {
+    const SeedGuard guard(seed);
     const Scenario scenario = draw_scenario(seed);
     const OpenVerdict verdict = judge_open_job(scenario);
     ++runs;
     failed += verdict.violations.empty() ? 0 : 1;
-    if (!verdict.exemption.empty()) ++exemptions[verdict.exemption];
+    if (!verdict.exemption.empty()) exemptions.add(verdict.exemption);
     for (const auto& [rule, sentence] : verdict.violations) {
       if (!failures.contains(rule)) {
         const Json& failure = failures[rule] = first_failure_of(rule, sentence, scenario);
@@ -92,20 +92,21 @@ int soak_open_jobs(const SeedsOptions& options, std::optional<double> minutes) {
       failures[rule]["seeds"] = failures[rule].value("seeds", 0) + 1;
     }
   }
-  for (const auto& [why, seeds] : exemptions)
-    if (runs >= kLeastSeedsToCount && seeds * kSeedsPerExemption > runs)
-      failures["exemption"] = {{"seeds", seeds}, {"violation", "too many seeds: " + why}};
+  const std::vector<std::string> unchecked = exemptions.too_frequent(runs);
   if (options.json) {
-    const Json result{{"jobs", runs}, {"exemptions", exemptions}, {"failures", failures}};
+    const Json result{{"jobs", runs},
+                      {"failures", failures},
+                      {"exemptions", exemptions.seeds()},
+                      {"unchecked", unchecked}};
     std::puts(result.dump(2).c_str());
   } else {
     std::printf("%ju open jobs: %ju failed\n", std::uintmax_t{runs}, std::uintmax_t{failed});
     for (const auto& [rule, failure] : failures.items())
-      std::printf("  %d broke the rule \"%s\"\n", failure.value("seeds", 0), rule.c_str());
-    for (const auto& [why, seeds] : exemptions)
-      std::printf("  %ju had only their safety checked: %s\n", std::uintmax_t{seeds}, why.c_str());
+      std::printf("%12d  broke the rule \"%s\"\n", failure.value("seeds", 0), rule.c_str());
+    exemptions.print();
+    for (const std::string& sentence : unchecked) std::printf("unchecked: %s\n", sentence.c_str());
   }
-  if (!failures.empty()) return exit_code(ExitCode::failed);
+  if (!failures.empty() || !unchecked.empty()) return exit_code(ExitCode::failed);
   return *options.signal ? signal_exit_code(*options.signal) : exit_code(ExitCode::done);
 }
 

@@ -56,6 +56,14 @@ std::vector<double> roundings(NodeId nodes) {
   return relative;
 }
 
+// Nodes may wait for their limits, and for a node whose pause is as long as its faults were. Single
+// gradients take far longer than their mean.
+double longest_standstill_s(const FaultPlan& plan, const Config& config) {
+  constexpr double kGradients = 1000;
+  return seconds_to_heal(plan) + config.local.start_limit + config.local.hold_limit +
+         plan.last_s() + kGradients * plan.speeds.slowest_gradient_s();
+}
+
 class Seeds {
  public:
   explicit Seeds(const SeedsOptions& options) : options_(options) {
@@ -154,13 +162,14 @@ class Seeds {
 
   SimVerdict judge_run(Setup& setup, const SimOutcome& outcome, const FaultPlan& plan) {
     const Fault* const change = plan.change_of_book();
-    if (!change || !outcome.stuck.empty()) return judge_in(setup, outcome, plan);
+    if (!change) return judge_in(setup, outcome, plan);
     SimVerdict verdict =
         judge_in(change->kind == Fault::Kind::join ? setup_of(change->node) : setup,
                  stage_of(outcome, *change, false), plan);
     const SimVerdict larger = judge_in(setup, stage_of(outcome, *change, true), plan);
     std::ranges::copy(larger.violations, std::back_inserter(verdict.violations));
     verdict.compared += larger.compared;
+    verdict.exemptions.insert(larger.exemptions.begin(), larger.exemptions.end());
     judge_growth(outcome, plan, setup.cluster->config, verdict);
     return verdict;
   }
@@ -174,6 +183,7 @@ class Seeds {
     options.limit_s = given.gradient_s || given.latency_s || given.bandwidth || given.deaths_per_s
                           ? kLimitWithConditions_s
                           : kLimit_s + 10 * plan.expected_s;
+    options.standstill_s = longest_standstill_s(plan, setup.cluster->config);
     options.keep_trace = traced;
     options.rounding = setup.cluster->rounding;
     options.signal = options_.signal;

@@ -54,7 +54,7 @@ JudgedSeed judge_seed(const SeedsOptions& options);
 // up. Shrinks each case that breaks a rule, and prints its command. Of the options, it reads first,
 // last, json, first_failure and signal.
 //
-// Returns   the exit code; 0 only without a violation.
+// Returns   the exit code; 0 only without a violation, and if few seeds had an exemption.
 int soak(const SeedsOptions& options, double minutes);
 
 }  // namespace starling::tools

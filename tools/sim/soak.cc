@@ -3,6 +3,8 @@
 #include <chrono>
 #include <cstdio>
 
+#include "tools/sim/exemptions.h"
+#include "tools/sim/seed_guard.h"
 #include "tools/sim/soak_case.h"
 
 namespace starling::tools {
@@ -38,10 +40,12 @@ int soak(const SeedsOptions& options, double minutes) {
   const auto end = std::chrono::steady_clock::now() + std::chrono::duration<double>(60 * minutes);
   const bool progress = isatty(STDERR_FILENO) != 0;
   std::size_t runs = 0, faults = 0, compared = 0;
+  Exemptions exemptions;
   Json failures = Json::array();
   for (std::uint64_t seed = options.first;
        seed <= options.last && std::chrono::steady_clock::now() < end; ++seed) {
     if (progress) std::fprintf(stderr, "%zu configurations, %zu failed", runs, failures.size());
+    const SeedGuard guard(seed);
     SoakCase c = draw_case(seed, data);
     JudgedSeed judged = c.run(options.signal);
     if (progress) std::fputs("\r\033[K", stderr);
@@ -49,6 +53,7 @@ int soak(const SeedsOptions& options, double minutes) {
     ++runs;
     faults += judged.faults.size();
     compared += judged.verdict.compared;
+    for (const std::string& why : judged.verdict.exemptions) exemptions.add(why);
     if (judged.verdict.violations.empty()) continue;
     shrink(c, judged, options.signal);
     data.keep_for(c.command());
@@ -59,18 +64,23 @@ int soak(const SeedsOptions& options, double minutes) {
     std::fflush(stdout);
     if (options.first_failure) break;
   }
-  if (options.json)
-    std::puts(Json{{"configurations", runs},
-                   {"faults", faults},
-                   {"compared", compared},
-                   {"failures", failures}}
-                  .dump(2)
-                  .c_str());
-  else
+  const std::vector<std::string> unchecked = exemptions.too_frequent(runs);
+  if (options.json) {
+    const Json result{{"configurations", runs},
+                      {"faults", faults},
+                      {"compared", compared},
+                      {"failures", failures},
+                      {"exemptions", exemptions.seeds()},
+                      {"unchecked", unchecked}};
+    std::puts(result.dump(2).c_str());
+  } else {
     std::printf(
         "%zu configurations with %zu faults: %zu failed; %zu models compared with lockstep\n", runs,
         faults, failures.size(), compared);
-  if (!failures.empty()) return exit_code(ExitCode::failed);
+    exemptions.print();
+    for (const std::string& sentence : unchecked) std::printf("unchecked: %s\n", sentence.c_str());
+  }
+  if (!failures.empty() || !unchecked.empty()) return exit_code(ExitCode::failed);
   return *options.signal ? signal_exit_code(*options.signal) : exit_code(ExitCode::done);
 }
 

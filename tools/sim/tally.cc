@@ -37,6 +37,7 @@ void Tally::add(const FaultPlan& plan, const SimOutcome& outcome, const SimVerdi
   ++seeds_;
   failed_ += !verdict.violations.empty();
   compared_ += verdict.compared;
+  for (const std::string& why : verdict.exemptions) exemptions_.add(why);
   may_lose_ += plan.may_lose_nodes(grace_s);
   misconfigured_ += plan.misconfigured.has_value();
   bool disturbed = false;
@@ -108,6 +109,7 @@ Json Tally::json() const {
                                                         {"before_end", effective_[k]}};
   out["recovery_s"] = {{"p50", quantile(recovery_s_, 0.5)}, {"p99", quantile(recovery_s_, 0.99)}};
   out["drops"] = drops_;
+  out["exemptions"] = exemptions_.seeds();
   return out;
 }
 
@@ -125,6 +127,7 @@ void Tally::print() const {
                   name(static_cast<Fault::Kind>(k)).c_str(), as(effective_[k]));
   for (const auto& [reason, count] : drops_)
     std::printf("%12llu  dropped frames and sessions: %s\n", as(count), reason.c_str());
+  exemptions_.print();
 }
 
 }  // namespace starling::tools

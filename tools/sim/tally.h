@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "node/simulation/verdict.h"
+#include "tools/sim/exemptions.h"
 #include "tools/sim/simulate.h"
 
 namespace starling::tools {
@@ -33,6 +34,7 @@ class Tally {
   FrameCounter::Counts wire_;
   SimNetwork::Counts network_;
   std::map<std::string, std::uint64_t> drops_;
+  Exemptions exemptions_;
   double virtual_s_ = 0;
   std::vector<double> recovery_s_;  // from the last fault to the first step of the last view
 };
