@@ -256,6 +256,31 @@ BUGS = {
         "if (reply.number == 3) codec.take(own.place, frame.values.bytes.data(), reply.factor, "
         "own.y);",
     ),
+    "switch_before_the_replies": (
+        "node/embedding/ways/pair/pair_way.cc",
+        "view.propose(exchange, *wish, view.vote(model_.mixes()), gossip().is_paused());",
+        "view.propose(exchange, *wish, view.vote(model_.mixes()));",
+    ),
+    "wait_for_a_reply_not_named": (
+        "node/embedding/ways/pair/pair_way.cc",
+        "gossip_->most_overdue()",
+        "std::optional<std::size_t>()",
+    ),
+    "second_fetch_ignored": (
+        "node/cluster/network_graphs.cc",
+        "part.bytes.size() == part.total",
+        "false",
+    ),
+    "node_computes_without_end": (
+        "node/embedding/ways/pair/pair_gossip.cc",
+        "++counts_.served;",
+        "for (volatile bool goes_on = true; goes_on;) { };",
+    ),
+    "node_crashes": (
+        "node/embedding/ways/pair/pair_gossip.cc",
+        "++counts_.completed;",
+        "std::abort();",
+    ),
     "crossing_requests_served": (
         "node/embedding/ways/pair/pair_gossip.cc",
         "options_.self < from.id",

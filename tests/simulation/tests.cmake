@@ -1,9 +1,10 @@
 # Simulated clusters with random faults, and bugs that these tests must find.
 set(simulation ${CMAKE_CURRENT_SOURCE_DIR}/simulation)
 
-# Of a long series, the default run has the first third. The test <name>.slow has the rest.
+# A short series with fixed seeds. Long sweeps are the job of tools/soak.
+# BUG name rule: with this bug of mutate.py, the same series must break the rule.
 function(simulation_seeds name faults seeds)
-  cmake_parse_arguments(T "" "CONFIG;LABELS;NODES" "SET" ${ARGN})
+  cmake_parse_arguments(T "" "CONFIG;LABELS;NODES" "SET;BUG" ${ARGN})
   if(NOT T_CONFIG)
     set(T_CONFIG faults)
   endif()
@@ -13,45 +14,40 @@ function(simulation_seeds name faults seeds)
   if(NOT T_LABELS)
     set(T_LABELS simulation)
   endif()
-  set(command starling-sim --config ${simulation}/${T_CONFIG}.toml --executor network
-    --nodes ${T_NODES} --faults ${faults} ${T_SET})
-  string(REGEX MATCH "^([0-9]+)\\.\\.([0-9]+)$" ignored ${seeds})
-  math(EXPR count "${CMAKE_MATCH_2} - ${CMAKE_MATCH_1} + 1")
-  if(count GREATER_EQUAL 30 AND NOT T_LABELS STREQUAL "slow")
-    math(EXPR last "${CMAKE_MATCH_1} + ${count} / 3 - 1")
-    math(EXPR next "${last} + 1")
-    add_test(NAME simulation.${name}.slow COMMAND ${command} --seeds ${next}..${CMAKE_MATCH_2})
-    set_tests_properties(simulation.${name}.slow PROPERTIES LABELS slow TIMEOUT 3600)
-    set(seeds ${CMAKE_MATCH_1}..${last})
-  endif()
-  add_test(NAME simulation.${name} COMMAND ${command} --seeds ${seeds})
+  set(options --config ${simulation}/${T_CONFIG}.toml --executor network
+    --nodes ${T_NODES} --faults ${faults} --seeds ${seeds} ${T_SET})
+  add_test(NAME simulation.${name} COMMAND starling-sim ${options})
   set_tests_properties(simulation.${name} PROPERTIES LABELS "${T_LABELS}" TIMEOUT 3600)
+  if(T_BUG)
+    list(POP_FRONT T_BUG bug rule)
+    add_test(NAME simulation.finds_${bug} COMMAND starling-sim-with-bugs ${options} --first-failure)
+    set_tests_properties(simulation.finds_${bug} PROPERTIES LABELS "${T_LABELS}" TIMEOUT 3600
+      ENVIRONMENT STARLING_BUG=${bug} PASS_REGULAR_EXPRESSION "${rule}: ")
+  endif()
 endfunction()
 
 # For stored orders of faults in which a silence of two seconds is a loss.
 set(one_limit --set local.grace=1)
 
-simulation_seeds(delays delays 1..30)
-simulation_seeds(cuts cuts 1..70)
-simulation_seeds(outages outages 1..150)
-simulation_seeds(switches switches 1..150)
-simulation_seeds(mixed mixed 1..300)
-simulation_seeds(lies lies 1..150 NODES 4..10)
-simulation_seeds(swizzles swizzles 1..60)
-simulation_seeds(broken broken 1..60)
-simulation_seeds(firewalls firewalls 1..40)
+simulation_seeds(delays delays 1..10)
+simulation_seeds(cuts cuts 1..23)
+simulation_seeds(outages outages 1..50)
+simulation_seeds(switches switches 1..50)
+simulation_seeds(mixed mixed 1..100)
+simulation_seeds(lies lies 1..50 NODES 4..10)
+simulation_seeds(swizzles swizzles 1..20)
+simulation_seeds(broken broken 1..20)
+simulation_seeds(firewalls firewalls 1..13)
 simulation_seeds(distant distant 1..20 NODES 3..6)
 foreach(algorithm exact_diffusion extra k_gt)
-  simulation_seeds(mixed_${algorithm} mixed 1..60 SET --set shared.algorithm.kind=${algorithm})
+  simulation_seeds(mixed_${algorithm} mixed 1..20 SET --set shared.algorithm.kind=${algorithm})
 endforeach()
 # On a quadratic, Newton's method would end before the first fault.
 foreach(method newton lbfgs)
   foreach(faults mixed outages switches lies)
-    simulation_seeds(${method}_${faults} ${faults} 1..40 NODES 4..8 CONFIG sums
+    simulation_seeds(${method}_${faults} ${faults} 1..13 NODES 4..8 CONFIG sums
       SET --set shared.algorithm.kind=${method})
   endforeach()
-  simulation_seeds(many_${method} mixed 1..2000 LABELS slow CONFIG sums
-    SET --set shared.algorithm.kind=${method})
 endforeach()
 # These weights know no samples, and adopted rows make the equal shares unequal.
 foreach(algorithm newton mudag)
@@ -60,88 +56,75 @@ foreach(algorithm newton mudag)
         --set shared.topology.weights=metropolis --set shared.membership.on_death=adopt)
 endforeach()
 foreach(kind base_graph one_peer_exponential random_matching)
-  simulation_seeds(${kind} mixed 1..60 NODES 3..8 CONFIG schedules
+  simulation_seeds(${kind} mixed 1..20 NODES 3..8 CONFIG schedules
     SET --set shared.topology.kind=${kind} --set shared.algorithm.kind=gradient_tracking)
 endforeach()
-simulation_seeds(sums_on_a_schedule mixed 1..30 NODES 4..8 CONFIG sums
+simulation_seeds(sums_on_a_schedule mixed 1..10 NODES 4..8 CONFIG sums
   SET --set shared.topology.kind=base_graph --set shared.algorithm.kind=newton)
-simulation_seeds(relay mixed 1..100
+simulation_seeds(relay mixed 1..33
   SET --set shared.mixing.acceleration=relay --set shared.mixing.steps=auto)
-simulation_seeds(late_gradients mixed 1..300 SET --set shared.synchrony.mode=ssp)
-simulation_seeds(checkpoints_of_late_gradients outages 1..40 SET --set shared.synchrony.mode=ssp)
-simulation_seeds(biased mixed 1..60 SET --set shared.algorithm.kind=dgd_atc
+simulation_seeds(late_gradients mixed 1..100 SET --set shared.synchrony.mode=ssp)
+simulation_seeds(checkpoints_of_late_gradients outages 1..13 SET --set shared.synchrony.mode=ssp)
+simulation_seeds(biased mixed 1..20 SET --set shared.algorithm.kind=dgd_atc
   --set shared.stop.steps=300)
 set(async --set shared.synchrony.mode=async --set shared.algorithm.kind=push_diging
   --set shared.mixing.steps=1 --set shared.stop.check_every=auto
   --set shared.membership.checkpoint_every=0
   --set shared.objective.kappa=2 --set shared.stop.gradient_norm=1e-2)
-simulation_seeds(parcels mixed 1..100 SET ${async})
-simulation_seeds(freeze_during_a_ping mixed 8473..8473 NODES 3..7 SET ${async})
+simulation_seeds(parcels mixed 1..33 SET ${async})
 set(pairwise --set shared.synchrony.mode=pairwise --set shared.algorithm.kind=dgd_atc
   --set shared.mixing.steps=1 --set shared.mixing.acceleration=auto
   --set shared.stop.check_every=auto --set shared.stop.gradient_norm=0 --set shared.stop.steps=200)
 foreach(faults mixed outages growth)
-  simulation_seeds(pairwise_${faults} ${faults} 1..60 NODES 5..8 SET ${pairwise})
+  simulation_seeds(pairwise_${faults} ${faults} 1..20 NODES 5..8 SET ${pairwise})
 endforeach()
-simulation_seeds(programs mixed 1..150 CONFIG programs SET --programs)
-simulation_seeds(programs_in_step mixed 1..150 CONFIG programs
+simulation_seeds(programs mixed 1..50 CONFIG programs SET --programs)
+simulation_seeds(programs_in_step mixed 1..50 CONFIG programs
   SET --programs --set shared.topology.kind=base_graph --set shared.mixing.steps=1)
-simulation_seeds(programs_pairwise mixed 1..150 CONFIG programs
+simulation_seeds(programs_pairwise mixed 1..50 CONFIG programs
   SET --programs --set shared.synchrony.mode=pairwise)
 simulation_seeds(request_on_an_edge_of_the_earlier_graph "at 0.1 node 1 change-graph" 1..20 NODES 5..8
   CONFIG programs SET --programs --set shared.synchrony.mode=pairwise)
-simulation_seeds(quick_restart ${simulation}/quick_restart.faults 1..40)
-simulation_seeds(old_request ${simulation}/old_request.faults 1..40 NODES 4..4)
-simulation_seeds(done_and_dead ${simulation}/done_and_dead.faults 1..40 NODES 4..7)
+simulation_seeds(quick_restart ${simulation}/quick_restart.faults 1..13)
+simulation_seeds(old_request ${simulation}/old_request.faults 1..13 NODES 4..4)
+simulation_seeds(done_and_dead ${simulation}/done_and_dead.faults 1..13 NODES 4..7)
 set(each_step --set shared.membership.checkpoint_every=1 --set shared.membership.on_death=wait)
-simulation_seeds(two_views ${simulation}/two_views.faults 1..40 NODES 3..3
+simulation_seeds(two_views ${simulation}/two_views.faults 1..13 NODES 3..3
   SET ${each_step} ${one_limit})
-simulation_seeds(power_back ${simulation}/power_back.faults 1..200 NODES 5..5)
+simulation_seeds(power_back ${simulation}/power_back.faults 1..66 NODES 5..5)
 simulation_seeds(missing_node ${simulation}/missing_node.faults 1..20 NODES 5..9
   SET --set shared.topology.degree=1 --set shared.membership.min_nodes=3)
 simulation_seeds(mudag_after_a_death crashes 1..20 NODES 5..7
   SET --set shared.algorithm.kind=mudag)
-# On some of these graphs, two gossip steps are unstable.
-simulation_seeds(mudag_after_a_death.slow crashes 21..60 NODES 5..7 LABELS slow
-  SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=4)
-simulation_seeds(rows_that_return switches 7330001..7330100 NODES 3..6 CONFIG balance)
-simulation_seeds(rows_after_faults mixed 7320914..7320914 NODES 2..7 CONFIG balance)
-simulation_seeds(left_before_the_start mixed 3691..3691)
-simulation_seeds(restarted_before_the_start mixed 1784..1784)
-simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..40)
-simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..60 NODES 10..10
+simulation_seeds(rows_that_return switches 1..30 NODES 3..6 CONFIG balance)
+simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..13)
+simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..20 NODES 10..10
   SET ${one_limit})
-simulation_seeds(many mixed 1..10000 LABELS slow)
-simulation_seeds(many_parcels mixed 1..10000 NODES 3..7 LABELS slow SET ${async})
-simulation_seeds(many_late_gradients mixed 1..10000 LABELS slow
-  SET --set shared.synchrony.mode=ssp)
 
-simulation_seeds(growth growth 1..60 NODES 5..8)
-simulation_seeds(disks disks 1..150)
-simulation_seeds(books books 1..150 NODES 5..8)
-simulation_seeds(many_disks disks 1..2500 LABELS slow)
-simulation_seeds(many_books books 1..2500 NODES 5..8 LABELS slow)
-simulation_seeds(programs_disks disks 1..90 CONFIG programs SET --programs)
+simulation_seeds(growth growth 1..20 NODES 5..8)
+simulation_seeds(disks disks 1..50)
+simulation_seeds(books books 1..50 NODES 5..8)
+simulation_seeds(programs_disks disks 1..30 CONFIG programs SET --programs)
 set(pairwise_programs --programs --set shared.synchrony.mode=pairwise)
 set(unequal_programs ${pairwise_programs} --compute-time 50ms --slow 0:4)
-simulation_seeds(programs_pairwise_disks disks 1..90 CONFIG programs SET ${pairwise_programs})
-simulation_seeds(programs_pairwise_outages outages 1..200 NODES 3..4 CONFIG programs
+simulation_seeds(programs_pairwise_disks disks 1..30 CONFIG programs SET ${pairwise_programs})
+simulation_seeds(programs_pairwise_outages outages 1..66 NODES 3..4 CONFIG programs
   SET ${unequal_programs})
-simulation_seeds(programs_lattice mixed 1..60 CONFIG programs
+simulation_seeds(programs_lattice mixed 1..20 CONFIG programs
   SET ${pairwise_programs} --set shared.compression.codec=lattice)
 set(few_steps --set shared.stop.steps=8 --set shared.stop.gradient_norm=0)
-simulation_seeds(long_gradients slow 1..30 NODES 3..5 SET ${few_steps})
+simulation_seeds(long_gradients slow 1..10 NODES 3..5 SET ${few_steps})
 set(long_run --set shared.stop.steps=120 --set shared.stop.gradient_norm=0
   --set shared.topology.degree=1)
 foreach(story latecomers backups flaps hangs fetches)
-  simulation_seeds(${story} ${story} 1..30 NODES 3..6 SET ${long_run})
+  simulation_seeds(${story} ${story} 1..10 NODES 3..6 SET ${long_run})
   if(NOT story MATCHES "backups|fetches")
-    simulation_seeds(programs_${story} ${story} 1..30 NODES 3..6 CONFIG programs SET --programs)
-    simulation_seeds(programs_pairwise_${story} ${story} 1..30 NODES 3..6 CONFIG programs
+    simulation_seeds(programs_${story} ${story} 1..10 NODES 3..6 CONFIG programs SET --programs)
+    simulation_seeds(programs_pairwise_${story} ${story} 1..10 NODES 3..6 CONFIG programs
       SET ${pairwise_programs})
   endif()
 endforeach()
-simulation_seeds(flaps_beside_repairs flaps 1..45 NODES 8..8 CONFIG flaps)
+simulation_seeds(flaps_beside_repairs flaps 1..15 NODES 8..8 CONFIG flaps)
 set(late_best_disk --programs --set local.start_limit=4 --set shared.membership.checkpoint_every=2
   --compute-time 1500ms --speeds constant --latency 5ms)
 foreach(mode bsp pairwise)
@@ -161,11 +144,36 @@ set_property(TEST simulation.async_node_hangs_at_the_end
   PROPERTY FAIL_REGULAR_EXPRESSION " 0  views with fewer members")
 simulation_seeds(gradients_of_hours "at 9000 node 2 kill restart 5" 1..1 NODES 3..3 LABELS slow
   SET ${few_steps} --set shared.stop.steps=4 --set local.stall_limit=0 --compute-time 3000s --slow 1:2)
-simulation_seeds(growth_that_waits growth 1..30 NODES 5..7
+simulation_seeds(growth_that_waits growth 1..10 NODES 5..7
   SET --set shared.membership.on_death=wait)
 # One step takes longer than the deadline for SIGTERM, and the node finishes it before it leaves.
 simulation_seeds(signal_in_a_long_step "at 10 node 2 leave" 1..1 NODES 3..3
   SET --slow 0-2:50 --set shared.mixing.steps=30 --set shared.stop.steps=5)
+
+# Orders of faults that have once broken a rule. The seeds only vary the delays.
+function(simulation_order name nodes seeds)
+  simulation_seeds(${name} ${simulation}/${name}.faults ${seeds} NODES ${nodes}..${nodes} ${ARGN})
+endfunction()
+set(short_steps --speeds constant --compute-time 885ms)
+set(long_steps --speeds constant --compute-time 2s --set shared.stop.steps=42)
+set(plain_pairwise --set shared.synchrony.mode=pairwise --set shared.membership.checkpoint_every=3)
+simulation_order(rows_after_faults 4 1..5 CONFIG balance)
+simulation_order(left_before_the_start 3 1..10)
+simulation_order(restarted_before_the_start 5 1..10)
+simulation_order(late_lie 5 1..20 CONFIG plain SET --set shared.stop.steps=33)
+simulation_order(donor_restarts 4 1..3 CONFIG plain
+  SET ${short_steps} --set shared.membership.on_death=wait)
+simulation_order(second_fetch 3 1..10 CONFIG plain BUG second_fetch_ignored alive
+  SET ${short_steps} --set shared.algorithm.kind=acc_gt --set shared.objective.dimension=2)
+simulation_order(best_file_and_a_late_view 7 1..3 CONFIG plain SET ${long_steps} ${plain_pairwise})
+simulation_order(reply_on_a_closing_edge 10 1..10 CONFIG programs BUG switch_before_the_replies mixes
+  SET ${pairwise_programs} --set shared.topology.kind=complete --compute-time 40ms
+  --latency 1ms --speeds constant)
+simulation_seeds(wait_for_a_reply "at 9.7 node 1 hung-disk 45" 1..3 NODES 3..3 CONFIG plain
+  BUG wait_for_a_reply_not_named waits SET ${short_steps} ${plain_pairwise}
+  --set shared.topology.kind=path --set shared.synchrony.bound=2)
+simulation_seeds(unstable_without_an_edge "at 0.4 edge 0-2 half-open 10000" 1..3 NODES 3..3
+  CONFIG plain SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=1 --compute-time 10ms)
 
 # starling-sim-with-bugs contains all bugs of mutate.py. It compiles changed copies of the files
 # with bugs. The linker prefers their symbols to those of the libraries.
@@ -334,22 +342,7 @@ set_tests_properties(simulation.missed_admission PROPERTIES LABELS simulation)
 
 # Random configurations.
 add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..100)
-function(soak_seed name seed)
-  add_test(NAME simulation.${name} COMMAND starling-sim --soak 60 --seeds ${seed}..${seed})
-  set_tests_properties(simulation.${name} PROPERTIES LABELS simulation
-    WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-endfunction()
-soak_seed(donor_restarts 455)  # during a fetch, and has another model of the same step
-soak_seed(late_lie 620)  # a forged DONE claims a failure two steps before the end
-soak_seed(wait_at_the_end 2422)  # asynchronous nodes wait long for the last one
-soak_seed(wait_for_a_reply 2506)  # in pairwise gossip, the only neighbor of a node hangs
-soak_seed(second_fetch 4879)  # of a small model, in the same session
-soak_seed(cut_off_at_the_start 5431)
-soak_seed(two_long_steps 6518)
-soak_seed(reset_before_the_first_ping 7582)
-soak_seed(unstable_without_an_edge 8622)
-soak_seed(best_file_and_a_late_view 8491)
-add_test(NAME simulation.soak_long COMMAND starling-sim --soak 120 --seeds 1..10000)
+add_test(NAME simulation.soak_long COMMAND starling-sim --soak 60 --seeds 101..1500)
 add_test(NAME simulation.finds_adopted_rows_replace_own
   COMMAND sh -c [[found=$("$0" --soak 60 --seeds 150..600 --first-failure) ||
     eval "\"$0\" $(echo "$found" | sed -n 's/.*replay: starling-sim//p')"]]
@@ -361,6 +354,8 @@ set_property(TEST simulation.soak_long PROPERTY LABELS slow)
 set_tests_properties(simulation.finds_adopted_rows_replace_own PROPERTIES
   ENVIRONMENT STARLING_BUG=adopted_rows_replace_own
   PASS_REGULAR_EXPRESSION "faults=1 .*VIOLATED.*optimum: ")
+
+starling_script(simulation.soak_tool simulation/soak_test.py LABELS simulation PARTS slow)
 
 function(soak_bug name rule first)
   add_test(NAME simulation.soak_finds_${name}

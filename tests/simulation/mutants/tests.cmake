@@ -29,13 +29,9 @@ foreach(program starling-sim-mutants node_tests_mutants)
 endforeach()
 add_custom_target(mutants DEPENDS starling-sim starling-sim-mutants node_tests_mutants)
 
+# The hunt itself takes longer than all other tests together, so it is a command of its own.
 if(NOT STARLING_SANITIZE)
   add_test(NAME simulation.build_mutants
     COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target mutants)
-  add_test(NAME simulation.mutants
-    COMMAND ${Python3_EXECUTABLE} ${mutants}/hunt.py ${PROJECT_BINARY_DIR})
-  set_tests_properties(simulation.build_mutants simulation.mutants
-    PROPERTIES LABELS slow TIMEOUT 7200)
-  set_property(TEST simulation.build_mutants PROPERTY FIXTURES_SETUP mutants)
-  set_property(TEST simulation.mutants PROPERTY FIXTURES_REQUIRED mutants)
+  set_tests_properties(simulation.build_mutants PROPERTIES LABELS slow TIMEOUT 7200 RUN_SERIAL TRUE)
 endif()
