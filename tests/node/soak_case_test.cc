@@ -25,8 +25,8 @@ TEST(SoakCases, HaveEveryFeature) {
 
 TEST(Exemptions, AreTooFrequentAboveATwentiethOfALongSeries) {
   Exemptions exemptions;
-  for (int seed = 0; seed < 11; ++seed) exemptions.add("often");
-  for (int seed = 0; seed < 10; ++seed) exemptions.add("seldom");
+  for (std::uint64_t seed = 0; seed < 11; ++seed) exemptions.add("often", seed);
+  for (std::uint64_t seed = 0; seed < 10; ++seed) exemptions.add("seldom", seed);
   EXPECT_EQ(exemptions.too_frequent(200),
             std::vector<std::string>{"11 of 200 seeds have the exemption \"often\""});
   EXPECT_TRUE(exemptions.too_frequent(199).empty());

@@ -16,7 +16,8 @@ std::vector<std::string> Exemptions::too_frequent(std::uint64_t runs) const {
 
 void Exemptions::print() const {
   for (const auto& [why, seeds] : seeds_)
-    std::printf("%12ju  seeds with an exemption: %s\n", std::uintmax_t{seeds}, why.c_str());
+    std::printf("%12ju  seeds with an exemption, such as %ju: %s\n", std::uintmax_t{seeds},
+                std::uintmax_t{first_seed_.at(why)}, why.c_str());
 }
 
 }  // namespace starling::tools

@@ -80,7 +80,7 @@ int soak_open_jobs(const SeedsOptions& options, std::optional<double> minutes) {
     const OpenVerdict verdict = judge_open_job(scenario);
     ++runs;
     failed += verdict.violations.empty() ? 0 : 1;
-    if (!verdict.exemption.empty()) exemptions.add(verdict.exemption);
+    if (!verdict.exemption.empty()) exemptions.add(verdict.exemption, seed);
     for (const auto& [rule, sentence] : verdict.violations) {
       if (!failures.contains(rule)) {
         const Json& failure = failures[rule] = first_failure_of(rule, sentence, scenario);

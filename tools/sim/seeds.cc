@@ -256,7 +256,7 @@ class Seeds {
       if (!verdict.violations.empty()) summary_["violations"] = verdict.violations;
       return true;
     }
-    tally_.add(plan, outcome, verdict, grace_s);
+    tally_.add(seed, plan, outcome, verdict, grace_s);
     const bool failed = !verdict.violations.empty();
     if (options_.json && failed)
       failures_.push_back(

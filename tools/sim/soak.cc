@@ -53,7 +53,7 @@ int soak(const SeedsOptions& options, double minutes) {
     ++runs;
     faults += judged.faults.size();
     compared += judged.verdict.compared;
-    for (const std::string& why : judged.verdict.exemptions) exemptions.add(why);
+    for (const std::string& why : judged.verdict.exemptions) exemptions.add(why, seed);
     if (judged.verdict.violations.empty()) continue;
     shrink(c, judged, options.signal);
     data.keep_for(c.command());

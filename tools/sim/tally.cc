@@ -32,12 +32,12 @@ void Tally::add_views(const SimEnding& end) {
   ++(end.reason.find("the run has ended") == std::string::npos ? lost_ : too_late_);
 }
 
-void Tally::add(const FaultPlan& plan, const SimOutcome& outcome, const SimVerdict& verdict,
-                double grace_s) {
+void Tally::add(std::uint64_t seed, const FaultPlan& plan, const SimOutcome& outcome,
+                const SimVerdict& verdict, double grace_s) {
   ++seeds_;
   failed_ += !verdict.violations.empty();
   compared_ += verdict.compared;
-  for (const std::string& why : verdict.exemptions) exemptions_.add(why);
+  for (const std::string& why : verdict.exemptions) exemptions_.add(why, seed);
   may_lose_ += plan.may_lose_nodes(grace_s);
   misconfigured_ += plan.misconfigured.has_value();
   bool disturbed = false;

@@ -15,8 +15,8 @@ namespace starling::tools {
 // Counts the events of all seeds. The table shows what the series has covered.
 class Tally {
  public:
-  void add(const FaultPlan& plan, const SimOutcome& outcome, const SimVerdict& verdict,
-           double grace_s);
+  void add(std::uint64_t seed, const FaultPlan& plan, const SimOutcome& outcome,
+           const SimVerdict& verdict, double grace_s);
   std::uint64_t failed() const { return failed_; }
   Json json() const;
   void print() const;
