@@ -30,6 +30,7 @@ Instant LinkModel::draw(RandomStream& stream, bool& lost) const {
 namespace {
 constexpr std::string_view kScheme = "sim://";
 constexpr const char* kOtherKey = "the handshake has failed";
+constexpr const char* kNoAnswer = "no connection in time";
 constexpr Instant kUntilNextHeartbeat = std::chrono::milliseconds(200);
 constexpr Instant kConnectTimeout = std::chrono::seconds(3);
 }  // namespace
@@ -200,7 +201,7 @@ void SimNetwork::accept(const Shared& c) {
   if (c->end[0] == End::closed) return;
   if (c->end[1] == End::closed || host.unreachable || host.firewalled)
     return events_.at(events_.now() + kConnectTimeout,
-                      [this, c] { notify_closed(c, 0, "no connection in time"); });
+                      [this, c] { notify_closed(c, 0, kNoAnswer); });
   if (!host.transport || host.refuses_until > events_.now()) {
     c->end[1] = End::closed;
     return put(c, 1, {Item::Kind::end, {}, {}, {}, {}, "connection refused"});
@@ -343,7 +344,7 @@ void SimTransport::poll(Instant timeout, TransportEvents& events) {
     if (arrival.kind == Arrival::Kind::opened) events.opened(arrival.connection);
     const auto code = arrival.reason == kOtherKey ? Closure::Code::handshake : Closure::Code::other;
     if (arrival.kind == Arrival::Kind::closed)
-      events.closed(arrival.connection, {arrival.reason, code});
+      events.closed(arrival.connection, {arrival.reason, code, arrival.reason == kNoAnswer});
     if (arrival.kind != Arrival::Kind::frame) continue;
     const auto bytes = [](const auto& part) {
       return part ? ReceivedBytes(part->data(), part->size(), part) : ReceivedBytes();

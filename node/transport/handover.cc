@@ -159,7 +159,12 @@ Traffic Handover::traffic(ConnectionId id) const {
   const auto c = find(id);
   if (c && c->stage == Connection::Stage::moved) return carriers_.traffic(c->second);
   Traffic both = carriers_.traffic(id);  // on a slow link, the second may crowd out the first
-  if (c && c->second != 0) both.bytes_received += carriers_.traffic(c->second).bytes_received;
+  if (!c || c->second == 0) return both;
+  const Traffic second = carriers_.traffic(c->second);
+  both.bytes_received += second.bytes_received;
+  both.segments_out_of_order += second.segments_out_of_order;
+  both.round_trip = std::max(both.round_trip, second.round_trip);
+  both.unacknowledged_for = std::max(both.unacknowledged_for, second.unacknowledged_for);
   return both;
 }
 

@@ -52,6 +52,10 @@ using DropCounts = std::map<std::string, std::uint64_t>;
 struct Traffic {
   std::uint64_t bytes_received = 0;
   Instant round_trip{0};  // with the time in queues
+  // For so long, bytes have been on their way, and the other host has acknowledged none. The host
+  // of a frozen process still acknowledges, and bytes for which it has no room do not count.
+  Instant unacknowledged_for{0};
+  std::uint64_t segments_out_of_order = 0;  // they came twice, or wait for a lost one
 };
 
 // How a connection is encrypted. The texts live as long as the program.
@@ -71,6 +75,7 @@ struct Closure {
   };
   std::string text;  // for the user, for example "connection refused or unreachable"
   Code code = Code::other;
+  bool is_timeout = false;  // of a call; unlike a refusal, it says nothing about the process
 };
 
 // What a transport reports to its user while poll() runs.

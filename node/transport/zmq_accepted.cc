@@ -281,7 +281,7 @@ void AcceptedConnections::audit(Instant now) {
     ++num_overdue_;
     shut_down(fd);
   }
-  for (auto& [fd, socket] : sockets_) socket.inflow.sample(fd);
+  for (auto& [fd, socket] : sockets_) socket.inflow.sample(fd, now);
   audited_ = true;
 }
 

@@ -40,7 +40,8 @@ DialedConnection::DialedConnection(ConnectionId id, zmq::context_t& context,
       target_(target),
       slack_(endless_slack(options)),
       has_common_keys_(has_common_keys(options)),
-      earliest_timeout_(deadline_in(options.handshake_timeout - kTimerSlack)) {
+      earliest_timeout_(deadline_in(options.handshake_timeout - kTimerSlack)),
+      latest_refusal_(deadline_in(options.connect_timeout - kTimerSlack)) {
   if (!target.error.empty()) {
     ending_ = Closure{target.error};
     return;
@@ -100,6 +101,7 @@ void DialedConnection::on_event(const MonitorEvent& event, TransportEvents& even
       ending_ = failed_handshake(event);
   }
   if (auto failure = tunnel_ ? tunnel_->failure() : std::nullopt) ending_ = failure;
+  ending_->is_timeout = !open_ && deadline_in({}) >= latest_refusal_;
   connection_fd_ = -1;
   pending_ = true;
 }
@@ -154,9 +156,9 @@ SendResult DialedConnection::send(std::span<const std::byte> head, const SharedB
   return send_frame(socket_, head, payload);
 }
 
-void DialedConnection::audit() {
+void DialedConnection::audit(Instant now) {
   if (connection_fd_ < 0 || closed_) return;
-  inflow_.sample(connection_fd_);
+  inflow_.sample(connection_fd_, now);
   pending_ = true;
 }
 

@@ -76,7 +76,7 @@ class DialedConnection {
   bool read(TransportEvents& events, ZmqCounters& counters);
   SendResult send(std::span<const std::byte> head, const SharedBytes* payload);
   // Samples the inflow. The next read() without a message checks it.
-  void audit();
+  void audit(Instant now);
   Traffic traffic() const { return inflow_.traffic(); }
   // Ends the connection after everything that has arrived.
   void end(const std::string& reason);
@@ -93,6 +93,7 @@ class DialedConnection {
   std::size_t slack_;
   bool has_common_keys_;
   Deadline earliest_timeout_;  // of the handshake
+  Deadline latest_refusal_;    // a call that fails later has run into a time limit
   std::optional<Tunnel> tunnel_;
   std::optional<KeptSockets> kept_;
   zmq::socket_t socket_;

@@ -121,6 +121,14 @@ void let_malloc_keep_parts() {
   });
 }
 
+// If a full queue of this host drops a segment, Linux tries twice per second, and gives up the
+// connection after 15 times. Setting this option, which libzmq has set before, is a try that does
+// not count.
+void send_again(int fd) {
+  const int on = 1;
+  ::setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+}
+
 // Copies a small or misaligned part; moves any other part into the result.
 ReceivedBytes keep(zmq::message_t& part) {
   const std::size_t size = part.size();
@@ -139,15 +147,27 @@ ReceivedBytes keep(zmq::message_t& part) {
 
 }  // namespace
 
-void Inflow::sample(int fd) {
+void Inflow::sample(int fd, Instant now) {
   tcp_info info{};
   socklen_t length = sizeof info;
   constexpr std::size_t kNeeded = offsetof(tcp_info, tcpi_bytes_received) + sizeof(std::uint64_t);
   sampled_ = fd >= 0 && ::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &length) == 0 &&
              length >= kNeeded;  // older kernels fill in less
   if (!sampled_) return;
-  received_bytes_ = info.tcpi_bytes_received;
-  round_trip_ = std::chrono::microseconds(info.tcpi_rtt);
+  traffic_.round_trip = std::chrono::microseconds(info.tcpi_rtt);
+  const std::uint32_t segments = info.tcpi_data_segs_in - segments_;
+  segments_ = info.tcpi_data_segs_in;
+  if (traffic_.bytes_received == info.tcpi_bytes_received)
+    traffic_.segments_out_of_order += segments;
+  traffic_.bytes_received = info.tcpi_bytes_received;
+  // A segment that a full queue of this host drops counts as a probe. A closed window has probes,
+  // too, but each one is answered.
+  const bool waits = info.tcpi_unacked > 0 || info.tcpi_probes > 1;
+  if (info.tcpi_probes > 1) send_again(fd);
+  if (!waits || acknowledged_bytes_ != info.tcpi_bytes_acked) waits_since_.reset();
+  acknowledged_bytes_ = info.tcpi_bytes_acked;
+  if (waits && !waits_since_) waits_since_ = now;
+  traffic_.unacknowledged_for = now - waits_since_.value_or(now);
 }
 
 bool Inflow::endless(std::uint64_t num_messages, std::size_t slack) {
@@ -155,9 +175,9 @@ bool Inflow::endless(std::uint64_t num_messages, std::size_t slack) {
   sampled_ = false;
   if (num_messages != num_messages_at_base_) {
     num_messages_at_base_ = num_messages;
-    base_bytes_ = received_bytes_;
+    base_bytes_ = traffic_.bytes_received;
   }
-  return received_bytes_ > base_bytes_ + slack;
+  return traffic_.bytes_received > base_bytes_ + slack;
 }
 
 // An honest message has two parts, and 64 MiB are far more than a kernel buffers per connection.

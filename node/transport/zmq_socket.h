@@ -27,17 +27,19 @@ namespace starling::transport {
 class Inflow {
  public:
   // Only for TCP. File permissions protect an ipc path.
-  void sample(int fd);
+  void sample(int fd, Instant now);
   // num_messages: read from this connection so far.
   bool endless(std::uint64_t num_messages, std::size_t slack);
-  Traffic traffic() const { return {received_bytes_, round_trip_}; }
+  Traffic traffic() const { return traffic_; }  // at the last sample
 
  private:
   bool sampled_ = false;
-  std::uint64_t received_bytes_ = 0;  // at the last sample
-  std::uint64_t base_bytes_ = 0;      // at the last sample with a new message
+  Traffic traffic_;
+  std::uint64_t base_bytes_ = 0;  // at the last sample with a new message
   std::uint64_t num_messages_at_base_ = 0;
-  Instant round_trip_{0};
+  std::uint64_t acknowledged_bytes_ = 0;
+  std::uint32_t segments_ = 0;          // received, with data
+  std::optional<Instant> waits_since_;  // for an acknowledgment
 };
 std::size_t endless_slack(const ZmqOptions& options);
 

@@ -467,7 +467,7 @@ void ZmqTransport::Impl::audit(Instant now) {
     listener->accepted.audit(now);
     listener->pending = true;
   }
-  for (DialedConnection* const dialed : polled_) dialed->audit();
+  for (DialedConnection* const dialed : polled_) dialed->audit(now);
 }
 
 Remote ZmqTransport::Impl::remote(ConnectionId connection) const {
@@ -516,7 +516,7 @@ void ZmqTransport::Impl::expire(Instant now, TransportEvents& events) {
   for (DialedConnection* const dialed : polled_) {
     if (dialed->is_open() || dialed->is_closed() || now < dialed->deadline()) continue;
     retire(*dialed);
-    events.closed(dialed->id(), {"no connection in time"});
+    events.closed(dialed->id(), {.text = "no connection in time", .is_timeout = true});
   }
 }
 
