@@ -72,12 +72,14 @@ Instant FailureDetector::bounded(Instant limit) const {
 }
 
 Instant FailureDetector::grace(const Needs& needs) const {
-  return bounded(std::max(needs.of_link, seems_gone() ? Instant(0) : needs.patience));
+  return bounded(std::max({needs.of_link, seems_gone() ? Instant(0) : needs.patience,
+                           connection_ == Connection::refused ? Instant(0) : needs.of_line}));
 }
 
 Instant FailureDetector::silence_limit(const Needs& needs) const {
   const Instant slowness = bounded(needs.of_link) - limits_.grace;
-  return std::max(limits_.silence, bounded(std::max(limits_.silence + slowness, needs.patience)));
+  return std::max(limits_.silence,
+                  bounded(std::max({limits_.silence + slowness, needs.patience, needs.of_line})));
 }
 
 Instant FailureDetector::beyond_usual_gaps(Instant limit) const {
@@ -91,7 +93,8 @@ Instant FailureDetector::beyond_usual_gaps(Instant limit) const {
 FailureDetector::Verdict FailureDetector::judge(Instant now, const Needs& needs) const {
   const Instant silent = silent_for(now), least = bounded(needs.of_link);
   if (silent < least || silent < beyond_usual_gaps(least)) return Verdict::alive;
-  return seems_gone() || silent >= silence_limit(needs) ? Verdict::dead : Verdict::suspect;
+  const Instant limit = seems_gone() ? grace(needs) : silence_limit(needs);
+  return silent >= limit ? Verdict::dead : Verdict::suspect;
 }
 
 bool FailureDetector::should_replace_connection(Instant now, const Needs& needs) const {

@@ -21,11 +21,13 @@ namespace starling::cluster {
 // Both times count from the last sign of life, and without the time in which this node did not run.
 // A slow link prolongs both by the same amount, up to `most`. Neither is shorter than the median of
 // the last 64 gaps between frames, plus 8 median absolute deviations.
+// On a full line, TCP starves single connections, and may give them up. So only a refused call then
+// keeps its limit.
 //
-// A silent connection may itself be broken, so this node replaces it after half of the limit. That
-// is no evidence of a death. Neither is it at the other end, when that wakes up and finds the
-// connection closed; nor is a call that the neighbor gives up after its greeting. In these cases,
-// only a refused call is.
+// A silent connection may itself be broken, so this node tries to replace it after half of the
+// limit. From then on, its end is no evidence of a death. Neither is it at the other end, when that
+// wakes up and finds the connection closed; nor is a call that the neighbor gives up after its
+// greeting. In these cases, only a refused call is.
 //
 // Threads   one. It has no clock: each call gives the time.
 class FailureDetector {
@@ -37,6 +39,7 @@ class FailureDetector {
   struct Needs {          // reasons for a longer limit
     Instant of_link{0};   // its delay and its speed (link_gauge.h)
     Instant patience{0};  // with a silent neighbor, because a new view is costly (flapping.h)
+    Instant of_line{0};   // that of this host is full (link_gauge.h)
   };
   enum class Verdict : std::uint8_t { alive, suspect, dead };
 

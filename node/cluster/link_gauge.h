@@ -33,10 +33,18 @@ class LinkGauge {
   Instant grace_for_delay() const;
   // The silence that lost packets cause on a link that is so slow.
   Instant grace_for_speed(Instant now) const;
+  // The silence that a full line can cause on any edge of this host. It follows from
+  // acknowledgments that came late, so neither a frozen process nor a power cut raises it.
+  Instant grace_for_line(Instant now) const;
+  // How long packets wait in queues, or for their repetition.
+  Instant time_in_queues() const;
 
  private:
+  Instant guess() const;
+  void note_wait(Instant wait, Instant now);
+
   std::optional<Instant> round_trip_, ping_at_, frame_since_;
-  Instant guess_{0}, next_ping_{0}, slowest_frame_{0}, slowest_at_{0};
+  Instant set_up_{0}, next_ping_{0}, slowest_frame_{0}, slowest_at_{0}, line_full_until_{0};
   int num_pings_ = 0;
   Traffic traffic_;
 };

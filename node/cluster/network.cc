@@ -151,9 +151,9 @@ void Network::take_addresses(AddressUpdate update) {
 
 void Network::dial_edges() {
   for (auto& edge : edges_) {
-    if (!may_dial(*edge) || edge->connection || edge->over || edge->done_acknowledged ||
-        edge->dialer.pauses(last_poll_) || !edge->admission.admits(last_poll_) ||
-        flapping_.pause_of(edge->link.peer(), last_poll_))
+    if (!may_dial(*edge) || (edge->connection && !edge->is_doubted) || edge->over ||
+        edge->done_acknowledged || edge->dialer.pauses(last_poll_) ||
+        !edge->admission.admits(last_poll_) || flapping_.pause_of(edge->link.peer(), last_poll_))
       continue;
     if (!seating_ && options_.endpoints[edge->link.peer()].empty()) {
       edge->last_error = {"its address is not known yet"};
@@ -190,27 +190,29 @@ void Network::closed(ConnectionId connection, const Closure& closure) {
   if (closure.code == Closure::Code::unknown_key && !options_.keys_arrive_late)
     edge->last_error.text += "; if that book has removed this node, stop it";
   if (edge->dialer.attempt() == connection) {
-    if (!edge->dialer.is_open() && !edge->session) edge->detector.note_refused_call();
+    if (!edge->dialer.is_open() && !edge->session && !closure.is_timeout)
+      edge->detector.note_refused_call();
     edge->dialer.give_up();
     // This call only served to acknowledge the DONE of the peer. The peer has ended.
     edge->over |= edge->done.has_value();
   }
-  if (edge->connection == connection) {
-    edge->connection = 0;
-    edge->session = 0;
-    edge->detector.note_end_of_connection(transport_.now());
-    edge->dialer.restart(transport_.now());
-  }
+  if (edge->connection == connection) forget_session(*edge);
+}
+
+void Network::forget_session(Edge& edge) {
+  edge.connection = 0;
+  edge.session = 0;
+  edge.detector.note_end_of_connection(transport_.now());
+  if (std::exchange(edge.is_doubted, false)) edge.detector.note_replacement();
+  edge.dialer.restart(transport_.now());
 }
 
 void Network::drop_session(Edge& edge, const std::string& reason) {
   if (!edge.connection) return;
   by_connection_.erase(edge.connection);
-  transport_.close(std::exchange(edge.connection, 0));
-  edge.session = 0;
-  edge.detector.note_end_of_connection(transport_.now());
+  transport_.close(edge.connection);
+  forget_session(edge);
   edge.last_error = {reason};
-  edge.dialer.restart(transport_.now());
 }
 
 void Network::end_session(NodeId peer, const std::string& reason) {

@@ -300,6 +300,9 @@ class Network final : public TransportEvents {
     Instant data_at{0};
     FailureDetector detector;
     bool is_suspect = false;  // at the latest poll
+    // The session is silent, so this node calls again beside it. Such a call has just opened.
+    bool is_doubted = false, has_spare_call = false;
+    Instant beat_at{0};  // of the latest heartbeat to the peer
 
     std::uint32_t initial_counter = 0;  // when the current view or graph began
     bool state_due = false;
@@ -339,6 +342,7 @@ class Network final : public TransportEvents {
   void stop_dialing(Edge& edge);
   void take_addresses(AddressUpdate update);
   void drop_session(Edge& edge, const std::string& reason);
+  void forget_session(Edge& edge);
   void report_drops();
   void mark_down(Edge& edge, Cause cause, const Reason& reason = {});
   void explain(Edge& edge, const Reason& reason);
@@ -362,14 +366,17 @@ class Network final : public TransportEvents {
   FailureDetector::Needs needs_of(const Edge& edge) const;
   Instant grace_of(const Edge& edge) const { return edge.detector.grace(needs_of(edge)); }
   FailureDetector::Verdict verdict_on(const Edge& edge) const;
+  void replace_if_silent(Edge& edge);
   void check_silence();
   void set_suspect(Edge& edge, bool is_suspect);
+  Instant beat_of(const Edge& edge) const;
   void send_beats();
   void send_news();
   void ping(Edge& edge);
   void on_beat(Edge& edge, const DecodedFrame& frame);
 
   // network_handshake.cc
+  void send_hello(Edge& edge);
   Greeting greeting(const Edge& edge) const;
   void on_hello(ConnectionId connection, const DecodedFrame& frame);
   void on_welcome(Edge& edge, const DecodedFrame& frame);
@@ -443,6 +450,7 @@ class Network final : public TransportEvents {
   Instant started_at_{0}, last_poll_{0}, next_beat_{0}, probes_since_{0};
   Instant measured_at_{0}, moved_at_{0};
   Instant grace_for_speed_{0};  // of the slowest edge, because all share the line of this host
+  Instant grace_for_line_{0};   // likewise
   std::uint64_t motion_ = 0;    // BeatBody::motion
   bool moved_here_ = false;     // since the last heartbeat
   int num_probes_ = 0;

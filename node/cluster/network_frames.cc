@@ -54,6 +54,7 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
   const NodeId from = edge.link.peer();
   const FrameHeader& header = frame.header;
   edge.detector.hear_frame(transport_.now());
+  edge.is_doubted = false;
   edge.gauge.end_frame();
   moved_here_ |= header.type == FrameType::DATA || header.type == FrameType::PART;
   edge.peer_has_model |= header.type == FrameType::DATA || (header.flags & kFlagHasModel) != 0;
@@ -149,6 +150,8 @@ void Network::on_data(Edge& edge, const DecodedFrame& frame, ReceivedBytes head,
 void Network::await_welcome(Edge& edge) {
   const Instant now = transport_.now();
   edge.detector.restart(now);
+  // It has answered our call, so it is not gone, however long a queue holds that answer.
+  if (edge.dialer.is_open()) edge.detector.note_replacement();
   edge.dialer.expect_answer_by(now + grace_of(edge) / 2);
 }
 

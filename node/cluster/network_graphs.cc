@@ -236,7 +236,10 @@ bool Network::may_dial(const Edge& edge) const {
 // process with the id of this node, and then it answers our call with that reason.
 bool Network::peer_is_late(const Edge& edge) const {
   if (edge.retired || edge.done || done_) return false;
-  return !listens(options_.self) || edge.detector.silent_for(last_poll_) > kLate;
+  // On a full line, only a call shows soon whether the process behind a closed connection is gone.
+  const bool is_urgent = grace_for_line_ > options_.grace && edge.detector.seems_gone();
+  const Instant late = is_urgent ? std::min(kLate, options_.grace / 2) : kLate;
+  return !listens(options_.self) || edge.detector.silent_for(last_poll_) > late;
 }
 
 void Network::block_peers(std::set<NodeId> nodes) {

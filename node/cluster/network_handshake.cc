@@ -105,14 +105,18 @@ double wall_clock_s() {
 void Network::opened(ConnectionId connection) {
   Edge* edge = edge_of(connection);
   if (!edge || edge->dialer.attempt() != connection) return;
-  edge->nonce = new_nonce(options_.instance, ++num_nonces_);
-  Greeting hello = greeting(*edge);
   edge->dialer.open(transport_.now());
-  hello.set_up_ms =
-      static_cast<std::uint32_t>(edge->dialer.set_up() / std::chrono::milliseconds(1));
-  edge->gauge.begin_session(edge->dialer.set_up());
-  prove(hello, options_.secret, edge->link.peer(), 0);
-  send_without_session(connection, FrameType::HELLO, encode(hello));
+  edge->has_spare_call = edge->session != 0;  // frames of that session may still be unread
+  if (!edge->has_spare_call) send_hello(*edge);
+}
+
+void Network::send_hello(Edge& edge) {
+  edge.nonce = new_nonce(options_.instance, ++num_nonces_);
+  Greeting hello = greeting(edge);
+  hello.set_up_ms = static_cast<std::uint32_t>(edge.dialer.set_up() / std::chrono::milliseconds(1));
+  edge.gauge.begin_session(edge.dialer.set_up());
+  prove(hello, options_.secret, edge.link.peer(), 0);
+  send_without_session(edge.dialer.attempt(), FrameType::HELLO, encode(hello));
 }
 
 Greeting Network::greeting(const Edge& edge) const {
@@ -206,7 +210,7 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
   if (edge->session && edge->peer_nonce == hello->nonce) return ignore("a repeated HELLO");
   // If the calls of both ends get through, that of the lower id counts.
   if (options_.self < hello->id &&
-      (edge->dialer.is_open() || (edge->session && edge->dialer.we_dial())))
+      (edge->dialer.is_open() || (edge->session && edge->dialer.we_dial() && !edge->is_doubted)))
     return;
 
   edge->dialer.leave_to_peer();
@@ -308,6 +312,7 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
   edge.link.begin_session();
   edge.dialer.reset_backoff();
   edge.detector.begin_session(transport_.now());
+  edge.is_doubted = false;
   EdgeState state = state_of(edge);
   const bool changes = counter > state.counter;
   if (changes) {

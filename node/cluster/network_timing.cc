@@ -9,9 +9,10 @@ namespace starling::cluster {
 void Network::measure_links() {
   if (last_poll_ - measured_at_ < std::chrono::milliseconds(25)) return;
   measured_at_ = last_poll_;
-  grace_for_speed_ = Instant(0);
+  grace_for_speed_ = grace_for_line_ = Instant(0);
   for (auto& edge : edges_) {
     grace_for_speed_ = std::max(grace_for_speed_, edge->gauge.grace_for_speed(last_poll_));
+    grace_for_line_ = std::max(grace_for_line_, edge->gauge.grace_for_line(last_poll_));
     if (!edge->session) continue;
     edge->link.fit_window(last_poll_, edge->gauge.round_trip());
     edge->link.set_delay(edge->gauge.delay(last_poll_));
@@ -37,16 +38,31 @@ std::pair<NodeId, Instant> Network::slowest_link() const {
 
 FailureDetector::Needs Network::needs_of(const Edge& edge) const {
   return {std::max(edge.gauge.grace_for_delay(), grace_for_speed_),
-          flapping_.patience_with(edge.link.peer(), last_poll_)};
+          flapping_.patience_with(edge.link.peer(), last_poll_), grace_for_line_};
 }
 
 FailureDetector::Verdict Network::verdict_on(const Edge& edge) const {
   return edge.detector.judge(last_poll_, needs_of(edge));
 }
 
+// Behind a stall or a full queue, a new connection is no faster, and loses what is on its way. So
+// the silent one stays until a new one has overtaken it. A node that cannot call closes it at once,
+// which asks the peer to call.
+void Network::replace_if_silent(Edge& edge) {
+  const bool has_call = std::exchange(edge.has_spare_call, false) && edge.dialer.is_open();
+  edge.is_doubted = edge.session && !edge.done && !edge.retired &&
+                    edge.detector.should_replace_connection(last_poll_, needs_of(edge));
+  if (edge.is_doubted &&
+      (has_call || !may_dial(edge) || verdict_on(edge) == FailureDetector::Verdict::dead))
+    end_session(edge.link.peer(), "silent");
+  if (edge.session && !edge.is_doubted) return stop_dialing(edge);
+  if (has_call) send_hello(edge);
+}
+
 void Network::check_silence() {
   using Verdict = FailureDetector::Verdict;
   for (auto& edge : edges_) {
+    replace_if_silent(*edge);
     const bool up = state_of(*edge).up();
     if ((!up && !edge->session) || edge->done || edge->retired) {
       edge->is_suspect = false;
@@ -56,10 +72,6 @@ void Network::check_silence() {
     const Instant silent = detector.silent_for(last_poll_);
     flapping_.observe_silence(edge->link.peer(), silent, last_poll_);
     const Verdict verdict = silent < options_.grace / 2 ? Verdict::alive : verdict_on(*edge);
-    if (detector.should_replace_connection(last_poll_, needs_of(*edge))) {
-      end_session(edge->link.peer(), "silent");
-      detector.note_replacement();
-    }
     if (verdict != Verdict::dead) {
       set_suspect(*edge, up && verdict == Verdict::suspect);
       // The next view waits for the end of this silence, and so must the others.
@@ -80,6 +92,14 @@ void Network::set_suspect(Edge& edge, bool is_suspect) {
                           (is_suspect ? " is silent, and suspect" : " is no longer suspect"));
 }
 
+// The heartbeats of six hosts alone can fill 256 kbit/s. The peer sees the same queues, and allows
+// at least three of these gaps. If it does not, the longest gap is still below half of its limit.
+Instant Network::beat_of(const Edge& edge) const {
+  const Instant longest = options_.detector_limits().silence / 3;
+  const Instant gap = LinkGauge::kRoundTripsPerGrace / 3 * edge.gauge.time_in_queues();
+  return std::max(options_.beat, std::min(gap, longest));
+}
+
 // The counter `motion` grows while any node receives vectors, computes for the next view, or is
 // patient with a neighbor. The waits for records, and after a signal, begin when it stands still.
 void Network::send_beats() {
@@ -90,10 +110,12 @@ void Network::send_beats() {
   status_.keys = signatures_.digest();
   status_.motion = motion_;
   const std::string body = encode(status_);
-  for (auto& edge : edges_)
-    if (edge->session)
-      send(*edge, FrameType::BEAT, body, edge->link.first_open(),
-           edge->gauge.starts_ping(last_poll_) ? kFlagPing : 0);
+  for (auto& edge : edges_) {
+    if (!edge->session || last_poll_ < edge->beat_at + beat_of(*edge)) continue;
+    edge->beat_at = last_poll_;
+    send(*edge, FrameType::BEAT, body, edge->link.first_open(),
+         edge->gauge.starts_ping(last_poll_) ? kFlagPing : 0);
+  }
 }
 
 // A node with more neighbors tells each one less often, so its bytes per second stay.
@@ -112,7 +134,7 @@ void Network::send_news() {
     edge->news_due_at = last_poll_ + kBetweenLooks;
     if (!tell(*edge, true)) continue;
     const auto sessions = std::ranges::count_if(edges_, [](auto& e) { return e->session != 0; });
-    edge->news_due_at = last_poll_ + sessions * options_.beat;
+    edge->news_due_at = last_poll_ + sessions * beat_of(*edge);
   }
 }
 

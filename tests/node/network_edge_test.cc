@@ -161,5 +161,41 @@ TEST(LinkGauge, IgnoresHeartbeatsAndForgetsASlowFrame) {
   EXPECT_EQ(gauge.grace_for_speed(seconds(601)), seconds(4));
 }
 
+TEST(LinkGauge, TakesASegmentBehindALostOneForLife) {
+  LinkGauge gauge;
+  EXPECT_TRUE(gauge.observe({.bytes_received = 1, .segments_out_of_order = 1}, seconds(1)));
+  EXPECT_FALSE(gauge.observe({.bytes_received = 1, .segments_out_of_order = 1}, seconds(2)));
+}
+
+TEST(LinkGauge, LearnsOfAFullLineOnlyFromAHostThatIsStillThere) {
+  const auto grace_after = [](Instant wait, const Traffic& next, Instant round_trip = {}) {
+    LinkGauge gauge;
+    gauge.begin_session(4 * round_trip);
+    gauge.starts_ping(seconds(1));
+    gauge.end_ping(seconds(1) + round_trip);
+    gauge.observe({.bytes_received = 1, .unacknowledged_for = wait}, seconds(10));
+    gauge.observe(next, seconds(10));
+    return gauge.grace_for_line(seconds(10));
+  };
+  const Traffic acknowledged{.bytes_received = 1};
+  EXPECT_EQ(grace_after(milliseconds(500), acknowledged), seconds(16));
+  EXPECT_EQ(grace_after(milliseconds(500), {.bytes_received = 2, .unacknowledged_for = seconds(1)}),
+            seconds(16));
+  EXPECT_EQ(grace_after(milliseconds(250), acknowledged), seconds(0)) << "one lost packet";
+  EXPECT_EQ(grace_after(seconds(1), acknowledged, seconds(1)), seconds(0)) << "a long way";
+  EXPECT_EQ(grace_after(seconds(3), {.bytes_received = 1, .unacknowledged_for = seconds(4)}),
+            seconds(0))
+      << "a power cut";
+  EXPECT_EQ(grace_after(seconds(3), {}), seconds(0)) << "the connection has ended";
+}
+
+TEST(LinkGauge, TakesNoStallForTheFirstRoundTrip) {
+  LinkGauge gauge;
+  gauge.begin_session(milliseconds(4));
+  gauge.starts_ping(seconds(1));
+  gauge.end_ping(seconds(5));
+  EXPECT_LE(gauge.round_trip(), milliseconds(200));
+}
+
 }  // namespace
 }  // namespace starling::tests::network_edge_test

@@ -53,6 +53,94 @@ TEST_F(TwoNodes, MarkTheEdgeAsSilentAfterItsLimit) {
   }
 }
 
+TEST_F(TwoNodes, KeepASilentConnectionThatNoNewOneOvertakes) {
+  meet();
+  wires.holding = true;
+  run(milliseconds(4500));
+  EXPECT_FALSE(wires.dials.empty());
+  wires.holding = false;
+  run(seconds(10));
+  for (const auto& network : networks) EXPECT_EQ(network->drops(), DropCounts{});
+  EXPECT_TRUE(state[0].edge(0).up() && networks[0]->in_session(1));
+}
+
+// Another address of the host, or its firewall, may refuse while the process is only stalled.
+TEST_F(TwoNodes, BelieveNoRefusalWhileTheConnectionIsOpen) {
+  meet();
+  wires.all_stalled = wires.refusing = true;
+  run(milliseconds(4500));
+  EXPECT_TRUE(state[0].edge(0).up() && state[1].edge(0).up());
+}
+
+class FullLine : public TwoNodes {
+ protected:
+  void SetUp() override {
+    meet();
+    acknowledge_after(seconds(2));
+  }
+  void acknowledge_after(Instant wait) {
+    for (const Instant so_far : {wait, Instant(0)}) {
+      for (Wires::End& end : wires.ends)
+        end.reported = {.bytes_received = 1, .unacknowledged_for = so_far};
+      run(milliseconds(100));
+    }
+  }
+  void cut() {
+    wires.refusing = true;
+    for (Wires::End& end : wires.ends)
+      end.inbox.push_back({wires.made, Wires::End::Event::kClosed, {}});
+  }
+  int num_ends_up() const { return state[0].edge(0).up() + state[1].edge(0).up(); }
+};
+
+TEST_F(FullLine, ExcusesSilenceUpToTheLongestGrace) {
+  wires.all_stalled = true;
+  run(seconds(14));
+  EXPECT_TRUE(wires.dials.empty());
+  EXPECT_TRUE(networks[0]->is_suspect(1));
+  run(seconds(15));
+  EXPECT_EQ(num_ends_up(), 2);
+  run(seconds(2));
+  EXPECT_EQ(num_ends_up(), 0);
+}
+
+TEST_F(FullLine, IsForgotten) {
+  run(seconds(125));
+  wires.all_stalled = true;
+  run(milliseconds(5200));
+  EXPECT_EQ(num_ends_up(), 0);
+}
+
+TEST_F(FullLine, ExcusesAConnectionThatTcpGivesUpAndCallsThatGetNoAnswer) {
+  wires.timing_out = true;
+  cut();
+  run(seconds(15));
+  EXPECT_EQ(num_ends_up(), 2);
+  wires.refusing = false;
+  run(seconds(5));
+  EXPECT_TRUE(networks[0]->in_session(1));
+  EXPECT_EQ(state[0].edge(0).counter, 2u);
+}
+
+TEST_F(FullLine, DoesNotDelayTheNewsOfAKillAtEitherEnd) {
+  cut();
+  run(milliseconds(1100));
+  EXPECT_EQ(num_ends_up(), 0);
+}
+
+TEST_F(FullLine, CarriesFewerHeartbeats) {
+  const auto frames_with = [this](Instant round_trip) {
+    wires.ends[0].reported.round_trip = round_trip;
+    wires.ends[0].num_frames = 0;
+    run(seconds(20));
+    return wires.ends[0].num_frames;
+  };
+  EXPECT_GE(frames_with(milliseconds(40)), 100u);
+  EXPECT_LE(frames_with(milliseconds(300)), 30u);
+  EXPECT_GE(frames_with(seconds(60)), 10u);
+  EXPECT_EQ(networks[1]->drops(), DropCounts{}) << "the other end knows nothing of these queues";
+}
+
 TEST_F(TwoNodes, IgnoreARepeatedHelloAndKeepTheSession) {
   meet();
   wires.ends[1].inbox.push_back({99, Wires::End::Event::kFrame, wires.first_frame});

@@ -27,8 +27,11 @@ class Wires {
     std::deque<Event> inbox;
     std::string dialed;
     Instant dialed_at{0}, pause{0};  // before the last dial
+    Traffic reported;                // for each connection
+    std::size_t num_frames = 0;      // sent
 
     Instant now() const override { return wires->time; }
+    Traffic traffic(ConnectionId) const override { return reported; }
     ConnectionId dial(const std::string& endpoint) override {
       dialed = endpoint;
       const ConnectionId made = ++wires->made;
@@ -43,6 +46,7 @@ class Wires {
     }
     bool send(ConnectionId connection, std::span<const std::byte> head,
               const SharedBytes*) override {
+      ++num_frames;
       if (wires->first_frame.empty()) wires->first_frame = {head.begin(), head.end()};
       if (!wires->stalled.contains(connection) && !wires->all_stalled)
         wires->ends[1 - side].inbox.push_back(
@@ -50,10 +54,11 @@ class Wires {
       return true;
     }
     void poll(Instant, TransportEvents& events) override {
-      for (; !inbox.empty(); inbox.pop_front()) {
+      for (; !inbox.empty() && !wires->holding; inbox.pop_front()) {
         const Event& event = inbox.front();
         if (event.kind == Event::kOpened) events.opened(event.connection);
-        if (event.kind == Event::kClosed) events.closed(event.connection, {"refused"});
+        if (event.kind == Event::kClosed)
+          events.closed(event.connection, {.text = "refused", .is_timeout = wires->timing_out});
         if (event.kind != Event::kFrame) continue;
         auto bytes = std::make_shared<std::vector<std::byte>>(event.bytes);
         events.received(event.connection, {bytes->data(), bytes->size(), bytes}, {});
@@ -75,6 +80,8 @@ class Wires {
   std::vector<std::byte> first_frame;
   std::vector<Instant> dials;
   bool refusing = false, all_stalled = false;
+  bool holding = false;            // all events wait, as in a long queue
+  bool timing_out = false;         // what looks like a refusal is a time limit
   std::set<ConnectionId> stalled;  // carry nothing, without any event
 };
 
