@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <map>
 
 #include "node/config/in_place.h"
 #include "node/simulation/open/open_hosts.h"
@@ -70,13 +71,16 @@ class OpenJudge {
     if (!process.x.empty() && process.x[Record::kWork] >= kTrainedWork && x[Record::kWork] < 1)
       violate("untrained", process.name() + " has lost its trained model for start values");
     if (process.x.empty()) check_newcomer(process, x);
+    for (const HostProcess& other : hosts_.processes)
+      if (other.program->entries.empty()) work_at_entry_[{&other, &process}] = x[Record::kWork];
     if (progress < process.progress)
       violate("falls", "the progress of " + process.name() + " has fallen from " +
                            std::to_string(process.progress) + " to " + std::to_string(progress));
     if (!has_met_foreign_disk()) check_once(process, x, progress);
   }
 
-  // Half of the work is what an average with its start values would give.
+  // Half of the work is what an average with its start values would give. The members go on while
+  // it fetches, so their work counts as it was when the newcomer entered.
   void check_newcomer(const HostProcess& process, const Values& x) {
     constexpr double kLeastShare = 0.6;
     std::optional<double> least;
@@ -84,8 +88,7 @@ class OpenJudge {
       if (!other.program->entries.empty() && &other != &process &&
           other.program->entries.back().job == process.program->entries.back().job &&
           other.lives() && (!other.x.empty() || other.program->entries.back().founds))
-        least =
-            std::min(least.value_or(INFINITY), other.x.empty() ? 0 : other.x[ModelRecord::kWork]);
+        least = std::min(least.value_or(INFINITY), work_at_entry_[{&process, &other}]);
     if (least >= kTrainedWork && x[ModelRecord::kWork] < kLeastShare * *least)
       violate("untrained", process.name() + " has joined with far less work than any member has");
   }
@@ -286,6 +289,8 @@ class OpenJudge {
   OpenHosts hosts_;
   const bool is_pairwise_;
   bool is_stuck_ = false;
+  // By newcomer and member.
+  std::map<std::pair<const HostProcess*, const HostProcess*>, double> work_at_entry_;
   std::vector<HostProcess*> members_;  // from the calm phase on
   std::uint64_t progress_at_calm_ = 0, steps_at_calm_ = 0;
 };
