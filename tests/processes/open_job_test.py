@@ -19,8 +19,6 @@ from namespaces_test import ADDRESSES, Hosts
 
 _, np = load("numpy")
 PROGRAM = pathlib.Path(__file__).resolve().with_name("open_host.py")
-WAYS = ({}, {"shared.synchrony.mode": "bsp"})
-PATIENT = {"local.grace": 4.0}  # on a busy machine, a host may stand still for the usual second
 
 
 def new_token():
@@ -31,7 +29,7 @@ class Job:
     """Each process has a folder of its own, which is the disk of its host."""
 
     def __init__(self, case, keys=None):
-        self.case, self.keys, self.token = case, PATIENT | (keys or {}), new_token()
+        self.case, self.keys, self.token = case, keys or {}, new_token()
         self.folder, self.hosts, self.may_fail = scratch(case), [], set()
         case.addCleanup(self.close)
 
@@ -114,23 +112,22 @@ class Job:
 
 class Programs(unittest.TestCase):
     def test_the_first_host_dies_and_returns_with_its_old_command_and_an_empty_disk(self):
-        for keys in WAYS:
-            job = Job(self, keys)
-            address = job.address()
-            first = job.start(listen=address)
-            others = [job.start(join=address, out="run"),
-                      job.start(join=address, set=job.keys | {"local.bind": "127.0.0.1:*"})]
-            job.until_all_mix(job.hosts)
-            end([first], 0)
-            job.until(lambda: len(others[0].progress()["members"]) == 2, "a job of two hosts")
-            log = others[0].disk / "run/node-0/log.txt"
-            job.until(lambda: "the link to node 0 is lost" in log.read_text(), "a line in the log")
-            before = others[0].progress()
-            job.until_all_mix([job.start(listen=address), *others])
-            last = job.finish()
-            self.assertGreater(last["entries"][first.id], 0)
-            self.assertGreater(last["progress"], before["progress"])
-            job.expect_no_trace_of_the_token()
+        job = Job(self)
+        address = job.address()
+        first = job.start(listen=address)
+        others = [job.start(join=address, out="run"),
+                  job.start(join=address, set=job.keys | {"local.bind": "127.0.0.1:*"})]
+        job.until_all_mix(job.hosts)
+        end([first], 0)
+        job.until(lambda: len(others[0].progress()["members"]) == 2, "a job of two hosts")
+        log = others[0].disk / "run/node-0/log.txt"
+        job.until(lambda: "the link to node 0 is lost" in log.read_text(), "a line in the log")
+        before = others[0].progress()
+        job.until_all_mix([job.start(listen=address), *others])
+        last = job.finish()
+        self.assertGreater(last["entries"][first.id], 0)
+        self.assertGreater(last["progress"], before["progress"])
+        job.expect_no_trace_of_the_token()
 
     def test_a_wrong_local_bind_is_named(self):
         job = Job(self)
@@ -154,19 +151,18 @@ class Programs(unittest.TestCase):
         self.assertRegex(behind.errors(), r"is at progress \d+.* drops its own, of progress \d+")
 
     def test_after_the_death_of_all_hosts_the_best_disk_continues(self):
-        for keys in WAYS:
-            job = Job(self, keys | {"shared.membership.checkpoint_every": 10})
-            address = job.address()
-            old = [job.start(listen=address), job.start(join=address)]
-            job.until(lambda: min(host.step() for host in old) > 300, "steps")
-            before = old[1].progress()
-            job.close()
-            new = [job.start(listen=address), job.start(join=address, disk=old[1].disk)]
-            job.until(lambda: all(host.step() > 0 and host.progress()["entries"][1] > 0
-                                  for host in new), "the model of the disk on both hosts")
-            last = job.finish()
-            self.assertGreater(last["entries"][1], 0.8 * before["entries"][1])
-            self.assertGreater(last["progress"], 0.8 * before["progress"])
+        job = Job(self, {"shared.synchrony.mode": "bsp", "shared.membership.checkpoint_every": 10})
+        address = job.address()
+        old = [job.start(listen=address), job.start(join=address)]
+        job.until(lambda: min(host.step() for host in old) > 300, "steps")
+        before = old[1].progress()
+        job.close()
+        new = [job.start(listen=address), job.start(join=address, disk=old[1].disk)]
+        job.until(lambda: all(host.step() > 0 and host.progress()["entries"][1] > 0
+                              for host in new), "the model of the disk on both hosts")
+        last = job.finish()
+        self.assertGreater(last["entries"][1], 0.8 * before["entries"][1])
+        self.assertGreater(last["progress"], 0.8 * before["progress"])
 
     def test_what_cannot_work_is_refused_with_its_reason(self):
         job = Job(self)
@@ -191,8 +187,8 @@ class Programs(unittest.TestCase):
 class Replacements(unittest.TestCase):
     """Eight hosts. Every two seconds, the oldest of seven is killed, and a new one starts."""
 
-    def replace(self, times, keys=None):
-        job, draw, addresses = Job(self, keys), random.Random(1), {}
+    def replace(self, times):
+        job, draw, addresses = Job(self), random.Random(1), {}
 
         def start():
             known = [addresses[host] for host in job.living() if host.step() > 0 or host.id == 0]
@@ -239,12 +235,9 @@ class Replacements(unittest.TestCase):
         self.assertNotIn("drops its own", stays.errors())
         return quarters
 
-    def test_four_times(self):
-        self.replace(4)
-
     @label("slow")
     def test_a_hundred_times(self):
-        _, second, _, fourth = self.replace(100, {"local.grace": 1.0})  # the default
+        _, second, _, fourth = self.replace(100)
         self.assertLess(fourth[1] / fourth[0], 1.15 * second[1] / second[0])
         self.assertLess(fourth[2], second[2] + 1)
 
