@@ -29,8 +29,8 @@ TIMEOUT = 5  # seconds, of the collectives beside a slow host
 
 
 def attach(model, optimizer, host, folder, hosts=2, **options):
-    keys = {"shared.topology.nodes": hosts, "local.bind": "tcp://127.0.0.1:*", "local.grace": 30,
-            "local.start_limit": SECONDS}
+    keys = {"shared.topology.nodes": hosts, "local.bind": "tcp://127.0.0.1:*",
+            "local.silence_limit": SECONDS, "local.start_limit": SECONDS}
     return starling.torch.attach(model, optimizer, id=host, meet=f"{folder}/meet",
                                  out=f"{folder}/out", set=keys, **options)
 

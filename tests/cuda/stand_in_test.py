@@ -12,7 +12,7 @@ from unittest import mock
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "processes"))
 
-from harness import PatientCluster, heart, programs, run, scratch  # noqa: E402
+from harness import Cluster, heart, programs, run, scratch  # noqa: E402
 from optimum_test import check_optimum, configuration, problem  # noqa: E402
 
 BROKEN_RULE = 70  # the exit code of the stand-in
@@ -133,7 +133,7 @@ class Nodes(StandInCase):
         models = {}
         for device in ("cpu", "cuda"):
             config = configuration(data, "ring", self.NODES, algorithm, **{"local.device": device})
-            cluster = PatientCluster(self, config).start().finish(300)
+            cluster = Cluster(self, config).start().finish(300)
             found = check_optimum(data, cluster.out, self.NODES, "ring")
             print(f"{algorithm} on {device}: gap {found['gap']:.1e}", file=sys.stderr)
             models[device] = [value for model in cluster.models() for value in model]
@@ -159,7 +159,7 @@ class Nodes(StandInCase):
             "shared.objective.hidden": "4200,4200",  # x and the gradient exceed 256 MiB
             "shared.algorithm.step_size": 0.1,
         }
-        cluster = PatientCluster(self, config).start([0])
+        cluster = Cluster(self, config).start([0])
         self.assertEqual(cluster.wait(120), {0: 2}, cluster.messages())
         self.assertRegex(
             cluster.nodes[0].errors(), r"out of memory: \d+ bytes requested, \d+ of \d+ free"

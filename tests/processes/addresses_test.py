@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 from firewalls_test import Sites
-from harness import Cluster, Node, heart, until
+from harness import Cluster, Node, heart, label, until
 from launcher.addresses import TcpAddresses
 from namespaces_test import ADDRESSES, PORT, Hosts
 
@@ -120,6 +120,7 @@ class Loopback(unittest.TestCase):
 
 
 class MovingHost(Hosts):
+    @label("timing")
     def test_the_only_reachable_site_follows_its_name_to_a_new_address(self):
         sites = Sites(self, 2, ENDLESS)
         names = sites.root / "hosts"

@@ -12,7 +12,7 @@ PROGRAM = """if True:
     import array, os, sys, starling
     x, me, dies, limit = array.array("d", [0]), *map(int, sys.argv[1:])
     node = starling.Node(None, x, id=me, meet="meet", out="run", set={
-        "shared.topology.nodes": 2, "shared.synchrony.mode": "pairwise", "local.grace": 2,
+        "shared.topology.nodes": 2, "shared.synchrony.mode": "pairwise",
         "shared.membership.min_nodes": 1, "local.bind": "tcp://127.0.0.1:*",
         "local.start_limit": limit})
     node.mean(0)

@@ -16,7 +16,7 @@ class Asynchrony(unittest.TestCase):
             for target in (1e-3, 0.0):
                 cluster = Cluster(self, heart(4, **{
                     "shared.synchrony.mode": mode, "shared.algorithm.kind": algorithm,
-                    "shared.stop.gradient_norm": target, "local.grace": 30.0})).start()
+                    "shared.stop.gradient_norm": target})).start()
                 if not target:
                     cluster.reach(2000)  # the events no longer fit into one piece
                     cluster.nodes[2].signal(signal.SIGINT)

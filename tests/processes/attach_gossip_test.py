@@ -52,8 +52,7 @@ class OpenPlace(Job):
             os.environ.update(self.LAUNCHER)
             model = network()
             optimizer = sgd(model)
-            with starling.torch.attach(model, optimizer, sites="sites.txt",
-                                       set={"local.grace": 30}) as node:
+            with starling.torch.attach(model, optimizer, sites="sites.txt") as node:
                 train(model, optimizer, node.id, range(3))
             return values(model)
 
@@ -135,7 +134,7 @@ class Gossip(Job):
         def work(me, keys, dies):
             model = network()
             optimizer = sgd(model)
-            node = attach(me, 4, model, optimizer, keys | {"local.grace": 4})
+            node = attach(me, 4, model, optimizer, keys)
             joined_at, returned = node.optimizer_steps, self.folder / f"{keys['shared.name']}-back"
             if joined_at:
                 returned.touch()

@@ -365,7 +365,7 @@ class State(Job):
             before = copies()
             model = nn.ParameterList(torch.ones(size // 32) for _ in range(32))
             optimizer = torch.optim.Adam(model.parameters())
-            keys = {"shared.security": "none", "local.grace": 3}
+            keys = {"shared.security": "none"}
             with attach(me, 2, model, optimizer, keys) as node:
                 peaks, first = [], node.optimizer_steps
                 for parameter in model:

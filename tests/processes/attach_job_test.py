@@ -18,7 +18,7 @@ import numpy  # noqa: E402 (in the Python that has torch)
 import starling  # noqa: E402
 import torch  # noqa: E402
 from attach_ranks_test import KINDS, whole, wrapped  # noqa: E402
-from harness import scratch, until  # noqa: E402
+from harness import label, scratch, until  # noqa: E402
 from job_test import EXACT, IN_STEP, PAIRWISE, PATIENT, WAYS, listen, tell, wait_for  # noqa: E402
 from starling._torch.slices import LARGE  # noqa: E402
 from torch.optim import lr_scheduler  # noqa: E402
@@ -350,11 +350,12 @@ class Return(Jobs):
         for keys in (PAIRWISE, PATIENT):
             self.assertEqual(self.with_return(work, keys), [0] * 4)
 
+    @label("timing")
     def test_means_pair_up_after_a_freeze_although_the_steps_are_unequal(self):
         def work(me, keys):
             model = network()
             optimizer, means = sgd(model), []
-            with attach(me, 3, model, optimizer, keys | {"local.grace": 4}) as node:
+            with attach(me, 3, model, optimizer, keys) as node:
                 for turn in range(9):
                     if me == 2 and turn == 2:
                         tell(f"{os.getpid()}.pid")

@@ -25,8 +25,6 @@ from torch_jobs import (Job, Replicas, attach, loss_of, network, refusal, sgd, t
 
 gpu_host.install()
 
-SOON = {"local.grace": 3}  # for tests that wait until a death is noticed
-
 
 def with_frozen_part(seed):
     model = network(seed)
@@ -219,7 +217,7 @@ class Join(Job):
         model, counter = with_frozen_part(seed=me), Counter()
         optimizer = torch.optim.Adam(model.parameters(), lr=0.01)
         scheduler = None if late_scheduler else schedule()
-        node = attach(me, 3, model, optimizer, SOON, every=4, start=0, stateful=[counter],
+        node = attach(me, 3, model, optimizer, every=4, start=0, stateful=[counter],
                       **options)
         scheduler = scheduler or schedule()
         frozen, tokens, rates, mixes = model[0].weight.clone(), counter.state["tokens"], {}, {}
@@ -336,7 +334,7 @@ class Join(Job):
         def work(me, joins, dies):
             models = [network(1), network(2)]
             optimizers = [torch.optim.Adam(model.parameters()) for model in models]
-            nodes = [attach(me, 3, *pair, SOON) for pair in zip(models, optimizers)]
+            nodes = [attach(me, 3, *pair) for pair in zip(models, optimizers)]
             begin = values(models[1]), nodes[1].optimizer_steps, len(optimizers[1].state)
             for step in until_done(nodes[0], joins, dies):
                 for pair in zip(models, optimizers):

@@ -53,8 +53,7 @@ class OpenJob(Job):
     def setUp(self):
         super().setUp()
         token = run("starling", "token").stdout.strip()
-        self.enterContext(mock.patch.dict(os.environ, STARLING_TOKEN=token,
-                                          STARLING_LOCAL_GRACE="4"))  # for a busy machine
+        self.enterContext(mock.patch.dict(os.environ, STARLING_TOKEN=token))
         holder = self.enterContext(socket.socket())  # keeps the port from other tests
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind(("127.0.0.1", 0))

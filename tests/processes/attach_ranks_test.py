@@ -149,7 +149,6 @@ class Mixes(Job):
 class Life(Job):
     def kill_and_return(self, kind, keys, **options):
         """Host 1 dies after six steps. All end six steps after it has returned."""
-        keys = keys | {"local.grace": 4}
         name = f"{kind}-{len(list(self.folder.iterdir()))}"
         done = self.folder / f"done-{name}"
 

@@ -13,7 +13,7 @@ torch_environment.enter()
 
 import gpu_host  # noqa: E402 (in the Python that has torch)
 import torch  # noqa: E402
-from harness import ROOT, until  # noqa: E402
+from harness import ROOT, label, until  # noqa: E402
 from torch_jobs import WAYS, Job, attach, network, refusal, sgd, train, values  # noqa: E402
 
 gpu_host.install()
@@ -189,11 +189,12 @@ class Return(Job):
             first.append(self.start(self.metrics, 2, True, keys, options))
             self.assertEqual([result() for result in first], [[]] * 3, (keys, options))
 
+    @label("timing")
     def test_a_mean_joins_values_of_one_step_after_a_freeze(self):
         def work(me):
             model = network()
             optimizer, wrong = sgd(model), []
-            with attach(me, 3, model, optimizer, {"local.grace": 4}, every=500) as node:
+            with attach(me, 3, model, optimizer, every=500) as node:
                 for step in range(60):
                     if step == 5 and me == 2:
                         (self.folder / str(os.getpid())).touch()

@@ -78,7 +78,7 @@ class BrokenNodes(unittest.TestCase):
             "shared.objective.options": f"nodes={mask} part={part} first={first} last={last}",
             "shared.topology.nodes": len(NODES), "shared.topology.kind": "complete",
             "shared.algorithm.kind": method, "shared.stop.gradient_norm": 1e-9,
-            "local.grace": 30.0, **more}, keys=True)
+            **more}, keys=True)
 
     def expect_optimum_without(self, cluster: Cluster, broken, said: str = "") -> None:
         codes = cluster.start().wait(120)
@@ -121,8 +121,7 @@ class BrokenNodes(unittest.TestCase):
                     self.assertIn(said, node.errors())
 
     def test_a_run_that_waits_takes_the_repaired_node_back(self):
-        waits = {"shared.membership.on_death": "wait", "local.hold_limit": 600.0,
-                 "local.grace": 5.0}
+        waits = {"shared.membership.on_death": "wait", "local.hold_limit": 600.0}
         cluster = self.cluster("newton", [2], VALUE, 3, **waits).start()
         self.assertEqual(cluster.wait(120, [cluster.nodes[2]]), {2: 1})
         cluster.until_logged("waiting for node 2", [0, 1, 3])
@@ -147,7 +146,7 @@ class BrokenNodes(unittest.TestCase):
     def test_parcels_fail_everywhere_if_the_step_size_is_too_large(self):
         cluster = Cluster(self, heart(4, **PARCELS, **{
             "shared.algorithm.kind": "push_diging", "shared.algorithm.step_size": 3000.0,
-            "shared.membership.on_death": "drop", "local.grace": 30.0})).start()
+            "shared.membership.on_death": "drop"})).start()
         self.assertEqual(cluster.wait(120), dict.fromkeys(NODES, 1), cluster.messages())
         for i in NODES:
             self.assertIn("diverged", cluster.nodes[i].errors())

@@ -10,7 +10,7 @@ import random
 import unittest
 
 import oracles
-from harness import PatientCluster, heart, label, run, scratch
+from harness import Cluster, heart, label, run, scratch
 from optimum_test import Problem, configuration, problem, samples_of
 
 EXPONENTIAL = {"kind": "one_peer_exponential"}
@@ -55,7 +55,7 @@ class Optimum(unittest.TestCase):
     def reach(self, name: str, keys: dict, nodes: int, **more) -> None:
         data = problem(self, name)
         config = configuration(data, "", nodes, "gradient_tracking", **topology(keys), **more)
-        cluster = PatientCluster(self, config).start().finish(400)
+        cluster = Cluster(self, config).start().finish(400)
         figures = expect_optimum(data, cluster.out, nodes)
         cluster.expect_models(cluster.lockstep(0, seconds=400))
         self.report(name, keys, nodes, figures, cluster.summary(0))
@@ -92,7 +92,7 @@ class Optimum(unittest.TestCase):
             with self.subTest(data=name, nodes=nodes):
                 keys = topology(base_graph(1))
                 config = configuration(data, "", nodes, "gradient_tracking", **keys)
-                out = PatientCluster(self, config).lockstep_folder(0, seconds=400)
+                out = Cluster(self, config).lockstep_folder(0, seconds=400)
                 expect_optimum(data, out, nodes)
 
     def test_base_graphs_of_any_size_in_the_simulator(self):
@@ -117,11 +117,10 @@ class FixedSteps(unittest.TestCase):
             "shared.algorithm.kind": algorithm,
             "shared.mixing.steps": steps,
             "shared.stop.steps": 61,
-            "local.grace": 30.0,
         }
         if has_target:
             config["shared.stop.gradient_norm"] = 1e-300
-        cluster = PatientCluster(self, config)
+        cluster = Cluster(self, config)
         code = 3 if has_target else 0
         expected = cluster.lockstep(code)
         codes = cluster.start().wait(120)
@@ -162,21 +161,22 @@ class Directed(unittest.TestCase):
     )
 
     def test_push_diging_reaches_the_optimum(self):
-        self.push_diging(self.GRAPHS[:1])
+        self.push_diging(self.GRAPHS[:1], lockstep=True)  # FixedSteps compares it with processes
 
     @label("slow")
     def test_push_diging_reaches_the_optimum_on_the_other_graphs(self):
         self.push_diging(self.GRAPHS[1:])
 
-    def push_diging(self, graphs):
+    def push_diging(self, graphs, lockstep=False):
         data = problem(self, "heart_scale")
         for keys in graphs:
             with self.subTest(graph=keys["kind"]):
                 config = configuration(data, "", 7, "push_diging", **topology(keys))
                 config |= {"shared.topology.weights": "column_stochastic"}
                 config |= {"shared.stop.gradient_norm": 0, "shared.stop.steps": 2000}
-                cluster = PatientCluster(self, config).start().finish(240)
-                gap, error = expect_optimum(data, cluster.out, 7)
+                cluster = Cluster(self, config)
+                out = cluster.lockstep_folder(0) if lockstep else cluster.start().finish(240).out
+                gap, error = expect_optimum(data, out, 7)
                 print(f"push_diging {keys['kind']} n=7: gap {gap:.1e}, error {error:.1e}")
 
     def test_push_sum_averages_exactly(self):
@@ -197,7 +197,7 @@ class Directed(unittest.TestCase):
                     "shared.stop.steps": 60,
                     **topology(keys),
                 }
-                for model in PatientCluster(self, config).start().finish(60).models():
+                for model in Cluster(self, config).start().finish(60).models():
                     worst = max(abs(a - b) for a, b in zip(model, mean))
                     self.assertLess(worst, 1e-14)
 
@@ -207,7 +207,7 @@ class Refused(unittest.TestCase):
 
     def refused(self, keys: dict, nodes: int, pattern: str, **more) -> None:
         config = heart(nodes, "", **topology(keys)) | more
-        cluster = PatientCluster(self, config)
+        cluster = Cluster(self, config)
         node, out = ("starling-node", "--id", 0), ("--out", cluster.out)
         for command in ((*node, "--check"), (*node, *out), ("starling-sim", *out)):
             done = run(*command, "--config", cluster.config_file)

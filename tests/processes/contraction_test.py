@@ -12,7 +12,7 @@ import sys
 import unittest
 
 import oracles
-from harness import PatientCluster, scratch
+from harness import Cluster, scratch
 
 CASES = [("ring", 8, "none", 1), ("ring", 8, "chebyshev", 5), ("star", 5, "chebyshev", 3)]
 MATRIX = [
@@ -51,7 +51,7 @@ class Contraction(unittest.TestCase):
             "shared.algorithm.kind": "average",
             "shared.stop.steps": 1,
         }
-        cluster = PatientCluster(self, config).start().finish(60)
+        cluster = Cluster(self, config).start().finish(60)
         models = cluster.models()
         ones = [1.0] * nodes
         for a, b in zip(oracles.mean_of(models, ones), oracles.mean_of(inputs, ones)):

@@ -137,7 +137,8 @@ class SameBits(Stores):
         more = {"shared.membership.on_death": "adopt", "local.hold_limit": 20.0}
         # A target ends the run, so times and counts of frames depend only on the rows.
         config = heart(5, **more, **{"shared.stop.gradient_norm": 1e-6})
-        options = ("--executor", "network", "--faults", "crashes", "--seeds", "1..12")
+        options = ("--executor", "network", "--faults", "crashes", "--seeds", "1..12",
+                   "--set", "local.silence_limit=5")  # in virtual time, nodes also lose power
         outputs = []
         for more in ({}, self.stored):
             done = self.simulate({**config, **more}, *options)

@@ -11,7 +11,7 @@ import subprocess
 import unittest
 from unittest import mock
 
-from harness import ROOT, PatientCluster, heart, programs, run, scratch, skip
+from harness import ROOT, Cluster, heart, programs, run, scratch, skip
 
 MODULE = "libstarling_cuda.so"
 OTHER_VERSION = """
@@ -40,7 +40,7 @@ class Device(unittest.TestCase):
         return {**heart(4), **steps, **more}
 
     def refused(self, pattern: str, **more) -> None:
-        config = PatientCluster(self, self.config(**more)).config_file
+        config = Cluster(self, self.config(**more)).config_file
         for program, *options in (("starling-node", "--id", 0), ("starling-sim",)):
             out = scratch(self)
             done = run(self.bin / program, "--config", config, "--out", out / "run", *options)
@@ -104,8 +104,8 @@ class Device(unittest.TestCase):
         }
         for more in ({}, local):
             with mock.patch.dict("os.environ", {"STARLING_BIN": str(self.bin)}):
-                on_devices = PatientCluster(self, self.config(**more)).start().finish(60)
-                on_cpus = PatientCluster(self, self.config(**more, **{"local.device": "cpu"}))
+                on_devices = Cluster(self, self.config(**more)).start().finish(60)
+                on_cpus = Cluster(self, self.config(**more, **{"local.device": "cpu"}))
                 on_cpus.start().finish(60)
             different = "the device must have rounded differently"
             self.assertNotEqual(on_devices.models(), on_cpus.models(), different)
@@ -120,7 +120,7 @@ class Device(unittest.TestCase):
         found = []
         # Virtual time repeats the transfers. There the five steps of a device take one gradient.
         for device, gradient in (("cuda", "50ms"), ("cpu", "10ms")):
-            config = PatientCluster(self, self.config(**keys, **{"local.device": device}))
+            config = Cluster(self, self.config(**keys, **{"local.device": device}))
             done = run(self.bin / "starling-sim", "--config", config.config_file, "--out",
                        config.out, "--compute-time", gradient)
             self.assertEqual(done.returncode, 0, done.stderr)

@@ -12,8 +12,7 @@ WRITTEN, NAME = 86400 + 3723, "earlier-model-19700102T010203Z"
 
 class EarlierModels(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(self, heart(2, "path", **{"shared.stop.steps": 200,
-                                                         "local.grace": 4.0}))
+        self.cluster = Cluster(self, heart(2, "path", **{"shared.stop.steps": 200}))
 
     def kept(self, node: int, out=None) -> dict[str, bytes]:
         files = ((out or self.cluster.out) / f"node-{node}").glob("earlier-*")

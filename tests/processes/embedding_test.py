@@ -140,7 +140,7 @@ class NumPy(unittest.TestCase):
             self.assertLessEqual(abs(result["steps"] - result["calls"]), 3)
 
     def test_a_program_serves_the_page_and_ends_on_starling_stop(self):
-        run = Programs(self, "train", **{"local.web": "127.0.0.1:0", "local.grace": 30.0}).start()
+        run = Programs(self, "train", **{"local.web": "127.0.0.1:0"}).start()
         run.until_told(0, "a mix", lambda line: "calls" in line)
         for command, said in (("status", "running.*http://127.0.0.1:"), ("stop", "stopped")):
             words = [programs() / "starling", command, run.folder / "run/node-0", "--timeout=200"]
@@ -165,7 +165,7 @@ class NumPy(unittest.TestCase):
         self.assertEqual((done.stdout, done.stderr), ("0 1 [0] 1 failed 1\n", ""))
 
     def test_too_few_programs_are_lost(self):
-        run = Programs(self, "train", **{"local.hold_limit": 0.2, "local.grace": 0.5}).start()
+        run = Programs(self, "train", **{"local.hold_limit": 0.2}).start()
         run.until_told(0, "a mix", lambda line: "calls" in line)
         for i in (1, 2, 3):
             run.nodes.pop(i).signal(signal.SIGKILL)

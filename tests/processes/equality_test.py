@@ -2,7 +2,7 @@
 """Processes over TCP and lockstep in one thread give every node the same bytes.
 
 The cases combine three algorithms, three mixers, both precisions and n = 1, 2, 5, 8. Each has one
-of three lengths. --all runs each case with every length, up to a million coordinates.
+of three lengths. --long runs each algorithm, mixer and precision with a million coordinates.
 """
 
 import itertools
@@ -16,7 +16,7 @@ MIXERS = {"none": 1, "chebyshev": 5, "relay": "auto"}  # acceleration: gossip st
 PRECISIONS = ("float32", "float64")
 STEPS = 12
 SHORT = (1, 57, 20_011)  # the last is three chunks long in float64
-LONG = (1, 57, 1_000_003)
+LONG = 1_000_003
 
 # Eight nodes have a graph in which degrees differ.
 GRAPHS = {
@@ -43,8 +43,6 @@ def experiment(algorithm: str, mixer: str, precision: str, nodes: int, length: i
         "shared.stop.steps": STEPS,
         # This target is never reached. It adds the monitor's mixes and the piggybacked scalars.
         "shared.stop.gradient_norm": 1e-300,
-        # This test is about bits. A slow machine must not count as a lost node.
-        "local.grace": 30.0,
     }
 
 
@@ -76,7 +74,6 @@ class MiniBatchesAndLocalSteps(unittest.TestCase):
             "shared.algorithm.local_steps": 3,
             "shared.algorithm.batch": 11,
             "shared.stop.steps": 40,
-            "local.grace": 30.0,
         } | others)
         expected = cluster.lockstep(0)
         codes = cluster.start().wait(120)
@@ -114,12 +111,16 @@ class MiniBatchesAndLocalSteps(unittest.TestCase):
             "shared.algorithm.step_size": 0.01})
 
 
-def cases(lengths, every: bool):
-    """All combinations: each with every length, or each with the next length in turn."""
-    turn = itertools.cycle(lengths)
-    for case in itertools.product(ALGORITHMS, MIXERS, PRECISIONS, GRAPHS):
-        for length in lengths if every else [next(turn)]:
-            yield (*case, length)
+def short_cases():
+    """All combinations, each with the next length in turn."""
+    combinations = itertools.product(ALGORITHMS, MIXERS, PRECISIONS, GRAPHS)
+    return [(*case, length) for case, length in zip(combinations, itertools.cycle(SHORT))]
+
+
+def long_cases():
+    """Each with the next number of nodes in turn."""
+    combinations = itertools.product(ALGORITHMS, MIXERS, PRECISIONS)
+    return [(*case, nodes, LONG) for case, nodes in zip(combinations, itertools.cycle(GRAPHS))]
 
 
 def add_case(case) -> None:
@@ -129,9 +130,10 @@ def add_case(case) -> None:
 
 
 if __name__ == "__main__":
-    everything = "--all" in sys.argv
-    if everything:
-        sys.argv.remove("--all")
-    for one in cases(LONG if everything else SHORT, everything):
+    is_long = "--long" in sys.argv
+    if is_long:
+        sys.argv.remove("--long")
+        del MiniBatchesAndLocalSteps
+    for one in long_cases() if is_long else short_cases():
         add_case(one)
     unittest.main()

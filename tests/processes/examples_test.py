@@ -49,7 +49,6 @@ class Examples(unittest.TestCase):
     def run_shell(self, command: str) -> list[str]:
         """The lines that a command prints, sorted. It must leave stderr empty."""
         variables = {"PYTHONPATH": str(programs().parent / "python"),
-                     "STARLING_LOCAL_GRACE": "30",  # no node is lost here
                      "PYTHONUNBUFFERED": ""}  # each process writes one whole line
         words = ["timeout", "300", "bash", "-c", command.replace("python3", self.python)]
         done = subprocess.run(words, cwd=self.folder, env=os.environ | variables, text=True,

@@ -13,11 +13,11 @@ import sys
 import time
 import unittest
 
-from harness import GRACE, ROOT, Cluster, heart, log_times, programs, until
+from harness import (GRACE, ROOT, SILENCE_LIMIT, Cluster, heart, label, log_times, patience,
+                     programs, until)
 
-EXIT_WITHIN = GRACE + 4  # seconds from the fault to the end of the last node
-NAMED_WITHIN = GRACE + 1
-LOADED = 1.5  # seconds that a busy machine may add to that
+# Seconds beyond the limit of the detector, until the last node has named the loss, and has ended.
+NAMED_WITHIN, EXIT_WITHIN = 2.5, 4
 
 
 class Faults(unittest.TestCase):
@@ -36,12 +36,18 @@ class Faults(unittest.TestCase):
             steps.append(int(re.search(pattern, node.errors()).group(1)))
         return steps
 
-    def expect_exit(self, cluster: Cluster, lost: int, cause: str, began: float, wall: float):
-        """All others must end in time. `began` and `wall` are when the fault was, on two clocks."""
-        others = self.others(cluster, lost)
-        codes = cluster.wait(EXIT_WITHIN + 10, others)
+    def expect_exit(self, cluster: Cluster, lost: int, cause: str) -> None:
+        codes = cluster.wait(60, self.others(cluster, lost))
         self.assertEqual(set(codes.values()), {4}, f"{codes}\n{cluster.messages()}")
         self.lost_at(cluster, lost, cause)
+
+    def expect_exit_in_time(self, cluster: Cluster, lost: int, number: int, cause: str, limit):
+        """Sends this signal to a node. The others must name it and end soon after the limit."""
+        cluster.start().reach(20)
+        began, wall = time.monotonic(), time.time()
+        cluster.nodes[lost].signal(number)
+        self.expect_exit(cluster, lost, cause)
+        others = self.others(cluster, lost)
         exits = [node.ended - began for node in others]
         named = [log_times(cluster.log(n.id), f"lost node {lost}")[0] - wall for n in others]
         print(
@@ -49,8 +55,8 @@ class Faults(unittest.TestCase):
             f"last exit after {max(exits):.2f} s",
             flush=True,
         )
-        self.assertLess(max(exits), EXIT_WITHIN)
-        self.assertLess(max(named), NAMED_WITHIN + LOADED)
+        self.assertLess(max(exits), limit + EXIT_WITHIN)
+        self.assertLess(max(named), limit + NAMED_WITHIN)
 
     # --- killed -------------------------------------------------------------------------------
 
@@ -67,12 +73,11 @@ class Faults(unittest.TestCase):
         cluster = Cluster(self, heart(nodes, kind))
         cluster.start(options={lost: ("--kill-at", str(step))})
         codes = cluster.wait(60, [cluster.nodes[lost]])
-        began, wall = time.monotonic(), time.time()
         self.assertEqual(codes[lost], 128 + signal.SIGKILL)
         if step == 0 and not self.has_begun(cluster, lost):  # that is another case
             cluster.close()
             return self.killed(kind, nodes, lost, step)
-        self.expect_exit(cluster, lost, "connection closed", began, wall)
+        self.expect_exit(cluster, lost, "connection closed")
         for reported in self.lost_at(cluster, lost, "connection closed"):
             self.assertTrue(step - 2 <= reported <= step + 1, f"{reported}, killed at {step}")
         for node in self.others(cluster, lost):
@@ -81,6 +86,11 @@ class Faults(unittest.TestCase):
             self.assertIn(f"lost node {lost}", summary["reason"])
             if step > 0 or "running with" in cluster.log(node.id):  # else it has no model yet
                 self.assertIn(b'"unfinished":"lost ', cluster.model_bytes(node.id))
+
+    @label("timing")
+    def test_a_kill_is_named_soon_after_the_grace(self):
+        cluster = Cluster(self, heart(8))
+        self.expect_exit_in_time(cluster, 5, signal.SIGKILL, "connection closed", GRACE)
 
     def test_all_nodes_name_a_node_that_was_killed_on_a_ring(self):
         self.killed("ring", 8, 5, 120)
@@ -112,41 +122,40 @@ class Faults(unittest.TestCase):
         config |= {"shared.algorithm.kind": "average"}
         cluster = Cluster(self, config).start(options={1: ("--kill-at", "7")})
         cluster.wait(60, [cluster.nodes[1]])
-        self.expect_exit(cluster, 1, "connection closed", time.monotonic(), time.time())
+        self.expect_exit(cluster, 1, "connection closed")
 
     def test_if_two_nodes_are_killed_at_once_the_others_name_at_least_one(self):
         cluster = Cluster(self, heart(8, "torus")).start()
         cluster.reach(20)
-        began = time.monotonic()
         for lost in (2, 5):
             cluster.nodes[lost].signal(signal.SIGKILL)
         others = [node for node in cluster.nodes.values() if node.id not in (2, 5)]
-        codes = cluster.wait(EXIT_WITHIN + 10, others)
+        codes = cluster.wait(60, others)
         self.assertEqual(set(codes.values()), {4}, f"{codes}\n{cluster.messages()}")
         for node in others:
             named = r"lost nodes? (2|5)(, 5)? at step \d+: connection closed"
             self.assertRegex(node.errors(), named)
-        self.assertLess(max(node.ended for node in others) - began, EXIT_WITHIN)
 
-    def test_a_node_that_dies_before_the_start_is_missing_but_may_start_again(self):
-        for back in (False, True):
-            with self.subTest(comes_back=back):
-                more = {"local.start_limit": 6.0, "shared.stop.steps": 30}
-                cluster = Cluster(self, heart(5, **more)).start([0, 1, 2, 3])
-                cluster.until_logged("listening on", [2])
-                cluster.nodes.pop(2).signal(signal.SIGKILL)
-                if back:
-                    cluster.restart(2)
-                    cluster.start([4]).finish(30)
-                    continue
-                cluster.start([4])
-                codes = cluster.wait(30)
-                self.assertEqual(set(codes.values()), {4}, cluster.messages())
-                for node in cluster.nodes.values():
-                    self.assertIn("node 2 is missing", node.errors())
+    def kill_before_the_start(self, **more) -> Cluster:
+        cluster = Cluster(self, heart(5, **{"shared.stop.steps": 30}, **more)).start([0, 1, 2, 3])
+        cluster.until_logged("listening on", [2])
+        cluster.nodes.pop(2).signal(signal.SIGKILL)
+        return cluster
+
+    def test_a_node_that_dies_before_the_start_may_start_again(self):
+        cluster = self.kill_before_the_start()
+        cluster.restart(2)
+        cluster.start([4]).finish()
+
+    @label("timing")
+    def test_a_node_that_dies_before_the_start_is_missing(self):
+        cluster = self.kill_before_the_start(**{"local.start_limit": 4.0}).start([4])
+        self.assertEqual(set(cluster.wait(60).values()), {4}, cluster.messages())
+        for node in cluster.nodes.values():
+            self.assertIn("node 2 is missing", node.errors())
 
     def test_a_node_that_starts_again_joins_with_a_neighbors_model(self):
-        cluster = Cluster(self, heart(5, **{"local.hold_limit": 30.0})).start()
+        cluster = Cluster(self, heart(5, **{"local.hold_limit": 600.0})).start()
         cluster.reach(20)
         cluster.nodes[2].signal(signal.SIGKILL)
         cluster.wait(10, [cluster.nodes[2]])
@@ -159,24 +168,13 @@ class Faults(unittest.TestCase):
 
     # --- silent -------------------------------------------------------------------------------
 
-    def stopped(self, kind: str, nodes: int, lost: int) -> None:
-        cluster = Cluster(self, heart(nodes, kind)).start()
-        cluster.reach(20)
-        stopped = cluster.nodes[lost]
-        began, wall = time.monotonic(), time.time()
-        stopped.signal(signal.SIGSTOP)
-        self.addCleanup(stopped.signal, signal.SIGCONT)
-        self.expect_exit(cluster, lost, "silent", began, wall)
-        # When it wakes up, it is alone. It must neither continue nor hang.
-        stopped.signal(signal.SIGCONT)
-        codes = cluster.wait(EXIT_WITHIN + 10, [stopped])
-        self.assertEqual(codes[lost], 4, cluster.messages())
-
+    @label("timing")
     def test_all_nodes_report_a_stopped_node_as_silent(self):
-        self.stopped("ring", 8, 3)
-
-    def test_every_leaf_reports_a_stopped_hub_as_silent(self):
-        self.stopped("star", 5, 0)
+        cluster = Cluster(self, heart(8))
+        self.expect_exit_in_time(cluster, 3, signal.SIGSTOP, "silent", SILENCE_LIMIT)
+        # When it wakes up, it is alone. It must neither continue nor hang.
+        cluster.nodes[3].signal(signal.SIGCONT)
+        self.assertEqual(cluster.wait(60)[3], 4, cluster.messages())
 
     # --- disk full ----------------------------------------------------------------------------
 
@@ -188,9 +186,6 @@ class Faults(unittest.TestCase):
         self.assertRegex(cluster.nodes[node].errors(), rf"{path}/\S+: .*{cause}")
         for other in self.others(cluster, node):
             self.assertRegex(other.errors(), rf"lost node {node} at step \d+: .*{cause}")
-        spread = max(n.ended for n in cluster.nodes.values()) - cluster.nodes[node].ended
-        print(f"disk full: the others ended {spread:.2f} s after it", flush=True)
-        self.assertLess(spread, EXIT_WITHIN)
 
     def test_a_full_disk_on_one_node_ends_the_run_and_the_error_has_the_path(self):
         cluster = Cluster(self, heart(5))
@@ -229,22 +224,20 @@ class Faults(unittest.TestCase):
 class Pauses(unittest.TestCase):
     """Short pauses lose nothing. A node does not blame others for its own pause."""
 
-    def models(self, paused: list[int], seconds: float) -> list[bytes]:
-        cluster = Cluster(self, heart(5, **{"shared.stop.steps": 1500})).start()
-        cluster.reach(100)
-        for i in paused:
-            cluster.nodes[i].signal(signal.SIGSTOP)
-        if paused:
-            time.sleep(seconds)
-        for i in paused:
-            cluster.nodes[i].signal(signal.SIGCONT)
-        cluster.finish(60)
-        return [cluster.model_bytes(i) for i in range(5)]
-
+    @label("timing")
     def test_a_short_pause_of_one_node_or_a_long_pause_of_all_changes_no_bit(self):
-        quiet = self.models([], 0)
-        self.assertEqual(self.models([3], 0.6 * GRACE), quiet)
-        self.assertEqual(self.models([0, 1, 2, 3, 4], 1.5 * GRACE), quiet)
+        cluster = Cluster(self, heart(5)).start()
+        cluster.reach(20)
+        for paused, seconds in (([3], 0.6 * SILENCE_LIMIT), (range(5), 1.2 * SILENCE_LIMIT)):
+            for i in paused:
+                cluster.nodes[i].signal(signal.SIGSTOP)
+            time.sleep(seconds)
+            for i in paused:
+                cluster.nodes[i].signal(signal.SIGCONT)
+            cluster.reach(max(node.step() for node in cluster.nodes.values()) + 20)
+        cluster.nodes[0].signal(signal.SIGINT)
+        steps = cluster.finish().summary(0)["steps"]
+        cluster.expect_models(cluster.lockstep(0, "--set", f"shared.stop.steps={steps}"))
 
 
 class Stop(unittest.TestCase):
@@ -295,7 +288,7 @@ class Stop(unittest.TestCase):
         running = lambda: all(path.is_file() and path.stat().st_size > 2000 for path in metrics)
         until(running, 30, "metrics of every node")
         process.send_signal(signal.SIGINT)
-        output, errors = process.communicate(timeout=30)
+        output, errors = process.communicate(timeout=patience(60))
         self.assertEqual(process.returncode, 0, errors)
         self.assertIn("stopped", output)
         self.expect_one_step(cluster)

@@ -14,7 +14,7 @@ import unittest
 
 import numpy as np
 import statsmodels.api as sm
-from harness import ROOT, label, patience, programs, scratch
+from harness import ENDLESS_SILENCE, ROOT, label, patience, programs, scratch
 from torch_environment import torch_python
 
 ROWS = 200
@@ -41,7 +41,7 @@ class NewUser(unittest.TestCase):
         self.folder = scratch(self)
         self.environment = {"PATH": "/usr/bin:/bin", "HOME": "/nonexistent",
                             "PYTHONDONTWRITEBYTECODE": "1", "STARLING_PYTHON": sys.executable,
-                            "STARLING_LOCAL_GRACE": "30"}  # no node is lost here
+                            **ENDLESS_SILENCE}
 
     def call(self, *command, code=0):
         done = subprocess.run(list(map(str, command)), cwd=self.folder, env=self.environment,

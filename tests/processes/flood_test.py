@@ -85,10 +85,8 @@ class Floods:
 
 class Flooded(unittest.TestCase):
     def run_of(self) -> dict:
-        # The flood keeps all cores busy. That must not count as a lost node.
         # The nodes wait for node 0 as long as the floods last.
-        return heart(NODES, **{"shared.stop.steps": STEPS, "local.grace": 10.0,
-                               "local.start_limit": 3600})
+        return heart(NODES, **{"shared.stop.steps": STEPS, "local.start_limit": 3600})
 
     def flooded(self, keys: bool, seed: int) -> tuple[Cluster, list]:
         """Floods a cluster while it waits for node 0 and while it runs. Returns it and the table.

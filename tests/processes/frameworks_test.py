@@ -48,7 +48,7 @@ def as_worker(rank: int, size: int, port: int) -> None:
                       MASTER_ADDR="127.0.0.1", MASTER_PORT=str(port), TORCHELASTIC_RUN_ID="none")
 
 
-LOOPBACK = {"local.bind": "tcp://127.0.0.1:*", "local.grace": 30, "local.start_limit": 180}
+LOOPBACK = {"local.bind": "tcp://127.0.0.1:*", "local.start_limit": 180}
 
 
 class Torchrun(Job):
@@ -607,7 +607,7 @@ class Clock:
         self.assertEqual(run("starling", "token", "--out", token).returncode, 0)
         address = f"127.0.0.1:{free_port()}"
         common = {"total": 30, "token_file": token,
-                  "set": {"local.start_limit": 180, "local.grace": 4}}
+                  "set": {"local.start_limit": 180}}
         self.start(lambda: self.watch(1, 30, {"listen": address, **common}, save_at=20))()
 
         def with_empty_disk():

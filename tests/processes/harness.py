@@ -21,21 +21,20 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 DATA = ROOT / "data"
 # tools/install-deps puts here what it does not install into the system.
 CACHE = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache", "starling")
-# A busy machine can keep a healthy node from running for a second, which is the default grace.
-GRACE = 3.0
+GRACE, SILENCE_LIMIT = 1.0, 5.0  # the defaults, for cases with the label "timing"
 sys.path.insert(0, str(ROOT / "tools"))
 sys.path.insert(0, str(ROOT / "tests/runner"))
 
-from cases import label  # noqa: E402, F401 (for the tests)
+from cases import ENDLESS_SILENCE, label  # noqa: E402, F401 (for the tests)
 from launcher import fault_proxy  # noqa: E402 (after the path is set)
 from launcher.addresses import Keys, NoKeys, TcpAddresses, address_book  # noqa: E402
 from launcher.processes import Process, as_they_end, end  # noqa: E402
 
 
 def patience(seconds: float) -> float:
-    """A limit of a minute or more only ends a test that hangs. It must hold when three tests share
-    the CPU. A shorter limit may be a claim about Starling, so it stays."""
-    return 3 * seconds if seconds >= 60 else seconds
+    """A limit only ends a test that hangs, so it must hold on a busy machine. A case that claims a
+    deadline has the label "timing", and asserts it."""
+    return 3 * max(seconds, 60)
 
 
 def programs() -> pathlib.Path:
@@ -75,14 +74,15 @@ def until(condition, seconds: float, what: str, details=str):
     """The first true value of condition(). Errors: AssertionError that names what did not come,
     with what details() gives at that time."""
     seconds = patience(seconds)
-    deadline = time.monotonic() + seconds
+    began = time.monotonic()
     while True:
         value = condition()
         if value:
             return value
-        if time.monotonic() > deadline:
+        waited = time.monotonic() - began
+        if waited > seconds:
             raise AssertionError(f"not within {seconds:g} s: {what}\n{details()}")
-        time.sleep(0.01)
+        time.sleep(min(0.01 + waited / 20, 0.2))  # many conditions start a process or read a file
 
 
 class Node(Process):
@@ -296,13 +296,6 @@ class Cluster:
         end(self.processes, seconds=0)
 
 
-class PatientCluster(Cluster):
-    """For tests in which no node is lost: on a busy machine, a slow node must not count as dead."""
-
-    def __init__(self, case: unittest.TestCase, config: dict):
-        super().__init__(case, {"local.grace": 30.0, **config})
-
-
 class FaultProxy(fault_proxy.Child):
     """The proxy of `Cluster.disturb`."""
 
@@ -342,7 +335,5 @@ def heart(nodes: int, kind: str = "ring", **more) -> dict:
         "shared.stop.steps": 1_000_000_000,
         "shared.membership.on_death": "wait",
         "local.hold_limit": 0.0,
-        # At the start, news may take a part of the grace, which a short limit has no room for.
-        **({} if "local.start_limit" in more else {"local.grace": GRACE}),
         **more,
     }

@@ -63,7 +63,6 @@ class Hogwild(unittest.TestCase):
             "shared.stop.steps": 25,
             "local.solver": "hogwild",
             "local.threads": 2,
-            "local.grace": 30.0,
         }).start().finish(120)
         models = cluster.models()
         for x in [*models, oracles.mean_of(models, [1.0] * NODES)]:

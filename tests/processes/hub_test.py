@@ -14,7 +14,7 @@ from harness import Node, end, label, programs, run, skip, until
 from namespaces_test import Hosts
 from sites import Sites
 
-TRAINING = 'algorithm.kind = "gradient_tracking"\nstop.steps = 1000000000'
+TRAINING = 'algorithm.kind = "mudag"\nstop.steps = 1000000000'
 
 
 def start_hub(sites, before=()):
@@ -57,7 +57,7 @@ class OnOneHost(unittest.TestCase):
         for node in nodes:
             node.signal(signal.SIGHUP)
         nodes.append(sites.start(2))
-        sites.running(2, range(3), sites.running(2, range(3))["step"] + 3000)
+        sites.running(2, range(3), sites.running(2, range(3))["step"] + 400)
         nodes[0].signal(signal.SIGINT)
         sites.finish(nodes)
         sites.expect_pooled_optimum()
@@ -171,12 +171,12 @@ class BehindAProxy(Hosts):
         sites = self.study(TRAINING)
         hub = start_hub(sites, self.on(0))
         nodes = [self.start(sites, i) for i in range(3)]
-        sites.running(0, range(3), 100)
+        sites.running(0, range(3), 10)
         end([hub], seconds=0)
         until(lambda: all("at most 30 days" in node.errors() for node in nodes), 60, "warnings")
         time.sleep(seconds)
         start_hub(sites, self.on(0))
-        sites.running(0, range(3), sites.running(0, range(3))["step"] + 3000)
+        sites.running(0, range(3), sites.running(0, range(3))["step"] + 400)
         nodes[0].signal(signal.SIGINT)
         sites.finish(nodes)
         sites.expect_pooled_optimum()

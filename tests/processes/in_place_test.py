@@ -33,7 +33,7 @@ class InPlace(unittest.TestCase):
         require("numpy", "python3-numpy")
 
     def programs(self, name, **config):
-        return Programs(self, name, "in_place_programs.py", **{"local.grace": 30.0, **config})
+        return Programs(self, name, "in_place_programs.py", **config)
 
     def test_every_kind_of_mean_has_the_right_value_and_equal_bits(self):
         run = self.programs("means").start()
@@ -52,13 +52,12 @@ class InPlace(unittest.TestCase):
 
     def test_a_mix_and_the_end_need_one_copy_and_chunks(self):
         # The default window follows the delay of a link, which a busy machine makes longer. So
-        # program_mixing_test.cc holds it to the tighter limit in virtual time.
+        # program_mixing_test.cc checks that window in virtual time.
         for mixer in ("auto", "chebyshev"):
-            for window, most in (({}, 2), ({"local.link_window": 4 << 20}, 1.5)):
-                run = self.programs("memory", **{"shared.mixing.acceleration": mixer, **window})
-                for told in run.start().finish():
-                    self.assertLess(told["models"], most, (mixer, window))
-                    self.assertAlmostEqual(told["x"], 2.5, delta=0.1)
+            keys = {"shared.mixing.acceleration": mixer, "local.link_window": 4 << 20}
+            for told in self.programs("memory", **keys).start().finish():
+                self.assertLess(told["models"], 1.5, mixer)
+                self.assertAlmostEqual(told["x"], 2.5, delta=0.1)
 
     def test_programs_that_leave_one_after_the_other_all_finish(self):
         results = self.programs("uneven").start().finish()
@@ -108,7 +107,7 @@ class InPlace(unittest.TestCase):
 
     def test_a_fifth_process_joins_and_a_killed_one_returns_to_the_larger_cluster(self):
         for security in ("auto", "none"):
-            run = self.programs("endless", **{"local.grace": 3.0, "shared.security": security})
+            run = self.programs("endless", **{"shared.security": security})
             self.until_members(run.start(), 0, [0, 1, 2, 3])
             told = self.until_members(run.start([4]), 4, [0, 1, 2, 3, 4])
             self.assertEqual((told["size"], told["x"]), (5, told["step"]))
@@ -156,7 +155,7 @@ class InPlace(unittest.TestCase):
 
     def test_a_job_that_gossips_grows_and_survives_a_death(self):
         for keys in (IN_STEP, PAIRWISE):
-            run = self.programs("endless", **keys, **{"local.grace": 3.0})
+            run = self.programs("endless", **keys)
             self.until_members(run.start(), 0, [0, 1, 2, 3])
             self.until_members(run.start([4]), 4, [0, 1, 2, 3, 4])
             run.nodes[1].signal(signal.SIGKILL)

@@ -11,10 +11,11 @@ import pathlib
 import shutil
 import signal
 import sys
+import time
 import unittest
 
 from built_package import load
-from harness import ROOT, patience, run, scratch, until
+from harness import GRACE, ROOT, label, patience, run, scratch, until
 
 starling, np = load("numpy")
 
@@ -26,7 +27,7 @@ WAYS = (EXACT, IN_STEP, PAIRWISE, PATIENT)
 
 def opened(me, nodes, x, keys, **options):
     common = {"shared.topology.kind": "ring", "shared.topology.nodes": nodes,
-              "local.bind": "tcp://127.0.0.1:*", "local.grace": 30, "local.start_limit": 180}
+              "local.bind": "tcp://127.0.0.1:*", "local.start_limit": 180}
     return starling.Node(None, x, id=me, meet="meet", set=common | keys, **options)
 
 
@@ -277,10 +278,11 @@ class Mishaps(Processes):
         for keys in WAYS:
             self.assertEqual(self.run_all(3, work, keys), [0] * 3, keys)
 
+    @label("timing")
     def test_means_pair_up_after_a_freeze_although_the_steps_are_unequal(self):
         def work(me):
             x, means = np.zeros(1), []
-            with opened(me, 3, x, PAIRWISE | {"local.grace": 4}) as node:
+            with opened(me, 3, x, PAIRWISE) as node:
                 for turn in range(9):
                     if me == 2 and turn == 2:
                         tell(f"{os.getpid()}.pid")
@@ -299,6 +301,37 @@ class Mishaps(Processes):
         fast, _, slow = self.run_all(3, work)
         self.assertEqual(fast, [1, 11, 20, 30, 40, 51, 61, 71, 81])
         self.assertEqual(slow[5:], fast[5:])
+
+    @label("timing")
+    def test_a_stall_keeps_nobody_out_and_a_kill_lets_the_others_go_on(self):
+        """The exact mean, with keys and the default limits."""
+        def work(me):
+            x, longest = np.zeros(1), 0.0
+            with opened(me, 3, x, EXACT, out="run") as node:
+                while len(node.members) == 3:
+                    began = time.monotonic()
+                    node.mix(x)
+                    longest = max(longest, time.monotonic() - began)
+                    steps[me] += 1
+                went_on_at = time.monotonic()
+                node.finish(x)
+            return longest, went_on_at
+
+        steps = FORK.RawArray("q", 3)
+        *others, victim = [self.start(work, me) for me in range(3)]
+        until(lambda: min(steps) > 10, 60, "the first mixes")
+        os.kill(victim.pid, signal.SIGSTOP)
+        time.sleep(3)
+        stalled_at = max(steps)
+        os.kill(victim.pid, signal.SIGCONT)
+        until(lambda: min(steps) > stalled_at + 10, 60, "mixes of all three after the stall")
+        killed_at = time.monotonic()
+        os.kill(victim.pid, signal.SIGKILL)
+        for longest, went_on_at in (result() for result in others):
+            print(f"a stall held a mix for {longest:.2f} s, a kill {went_on_at - killed_at:.2f} s")
+            self.assertGreater(longest, 2 * GRACE)
+            self.assertTrue(0 < went_on_at - killed_at < 2 * GRACE, went_on_at - killed_at)
+        self.assertIn("node 2 is silent", (self.folder / "run/node-0/log.txt").read_text("utf-8"))
 
     def test_a_host_that_diverges_is_named_and_only_receives(self):
         def work(me):
@@ -349,7 +382,7 @@ class Mishaps(Processes):
         """Each mix adds 1 to the entry of its host. The fast ones die while they wait."""
         def work(me, returns):
             x = np.zeros(3)
-            keys = {"shared.membership.checkpoint_every": 10, "local.grace": 3}
+            keys = {"shared.membership.checkpoint_every": 10}
             with opened(me, 3, x, PAIRWISE | keys, out="run") as node:
                 tell(f"{me}-{returns}")
                 while node.step < 100:
@@ -377,6 +410,7 @@ class Mishaps(Processes):
 
 
 class Links(Processes):
+    @label("timing")
     def test_a_slow_transfer_does_not_hold_every_21st_mix_and_gets_advice(self):
         if os.geteuid() != 0 or not shutil.which("tc"):
             self.skipTest("shaped links need root and tc (Debian: iproute2)")
@@ -385,21 +419,21 @@ class Links(Processes):
 
         def work(me, namespaces):
             enter(namespaces[me])
-            x, said = np.zeros(500_000, np.float32), listen()
+            x, said, transfers = np.zeros(500_000, np.float32), listen(), 0
             with opened(me, 2, x, PAIRWISE | {"local.bind": f"tcp://{address_of(me)}:*"}) as node:
-                while not all(map(os.path.exists, ("free-0", "free-1"))):
+                while transfers < 2 or not os.path.exists("advised"):
                     node.mix(x)
                     if "slow_links=True" in said():
                         tell("advised")
                     transfers = sum(node.stats()["transfers"][k] for k in ("completed", "served"))
-                    # A starved program needs longer, and one that is held never gets here.
-                    if os.path.exists("advised") and node.step > 42 * transfers > 0:
-                        counts = node.step, transfers
-                        tell(f"free-{me}")
-            return counts
+                mixes = node.step
+                node.finish(x)
+            return mixes, transfers
 
+        # A transfer takes a second. A program that it holds makes 21 mixes in that time.
         with shaped_hosts(2, 16) as namespaces:
             for mixes, transfers in self.run_all(2, work, namespaces):
+                print(f"{mixes} mixes beside {transfers} transfers")
                 self.assertGreater(mixes, 42 * transfers)
 
     def test_the_weights_of_a_file_choose_the_peers_and_no_warning_denies_it(self):

@@ -11,7 +11,7 @@ import time
 import unittest
 
 from built_package import ENVIRONMENT, load, runs
-from harness import ROOT, patience, scratch, until
+from harness import ROOT, label, patience, scratch, until
 
 # Node 0 computes in C, node 1 has started a process, and node 2 waits for them.
 BUSY = """
@@ -190,10 +190,11 @@ class Run(unittest.TestCase):
                 self.assertEqual(errors.count("KeyboardInterrupt"), 1, errors)
                 self.assertEqual(list((folder / "tmp").iterdir()), [])
 
+    @label("timing")
     def test_a_node_that_is_frozen_does_not_count_as_dead(self):
         def function(node):
-            if node.id == 2:  # for longer than the usual local.grace
-                subprocess.run(f"kill -STOP {os.getpid()}; sleep 2; kill -CONT {os.getpid()}",
+            if node.id == 2:  # for longer than the usual local.silence_limit
+                subprocess.run(f"kill -STOP {os.getpid()}; sleep 6; kill -CONT {os.getpid()}",
                                shell=True, check=True)
             return node.mean(node.id)
 

@@ -22,8 +22,7 @@ def memory_kb(node) -> tuple:
 
 class LongRun(unittest.TestCase):
     def test_memory_is_flat_and_files_are_bounded(self):
-        more = {"shared.synchrony.mode": "ssp", "shared.membership.checkpoint_every": 5000,
-                "local.grace": 30.0}
+        more = {"shared.synchrony.mode": "ssp", "shared.membership.checkpoint_every": 5000}
         cluster = Cluster(self, heart(2, "complete", **more)).start()
         sizes = []
         for step in (20_000, STEPS):

@@ -44,7 +44,12 @@ class Call:
             self._set(option, key.encode() + b"\0")
         assert zmq.zmq_connect(self._socket, address.encode()) == 0, address
         case.addCleanup(zmq.zmq_ctx_term, context)
-        case.addCleanup(zmq.zmq_close, self._socket)
+        case.addCleanup(self.close)
+
+    def close(self) -> None:
+        if self._socket:
+            zmq.zmq_close(self._socket)
+        self._socket = None
 
     def _set(self, option: int, value: bytes) -> None:
         size = ctypes.c_size_t(len(value))

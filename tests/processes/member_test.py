@@ -24,7 +24,7 @@ def state(**entries) -> tuple[int, dict]:
 class HostileMember(unittest.TestCase):
     def cluster(self, keys=True, **more) -> Cluster:
         """Six nodes on a ring. They continue without a node that dies."""
-        drop = {"shared.membership.on_death": "drop", "local.hold_limit": 30.0}
+        drop = {"shared.membership.on_death": "drop", "local.hold_limit": 600.0}
         return Cluster(self, heart(6, **drop, **more), keys=keys)
 
     def call(self, cluster: Cluster, node: int) -> Call:
@@ -60,6 +60,8 @@ class HostileMember(unittest.TestCase):
         for kind, body in frames:
             call.send(kind, body, wait=False)
         cluster.until_logged(logged, [1])
+        if "kept out" not in logged:  # it stays a member, until it hangs up
+            call.close()
         if begun:
             cluster.until_logged("5 of 6 nodes, with other edges")
         cluster.reach(cluster.nodes[1].step() + 100)
@@ -140,7 +142,6 @@ class HostileMember(unittest.TestCase):
         command = [sys.executable, ROOT / "tools/cluster", "--bin", programs(), "--nodes", 4]
         command += ["--config", ROOT / "configs/quickstart.toml", "--out", out]
         command += ["--set", "shared.stop.gradient_norm=0", "--set", f"shared.stop.steps={10**9}"]
-        command += ["--set", "local.grace=30"]
         running = Process(command, group)
         log = lambda: (out / "node-0/log.txt").read_text("utf-8")  # noqa: E731
         until(lambda: (out / "node-0/log.txt").exists() and "running" in log(), 60, "the start")

@@ -19,7 +19,7 @@ class Minimize(unittest.TestCase):
     def on_three_nodes(self, fun, jac, start, **keys):
         """The nodes add different linear terms, whose mean is 0. Returns one of equal results."""
         folder = scratch(self)
-        config = {"shared.topology.nodes": 3, "local.grace": 30.0, **keys}
+        config = {"shared.topology.nodes": 3, **keys}
         (folder / "run.toml").write_text(toml(config), "utf-8")
         self.calls = 0
 

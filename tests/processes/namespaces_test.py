@@ -13,7 +13,7 @@ import subprocess
 import time
 import unittest
 
-from harness import Cluster, heart, skip
+from harness import GRACE, Cluster, heart, label, skip
 from meet_test import STEPS, Meeting
 from optimum_test import check_optimum, configuration, problem
 
@@ -86,7 +86,7 @@ class TwoHosts(Hosts):
 
     def expect_same_bytes(self, disturb) -> None:
         """disturb(cluster) during a run does not change the models: lockstep computes the same."""
-        cluster = self.start(self.cluster(heart(2, "star", **{"local.grace": 30.0})))
+        cluster = self.start(self.cluster(heart(2, "star")))
         disturb(cluster)
         cluster.nodes[0].signal(signal.SIGINT)
         cluster.finish()
@@ -120,12 +120,13 @@ class TwoHosts(Hosts):
         self.assertEqual(set(codes.values()), {2}, cluster.messages())
         self.assertIn(ADDRESSES[0], cluster.nodes[0].errors())
 
-    def test_a_cable_that_fails_for_less_than_the_grace_changes_no_bit(self):
+    @label("timing")
+    def test_a_cable_that_fails_for_less_than_the_limit_for_silence_changes_no_bit(self):
         def down_and_up(cluster: Cluster):
-            for _ in range(3):
+            for _ in range(2):
                 self.make_steps(cluster, 100)
                 self.within(0, "ip", "link", "set", "wire", "down")
-                time.sleep(0.4)  # less than the grace
+                time.sleep(1.5 * GRACE)
                 self.within(0, "ip", "link", "set", "wire", "up")
             self.make_steps(cluster, 100)
 

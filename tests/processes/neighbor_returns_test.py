@@ -11,7 +11,7 @@ import sys
 import unittest
 
 from built_package import ENVIRONMENT, load
-from harness import patience, run, scratch
+from harness import GRACE, patience, run, scratch
 
 MANUAL = (pathlib.Path(__file__).parents[2] / "docs/reference/programs.md").read_text("utf-8")
 TRACKING, = re.findall(r"```python\n(def gradient_tracking.*?)```", MANUAL, re.DOTALL)
@@ -19,8 +19,7 @@ START = """
 import json, os, sys, time, numpy as np, starling
 me, is_back = int(sys.argv[1]), len(sys.argv) > 2
 def join(graph, **settings):
-    return starling.Node(None, np.zeros(1), id=me, meet="meet", graph=graph,
-                         set={"local.grace": 3, **settings})
+    return starling.Node(None, np.zeros(1), id=me, meet="meet", graph=graph, set=settings)
 """
 # Node 2 dies between the two calls of a step. The others slow down until it is back.
 TRACKS = START + TRACKING + """
@@ -57,7 +56,7 @@ if me == 2 and not is_back:
     sys.exit()
 address = f"127.0.0.1:{PORT}"
 with starling.Node(None, np.zeros(1), token_file="token", listen=None if me else address,
-                   join=address if me else None, set={"local.grace": 3}) as node:
+                   join=address if me else None) as node:
     first, wrong, end = node.calls, 0, None
     while end is None or node.calls < end:
         number = node.calls
@@ -133,7 +132,7 @@ class Returns(unittest.TestCase):
             return any("no longer connects" in record.getMessage() for record in records)
 
         for graph, is_cut in (("path", True), ("ring", False)):
-            found = starling.run(function, graph, 5, set={"local.grace": 3, "local.grace_max": 30})
+            found = starling.run(function, graph, 5, set={"local.grace": GRACE})  # not a day
             self.assertEqual(found, [is_cut, is_cut, 0, is_cut, is_cut])
 
 

@@ -8,7 +8,7 @@ import sys
 import unittest
 
 from built_package import ENVIRONMENT, load
-from harness import patience, scratch
+from harness import GRACE, SILENCE_LIMIT, label, patience, scratch
 
 WAYS = {"exact": {}, "in step": {"shared.mixing.steps": 1},
         "pairwise": {"shared.synchrony.mode": "pairwise"},
@@ -18,8 +18,7 @@ WAYS = {"exact": {}, "in step": {"shared.mixing.steps": 1},
 ON_A_HOST = """
 import os, sys, time, networkx, numpy, starling
 graph = networkx.cycle_graph("abcd")
-with starling.Node(None, numpy.zeros(1), id=int(sys.argv[1]), meet="meet", graph=graph,
-                   set={"local.grace": 3}) as node:
+with starling.Node(None, numpy.zeros(1), id=int(sys.argv[1]), meet="meet", graph=graph) as node:
     print(node.neighbor_values(node.id))
     node.mean(0)
     if node.id == 3:
@@ -295,6 +294,7 @@ class Mistakes(unittest.TestCase):
         self.assertIn("node 1 has a weight for node 2, which has sent it nothing", silent)
         self.assertEqual(values, {1: 1})
 
+    @label("timing")
     def test_a_node_that_has_missed_calls_is_told(self):
         flag = scratch(self) / "flag"
 
@@ -316,8 +316,8 @@ class Mistakes(unittest.TestCase):
                 while True:
                     node.neighbor_values(2)
 
-        graces = {"local.grace": 3, "local.grace_max": 3}
-        told, values = starling.run(function, nodes=3, set=graces)[2]
+        defaults = {"local.grace": GRACE, "local.silence_limit": SILENCE_LIMIT}  # run() has others
+        told, values = starling.run(function, nodes=3, set=defaults)[2]
         self.assertIn("has counted as dead", told)
         self.assertEqual(set(values.values()), {2})
 

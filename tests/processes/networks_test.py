@@ -27,7 +27,6 @@ def training(steps: int, batch: int) -> dict:
         "shared.optimizer.kind": "momentum",
         "shared.step_schedule.kind": "cosine",
         "shared.stop.steps": steps,
-        "local.grace": 30.0,
     }
 
 

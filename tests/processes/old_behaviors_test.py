@@ -43,7 +43,7 @@ class WeakMixes(Processes):
         center, said = np.array([1.0, -1.0]) * me, listen()
         h = curvatures[me]
         keys = {"shared.topology.nodes": len(curvatures), "shared.algorithm.kind": "mudag",
-                "local.grace": 30, "local.start_limit": 180, "local.bind": "tcp://127.0.0.1:*",
+                "local.start_limit": 180, "local.bind": "tcp://127.0.0.1:*",
                 "shared.mixing.steps": 1} | keys
         try:
             result = starling.minimize(

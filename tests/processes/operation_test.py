@@ -17,8 +17,6 @@ from hub_test import meet_at, start_hub
 from job_test import Processes, np, opened, starling, tell, wait_for
 from sites import Sites
 
-PATIENT = {"local.grace": 30}
-
 
 def sockets():
     """Those of this process."""
@@ -58,13 +56,13 @@ class Places(Processes):
             os.chdir(sites.folder(me))
             os.environ.update(STARLING_ID="0", STARLING_SIZE="7")
             x = np.zeros(2)
-            with starling.Node(None, x, sites="sites.txt", set=PATIENT) as node:
+            with starling.Node(None, x, sites="sites.txt") as node:
                 x += me
                 node.mix(x)
                 node.finish(x)
                 found = node.id, node.size, node.graph.nodes, x.tolist()
             best = starling.minimize(lambda y: ((y - me) @ (y - me), 2 * (y - me)), np.zeros(2),
-                                     None, sites=pathlib.Path("sites.txt"), set=PATIENT, out="fit")
+                                     None, sites=pathlib.Path("sites.txt"), out="fit")
             return found, best.x.round(4).tolist()
 
         self.assertEqual(self.run_all(3, work, self.sites_of(3)),
@@ -79,7 +77,7 @@ class Places(Processes):
             os.chdir(sites.folder(me))
             pathlib.Path("book.toml").write_text("shared.topology.nodes = 2\n" + book, "utf-8")
             own = ({"config": "book.toml", "id": 0}, {"config": None, "sites": "sites.txt"})[me]
-            keys = PATIENT | {"local.secret_key_file": "site.secret"}
+            keys = {"local.secret_key_file": "site.secret"}
             with starling.Node(x=np.zeros(1), set=keys, **own) as node:
                 return node.mean(me)
 
@@ -119,14 +117,14 @@ class Places(Processes):
         def at_site(sites):
             def open_node(me):
                 os.chdir(sites.folder(me))
-                return starling.Node(None, np.zeros(1), sites="sites.txt", set=PATIENT)
+                return starling.Node(None, np.zeros(1), sites="sites.txt")
             return open_node
 
         def by_ipc(me):
             book = "".join(f'[[node]]\nid = {i}\nlisten = "ipc://{self.folder}/{i}"\n'
                            for i in (0, 1))
             pathlib.Path(f"{me}.toml").write_text("shared.topology.nodes = 2\n" + book, "utf-8")
-            return starling.Node(f"{me}.toml", np.zeros(1), id=me, set=PATIENT)
+            return starling.Node(f"{me}.toml", np.zeros(1), id=me)
 
         ways = {"meet": lambda me: opened(me, 2, np.zeros(1), {"local.web": "127.0.0.1:0"}),
                 "all addresses": lambda me: opened(me, 2, np.zeros(1),

@@ -2,7 +2,8 @@
 """Exact algorithms reach the optimum of all samples although each node has only one class.
 
 The tests read the run folder and compute everything themselves: the rows of each node, the
-objective at the mean of the models, and the consensus error. --matrix runs all combinations.
+objective at the mean of the models, and the consensus error. --matrix runs all other combinations
+in lockstep, which has the bytes of processes (equality_test.py).
 """
 
 import dataclasses
@@ -12,7 +13,7 @@ import sys
 import unittest
 
 import oracles
-from harness import DATA, PatientCluster, heart, label, large_data, programs, run, scratch, toml
+from harness import DATA, Cluster, heart, label, large_data, programs, run, scratch, toml
 
 EXACT = ("exact_diffusion", "extra", "gradient_tracking", "mudag")
 GRAPHS = ("ring", "torus", "star")
@@ -104,10 +105,13 @@ def check_optimum(problem: Problem, out: pathlib.Path, nodes: int, kind: str) ->
 
 
 class ExactAlgorithms(unittest.TestCase):
-    def reach(self, name: str, kind: str, nodes: int, algorithm: str, seconds: float = 120) -> None:
+    def reach(self, name: str, kind: str, nodes: int, algorithm: str, lockstep: bool) -> None:
         data = problem(self, name)
-        cluster = PatientCluster(self, configuration(data, kind, nodes, algorithm))
-        cluster.start().finish(seconds)
+        cluster = Cluster(self, configuration(data, kind, nodes, algorithm))
+        if lockstep:
+            cluster.out = cluster.lockstep_folder(0, seconds=600)
+        else:
+            cluster.start().finish()
         figures = check_optimum(data, cluster.out, nodes, kind)
         one_class = sum(
             len({data.labels[row] for row in samples_of(cluster.node_folder(i))}) == 1
@@ -142,11 +146,11 @@ MATRIX = [
 ]
 
 
-def add_cases(cases, seconds: float) -> None:
+def add_cases(cases, lockstep: bool) -> None:
     for case in cases:
 
         def test(self, case=case):
-            self.reach(*case, seconds=seconds)
+            self.reach(*case, lockstep)
 
         name, kind, nodes, algorithm = case
         test_name = f"test_{algorithm}_reaches_the_optimum_of_{name}_on_a_{kind}_of_{nodes}"
@@ -172,7 +176,7 @@ class TheChecker(unittest.TestCase):
         data = problem(self, "heart_scale")
         config = configuration(data, "ring", 5, "exact_diffusion")
         config |= {"shared.stop.steps": 20, "shared.stop.gradient_norm": 0}
-        cluster = PatientCluster(self, config).start().finish(60)
+        cluster = Cluster(self, config).start().finish(60)
         with self.assertRaisesRegex(AssertionError, "gap"):
             check_optimum(data, cluster.out, 5, "ring")
 
@@ -187,7 +191,7 @@ class BiasedAlgorithms(unittest.TestCase):
             "shared.stop.gradient_norm": 0,
             "shared.stop.steps": steps,
         }
-        cluster = PatientCluster(self, configuration(data, "ring", 5, algorithm, **more))
+        cluster = Cluster(self, configuration(data, "ring", 5, algorithm, **more))
         cluster.start().finish()
         shards = [samples_of(cluster.node_folder(i)) for i in range(5)]
         models = cluster.models()
@@ -239,8 +243,8 @@ if __name__ == "__main__":
     matrix = "--matrix" in sys.argv
     if matrix:
         sys.argv.remove("--matrix")
-        add_cases([case for case in MATRIX if case not in COVERING], 1800)
+        add_cases([case for case in MATRIX if case not in COVERING], lockstep=True)
         del BiasedAlgorithms, TheChecker
     else:
-        add_cases(COVERING, 120)
+        add_cases(COVERING, lockstep=False)
     unittest.main()

@@ -224,7 +224,7 @@ class OwnRows(unittest.TestCase):
         late = [[*row[:-1], "unclear"] for row in self.rows[2::3]]
         endless = {"shared.stop.gradient_norm": 0, "shared.stop.steps": 1_000_000_000}
         endless["shared.algorithm.kind"] = "mudag"
-        limits = {"shared.membership.min_nodes": 2, "local.start_limit": 2.0}
+        limits = {"shared.membership.min_nodes": 2, "local.start_limit": 3.0}
         cluster = self.cluster([self.rows[0::3], self.rows[1::3], late], **endless, **limits)
         self.start(cluster, [0, 1]).reach(10)
         self.start(cluster, [2])

@@ -50,7 +50,7 @@ class Pairwise(unittest.TestCase):
 
     def test_the_first_node_with_all_steps_ends_the_run_and_checkpoints_continue_it(self):
         keys = {"shared.algorithm.step_size": 0.005, "shared.stop.steps": 20_000,
-                "shared.membership.checkpoint_every": 5000, "local.grace": 30.0}
+                "shared.membership.checkpoint_every": 5000}
         cluster = self.cluster(**keys).start().finish()
         self.expect_near_the_optimum(cluster)
         self.assertEqual(max(cluster.summary(i)["steps"] for i in range(4)), 20_000)

@@ -4,7 +4,7 @@
 import json
 import unittest
 
-from harness import PatientCluster, run, scratch
+from harness import Cluster, run, scratch
 
 
 def plan(nodes: int, dimension: int, **options) -> dict:
@@ -50,14 +50,14 @@ class Bytes(unittest.TestCase):
 
     def sent(self, config: dict) -> tuple[int, int]:
         """(bytes that all nodes sent, steps)."""
-        cluster = PatientCluster(self, config).start().finish(120)
+        cluster = Cluster(self, config).start().finish(120)
         nodes = [cluster.summary(i) for i in range(cluster.size)]
         return sum(node["bytes_sent"] for node in nodes), nodes[0]["steps"]
 
     def check_target(self, config: dict, entry: dict) -> None:
         """A run to a target sends the predicted bytes, for its steps and for its checks."""
         more = {"shared.stop.gradient_norm": 1e-6, "shared.stop.steps": 100_000}
-        cluster = PatientCluster(self, config | more).start().finish(120)
+        cluster = Cluster(self, config | more).start().finish(120)
         nodes = [cluster.summary(i) for i in range(cluster.size)]
         # All nodes know the vote after one more agreement round.
         made = nodes[0]["steps"] + entry["lap_steps"]

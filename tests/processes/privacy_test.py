@@ -50,7 +50,7 @@ class TrueEpsilon(unittest.TestCase):
             "membership.checkpoint_every": 100, **changed,
         }
         config = {f"shared.{key}": value for key, value in shared.items() if value is not None}
-        return Cluster(self, {**config, "local.grace": 30})
+        return Cluster(self, config)
 
     def epsilon(self, steps: int) -> float:
         return self.cluster(**{"stop.steps": steps}).start().finish().summary(0)["epsilon"]

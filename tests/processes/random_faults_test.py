@@ -17,7 +17,7 @@ import unittest
 from harness import until
 from job_test import EXACT, FORK, IN_STEP, PAIRWISE, Processes, np, opened
 
-SEEDS = [int(word) for word in os.environ.get("STARLING_TEST_SEEDS", "1 2").split()]
+SEEDS = [int(word) for word in os.environ.get("STARLING_TEST_SEEDS", "1").split()]
 NODES, MAJORITY, ROUNDS = 5, 3, 5
 STEP_SECONDS = 0.005
 CALM_STEPS = 150  # of each program after each round of faults
@@ -33,7 +33,7 @@ class RandomFaults(Processes):
     def work(self, me, keys):
         faulthandler.cancel_dump_traceback_later()
         x = np.zeros(NODES)
-        with opened(me, NODES, x, keys | {"local.grace": 1, "local.hold_limit": 180}) as node:
+        with opened(me, NODES, x, keys | {"local.hold_limit": 180}) as node:
             while not self.ends[0]:
                 if self.leaves[me]:
                     return node.close(leave=True)

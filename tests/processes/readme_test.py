@@ -59,8 +59,7 @@ class Readme(unittest.TestCase):
             (self.folder / name).symlink_to(ROOT / name)
 
     def shell(self, script: str, codes=(0,)) -> subprocess.CompletedProcess:
-        variables = {"PATH": f"{programs().absolute()}:{os.environ['PATH']}",
-                     "STARLING_LOCAL_GRACE": "5"}  # on a busy machine, a slow node is not dead
+        variables = {"PATH": f"{programs().absolute()}:{os.environ['PATH']}"}
         words = ["timeout", str(patience(60)), "bash", "-e", "-c", script]
         done = subprocess.run(words, cwd=self.folder, env=os.environ | variables, text=True,
                               capture_output=True, check=False)

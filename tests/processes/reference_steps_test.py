@@ -4,7 +4,7 @@
 import math
 import unittest
 
-from harness import PatientCluster
+from harness import Cluster
 
 # The optimum of the objective reference_quadratic with its default values.
 OPTIMUM = (
@@ -46,9 +46,9 @@ def quadratic(algorithm: str, step_size=None, mixing_steps: int = 0, **more) -> 
     return config
 
 
-def in_lockstep(case: unittest.TestCase, config: dict) -> PatientCluster:
+def in_lockstep(case: unittest.TestCase, config: dict) -> Cluster:
     """Processes give the same bytes (equality_test.py), and one case here runs them."""
-    cluster = PatientCluster(case, config)
+    cluster = Cluster(case, config)
     cluster.out = cluster.lockstep_folder(0)
     return cluster
 
@@ -57,7 +57,7 @@ class Steps(unittest.TestCase):
     def check_steps(self, expected: int, *arguments, processes: bool = False) -> None:
         config = quadratic(*arguments)
         if processes:
-            cluster = PatientCluster(self, config).start().finish(120)
+            cluster = Cluster(self, config).start().finish(120)
         else:
             cluster = in_lockstep(self, config)
         steps = {cluster.summary(i)["steps"] for i in range(8)}

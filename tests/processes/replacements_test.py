@@ -6,9 +6,9 @@ import signal
 import unittest
 
 from embedding_test import Programs, require
-from harness import end, until
+from harness import end, label, until
 
-THREE = {"shared.topology.nodes": 3, "local.grace": 3.0}
+THREE = {"shared.topology.nodes": 3}
 EVERY = 10
 SAVING = {"shared.membership.checkpoint_every": EVERY}
 
@@ -83,17 +83,16 @@ class Replacements(unittest.TestCase):
 
     def test_a_minority_admits_nobody(self):
         self.job()
-        for i in (1, 2):
-            self.run_.nodes[i].signal(signal.SIGSTOP)
+        self.kill([1, 2])
         self.logged(0, "waiting for nodes 1, 2")
         self.start([3, 4])
         self.logged(0, "the run stands still")
         self.assertEqual(list(self.run_.folder.glob("meet-run/book-*")), [])
-        for i in (1, 2):
-            self.run_.nodes[i].signal(signal.SIGCONT)
+        self.start([1, 2])
         self.runs(range(5))
         self.stop()
 
+    @label("timing")
     def test_a_host_that_was_frozen_during_a_growth_joins_again(self):
         self.job()
         self.run_.nodes[0].signal(signal.SIGSTOP)
@@ -124,7 +123,7 @@ class Replacements(unittest.TestCase):
         self.job(**SAVING)
         self.runs(range(3), 2 * EVERY)
         self.kill([1])
-        reached = self.runs([0, 2], self.runs([0, 2])["step"] + 1000)["step"]
+        reached = self.runs([0, 2], self.runs([0, 2])["step"] + 200)["step"]
         self.kill([0, 2])
         shutil.rmtree(self.run_.folder / "run/node-0")
         with open(self.run_.folder / "run.toml", "r+", encoding="utf-8") as file:

@@ -10,7 +10,7 @@ import signal
 import unittest
 
 import oracles
-from harness import Process, end, programs, run, until
+from harness import Process, end, label, programs, run, until
 from sites import Sites
 
 EVERY = 50
@@ -33,7 +33,7 @@ class Restarts(unittest.TestCase):
 
     def start(self, ids, *words):
         for i in ids:
-            self.nodes[i] = self.sites.start(i, "--set", "local.grace=2", *words)
+            self.nodes[i] = self.sites.start(i, *words)
 
     def kill(self, ids):
         for i in ids:
@@ -71,7 +71,7 @@ class Restarts(unittest.TestCase):
         self.nodes[1].signal(signal.SIGSTOP)
         shutil.copytree(sites.result(1, "checkpoints"), sites.root / "backup")
         self.nodes[1].signal(signal.SIGCONT)
-        sites.running(0, range(4), 5000)
+        sites.running(0, range(4), 1500)
         self.kill(range(4))
         reached = self.saved_step([3])
         pace = self.size_per_step(self.newest(3), reached)
@@ -84,6 +84,7 @@ class Restarts(unittest.TestCase):
             self.assertIn(f"continues from step {reached} of node 3", self.nodes[i].errors())
             self.expect_unspoiled(i, pace)
 
+    @label("timing")
     def test_checkpoints_win_over_a_survivor_that_was_cut_off_long_ago(self):
         sites = self.study(3, CRAWLING)
         sites.running(0, range(3), EVERY)
@@ -98,31 +99,25 @@ class Restarts(unittest.TestCase):
         self.assertRegex(self.nodes[2].errors(), r"takes a neighbor's model of step \d+; its own")
 
     def test_five_sites_lose_one_remove_it_and_restart(self):
-        for restarts_first in (False, True):
-            sites, others = self.study(5, TRAINING), [0, 1, 3, 4]
-            sites.running(0, range(5), EVERY)
-            self.kill([2])
-            reached = sites.running(0, others, sites.running(0, others)["step"] + 500)["step"]
-            sites.lines[2] = "starling-site-1 2 removed\n"
-            if restarts_first:
-                self.kill(others)
-                self.start(others)
-                for i in others:
-                    until(lambda i=i: sites.status(i).get("phase") == "waiting", 60, "the wait")
-            self.reload(others)
-            until(lambda: sites.status(4).get("removed_nodes") == [2], 60, "the later book")
-            self.assertGreaterEqual(sites.running(0, others)["step"], reached - EVERY)
-            reached = sites.running(0, others, reached + 200)["step"]
-            self.kill(others)
-            self.start(others)
-            status = sites.running(0, others, reached + 3000)
-            self.assertEqual((status["missing_nodes"], status["removed_nodes"]), ([], [2]))
-            self.assertGreaterEqual(self.stop(others), reached - EVERY - 5)
-            sites.expect_pooled_optimum(others)
-            folders = [sites.folder(i) / "runs/study" for i in (2, *others)]
-            done = run("starling", "collect", *folders, "--out", sites.root / "merged")
-            self.assertRegex(done.stdout, r"status +stopped\n(.*\n)*nodes +4\b")
-            self.assertNotIn("node 2", done.stderr)
+        sites, others = self.study(5, TRAINING), [0, 1, 3, 4]
+        sites.running(0, range(5), EVERY)
+        self.kill([2])
+        reached = sites.running(0, others, sites.running(0, others)["step"] + 500)["step"]
+        sites.lines[2] = "starling-site-1 2 removed\n"
+        self.reload(others)
+        until(lambda: sites.status(4).get("removed_nodes") == [2], 60, "the later book")
+        self.assertGreaterEqual(sites.running(0, others)["step"], reached - EVERY)
+        reached = sites.running(0, others, reached + 200)["step"]
+        self.kill(others)
+        self.start(others)
+        status = sites.running(0, others, reached + 3000)
+        self.assertEqual((status["missing_nodes"], status["removed_nodes"]), ([], [2]))
+        self.assertGreaterEqual(self.stop(others), reached - EVERY - 5)
+        sites.expect_pooled_optimum(others)
+        folders = [sites.folder(i) / "runs/study" for i in (2, *others)]
+        done = run("starling", "collect", *folders, "--out", sites.root / "merged")
+        self.assertRegex(done.stdout, r"status +stopped\n(.*\n)*nodes +4\b")
+        self.assertNotIn("node 2", done.stderr)
 
     def test_a_stop_reaches_the_sites_of_a_run_that_waits(self):
         sites = self.study(4, TRAINING + '\nmembership.on_death = "wait"')

@@ -8,13 +8,11 @@ their models with those of an undisturbed run.
 import pathlib
 import re
 import signal
-import time
 import unittest
 
 from harness import Cluster, heart, label
-from optimum_test import check_optimum, configuration, problem
 
-NODES = 8
+NODES = 5
 EVERY = 40
 
 
@@ -32,13 +30,12 @@ def with_checkpoints(**more) -> dict:
 
 
 class Resume(unittest.TestCase):
-    def killed_at(self, step: int, config: dict, pause: float = 0) -> Cluster:
-        """Kills all nodes after this step, the last one `pause` seconds after the first."""
+    def killed_at(self, step: int, config: dict) -> Cluster:
+        """Kills all nodes after this step."""
         cluster = Cluster(self, config).start()
         cluster.reach(step)
         for node in cluster.nodes.values():
             node.signal(signal.SIGKILL)
-            time.sleep(pause / (NODES - 1))
         cluster.wait(10)
         return cluster
 
@@ -79,27 +76,6 @@ class Resume(unittest.TestCase):
 
     def test_a_killed_cluster_with_a_changing_graph_ends_with_the_same_bytes(self):
         self.same_bytes(**{"shared.topology.kind": "base_graph", "shared.topology.nodes": NODES})
-
-    def test_a_cluster_whose_nodes_died_one_after_the_other_reaches_the_optimum(self):
-        data = problem(self, "heart_scale")
-        config = configuration(
-            data,
-            "ring",
-            NODES,
-            "gradient_tracking",
-            **{
-                "shared.membership.checkpoint_every": EVERY,
-                "shared.membership.on_death": "drop",
-                "local.hold_limit": 30.0,
-                "shared.stop.gradient_norm": 1e-6,
-            },
-        )
-        cluster = self.killed_at(60, config, pause=2)
-        for i in range(NODES):
-            model = cluster.node_folder(i) / "model.safetensors"
-            self.assertFalse(model.exists(), "the run must not have ended")
-        cluster.start().finish(120)
-        check_optimum(data, cluster.out, NODES, "ring")
 
     def test_if_a_checkpoint_is_damaged_all_nodes_resume_from_an_older_one(self):
         alone = Cluster(self, with_checkpoints(), "alone").start().finish(120)

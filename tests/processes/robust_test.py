@@ -27,7 +27,6 @@ def attacked(**more) -> dict:
         "shared.attack.kind": "sign_flip",
         "shared.attack.nodes": str(BYZANTINE),
         "shared.stop.steps": 100,
-        "local.grace": 30.0,  # a slow machine must not count as a lost node
         **more,
     }
 

@@ -166,9 +166,9 @@ class Coding(Study):
                        for key, value in LOGISTIC.items()}, "shared.topology.nodes": 3,
                     "shared.stop.steps": 10**9, "shared.stop.gradient_norm": 0,
                     "shared.algorithm.kind": "extra", "local.data": f"{self.folder}/{{id}}.csv",
-                    "local.grace": 30, "shared.membership.min_nodes": 2
+                    "shared.membership.min_nodes": 2
                 })
-            cluster.start([0, 1], dict.fromkeys((0, 1), ("--set", "local.start_limit=1")))
+            cluster.start([0, 1], dict.fromkeys((0, 1), ("--set", "local.start_limit=3")))
             cluster.until_logged("running with 2 of 3")
             cluster.start([2]).until_logged("running with 3 of 3", [2])
             cluster.nodes[0].signal(signal.SIGINT)

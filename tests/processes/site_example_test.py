@@ -52,7 +52,7 @@ class Cohort(unittest.TestCase):
         command = command.replace("python3", sys.executable)
         done = subprocess.run(
             ["timeout", str(patience(120)), "bash", "-c", command],
-            cwd=folder, env=built_package.ENVIRONMENT | {"STARLING_LOCAL_GRACE": "30"}, text=True,
+            cwd=folder, env=built_package.ENVIRONMENT, text=True,
             capture_output=True, check=False)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertNotRegex(done.stderr, "Traceback|starling: (?!waiting)")

@@ -68,7 +68,7 @@ class Kernel:
 class Life(unittest.TestCase):
     def prepare(self, listening=None, **settings):
         """listening: the sites that have an address in sites.txt; None: they meet in a folder."""
-        self.root, self.settings = scratch(self), {"local.grace": 30} | settings
+        self.root, self.settings = scratch(self), settings
         self.folders = [self.root / str(i) for i in range(3)]
         self.listening, lines = listening, []
         addresses = TcpAddresses(3)
@@ -146,8 +146,9 @@ class Life(unittest.TestCase):
         self.expect_lost(found, "site 1 has interrupted the call")
         self.assertEqual(self.everywhere("site.sum(2)"), [6] * 3)
 
+    @label("timing")
     def test_a_typo_that_is_corrected_before_the_others_call_disturbs_nobody(self):
-        self.prepare(**{"local.grace_max": 3, "local.grace": 3, "local.start_limit": 3})
+        self.prepare(**{"local.grace_max": 3, "local.start_limit": 3})
         self.assertEqual(self.everywhere("site.sum(1)"), [3] * 3)
         early = self.kernels[1].start(FIT)
         typist = self.kernels[0].start(FIT.replace("age", "agee"))
@@ -159,9 +160,9 @@ class Life(unittest.TestCase):
         self.kernels[2].start(FIT)
         self.expect_fit([kernel.result() for kernel in self.kernels])
 
-    @label("slow")
+    @label("timing")
     def test_a_frozen_site_is_lost_and_returns(self):
-        self.prepare(**{"local.grace_max": 3, "local.grace": 3, "local.start_limit": 2})
+        self.prepare(**{"local.grace_max": 3, "local.start_limit": 2})
         self.assertEqual(self.everywhere("site.sum(1)"), [3] * 3)
         os.kill(self.kernels[2].process.pid, signal.SIGSTOP)
         self.expect_lost(self.everywhere("site.sum(1)", (0, 1)), "site 2 is lost: .*silent")

@@ -40,7 +40,7 @@ class ThreeSites(unittest.TestCase):
     def setUpClass(cls):
         cls.folder = pathlib.Path(cls.enterClassContext(tempfile.TemporaryDirectory()))
         cls.pool = cls.enterClassContext(concurrent.futures.ThreadPoolExecutor(3))
-        settings = {"shared.topology.nodes": 3, "local.grace": 30, "local.grace_max": 120}
+        settings = {"shared.topology.nodes": 3, "local.grace_max": 120}
         cls.sites = [cls.enterClassContext(starling.Site(
             id=i, meet=cls.folder / "meet", out=cls.folder / "runs",
             set=settings | {"local.site": "abc"[i]} | cls.limits)) for i in range(3)]

@@ -19,7 +19,7 @@ class Sites:
         for i in range(count):
             self.folder(i).mkdir()
             write_table(self.folder(i) / "rows.csv", self.rows[i])
-            own = '[local]\ndata = "rows.csv"\ngrace = 5\n'
+            own = '[local]\ndata = "rows.csv"\n'
             (self.folder(i) / "run.toml").write_text(self.config + own, "utf-8")
 
     def folder(self, i):

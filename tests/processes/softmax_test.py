@@ -12,7 +12,7 @@ import sys
 import unittest
 
 import oracles
-from harness import DATA, PatientCluster, heart, large_data
+from harness import DATA, Cluster, heart, large_data
 
 NODES, CLASSES = 4, 10
 
@@ -48,8 +48,8 @@ def value(rows, labels, l2: float, x) -> float:
 
 
 class Softmax(unittest.TestCase):
-    def reach(self, keys: dict, rows, labels, optimum: float, seconds: float) -> PatientCluster:
-        cluster = PatientCluster(self, {
+    def reach(self, keys: dict, rows, labels, optimum: float, seconds: float) -> Cluster:
+        cluster = Cluster(self, {
             **heart(NODES, "ring"),
             "shared.name": "softmax",
             "shared.objective.kind": "softmax",
@@ -78,7 +78,7 @@ class Softmax(unittest.TestCase):
 
 
 class Digits(Softmax):
-    def reach_optimum(self, **others) -> PatientCluster:
+    def reach_optimum(self, **others) -> Cluster:
         entries = json.loads((DATA / "optima.json").read_text("utf-8"))["problems"]
         (known,) = (
             entry

@@ -8,7 +8,7 @@ import math
 import unittest
 
 import oracles
-from harness import PatientCluster, heart, label
+from harness import Cluster, heart, label
 
 NODES = 8
 
@@ -43,7 +43,7 @@ class Spectrum(unittest.TestCase):
         for kind in ("ring", "path"):
             with self.subTest(kind=kind):
                 config = self.config(kind, **{"shared.topology.spectrum": "gossip"})
-                cluster = PatientCluster(self, config).start().finish(120)
+                cluster = Cluster(self, config).start().finish(120)
                 low, high = exact_interval(kind)
                 for node in range(NODES):
                     mixing = cluster.summary(node)["mixing"]
@@ -64,7 +64,7 @@ class Spectrum(unittest.TestCase):
 
     def test_an_interval_that_is_too_narrow_is_reported_and_corrected_or_ends_the_run(self):
         narrow = {"shared.mixing.lambda_2": 0.5, "shared.mixing.lambda_n": 0.0}
-        cluster = PatientCluster(self, self.config("ring", **narrow)).start().finish(120)
+        cluster = Cluster(self, self.config("ring", **narrow)).start().finish(120)
         for node in range(NODES):
             found = cluster.summary(node)["mixing"]["mismatches"]
             self.assertIn("the interval [0, 0.5] does not contain the spectrum", found[0]["what"])
@@ -72,7 +72,7 @@ class Spectrum(unittest.TestCase):
         self.assertEqual(cluster.summarize()["status"], "converged")
 
         narrow["shared.mixing.on_mismatch"] = "stop"
-        cluster = PatientCluster(self, self.config("ring", **narrow)).start()
+        cluster = Cluster(self, self.config("ring", **narrow)).start()
         self.assertEqual(set(cluster.wait(120).values()), {1}, cluster.messages())
         for node in range(NODES):
             summary = cluster.summary(node)

@@ -11,7 +11,6 @@ import unittest
 from harness import ROOT, Cluster, heart, run, scratch, until
 
 PATIENT = {"local.hold_limit": 600.0, "local.start_limit": 600.0}
-NEVER_DEAD = {**PATIENT, "local.grace": 600.0, "local.grace_max": 600.0}
 
 
 def status_of(cluster: Cluster, node: int) -> dict:
@@ -26,7 +25,7 @@ class Commands(unittest.TestCase):
         return done.stdout + done.stderr
 
     def test_one_node_shows_the_run_and_stops_all_at_one_step(self):
-        cluster = Cluster(self, heart(3, **NEVER_DEAD), "runs/only").start()
+        cluster = Cluster(self, heart(3, **PATIENT), "runs/only").start()
         cluster.reach(50)
         with contextlib.chdir(cluster.folder):
             lines = self.expect(0, "status").splitlines()
@@ -42,7 +41,7 @@ class Commands(unittest.TestCase):
         self.assertEqual(self.expect(0, "status", cluster.out).count("ended"), 3)
 
     def test_a_wait_is_never_older_than_the_latest_step(self):
-        cluster = Cluster(self, heart(3, **NEVER_DEAD, **{"shared.topology.kind": "star"})).start()
+        cluster = Cluster(self, heart(3, **PATIENT, **{"shared.topology.kind": "star"})).start()
         cluster.reach(50)
         for _ in range(10):
             began, step = time.monotonic(), status_of(cluster, 1)["step"]
@@ -76,7 +75,7 @@ class Commands(unittest.TestCase):
         self.assertNotIn("dead", self.expect(0, "stop", cluster.out, "--id", 0))
 
     def test_the_chain_of_waits_leads_to_a_suspended_node(self):
-        cluster = Cluster(self, heart(3, "path", **NEVER_DEAD)).start()
+        cluster = Cluster(self, heart(3, "path", **PATIENT)).start()
         cluster.reach(5)
         cluster.nodes[2].signal(signal.SIGSTOP)
         until(lambda: [(wait["node"], wait["for"]) for wait in status_of(cluster, 0)["waits"]]
@@ -88,7 +87,7 @@ class Commands(unittest.TestCase):
         self.assertFalse(status_of(cluster, 2)["stopping"], "the request was withdrawn")
 
     def test_one_node_leaves_and_the_others_continue(self):
-        more = {**NEVER_DEAD, "shared.membership.on_death": "drop"}
+        more = {**PATIENT, "shared.membership.on_death": "drop"}
         cluster = Cluster(self, heart(3, **more)).start()
         cluster.reach(5)
         self.assertIn("such as node-0", self.expect(2, "status", cluster.out, "--id", 7))

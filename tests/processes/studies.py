@@ -54,7 +54,7 @@ class Study(unittest.TestCase):
         for i, site in enumerate(sites if isinstance(sites, list) else thirds(sites)):
             site.to_csv(self.folder / f"{i}.csv", index=False, **(csv or {}))
         config = {f"shared.objective.{key}": value for key, value in {"kind": kind, **keys}.items()}
-        config |= {"shared.topology.nodes": i + 1, "local.data": "{id}.csv", "local.grace": 30}
+        config |= {"shared.topology.nodes": i + 1, "local.data": "{id}.csv"}
         self.config, self.out = self.folder / "run.toml", self.folder / "out"
         self.config.write_text(toml(config | (more or {})), "utf-8")
         self.model = self.out / "node-0/model.safetensors"

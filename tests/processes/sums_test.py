@@ -16,7 +16,6 @@ class Sums(unittest.TestCase):
             "shared.objective.l2": 1e-3,
             "shared.topology.nodes": 4,
             "shared.algorithm.kind": method,
-            "local.grace": 30.0,
         }
         return Cluster(self, {**config, **more}, keys=keys)
 
@@ -38,7 +37,7 @@ class Sums(unittest.TestCase):
 
     def test_a_killed_node_returns(self):
         for method in METHODS:
-            cluster = self.cluster(method, **{"local.grace": 3.0})
+            cluster = self.cluster(method)
             options = {i: ("--await", "2@5") for i in range(4)}
             options[2] += ("--kill-at", "2")
             cluster.start(options=options).wait(60, [cluster.nodes[2]])

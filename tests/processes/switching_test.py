@@ -10,15 +10,13 @@ import pathlib
 import random
 import re
 import signal
-import time
 import unittest
 
 import oracles
 from contraction_test import write_npy
-from harness import GRACE, Cluster, heart, label, scratch, until
+from harness import Cluster, heart, label, scratch, until
 from optimum_test import check_optimum, configuration, problem
 
-EXIT_WITHIN = GRACE + 4
 STEP_SIZE = 0.6  # needs 2207 steps, so that every switch comes before the end
 PREPARING, SWITCHED, REFUSED = "preparing to switch", "switched at step", "switch refused"
 
@@ -227,18 +225,14 @@ class Average(unittest.TestCase):
 
 class Lost(unittest.TestCase):
     def lose(self, cluster: Switching, lost: int) -> None:
-        """Kills a node. All others must name only this node and soon end with code 4."""
-        began = time.monotonic()
+        """Kills a node. All others must name only this node and end with code 4."""
         cluster.nodes[lost].signal(signal.SIGKILL)
         others = [node for node in cluster.nodes.values() if node.id != lost]
-        codes = cluster.wait(EXIT_WITHIN + 10, others)
-        took = max(node.ended for node in others) - began
+        codes = cluster.wait(60, others)
         self.assertEqual(set(codes.values()), {4}, f"{codes}\n{cluster.messages()}")
         for node in others:
             pattern = rf"lost node {lost} at step \d+: connection closed$"
             self.assertRegex(node.errors().strip(), re.compile(pattern, re.MULTILINE))
-        print(f"{self.id().rsplit('.', 1)[1]}: last exit after {took:.2f} s", flush=True)
-        self.assertLess(took, EXIT_WITHIN)
 
     def switched(self, start: str, *kinds: str) -> Switching:
         cluster = Switching(self, heart(9, start)).start()

@@ -86,7 +86,7 @@ class Job(unittest.TestCase):
 def place(me: int, nodes: int, keys: dict = {}) -> dict:
     """The keywords of attach() for one node on loopback."""
     common = {"shared.topology.kind": "ring", "shared.topology.nodes": nodes,
-              "local.bind": "tcp://127.0.0.1:*", "local.grace": 30, "local.start_limit": 180}
+              "local.bind": "tcp://127.0.0.1:*", "local.start_limit": 180}
     return {"id": me, "meet": "meet", "set": common | keys}
 
 

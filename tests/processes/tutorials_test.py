@@ -70,15 +70,13 @@ class Tutorials(unittest.TestCase):
         return outputs
 
     def test_a_study_over_two_sites(self):
-        self.follow("tutorials/study.md",
-                    environment(sys.executable) | {"STARLING_LOCAL_GRACE": "30"})
+        self.follow("tutorials/study.md", environment(sys.executable))
         for path in re.findall(r"Open `(.*?)`", page("tutorials/study.md")):
             self.assertIn("<svg", (self.folder / path).read_text("utf-8"))
 
     @label("pytorch")
     def test_pytorch_with_a_kill_and_a_return(self):
-        # On a busy machine, a slow node is not dead.
-        variables = environment(torch_python()) | {"STARLING_LOCAL_GRACE": "5"}
+        variables = environment(torch_python())
         del variables["STARLING_LOCAL_BIND"]  # the first host names its port
         *_, returned, ended = self.follow("tutorials/pytorch.md", variables)
         self.assertGreaterEqual(int(re.search(r"progress (\d+)", returned)[1]), 200)
@@ -127,7 +125,7 @@ class Mixing(unittest.TestCase):
         self.assertAlmostEqual(bytes_of_all / (8 * 8 * VALUES) / float(printed[2]), 1, delta=0.01)
 
     def ask_program(self, program: str, way: str, more: dict):
-        settings = {"shared.topology.nodes": 8, "local.grace": 30, **WAYS_OF_PROGRAMS[way], **more}
+        settings = {"shared.topology.nodes": 8, **WAYS_OF_PROGRAMS[way], **more}
         done = subprocess.run([sys.executable, "-c", program, json.dumps(settings)], text=True,
                               cwd=scratch(self), env=environment(sys.executable), check=False,
                               capture_output=True, timeout=patience(60))

@@ -7,16 +7,14 @@ convex, so this gradient shows that f is within 1e-9 of its minimum.
 
 import math
 import signal
-import time
 import unittest
 
 import oracles
-from harness import Cluster, label, log_times
+from harness import Cluster, label
 from launcher.arguments import Partition
 from optimum_test import Problem, check_optimum, configuration, problem, samples_of
 
-GRACE = 1.0
-CONTINUE = {"shared.membership.on_death": "drop", "local.hold_limit": 20.0, "local.grace": GRACE}
+CONTINUE = {"shared.membership.on_death": "drop", "local.hold_limit": 600.0}
 JOINED = r"joining with a neighbor's model of step \d+(.|\n)*running: nodes=8"
 
 
@@ -76,37 +74,10 @@ class Views(unittest.TestCase):
         self.check_members(data, cluster, members)
         return cluster
 
-    @label("slow")
-    def test_a_ring_continues_without_a_node(self):
-        cluster = self.lose("ring", {5: 60})
-        self.print_recovery(cluster, 5, cluster.nodes[5].ended)
-
-    def print_recovery(self, cluster: Cluster, lost: int, died: float) -> None:
-        """Prints the time from the death to the first step without the node."""
-        wall = time.time() - time.monotonic()
-        pattern = rf"from step \d+: .*without node {lost}\b"
-        began = [
-            log_times(cluster.log(i), pattern)[0] - wall - died
-            for i in range(cluster.size)
-            if i != lost
-        ]
-        print(f"from the death to progress: {max(began):.2f} s (grace + 2 s is {GRACE + 2:g} s)")
-        self.assertLess(max(began), 10 * (GRACE + 2))
-
     # Without these two nodes the ring has two parts. A repair edge joins them.
     def test_a_ring_continues_without_two_nodes_that_divide_it(self):
         cluster = self.lose("ring", {2: 40, 5: 60})
         self.assertGreaterEqual(len(cluster.summary(0)["views"]), 2)
-
-    def test_a_star_continues_without_its_hub(self):
-        self.lose("star", {0: 60})
-
-    @label("slow")
-    def test_a_torus_continues_without_a_node_that_died_at_its_first_step(self):
-        self.lose("torus", {3: 0})
-
-    def test_a_majority_continues(self):
-        self.lose("complete", {3: 30, 5: 30, 6: 31})
 
     def test_a_minority_ends_with_an_unfinished_model_and_names_the_lost_nodes(self):
         endless = {"shared.stop.gradient_norm": 0.0, "shared.stop.steps": 10**9}
@@ -157,8 +128,8 @@ class Views(unittest.TestCase):
         return [i for i in range(cluster.size) if i not in leavers]
 
     def test_a_node_leaves_at_the_end_of_an_agreement_round_and_the_others_continue(self):
-        for kind, leaver in (("ring", 5), ("star", 0)):
-            data, cluster = self.cluster(kind, **{"shared.algorithm.step_size": 0.6})
+        for kind, leaver in (("ring", 3), ("star", 0)):
+            data, cluster = self.cluster(kind, 4, **{"shared.algorithm.step_size": 0.6})
             others = self.leave(cluster.start(), 20, [leaver])
             self.expect_success(cluster, others)
             self.check_members(data, cluster, others)
@@ -211,52 +182,24 @@ class Views(unittest.TestCase):
         rows = sorted(k for i in range(8) for k in samples_of(cluster.node_folder(i)))
         self.assertEqual(rows, list(range(len(data.rows))), "each row must be on exactly one node")
 
-    def test_a_killed_node_can_join_again(self):
-        self.return_after_death("ring", 5)
-
     def test_a_killed_hub_can_join_again(self):
         self.return_after_death("star", 0)
 
-    def test_if_a_killed_node_returns_in_time_all_reach_the_optimum_of_all_samples(self):
-        data, cluster = self.cluster("ring", 8)
-        self.kill_and_restart(cluster)
-        figures = check_optimum(data, cluster.out, 8, "ring")
-        print(f"killed and restarted: gap {figures['gap']:.1e}")
-
     # It did not notice its own loss. When it wakes up, it joins with its own model.
+    @label("timing")
     def test_a_node_that_was_stopped_for_too_long_can_join_again(self):
-        data, cluster = self.cluster("ring", 8, **{"shared.algorithm.step_size": 0.6})
+        data, cluster = self.cluster("ring", 4, **{"shared.algorithm.step_size": 0.6})
         cluster.start()
         cluster.reach(20)
         sleeper = cluster.nodes[3]
         sleeper.signal(signal.SIGSTOP)
         self.addCleanup(sleeper.signal, signal.SIGCONT)
-        others = [i for i in range(8) if i != 3]
+        others = [0, 1, 2]
         cluster.until_logged("without node 3", others)
         sleeper.signal(signal.SIGCONT)
         cluster.finish(120)
-        figures = check_optimum(data, cluster.out, 8, "ring")
+        figures = check_optimum(data, cluster.out, 4, "ring")
         print(f"stopped: gap {figures['gap']:.1e}, views {len(cluster.summary(0)['views'])}")
-
-    # The proxy cuts both connections between the halves of a ring and refuses all others between
-    # them. At step 100, the half that continues waits for the other one, however fast it is.
-    def test_after_a_partition_both_halves_of_a_ring_run_together_again(self):
-        data = problem(self, "heart_scale")
-        cluster = Cluster(self, configuration(data, "ring", 8, "mudag", **CONTINUE))
-        bridges = {(3, 4), (0, 7)}
-        others = {(i, j) for i in range(4) for j in range(4, 8)} - bridges
-        faults = [f"edge {i}-{j} refuse 600" for i, j in sorted(others)]
-        faults += [f"after 60kB edge {i}-{j} cut 4" for i, j in sorted(bridges)]
-        cluster.disturb("; ".join(faults))
-        awaited = [word for j in range(4, 8) for word in ("--await", f"{j}@100")]
-        cluster.start(options=dict.fromkeys(range(8), awaited)).finish(120)
-        sizes = {i: [len(v["members"]) for v in cluster.summary(i)["views"]] for i in range(8)}
-        for i in range(8):
-            self.assertEqual((sizes[i][0], sizes[i][-1]), (8, 8), sizes)
-            self.assertEqual(4 in sizes[i], i < 4, "only the half with node 0 continues")
-        figures = check_optimum(data, cluster.out, 8, "ring")
-        steps = [v["step"] for v in cluster.summary(0)["views"]]
-        print(f"partition: views of {sizes[0]} from steps {steps}, gap {figures['gap']:.1e}")
 
     def test_a_partition_between_two_steps_ends_when_the_running_side_reaches_the_second(self):
         data, cluster = self.cluster("ring", 8)

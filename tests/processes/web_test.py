@@ -17,7 +17,7 @@ import unittest
 
 from harness import CACHE, Cluster, heart, label, programs, run, scratch, skip, until
 from launcher.cluster import web_options
-from status_test import NEVER_DEAD, PATIENT
+from status_test import PATIENT
 
 NAME = '<img src=x onerror="alert(1)"> & \\ Köln'
 WEB = {"shared.name": NAME, "local.web": "127.0.0.1:0"}
@@ -51,7 +51,7 @@ class ReportingJob:
         import array, sys, time, starling
         x, me = array.array("d", [0]), int(sys.argv[1])
         node = starling.Node(None, x, id=me, meet="meet", out="run", set={
-            "shared.topology.nodes": 2, "shared.synchrony.mode": "pairwise", "local.grace": 30,
+            "shared.topology.nodes": 2, "shared.synchrony.mode": "pairwise",
             "local.bind": "tcp://127.0.0.1:*", "local.web": "127.0.0.1:0"})
         for _ in node.steps(20_000):
             node.mix(x)
@@ -88,7 +88,7 @@ class Server(unittest.TestCase):
     def test_promtool_accepts_the_metrics_of_a_waiting_and_a_running_node(self):
         if not PROMTOOL:
             skip("there is no promtool here (Debian: prometheus)")
-        cluster = Cluster(self, heart(2, "path", **WEB, **NEVER_DEAD)).start([0])
+        cluster = Cluster(self, heart(2, "path", **WEB, **PATIENT)).start([0])
         port = port_of(cluster)
         text = self.metrics(port)
         self.assertIn('starling_running{node="0"} 0\n', text)

@@ -1,13 +1,17 @@
 #!/usr/bin/env python3
 """Runs a test script for ctest, which sees only an exit code.
 
-usage: cases.py [--part LABEL] [--parts LABEL,...] SCRIPT [ARGUMENT...]
+usage: cases.py [--part LABEL] [--parts LABEL,...] [--timing] SCRIPT [ARGUMENT...]
 
 unittest ends with 0 after a skip, and ctest hides the output of a test that passes. Here a script
 with a skipped case ends with SKIPPED, unless a case has failed. report.py prints the reasons.
 
 A case with `@label("slow")` belongs to another test of ctest than the rest of its script. --part
 chooses the cases with a label, and --parts names all labels for which ctest has such a test.
+
+A busy machine must not make a healthy node dead. So all nodes inherit an endless limit for silence,
+which outranks their files, but not --set or set=. A killed node is still dead after the default
+grace. Only tests with --timing run with the default limit.
 """
 
 import argparse
@@ -18,6 +22,7 @@ import time
 import unittest
 
 SKIPPED = 77  # SKIP_RETURN_CODE in tests/CMakeLists.txt
+ENDLESS_SILENCE = {"STARLING_LOCAL_SILENCE_LIMIT": "86400"}
 
 
 def label(name):
@@ -91,8 +96,11 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--part")
     parser.add_argument("--parts", default="")
+    parser.add_argument("--timing", action="store_true")
     parser.add_argument("command", nargs=argparse.REMAINDER)
     given = parser.parse_args()
+    if not given.timing:
+        os.environ.update(ENDLESS_SILENCE)
     return run_script(given.command, given.part, given.parts.split(","))
 
 

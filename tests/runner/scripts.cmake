@@ -4,6 +4,8 @@
 #
 #   slow      long sweeps                       pytorch   needs PyTorch
 #   servers   needs sshd or promtool            browser   needs Chromium
+#
+# A test with the label `timing` depends on the wall clock. It runs alone, with the default limits.
 function(starling_script name script)
   cmake_parse_arguments(T "" "" "LABELS;PARTS;ARGUMENTS;ENVIRONMENT" ${ARGN})
   list(JOIN T_PARTS "," parts)
@@ -17,6 +19,9 @@ function(starling_script name script)
       set(choice --part ${part})
     endif()
     set(labels ${T_LABELS} ${part})
+    if("timing" IN_LIST labels)
+      list(APPEND choice --timing)
+    endif()
     add_test(NAME ${test} COMMAND ${Python3_EXECUTABLE} ${PROJECT_SOURCE_DIR}/tests/runner/cases.py
       ${choice} --parts=${parts} ${PROJECT_SOURCE_DIR}/tests/${script} ${T_ARGUMENTS})
     math(EXPR timeout "3 * ${test_timeout}")  # several tests share the CPU
@@ -25,9 +30,9 @@ function(starling_script name script)
     endif()
     set_tests_properties(${test} PROPERTIES LABELS "${labels}" TIMEOUT ${timeout}
       SKIP_RETURN_CODE 77 ENVIRONMENT "${environment}")
-    if("processes" IN_LIST labels
-       AND ("slow" IN_LIST labels OR STARLING_SANITIZE OR CMAKE_BUILD_TYPE STREQUAL "Debug"))
-      # These nodes need many times the CPU or the memory, within the same grace.
+    # Nodes with a sanitizer or without optimization need many times the CPU or the memory.
+    if("timing" IN_LIST labels
+       OR ("processes" IN_LIST labels AND (STARLING_SANITIZE OR CMAKE_BUILD_TYPE STREQUAL "Debug")))
       set_tests_properties(${test} PROPERTIES RUN_SERIAL TRUE)
     endif()
   endforeach()

@@ -180,7 +180,7 @@ class Success(ClusterCase):
         self.assertEqual(done.returncode, 2, done.stderr)
         self.assertIn("another run is using", done.stderr)
         process.send_signal(signal.SIGINT)
-        self.assertEqual(process.wait(30), 0)
+        self.assertEqual(process.wait(180), 0)
 
     def test_checkpoints_of_an_earlier_run_stay_only_if_this_run_writes_checkpoints(self):
         for keeps in (True, False):
@@ -235,7 +235,7 @@ class Failure(ClusterCase):
         self.wait_for_ready(process, 3)
         os.kill(child_of(process.pid, "--id 2"), signal.SIGKILL)
         (self.out / "lost").write_text("2", encoding="utf-8")
-        _, errors = process.communicate(timeout=30)
+        _, errors = process.communicate(timeout=180)
         self.assertEqual(process.returncode, 137, errors)
         self.assertIn("node 2: exit 137 (signal 9)", errors)
 
@@ -265,7 +265,7 @@ class Signals(ClusterCase):
         process = self.start_cluster(behaviors={str(i): "steady" for i in range(3)})
         self.wait_for_ready(process, 3)
         process.send_signal(signal.SIGINT)
-        output, errors = process.communicate(timeout=30)
+        output, errors = process.communicate(timeout=180)
         self.assertEqual(process.returncode, 0, errors)
         self.assertIn("stopped", output)
         for i in range(3):
@@ -278,7 +278,7 @@ class Signals(ClusterCase):
         process.send_signal(signal.SIGINT)
         self.assertIn("stopping", process.stderr.readline())
         process.send_signal(signal.SIGINT)
-        _, errors = process.communicate(timeout=30)
+        _, errors = process.communicate(timeout=180)
         self.assertEqual(process.returncode, 130, errors)
         self.assertIn("nodes 0-2: killed by the second Ctrl-C", errors)
 
@@ -286,7 +286,7 @@ class Signals(ClusterCase):
         process = self.start_cluster(behaviors={str(i): "hang" for i in range(3)})
         self.wait_for_ready(process, 3)
         process.kill()
-        process.wait(timeout=30)
+        process.wait(timeout=180)
         self.assertEqual(wait_gone(self.out), [])
 
 

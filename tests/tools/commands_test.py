@@ -47,7 +47,7 @@ class Subcommands(Commands):
         starling = self.copy_what_the_quickstart_builds()
         shutil.copy(ROOT / "data/heart_scale.libsvm", self.folder / "rows.libsvm")
         self.write("run.toml", 'shared.objective = {kind = "logistic", data = "rows.libsvm"}\n'
-                   "shared.topology.nodes = 2\nshared.stop.steps = 2\nlocal.grace = 30.0\n")
+                   "shared.topology.nodes = 2\nshared.stop.steps = 2\n")
         self.write("ssh", f'#!/bin/sh\nshift\nHOME={self.folder} exec sh -c "$1"\n').chmod(0o755)
         self.write("hosts.txt", "a\nb\n")
         alone = "--config run.toml --id 0 --set shared.topology.nodes=1"
@@ -120,7 +120,7 @@ class EarlierReleases(Commands):
     def simulate(self, faults):
         """The hashes of the events of two seeds, and the lines that the warnings suggest."""
         done = self.call("starling-sim", *NETWORK, "--nodes", 10, "--seeds", "1..2",
-                         "--faults", faults)
+                         "--faults", faults, "--set", "local.silence_limit=5")  # not the endless one
         traces = re.findall(r"trace=\w+", done.stdout)
         self.assertEqual(len(traces), 2)
         return traces, re.findall(r'warning: .*:\d+: .*"(.*)"', done.stderr)

@@ -38,6 +38,15 @@ unittest.main()
 PARTS = "--parts=package,device,broken"
 
 
+class Silence(unittest.TestCase):
+    def test_only_tests_of_timing_keep_the_default_limit(self):
+        script = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory())) / "script.py"
+        script.write_text("import os; print(os.getenv('STARLING_LOCAL_SILENCE_LIMIT'))", "utf-8")
+        for options, limit in (([], "86400\n"), (["--timing"], "None\n")):
+            command = [sys.executable, RUNNER / "cases.py", *options, script]
+            self.assertEqual(subprocess.check_output(command, env={}, text=True), limit)
+
+
 class Report(unittest.TestCase):
     def report(self, tests, **variables):
         """The exit code and the closing lines, for the arguments of cases.py by name."""
