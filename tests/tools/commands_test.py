@@ -120,7 +120,7 @@ class EarlierReleases(Commands):
     def simulate(self, faults):
         """The hashes of the events of two seeds, and the lines that the warnings suggest."""
         done = self.call("starling-sim", *NETWORK, "--nodes", 10, "--seeds", "1..2",
-                         "--faults", faults, "--set", "local.silence_limit=5")  # not the endless one
+                         "--faults", faults, "--set", "local.silence_limit=5")  # not endless
         traces = re.findall(r"trace=\w+", done.stdout)
         self.assertEqual(len(traces), 2)
         return traces, re.findall(r'warning: .*:\d+: .*"(.*)"', done.stderr)
