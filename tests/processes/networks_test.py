@@ -88,11 +88,8 @@ def lockstep_accuracy(case: unittest.TestCase, keys: dict) -> float:
 
 
 class Networks(unittest.TestCase):
-    def compare(self, keys: dict, seconds: float) -> Cluster:
-        """Gradient tracking over processes must be within a point of a run on the pooled data."""
-        cluster = Cluster(self, distributed(keys, "gradient_tracking"))
-        cluster.start().finish(seconds)
-        accuracy = cluster.summarize()["accuracy"]["test"]
+    def compare(self, keys: dict, accuracy: float) -> None:
+        """This accuracy of gradient tracking must be within a point of a run on the pooled data."""
         alone = keys | {"shared.topology.nodes": 1, "shared.algorithm.kind": "dgd_atc",
                         "shared.algorithm.batch": NODES * keys["shared.algorithm.batch"]}
         pooled = lockstep_accuracy(self, alone)
@@ -100,10 +97,9 @@ class Networks(unittest.TestCase):
         plain = lockstep_accuracy(self, distributed(keys, "dgd_atc") | {
             "shared.mixing.acceleration": "none", "shared.mixing.steps": 1})
         print(f"test accuracy: pooled {pooled:.4f}, gradient tracking with momentum over {NODES} "
-              f"processes {accuracy:.4f}, D-PSGD {plain:.4f}", file=sys.stderr, flush=True)
+              f"nodes {accuracy:.4f}, D-PSGD {plain:.4f}", file=sys.stderr, flush=True)
         self.assertGreater(accuracy, pooled - POINT)
         self.assertLess(plain, accuracy)
-        return cluster
 
     def test_a_perceptron_on_digits(self):
         self.compare_bytes(digits(self))
@@ -113,19 +109,23 @@ class Networks(unittest.TestCase):
         self.compare_bytes(convolutional(digits(self), "none"))
 
     def compare_bytes(self, keys: dict):
-        cluster = self.compare(keys, 120)
+        cluster = Cluster(self, distributed(keys, "gradient_tracking")).start().finish()
+        self.compare(keys, cluster.summarize()["accuracy"]["test"])
         cluster.expect_models(cluster.lockstep(0))
+
+    def compare_in_lockstep(self, keys: dict):
+        """It has the bytes of processes, as compare_bytes shows, and sends no gigabytes."""
+        self.compare(keys, lockstep_accuracy(self, distributed(keys, "gradient_tracking")))
 
     @label("slow")
     def test_a_perceptron_on_fashion(self):
-        self.compare(fashion(), 3000)
+        self.compare_in_lockstep(fashion())
 
     @label("slow")
     def test_convolutions_on_fashion(self):
-        self.compare(convolutional(fashion(), "none") | {
+        self.compare_in_lockstep(convolutional(fashion(), "none") | {
             "shared.stop.steps": 600, "shared.algorithm.batch": 32,
-            "shared.objective.layers": "convolution:8:5,max:2,convolution:16:5,max:2,dense:64"},
-            3000)
+            "shared.objective.layers": "convolution:8:5,max:2,convolution:16:5,max:2,dense:64"})
 
     @label("slow")
     def test_on_skewed_shards_gossiped_statistics_are_better_than_local_ones(self):
