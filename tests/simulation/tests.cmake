@@ -393,6 +393,14 @@ foreach(file IN LISTS scenarios)
     ENVIRONMENT STARLING_BUG=${name})
 endforeach()
 
+# Orders of faults that must pass, and have no planted bug.
+file(GLOB scenarios CONFIGURE_DEPENDS ${simulation}/open/stories/*.scenario)
+foreach(file IN LISTS scenarios)
+  get_filename_component(name ${file} NAME_WE)
+  add_test(NAME simulation.open_${name} COMMAND starling-sim --scenario ${file})
+  set_tests_properties(simulation.open_${name} PROPERTIES LABELS simulation)
+endforeach()
+
 # Faults of the product that are not fixed yet. After a fix, such a test fails, so the soak
 # cannot go on excusing that rule.
 file(GLOB scenarios CONFIGURE_DEPENDS ${simulation}/open/known/*.scenario)
