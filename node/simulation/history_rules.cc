@@ -93,7 +93,7 @@ void judge_healing(const SimOutcome& outcome, const FaultPlan& plan, double due_
 // There is one deadline. Only the waits that the manual promises come on top, as exemptions.
 void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                     SimVerdict& verdict) {
-  const double healed_s = plan.last_s(), allowed_s = seconds_to_heal(plan);
+  const double healed_s = plan.last_s(), allowed_s = seconds_to_heal(plan, config);
   const auto is_met_from = [&](double from_s) {
     SimVerdict found;
     judge_healing(outcome, plan, from_s + allowed_s, found);
@@ -164,10 +164,13 @@ void judge_switches(const SimOutcome& outcome, SimVerdict& verdict) {
 
 }  // namespace
 
-// A view also waits for the steps in progress. The first one may pass over all mini-batches.
-double seconds_to_heal(const FaultPlan& plan) {
-  constexpr double kHealing_s = 45, kGradients = 50;
-  return kHealing_s + kGradients * plan.speeds.slowest_gradient_s();
+// Repair calls go to one node per grace. A view also waits for the steps in progress, and the first
+// one may pass over all mini-batches.
+double seconds_to_heal(const FaultPlan& plan, const Config& config) {
+  constexpr double kHealing_s = 35, kGradients = 50;
+  const Graces graces = graces_of(config);
+  return kHealing_s + graces.silent_s + static_cast<double>(plan.start_s.size()) * graces.closed_s +
+         kGradients * plan.speeds.slowest_gradient_s();
 }
 
 void judge_history(const SimOutcome& outcome, SimVerdict& verdict) {

@@ -118,7 +118,7 @@ void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config
                   SimVerdict& verdict);
 
 // The longest time from the end of the last fault to the last view.
-double seconds_to_heal(const FaultPlan& plan);
+double seconds_to_heal(const FaultPlan& plan, const Config& config);
 
 // Parts of judge(), which add to a verdict (the files *_rules.cc).
 void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& verdict);

@@ -14,7 +14,7 @@ import sys
 import unittest
 
 from harness import Node, ROOT, label, large_data, programs, scratch, skip, toml, until
-from launcher.processes import as_they_end, end
+from launcher.processes import end
 from torch_environment import torch_python
 
 sys.path.insert(0, str(ROOT / "tools/bench"))
@@ -70,10 +70,16 @@ class Programs:
 
         return until(found, 60, f"{what} from program {node}")
 
+    def last_words(self) -> str:
+        codes = {i: node.poll() for i, node in self.nodes.items()}
+        files = sorted([*self.folder.glob("program-*"), *self.folder.rglob("log.txt")])
+        return f"exit codes: {codes}\n" + "\n".join(
+            f"{file.relative_to(self.folder)}: ...{file.read_text('utf-8')[-600:]}" for file in files)
+
     def finish(self, seconds: float = 120) -> list[dict]:
         """Expects that every program succeeds and leaves stderr empty. Returns the last lines."""
-        for _ in as_they_end(self.nodes.values(), seconds):
-            pass
+        until(lambda: all(node.poll() is not None for node in self.nodes.values()), seconds,
+              "the end of all programs", self.last_words)
         for i, node in self.nodes.items():
             errors = re.sub(BY_TIMING, "", node.errors())
             self.case.assertEqual((node.poll(), errors), (0, ""), f"program {i}")

@@ -60,7 +60,7 @@ std::vector<double> roundings(NodeId nodes) {
 // gradients take far longer than their mean.
 double longest_standstill_s(const FaultPlan& plan, const Config& config) {
   constexpr double kGradients = 1000;
-  return seconds_to_heal(plan) + config.local.start_limit + config.local.hold_limit +
+  return seconds_to_heal(plan, config) + config.local.start_limit + config.local.hold_limit +
          plan.last_s() + kGradients * plan.speeds.slowest_gradient_s();
 }
 
