@@ -93,7 +93,10 @@ void judge_healing(const SimOutcome& outcome, const FaultPlan& plan, double due_
 // There is one deadline. Only the waits that the manual promises come on top, as exemptions.
 void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
                     SimVerdict& verdict) {
-  const double healed_s = plan.last_s(), allowed_s = seconds_to_heal(plan, config);
+  const double allowed_s = seconds_to_heal(plan, config);
+  double healed_s = plan.last_s();
+  for (const SimEnding* end : all_starts(outcome))  // a leave lasts until the node is gone
+    if (end->signaled_s) healed_s = std::max(healed_s, end->at_s);
   const auto is_met_from = [&](double from_s) {
     SimVerdict found;
     judge_healing(outcome, plan, from_s + allowed_s, found);

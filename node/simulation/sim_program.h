@@ -112,6 +112,7 @@ class SimProgram {
   std::shared_ptr<Checkpoints> disk;      // null: it has none
   embedding::ProgramState state;
   std::string end = "running", log;  // a status, "killed", or an error
+  bool logs_links = false;           // the log also has the lines that only a log file gets
   std::uint64_t step = 0, bytes_sent = 0, control_bytes_sent = 0;
   TransferCounts transfers;
   std::string refusal;     // of the latest call
@@ -154,6 +155,7 @@ class SimProgram {
     options.checkpoints = disk;
     options.signal = [this] { return signal_; };
     options.log = options.warn = [this](const std::string& text) { note(text); };
+    if (logs_links) options.audit = options.log;
     ClusterState known = open ? ClusterState::of_open_job(self, open->entry().seats)
                               : ClusterState(world_.experiment.graph);
     NetworkOptions links = network_options(config, self, new_instance());

@@ -73,8 +73,8 @@ class Programs:
     def last_words(self) -> str:
         codes = {i: node.poll() for i, node in self.nodes.items()}
         files = sorted([*self.folder.glob("program-*"), *self.folder.rglob("log.txt")])
-        return f"exit codes: {codes}\n" + "\n".join(
-            f"{file.relative_to(self.folder)}: ...{file.read_text('utf-8')[-600:]}" for file in files)
+        ends = [f"{file}: ...{file.read_text('utf-8')[-600:]}" for file in files]
+        return "\n".join([f"exit codes: {codes}", *ends])
 
     def finish(self, seconds: float = 120) -> list[dict]:
         """Expects that every program succeeds and leaves stderr empty. Returns the last lines."""

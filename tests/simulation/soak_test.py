@@ -16,6 +16,7 @@ sys.path.insert(0, str(ROOT / "tests/runner"))
 from cases import label  # noqa: E402 (after the path is set)
 
 WITH_BUGS = pathlib.Path(os.environ["STARLING_BIN"], "starling-sim-with-bugs")
+os.environ.pop("STARLING_LOCAL_SILENCE_LIMIT", None)  # in virtual time, load makes nobody silent
 
 
 def run(bug, *command):

@@ -94,7 +94,7 @@ int run_network(const Arguments& arguments) {
   if (!options.recipe) {
     if (!faults.starts_with("at ") && !std::filesystem::exists(faults))
       throw ConfigError("--faults = \"" + faults + "\": no such file; presets are " +
-                        std::string(kFaultPresets));
+                        std::string(kFaultPresets) + "; a fault of your own begins with \"at T\"");
     options.recipe = find_fault_recipe("delays");
     options.faults = faults;
   }

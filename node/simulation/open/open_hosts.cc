@@ -33,6 +33,12 @@ void add_to_each_copy(SimProgram::Values& x, std::size_t entry) {
   for (std::size_t k = entry; k < x.size(); k += ModelRecord::kSize) x[k] += 1;
 }
 
+void watch_last_mean(HostProcess& process) {
+  const embedding::ProgramState& state = process.program->state;
+  if (std::exchange(process.is_in_last_mean, state.makes_last_mean) && !state.makes_last_mean)
+    process.has_left_last_mean |= !state.calls->has_finished();
+}
+
 }  // namespace
 
 std::string HostProcess::name() const {
@@ -115,6 +121,7 @@ void OpenHosts::start(const HostEvent& event) {
   process.program = std::make_unique<SimProgram>(
       world, host, first,
       [this, &process](SimProgram&, const SimProgram::Values& answer) { react(process, answer); });
+  process.program->logs_links = true;
 
   if (world.config.shared.membership.checkpoint_every > 0) {
     prepare_disk(event, machine);
@@ -176,8 +183,10 @@ void OpenHosts::ask(HostProcess& process) {
 bool OpenHosts::run(double seconds) {
   const auto is_over = std::make_shared<bool>(false);
   world.after(seconds, [is_over] { *is_over = true; });
-  for (double events = 0; !*is_over; world.events.step())
+  for (double events = 0; !*is_over; world.events.step()) {
     if (++events > kMostEventsPerSecond * std::max(seconds, 1.0)) return false;
+    if (finishes_) std::ranges::for_each(processes, watch_last_mean);
+  }
   return true;
 }
 

@@ -271,13 +271,15 @@ class OpenJudge {
   }
 
   void check_calm_steps(const HostProcess& process) {
+    const bool is_repeated = std::ranges::any_of(members_, &HostProcess::has_left_last_mean);
     double added = 0;
     for (const HostProcess* member : members_)
       added += static_cast<double>(member->probes_made) / static_cast<double>(members_.size());
     for (std::size_t k = ModelRecord::kProbe; k < process.last.size(); k += ModelRecord::kSize)
       if (!(std::abs(process.last[k] - added) <= kModelTolerance))
-        violate("calm", "the hosts have added " + shortest(added) +
-                            " on average, but the last model has " + shortest(process.last[k]));
+        violate(is_repeated ? "repeated end" : "calm", "the hosts have added " + shortest(added) +
+                                                           " on average, but the last model has " +
+                                                           shortest(process.last[k]));
     const std::uint64_t due = progress_at_calm_ + steps_of_all() - steps_at_calm_;
     if (process.progress < due)
       violate("calm", process.name() + " ends at progress " + std::to_string(process.progress) +

@@ -30,6 +30,7 @@ struct OpenVerdict {
 //   one job     hosts that can reach each other become one job, and all go on stepping.
 //   checkpoint  that job is as far as the checkpoints of its hosts were.
 //   calm        each step from then on is in the last model once, and in the last progress.
+//   repeated end  the same, if a new view has interrupted the last mean.
 //   finish      all processes end, and succeed unless a fault hits the finish.
 //   one model   all that report success have equal bits.
 //   split end   the same, after a host was frozen or cut off during the finish.
