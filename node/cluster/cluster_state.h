@@ -12,7 +12,7 @@
 #include "consensus/program/run_parameters.h"
 #include "consensus/program/snapshot.h"
 #include "node/cluster/reason.h"
-#include "node/cluster/seat.h"
+#include "node/cluster/slot.h"
 #include "topology/graph.h"
 
 namespace starling::cluster {
@@ -133,13 +133,13 @@ class ClusterState {
   // removed: ascending; these nodes have no edge.
   explicit ClusterState(const Graph& configured, const std::vector<NodeId>& removed = {});
 
-  // --- an open job (cluster_state_seats.cc); it lists the seats that are taken
-  static ClusterState of_open_job(NodeId self, const Seats& seats);
-  bool is_open() const { return !seats_.empty(); }
-  const Seat& seat(NodeId i) const { return seats_[i]; }
-  std::uint64_t seat_version(NodeId i) const { return seat_version_[i]; }
+  // --- an open job (cluster_state_slots.cc); it lists the slots that are taken
+  static ClusterState of_open_job(NodeId self, const Slots& slots);
+  bool is_open() const { return !slots_.empty(); }
+  const Slot& slot(NodeId i) const { return slots_[i]; }
+  std::uint64_t slot_version(NodeId i) const { return slot_version_[i]; }
   // If the holder changes, its records and edges go. The index of other edges may change.
-  bool merge_seat(NodeId i, const Seat& seat);
+  bool merge_slot(NodeId i, const Slot& slot);
   void add_links(std::vector<Edge> links);  // they count as repair edges
 
   // The nodes that belong to the cluster, ascending. With fixed ids, these three need no lock.
@@ -250,10 +250,10 @@ class ClusterState {
   bool start_overdue_ = false;
   std::uint64_t generation_ = 0, applied_ = 0;
   std::uint64_t version_ = 1, run_version_ = 1;
-  std::vector<std::uint64_t> edge_version_, node_version_, seat_version_;
-  std::vector<Seat> seats_;
+  std::vector<std::uint64_t> edge_version_, node_version_, slot_version_;
+  std::vector<Slot> slots_;
   NodeId self_ = 0;            // of an open job
-  std::uint64_t holders_ = 0;  // digest of all seats, so that the id of no view returns
+  std::uint64_t holders_ = 0;  // digest of all slots, so that the id of no view returns
 };
 
 }  // namespace starling::cluster

@@ -77,15 +77,15 @@ NodeId JobNews::self() const {
   return self_;
 }
 
-void JobNews::move_to(NodeId seat) {
+void JobNews::move_to(NodeId slot) {
   const std::lock_guard lock(mutex_);
   Card own = std::move(entries_[self_].card);
   own.is_far = false;
   entries_.clear();
   far_.clear();
   made_ = earlier_ = 0;
-  self_ = seat;
-  entries_[seat].card = std::move(own);
+  self_ = slot;
+  entries_[slot].card = std::move(own);
   changed_card();
 }
 

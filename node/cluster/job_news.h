@@ -47,7 +47,7 @@ class JobNews {
   explicit JobNews(NodeId self) : self_(self) {}
   NodeId self() const;
   // This host goes to another part of an open job. It keeps only its report.
-  void move_to(NodeId seat);
+  void move_to(NodeId slot);
 
   // --- this host
   // is_urgent: one neighbor hears of it at once.

@@ -8,7 +8,7 @@
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/requirements.h"
 #include "node/cli/error.h"
-#include "node/cluster/door.h"
+#include "node/cluster/open/join_handshake.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 
@@ -34,7 +34,7 @@ void Membership::process_update() {
   const Instant now = transport_.now();
   for (const std::string& text : update.notes) options_.log(text);
   for (const std::string& text : update.audit) options_.audit(text);
-  if (is_open()) options_.door->check();
+  if (is_open()) options_.join->check();
   follow_book(update.has_met_later_book);
   pause_for_later_book();
   if (update.must_wait) kept_out_at_ = now;

@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "node/cluster/mask_keys.h"
+#include "node/cluster/membership/start_rule.h"
 #include "node/cluster/model_transfer.h"
 #include "node/cluster/network_driver.h"
-#include "node/cluster/start_rule.h"
 #include "node/experiment/adoption.h"
 #include "node/experiment/own_rows.h"
 #include "node/files/checkpoints.h"
@@ -18,7 +18,7 @@
 
 namespace starling::cluster {
 
-class Door;
+class JoinHandshake;
 
 inline constexpr Instant kNotableWait = std::chrono::seconds(10);  // a node names any longer one
 
@@ -31,7 +31,7 @@ struct ViewStart {
   const Settings& settings;           // after all switches so far
   const Snapshot* resumed = nullptr;  // continues exactly from here; null: starts again with x
   std::uint64_t progress = 0;         // of the model that leads a job of programs
-  std::optional<NodeId> seat = {};    // of this node, in an open job
+  std::optional<NodeId> slot = {};    // of this node, in an open job
 };
 
 // The start of a step on one node.
@@ -95,7 +95,7 @@ struct ParticipantOptions {
   std::function<void(std::unique_lock<std::mutex>&, const View&, RunParameters)> on_late_view;
   // Not null: the job is open. Then on_late_view is called whenever the members change, and the
   // members agree on a view only while one of them wants it (membership_open.cc).
-  Door* door = nullptr;
+  JoinHandshake* door = nullptr;
   std::function<bool()> wants_view = [] { return true; };
   // What a guest receives instead of x; nothing: ask again later. Null: x.
   std::function<std::optional<std::vector<std::byte>>()> model_for_guests;
@@ -331,7 +331,7 @@ class Membership {
   bool awaits_cut_off_nodes(const View& view) const;
 
   // membership_open.cc
-  bool is_open() const { return options_.door != nullptr; }
+  bool is_open() const { return options_.join != nullptr; }
   bool follows_edges(std::unique_lock<std::mutex>& lock, const Settings& settings,
                      const ConstantsIn& own, const LocalState& local, const View& view);
   bool agree_on_rows_alone(std::unique_lock<std::mutex>& lock);

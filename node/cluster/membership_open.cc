@@ -7,8 +7,8 @@
 
 #include "consensus/execution/derive_parameters.h"
 #include "node/cli/error.h"
-#include "node/cluster/door.h"
 #include "node/cluster/membership.h"
+#include "node/cluster/open/join_handshake.h"
 
 namespace starling::cluster {
 
@@ -22,9 +22,9 @@ bool Membership::follows_edges(std::unique_lock<std::mutex>& lock, const Setting
   for (const auto& [node, done] : network_.endings()) throw NeighborDone{node, done};
   const Instant now = transport_.now();
   // A guest gets the model only in a view or a transfer, so guests cannot begin among themselves.
-  const auto has_model = [this](NodeId i) { return state_.seat(i).has_model; };
+  const auto has_model = [this](NodeId i) { return state_.slot(i).has_model; };
   if (!local.has_model || std::ranges::none_of(view.members, has_model)) {
-    if (options_.door->entry().founds) return false;
+    if (options_.join->entry().founds) return false;
     check_requests_to_stop(local, view);
     if (std::chrono::duration<double>(now - waits_since_).count() > options_.start_limit_s)
       throw LostError("start_limit = " + in_words(options_.start_limit_s) +
@@ -47,7 +47,7 @@ bool Membership::follows_edges(std::unique_lock<std::mutex>& lock, const Setting
 bool Membership::agree_on_rows_alone(std::unique_lock<std::mutex>& lock) {
   if (data_agreed_) return true;
   const Statement& of_run = state_.statement(num_nodes_);
-  if (!of_run.complete() && !options_.door->entry().founds) return false;
+  if (!of_run.complete() && !options_.join->entry().founds) return false;
   const std::string agreement = of_run.complete() ? of_run.text() : "", unused;
   const Unlocked unlocked(driver_, lock);
   return data_agreed_ = options_.own_rows->update({&options_.self, 1}, {&unused, 1}, agreement);

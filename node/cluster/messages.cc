@@ -151,8 +151,8 @@ Proposal proposal_of(const Json& json) {
   return {whole<std::uint64_t>(json.at(0)), whole<NodeId>(json.at(1)), text_of(json.at(2))};
 }
 
-Json seat_json(const Seat& s) {
-  return {s.ticket, s.is_gone, s.revision, s.has_model, s.address, s.origin};
+Json slot_json(const Slot& s) {
+  return {s.incarnation, s.is_gone, s.revision, s.has_model, s.address, s.origin};
 }
 
 // The transport would throw at an address that it cannot dial.
@@ -168,28 +168,28 @@ const std::string& address_in(const Json& json) {
   return text;
 }
 
-Seat seat_of(const Json& json) {
+Slot slot_of(const Json& json) {
   return {whole<std::uint64_t>(json.at(0)), boolean(json.at(1)),
           whole<std::uint64_t>(json.at(2)), boolean(json.at(3)),
           address_in(json.at(4)),           whole<std::uint32_t>(json.at(5))};
 }
 
-NodeId seat_number(const Json& json) {
+NodeId slot_number(const Json& json) {
   const auto id = whole<NodeId>(json);
-  if (id >= kSeats) throw Json::out_of_range::create(406, "no such seat", &json);
+  if (id >= kSlots) throw Json::out_of_range::create(406, "no such seat", &json);
   return id;
 }
 
-Json seats_json(const Seats& seats) {
+Json slots_json(const Slots& slots) {
   Json all = Json::array();
-  for (const auto& [id, seat] : seats) all.push_back({id, seat_json(seat)});
+  for (const auto& [id, slot] : slots) all.push_back({id, slot_json(slot)});
   return all;
 }
 
-Seats seats_of(const Json& json) {
-  Seats seats;
-  for (const Json& entry : json) seats[seat_number(entry.at(0))] = seat_of(entry.at(1));
-  return seats;
+Slots slots_of(const Json& json) {
+  Slots slots;
+  for (const Json& entry : json) slots[slot_number(entry.at(0))] = slot_of(entry.at(1));
+  return slots;
 }
 
 // Adds signatures at the end of an entry; none if all are empty.
@@ -226,7 +226,7 @@ std::string encode(const Greeting& body) {
   if (!body.proof.empty()) json["proof"] = body.proof;
   if (body.set_up_ms > 0) json["set_up"] = body.set_up_ms;
   if (!body.knows.empty()) json["knows"] = body.knows;
-  if (body.job != 0) json["job"] = {body.job, body.calls, seat_json(body.seat)};
+  if (body.job != 0) json["job"] = {body.job, body.calls, slot_json(body.slot)};
   return dump(json);
 }
 
@@ -250,11 +250,11 @@ std::optional<Greeting> decode_greeting(std::span<const std::byte> bytes) {
     if (!json.contains("job")) return;
     body.job = whole<std::uint64_t>(json.at("job").at(0));
     body.calls = whole<std::uint64_t>(json.at("job").at(1));
-    body.seat = seat_of(json.at("job").at(2));
+    body.slot = slot_of(json.at("job").at(2));
   });
 }
 
-std::string encode(const Visit& body) {
+std::string encode(const JoinMessage& body) {
   const Standing& s = body.standing;
   return dump({{"kind", body.kind},
                {"instance", body.instance},
@@ -263,17 +263,17 @@ std::string encode(const Visit& body) {
                {"standing", {s.has_model, s.progress, s.has_ended}},
                {"founds", body.may_found},
                {"failed", body.failed_entries},
-               {"part", {body.job, body.ticket, body.seat, body.hosts}},
+               {"part", {body.job, body.incarnation, body.slot, body.hosts}},
                {"shared", body.shared},
                {"offered", body.offered},
-               {"seats", seats_json(body.seats)},
+               {"seats", slots_json(body.slots)},
                {"refusal", body.refusal}});
 }
 
-std::optional<Visit> decode_visit(std::span<const std::byte> bytes) {
-  return parse<Visit>(bytes, [](const Json& json, Visit& body) {
+std::optional<JoinMessage> decode_join(std::span<const std::byte> bytes) {
+  return parse<JoinMessage>(bytes, [](const Json& json, JoinMessage& body) {
     const Json &standing = json.at("standing"), &part = json.at("part");
-    body.kind = Visit::Kind{whole<std::uint8_t>(json.at("kind"))};
+    body.kind = JoinMessage::Kind{whole<std::uint8_t>(json.at("kind"))};
     body.instance = text_of(json.at("instance"));
     body.address = address_in(json.at("address"));
     body.origin = whole<std::uint32_t>(json.at("origin"));
@@ -282,17 +282,18 @@ std::optional<Visit> decode_visit(std::span<const std::byte> bytes) {
     body.may_found = boolean(json.at("founds"));
     body.failed_entries = whole<std::uint32_t>(json.at("failed"));
     body.job = whole<std::uint64_t>(part.at(0));
-    body.ticket = whole<std::uint64_t>(part.at(1));
-    body.seat = seat_number(part.at(2));
+    body.incarnation = whole<std::uint64_t>(part.at(1));
+    body.slot = slot_number(part.at(2));
     body.hosts = whole<std::uint16_t>(part.at(3));
     for (const auto& [key, value] : json.at("shared").items()) body.shared[key] = text_of(value);
-    body.offered = seat_number(json.at("offered"));
-    body.seats = seats_of(json.at("seats"));
+    body.offered = slot_number(json.at("offered"));
+    body.slots = slots_of(json.at("seats"));
     body.refusal = printable(text_of(json.at("refusal")));
-    const auto own = body.seats.find(body.offered);
-    const bool has_seat = body.job != 0 && own != body.seats.end() && own->second.is_taken() &&
+    const auto own = body.slots.find(body.offered);
+    const bool has_slot = body.job != 0 && own != body.slots.end() && own->second.is_taken() &&
                           !own->second.has_model;
-    if (body.kind > Visit::Kind::refusal || (body.kind == Visit::Kind::invitation && !has_seat))
+    if (body.kind > JoinMessage::Kind::refusal ||
+        (body.kind == JoinMessage::Kind::invitation && !has_slot))
       throw Json::out_of_range::create(406, "not a visit", &json);
   });
 }
@@ -339,8 +340,9 @@ std::string encode(const StateBody& body) {
   Json& edges = json["edges"] = Json::array();
   Json& nodes = json["nodes"] = Json::array();
   json["late"] = body.start_overdue;
-  if (!body.seats.empty()) json["seats"] = seats_json(body.seats);
-  for (const auto& [id, ticket] : body.tickets) json["tickets"].push_back({id, ticket});
+  if (!body.slots.empty()) json["seats"] = slots_json(body.slots);
+  for (const auto& [id, incarnation] : body.incarnations)
+    json["tickets"].push_back({id, incarnation});
   for (const auto& e : body.edges) {
     edges.push_back({e.edge.u, e.edge.v, e.state.counter, static_cast<unsigned>(e.state.cause),
                      e.state.step, e.state.reason.text, e.is_repair});
@@ -416,10 +418,10 @@ std::optional<StateBody> decode_state(std::span<const std::byte> bytes) {
       body.nodes.push_back(std::move(entry));
     }
     body.start_overdue = boolean(json.at("late"));
-    if (json.contains("seats")) body.seats = seats_of(json.at("seats"));
+    if (json.contains("seats")) body.slots = slots_of(json.at("seats"));
     if (json.contains("tickets"))
       for (const Json& t : json.at("tickets"))
-        body.tickets[seat_number(t.at(0))] = whole<std::uint64_t>(t.at(1));
+        body.incarnations[slot_number(t.at(0))] = whole<std::uint64_t>(t.at(1));
     if (json.contains("proposal")) {
       body.proposal = proposal_of(json.at("proposal"));
       body.proposal_signature = signature_at(json.at("proposal"), 3);
@@ -513,7 +515,7 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
   // These limits leave room for two records with kMaxSnapshots snapshots per node. A proposal has
   // up to 64 KiB of text, so it gets a body of its own. Edges come before nodes: the receiver of a
   // record must know the counters behind it.
-  constexpr std::size_t kMaxEdges = 256, kMaxNodes = 24, kMaxSeats = 64;
+  constexpr std::size_t kMaxEdges = 256, kMaxNodes = 24, kMaxSlots = 64;
   std::vector<StateBody> bodies;
   const auto add = [&]() -> StateBody& {
     bodies.emplace_back().start_overdue = state.start_overdue();
@@ -524,13 +526,13 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
                       bodies.back().nodes.size() == kMaxNodes;
     return full ? add() : bodies.back();
   };
-  // Seats come first, and those that are gone all in one body (seating.cc).
+  // Slots come first, and those that are gone all in one body (overlay.cc).
   for (const bool gone : {true, false})
-    for (NodeId i = 0; state.is_open() && i < kSeats; ++i)
-      if (state.seat_version(i) > known && state.seat(i).is_gone == gone)
-        (bodies.empty() || (!gone && bodies.back().seats.size() >= kMaxSeats) ? add()
+    for (NodeId i = 0; state.is_open() && i < kSlots; ++i)
+      if (state.slot_version(i) > known && state.slot(i).is_gone == gone)
+        (bodies.empty() || (!gone && bodies.back().slots.size() >= kMaxSlots) ? add()
                                                                               : bodies.back())
-            .seats[i] = state.seat(i);
+            .slots[i] = state.slot(i);
   for (std::size_t e = 0; e < state.edges().size(); ++e) {
     if (state.edge_version(e) <= known) continue;
     const Edge& edge = state.edges()[e];
@@ -557,7 +559,7 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
   }
   if (!state.is_open()) return bodies;
   for (StateBody& body : bodies) {
-    const auto name = [&](NodeId i) { body.tickets[i] = state.seat(i).ticket; };
+    const auto name = [&](NodeId i) { body.incarnations[i] = state.slot(i).incarnation; };
     for (const auto& entry : body.edges)
       std::ranges::for_each(std::array{entry.edge.u, entry.edge.v}, name);
     for (const auto& entry : body.nodes) name(entry.id);

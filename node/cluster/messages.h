@@ -26,9 +26,9 @@ enum class FrameType : std::uint8_t {
   DONE,       // DoneBody: the last frame of a link
   PROBE,      // ProbeBody, without a session
   NEWS,       // counts and reports of programs (job_news.h)
-  VISIT       // Visit, without a session (door.h)
+  JOIN        // JoinMessage, without a session (join_handshake.h)
 };
-inline constexpr FrameType kLastFrameType = FrameType::VISIT;
+inline constexpr FrameType kLastFrameType = FrameType::JOIN;
 
 // Bodies of control frames are JSON; ASK and PART are little-endian words. Decoders are strict:
 // they return nothing for a body with an error, and they never throw.
@@ -53,9 +53,9 @@ struct Greeting {
   std::string proof{};          // prove()
   std::uint32_t set_up_ms = 0;  // in HELLO: how long the connection took to open
   std::string knows{};          // the instance of the receiver in the last session; empty: none
-  // In an open job: Entry::job, the ticket of the receiver, and the seat of the sender.
+  // In an open job: Entry::job, the incarnation of the receiver, and the slot of the sender.
   std::uint64_t job = 0, calls = 0;
-  Seat seat{};
+  Slot slot{};
 };
 
 // How far the model of a host of an open job is.
@@ -68,26 +68,26 @@ struct Standing {
 };
 
 // What a host says at the door of an open job.
-struct Visit {
+struct JoinMessage {
   enum class Kind : std::uint8_t {
-    knock,       // the first frame of the host that has dialed
-    answer,      // this host offers no seat, but may take one
+    request,     // the first frame of the host that has dialed
+    answer,      // this host offers no slot, but may take one
     member,      // both hosts are in one part
     wait,        // knock again soon
-    invitation,  // the receiver has the seat `offered`
+    invitation,  // the receiver has the slot `offered`
     refusal
-  } kind = Kind::knock;
-  std::string instance, address;  // as in Door::Options
+  } kind = Kind::request;
+  std::string instance, address;  // as in JoinHandshake::Options
   Standing standing{};
   bool may_found = false;
-  std::uint32_t failed_entries = 0;   // in a row
-  std::uint64_t job = 0, ticket = 0;  // job 0: it is in no part
-  NodeId seat = 0, hosts = 0;
+  std::uint32_t failed_entries = 0;        // in a row
+  std::uint64_t job = 0, incarnation = 0;  // job 0: it is in no part
+  NodeId slot = 0, hosts = 0;
   std::map<std::string, std::string> shared{};  // of a knock
   NodeId offered = 0;                           // of an invitation
-  Seats seats{};                                // the same
+  Slots slots{};                                // the same
   std::string refusal{};                        // or the reason to wait
-  std::uint32_t origin = 0;                     // Seat::origin
+  std::uint32_t origin = 0;                     // Slot::origin
 };
 
 // A greeting is the first message that needs packets of full size.
@@ -139,8 +139,8 @@ struct StateBody {
   std::optional<Proposal> proposal, in_force;
   std::string proposal_signature, in_force_signature;
   bool start_overdue = false;
-  Seats seats;                              // of an open job
-  std::map<NodeId, std::uint64_t> tickets;  // of the hosts that its edges and nodes are about
+  Slots slots;                                   // of an open job
+  std::map<NodeId, std::uint64_t> incarnations;  // of the hosts that its edges and nodes are about
 };
 
 // Special values of DoneBody::status.
@@ -176,7 +176,7 @@ struct PartBody {
 };
 
 std::string encode(const Greeting& body);
-std::string encode(const Visit& body);
+std::string encode(const JoinMessage& body);
 std::string encode(const Refusal& body);
 std::string encode(const ProbeBody& body);
 std::string encode(const StateBody& body);
@@ -185,7 +185,7 @@ std::string encode(const BeatBody& body);
 std::string encode(const AskBody& body);
 std::string encode(const PartBody& body);
 std::optional<Greeting> decode_greeting(std::span<const std::byte> bytes);
-std::optional<Visit> decode_visit(std::span<const std::byte> bytes);
+std::optional<JoinMessage> decode_join(std::span<const std::byte> bytes);
 std::optional<Refusal> decode_refusal(std::span<const std::byte> bytes);
 std::optional<ProbeBody> decode_probe(std::span<const std::byte> bytes);
 std::optional<StateBody> decode_state(std::span<const std::byte> bytes);

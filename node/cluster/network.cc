@@ -18,7 +18,7 @@ Network::Network(NetworkOptions options, ClusterState& state, Transport& transpo
       state_(state),
       signatures_(options_.self, options_.keys),
       transport_(transport) {
-  if (state.is_open()) seating_.emplace(options_.self, state);
+  if (state.is_open()) overlay_.emplace(options_.self, state);
   for (NodeId peer : state.graph().neighbors(options_.self))
     edges_.push_back(std::make_unique<Edge>(options_, peer));
 }
@@ -95,7 +95,7 @@ void Network::poll(Instant timeout) {
   measure_links();
   check_silence();
   close_retired_edges();
-  if (seating_ && !done_) tend_seats();
+  if (overlay_ && !done_) tend_slots();
   dial_edges();
   if (last_poll_ >= next_beat_) {
     next_beat_ = last_poll_ + options_.beat;
@@ -155,7 +155,7 @@ void Network::dial_edges() {
         edge->done_acknowledged || edge->dialer.pauses(last_poll_) ||
         !edge->admission.admits(last_poll_) || flapping_.pause_of(edge->link.peer(), last_poll_))
       continue;
-    if (!seating_ && options_.endpoints[edge->link.peer()].empty()) {
+    if (!overlay_ && options_.endpoints[edge->link.peer()].empty()) {
       edge->last_error = {"its address is not known yet"};
       continue;
     }
@@ -167,7 +167,7 @@ void Network::dial_edges() {
 }
 
 void Network::dial(Edge& edge) {
-  const std::string address = seating_ ? next_address(edge) : options_.endpoints[edge.link.peer()];
+  const std::string address = overlay_ ? next_address(edge) : options_.endpoints[edge.link.peer()];
   if (address.empty()) return;
   RandomStream jitter(options_.seed, Purpose::jitter, options_.self,
                       static_cast<std::uint32_t>(++num_nonces_));

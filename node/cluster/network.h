@@ -13,15 +13,15 @@
 #include <vector>
 
 #include "node/cli/error.h"
-#include "node/cluster/admission.h"
-#include "node/cluster/dialer.h"
-#include "node/cluster/failure_detector.h"
-#include "node/cluster/flapping.h"
 #include "node/cluster/job_news.h"
 #include "node/cluster/link.h"
-#include "node/cluster/link_gauge.h"
 #include "node/cluster/messages.h"
-#include "node/cluster/seating.h"
+#include "node/cluster/network/admission.h"
+#include "node/cluster/network/dialer.h"
+#include "node/cluster/network/failure_detector.h"
+#include "node/cluster/network/flapping.h"
+#include "node/cluster/network/link_gauge.h"
+#include "node/cluster/open/overlay.h"
 #include "node/cluster/signatures.h"
 
 namespace starling::cluster {
@@ -66,8 +66,8 @@ struct NetworkOptions {
   bool awaits_books = false;  // also before a run, an earlier or later address book is no mistake
   bool keys_arrive_late = false;  // from a meeting folder: an entry can be faster than its key
   bool spares_edges = true;  // false: the first start uses all edges, for more bytes and fewer hops
-  std::uint64_t job = 0;     // of an open job (door.h)
-  // Puts the endpoints of a seat into the order in which this host should try them.
+  std::uint64_t job = 0;     // of an open job (join_handshake.h)
+  // Puts the endpoints of a slot into the order in which this host should try them.
   std::function<std::string(const std::string&)> sorted_addresses = [](auto& all) { return all; };
 
   FailureDetector::Limits detector_limits() const {
@@ -134,7 +134,7 @@ struct NeighborReport {
 //   network_frames.cc     what each frame means
 //   network_graphs.cc     views, switches and repair edges
 //   network_pauses.cc     nodes that flap, and outdated address books
-//   network_seats.cc      the edges of an open job
+//   network_slots.cc      the edges of an open job
 //   network_timing.cc     heartbeats, news, silence and the speed of links
 //
 // Threads   One at a time, under the lock of NetworkDriver. Only poll() waits.
@@ -232,12 +232,12 @@ class Network final : public TransportEvents {
   void block_peers(std::set<NodeId> nodes);
 
   // --- an open job
-  bool merge_seat(NodeId id, const Seat& seat);  // and tells the neighbors
+  bool merge_slot(NodeId id, const Slot& slot);  // and tells the neighbors
   // The door has met this host, at this address if it is not empty. at_once: dials it.
-  void introduce(NodeId seat, const std::string& address, bool at_once);
-  const std::vector<NodeId>& missing_seats() const { return seating_->missing(); }
+  void introduce(NodeId slot, const std::string& address, bool at_once);
+  const std::vector<NodeId>& missing_slots() const { return overlay_->missing(); }
   // Of a host without a model: it will not get one here.
-  bool has_lost_seat() const { return is_unseated_ || seating_->is_stranded(); }
+  bool has_lost_slot() const { return has_lost_slot_ || overlay_->is_stranded(); }
 
   // --- the end
   // Whether a neighbor is not known to have begun the run, while the view of this node still holds.
@@ -262,14 +262,14 @@ class Network final : public TransportEvents {
   void closed(ConnectionId connection, const Closure& closure) override;
 
  private:
-  struct PeerState {  // in an open job, it begins again with each holder of the seat
+  struct PeerState {  // in an open job, it begins again with each holder of the slot
     PeerState(const NetworkOptions& options, NodeId peer)
         : dialer(options.self, peer),
           admission(options.grace),
           detector(options.detector_limits()) {}
-    std::uint64_t ticket = 0;   // of that holder; 0: none
-    std::string met_at;         // an address that has led to it
-    std::size_t num_calls = 0;  // that have failed
+    std::uint64_t incarnation = 0;  // of that holder; 0: none
+    std::string met_at;             // an address that has led to it
+    std::size_t num_calls = 0;      // that have failed
     Dialer dialer;
     Admission admission;
     bool is_repair = false;
@@ -411,18 +411,18 @@ class Network final : public TransportEvents {
   Edge& repair_edge_to(NodeId peer);
   bool merge_repair_edge(const topology::Edge& edge);
 
-  // network_seats.cc
-  Edge& edge_to_seat(NodeId peer);
-  void tend_seats();
-  void forget_holder(NodeId seat);
+  // network_slots.cc
+  Edge& edge_to_slot(NodeId peer);
+  void tend_slots();
+  void forget_holder(NodeId slot);
   std::string next_address(Edge& edge);
-  bool admits_to_seat(ConnectionId connection, const Greeting& hello);
-  void take_seats(StateBody& body);  // and removes what is about earlier holders
+  bool admits_to_slot(ConnectionId connection, const Greeting& hello);
+  void take_slots(StateBody& body);  // and removes what is about earlier holders
 
   NetworkOptions options_;
   ClusterState& state_;
-  std::optional<Seating> seating_;  // of an open job
-  bool is_unseated_ = false;
+  std::optional<Overlay> overlay_;  // of an open job
+  bool has_lost_slot_ = false;
   Signatures signatures_;
   Transport& transport_;
   Mailbox<AddressUpdate> address_update_;

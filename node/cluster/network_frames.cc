@@ -83,7 +83,7 @@ void Network::on_session_frame(Edge& edge, const DecodedFrame& frame, ReceivedBy
       update_.parts.push_back({from, part->step, part->offset, part->total, std::move(bytes)});
       return;
     }
-    case FrameType::VISIT:
+    case FrameType::JOIN:
       return end_session(from, "a VISIT in a session");
     case FrameType::NEWS:
       if (!news_) return count_drop("NEWS outside a job of programs");
@@ -165,7 +165,7 @@ void Network::on_state(Edge& from, StateBody body) {
   }
   // If the neighbor knew our whole state before, it also knows what we learn from it now.
   const bool knew_all = from.known_version == state_.version();
-  if (seating_) take_seats(body);
+  if (overlay_) take_slots(body);
   const NodeId nodes = state_.graph().nodes();
   bool reports = false;  // about an edge of the sender
   for (const auto& e : body.edges) {

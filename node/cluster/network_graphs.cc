@@ -227,7 +227,7 @@ void Network::send_part(NodeId peer, const PartBody& part) {
 bool Network::may_dial(const Edge& edge) const {
   const NodeId peer = edge.link.peer();
   if (blocked_.contains(peer) || !listens(peer)) return false;
-  if (repair_to_ == peer || (seating_ && !done_ && seating_->dials(peer))) return true;
+  if (repair_to_ == peer || (overlay_ && !done_ && overlay_->dials(peer))) return true;
   if (edge.is_repair && !state_of(edge).up()) return false;
   return edge.dialer.we_dial() || peer_is_late(edge);
 }

@@ -136,8 +136,8 @@ Greeting Network::greeting(const Edge& edge) const {
   g.knows = edge.peer_instance;
   g.finished_streams = edge.link.finished_here();
   g.job = options_.job;
-  g.calls = edge.ticket;
-  if (seating_) g.seat = state_.seat(options_.self);
+  g.calls = edge.incarnation;
+  if (overlay_) g.slot = state_.slot(options_.self);
   return g;
 }
 
@@ -159,9 +159,9 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
                    " accepts only nodes that know STARLING_SECRET of this cluster"},
                   "a HELLO without the secret of this cluster");
   if (blocked_.contains(hello->id)) return transport_.close(connection);
-  if (seating_ && !admits_to_seat(connection, *hello)) return;
+  if (overlay_ && !admits_to_slot(connection, *hello)) return;
 
-  Edge* edge = seating_ ? &edge_to_seat(hello->id) : edge_to(hello->id);
+  Edge* edge = overlay_ ? &edge_to_slot(hello->id) : edge_to(hello->id);
   const NodeId nodes = state_.graph().nodes();
   // In a run, the hosts get new keys one after the other. This must not separate them.
   for (const auto& [key, value] : options_.shared)
@@ -175,7 +175,7 @@ void Network::on_hello(ConnectionId connection, const DecodedFrame& frame) {
   if (!difference) {
     if (const auto refusal = refusal_of_flapper(hello->id))
       return refuse(*refusal, "a HELLO of a node that is kept out");
-    if (!seating_ && hello->is_repair && hello->id < nodes && hello->id != options_.self) {
+    if (!overlay_ && hello->is_repair && hello->id < nodes && hello->id != options_.self) {
       // Only a part that has lost us needs another edge.
       if (view_ != 0 && !state_.required().adjacent(options_.self, hello->id) &&
           state_.view(options_.self).holds(hello->id))
@@ -278,7 +278,7 @@ void Network::on_welcome(Edge& edge, const DecodedFrame& frame) {
     count_drop("an unreadable WELCOME");
     return transport_.close(edge.dialer.attempt());
   }
-  if (seating_) --edge.num_calls;  // this address was right
+  if (overlay_) --edge.num_calls;  // this address was right
   const bool is_guest = welcome->edge_counter % 2 == 1;
   begin_session(edge, edge.dialer.succeed(), *welcome, welcome->edge_counter, is_guest);
   if (is_guest && welcome->has_model == has_model_) drop_session(edge, "reconnecting with a model");
@@ -347,8 +347,8 @@ void Network::begin_session(Edge& edge, ConnectionId connection, const Greeting&
 
 // One neighbor cannot end this node: it may lie, or have the wrong configuration itself.
 void Network::on_refusal(Edge& edge, const Refusal& refusal) {
-  if (seating_) {  // the door decides what follows
-    is_unseated_ |= refusal.code == ReasonCode::unseated;
+  if (overlay_) {  // the door decides what follows
+    has_lost_slot_ |= refusal.code == ReasonCode::lost_slot;
     return edge.dialer.redial_at(transport_.now() + kAfterRefusal);
   }
   if (edge.refusal != refusal)

@@ -16,7 +16,7 @@ enum class ReasonCode : std::uint8_t {
   lost_node = 5,     // the loss of one node has ended a view
   outdated = 6,      // as has_grown, and the later book removes nodes or has begun to run
   flaps = 7,         // the caller has been lost too often, and must wait
-  unseated = 16      // another host has the seat of the caller, or it counts as gone
+  lost_slot = 16     // another host has the slot of the caller, or it counts as gone
 };
 
 // Why a node refuses another one, or ends. The code decides, and the text is for people.

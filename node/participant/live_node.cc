@@ -56,7 +56,7 @@ NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
   }
   if (open) {  // the door has compared the configurations
     network.shared.clear();
-    network.job = open->door().entry().job;
+    network.job = open->join().entry().job;
     network.sorted_addresses = order_for_this_host();
     return network;
   }
@@ -95,13 +95,13 @@ void copy_warnings(spdlog::logger& log, std::ostream& stream) {
   sink->set_pattern("%v");
 }
 
-// Waits for a seat in an open job.
-NodeId take_seat(const Config& config, const LiveNodeOptions& options, const Resumption& resumption,
+// Waits for a slot in an open job.
+NodeId take_slot(const Config& config, const LiveNodeOptions& options, const Resumption& resumption,
                  Lasting& lasting) try {
   const HostProgram* const program = options.program;
   spdlog::logger& log = *lasting.log;
   if (!lasting.open) {
-    Door::Options door;
+    JoinHandshake::Options door;
     door.instance = random_instance();
     door.origin = origin_of(*lasting.folder);
     door.keeps_model = program != nullptr;
@@ -117,11 +117,11 @@ NodeId take_seat(const Config& config, const LiveNodeOptions& options, const Res
   std::optional<std::uint64_t> progress;
   if (const auto disk = open_checkpoints(resumption, config); disk && !disk->held().empty())
     progress = progress_in(disk->read(disk->held().back()), 1);
-  const Entry& entry = lasting.open->door().enter(progress, [&] {
+  const Entry& entry = lasting.open->join().enter(progress, [&] {
     if (options.signal() != 0) throw LostError("stopped by a signal or command before the start");
   });
-  log.info("this host {} as node {}", entry.founds ? "begins an open job" : "joins", entry.seat);
-  return entry.seat;
+  log.info("this host {} as node {}", entry.founds ? "begins an open job" : "joins", entry.slot);
+  return entry.slot;
 } catch (const std::runtime_error& error) {
   lasting.log->debug("{}", error.what());
   throw;
@@ -135,7 +135,7 @@ struct Run {  // the parts of a running node
       : control(config, options.id, folder.path(), options.signal, log),
         open(lasting.open.get()),
         pool(open ? open->pool() : own_pool),
-        state(open ? ClusterState::of_open_job(options.id, open->door().entry().seats)
+        state(open ? ClusterState::of_open_job(options.id, open->join().entry().slots)
                    : ClusterState(experiment.graph, experiment.removed)),
         sockets(open ? open->transport()
                      : own_sockets.emplace(options.meet.empty()
@@ -144,18 +144,18 @@ struct Run {  // the parts of a running node
                                                                        : config.local.bind,
                                            zmq_options(config, keys))),
         transport(lasting.lent ? lasting.lent->transport
-                  : open       ? static_cast<Transport&>(open->door())
+                  : open       ? static_cast<Transport&>(open->join())
                                : sockets),
         own_address(booked_address(config, options, lasting), sockets, log),
         network(completed(network_options(config, options.id, random_instance()), options, signers,
                           open, lasting.lent),
                 state, transport),
-        stay(open ? open->door().attach(state, network) : nullptr),
+        stay(open ? open->join().attach(state, network) : nullptr),
         driver(network, transport),
         has_resumed(resumption.resumes) {
     ParticipantOptions& p = participation = participant_options(config, experiment, options.id);
     p.grown = lasting.grown;
-    p.door = stay.get();
+    p.join = stay.get();
     p.admits = [&lasting] { return lasting.larger.digest(); };
     p.removes = [&lasting] { return lasting.larger.removed(); };
     p.reads_book = options.meet.empty();
@@ -217,7 +217,7 @@ struct Run {  // the parts of a running node
   Transport& transport;
   OwnAddress own_address;
   Network network;
-  Door::Stay stay;
+  JoinHandshake::Stay stay;
   NetworkDriver driver;
   const bool has_resumed;
   std::shared_ptr<OwnRows> own_rows;  // null: all nodes read the same data
@@ -386,7 +386,7 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
   for (const std::string& text : config.warnings) log->debug("{}", text);
   for (const std::string& text : resumption.warnings) log->warn("{}", text);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
-  if (open) move_to_seat(experiment, options.id = take_seat(config, options, resumption, lasting));
+  if (open) move_to_slot(experiment, options.id = take_slot(config, options, resumption, lasting));
   NodeReport report(folder, options.id,
                     options.progress_lines ? NodeReport::Output::json
                     : on_terminal          ? NodeReport::Output::terminal

@@ -63,7 +63,8 @@ ZmqOptions options_with_token(Config config) {
   return zmq_options(config, common_keys(keys_of_token(config.local.token_file)));
 }
 
-Door::Options completed(Door::Options options, const Config& config, const std::string& bound) {
+JoinHandshake::Options completed(JoinHandshake::Options options, const Config& config,
+                                 const std::string& bound) {
   const std::string listen = listen_endpoint(config);
   if (!listen.empty() && !is_wildcard(listen) && !is_hub_address(listen))
     options.address = listen;
@@ -85,7 +86,7 @@ Door::Options completed(Door::Options options, const Config& config, const std::
 
 }  // namespace
 
-OpenHost::OpenHost(const Config& config, Door::Options options)
+OpenHost::OpenHost(const Config& config, JoinHandshake::Options options)
     : transport_(where_to_listen(config), options_with_token(config)),
       door_(transport_, completed(std::move(options), config, transport_.bound_endpoint())) {}
 
@@ -104,19 +105,19 @@ std::uint32_t take_free_folder(const std::string& out, std::optional<NodeFolder>
       folder.emplace(out, number);
       return number;
     } catch (const ConfigError&) {  // another process has it
-      if (number == kSeats) throw;
+      if (number == kSlots) throw;
     }
   }
 }
 
-void move_to_seat(Experiment& experiment, NodeId seat) {
-  experiment.graph = Graph::from_edges(kSeats, {});
-  experiment.rows.resize(kSeats);
-  experiment.samples.resize(kSeats);
-  experiment.weights.resize(kSeats);
-  std::swap(experiment.rows[0], experiment.rows[seat]);
-  std::swap(experiment.samples[0], experiment.samples[seat]);
-  std::swap(experiment.weights[0], experiment.weights[seat]);
+void move_to_slot(Experiment& experiment, NodeId slot) {
+  experiment.graph = Graph::from_edges(kSlots, {});
+  experiment.rows.resize(kSlots);
+  experiment.samples.resize(kSlots);
+  experiment.weights.resize(kSlots);
+  std::swap(experiment.rows[0], experiment.rows[slot]);
+  std::swap(experiment.samples[0], experiment.samples[slot]);
+  std::swap(experiment.weights[0], experiment.weights[slot]);
 }
 
 }  // namespace starling::participant

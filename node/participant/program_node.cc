@@ -147,8 +147,8 @@ HostProgram ProgramNode::figures_host(bool counts_steps) {
   host.dimension = options_.dimension;
   host.on_view_start = [this](const ViewStart& start) {
     const std::lock_guard lock(mutex_);
-    figures_.id = start.seat.value_or(figures_.id);
-    figures_.size = start.seat ? start.view.size() : start.settings.topology.nodes;
+    figures_.id = start.slot.value_or(figures_.id);
+    figures_.size = start.slot ? start.view.size() : start.settings.topology.nodes;
     figures_.members = start.view.members;
     figures_.step = start.step;
     figures_.status = "running";

@@ -111,7 +111,7 @@ void StatusBoard::observe(const ClusterState& state, const Network& network) {
     status_.nodes = state.listed().back() + 1;
     status_.names.assign(status_.nodes, "");
   }
-  status_.removed = Book{status_.nodes, state.listed()}.listed();  // all other ids, and free seats
+  status_.removed = Book{status_.nodes, state.listed()}.listed();  // all other ids, and free slots
   const View view = state.view(status_.id);
   // The log is silent about a node that returns before the next view.
   for (NodeId i = 0; status_.views > 0 && i < status_.nodes; ++i)

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <tuple>
 
-#include "node/cluster/link_gauge.h"
+#include "node/cluster/network/link_gauge.h"
 #include "node/simulation/fault_stories.h"
 #include "topology/text.h"
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "node/cluster/door.h"
+#include "node/cluster/open/join_handshake.h"
 #include "node/embedding/views/program_run.h"
 #include "node/files/program_snapshot.h"
 #include "node/simulation/sim_node.h"
@@ -106,10 +106,10 @@ class SimProgram {
   NodeId id() const { return id_; }
   std::size_t most_bytes_of_chunks() const { return pool_.allocated_bytes(); }
 
-  std::optional<Door::Options> door;      // not empty: the id is that of a host of an open job
-  const ClusterState* cluster = nullptr;  // while it is in a cluster
-  std::vector<Entry> entries;             // into an open job
-  std::shared_ptr<Checkpoints> disk;      // null: it has none
+  std::optional<JoinHandshake::Options> door;  // not empty: the id is that of a host of an open job
+  const ClusterState* cluster = nullptr;       // while it is in a cluster
+  std::vector<Entry> entries;                  // into an open job
+  std::shared_ptr<Checkpoints> disk;           // null: it has none
   embedding::ProgramState state;
   std::string end = "running", log;  // a status, "killed", or an error
   bool logs_links = false;           // the log also has the lines that only a log file gets
@@ -146,24 +146,24 @@ class SimProgram {
   }
 
   // The door is null if the ids are fixed.
-  RunStatus take_part(Door* open) {
+  RunStatus take_part(JoinHandshake* open) {
     const Config& config = world_.config;
-    const NodeId self = open ? open->entry().seat : id_;
+    const NodeId self = open ? open->entry().slot : id_;
     ParticipantOptions options = participant_options(config, world_.experiment, open ? 0 : id_);
     options.self = self;
-    options.door = open;
+    options.join = open;
     options.checkpoints = disk;
     options.signal = [this] { return signal_; };
     options.log = options.warn = [this](const std::string& text) { note(text); };
     if (logs_links) options.audit = options.log;
-    ClusterState known = open ? ClusterState::of_open_job(self, open->entry().seats)
+    ClusterState known = open ? ClusterState::of_open_job(self, open->entry().slots)
                               : ClusterState(world_.experiment.graph);
     NetworkOptions links = network_options(config, self, new_instance());
     if (open) links.shared.clear();
     links.job = open ? open->entry().job : 0;
     Transport& transport = open ? static_cast<Transport&>(*open) : transport_;
     Network network(std::move(links), known, transport);
-    const Door::Stay stay = open ? open->attach(known, network) : nullptr;
+    const JoinHandshake::Stay stay = open ? open->attach(known, network) : nullptr;
     NetworkDriver driver(network, transport, nullptr);
     const auto report = [this](const ParticipantReport& now) {
       step = now.progress.step;
@@ -181,13 +181,13 @@ class SimProgram {
   RunStatus take_part_in_open_job() {
     door->instance = new_instance();
     door->warn = [this](const std::string& text) { note(text); };
-    for (Door open(transport_, *door);;) try {
+    for (JoinHandshake open(transport_, *door);;) try {
         std::optional<std::uint64_t> stored;
         if (disk && !disk->held().empty()) stored = progress_in(disk->read(disk->held().back()), 1);
         const Entry& entry = entries.emplace_back(open.enter(stored, [this] {
           if (signal_ != 0) throw LostError("stopped by a signal or command before the start");
         }));
-        note((entry.founds ? "founds as " : "joins as ") + std::to_string(entry.seat));
+        note((entry.founds ? "founds as " : "joins as ") + std::to_string(entry.slot));
         return take_part(&open);
       } catch (const Move&) {
         note("moves");

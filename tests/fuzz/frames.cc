@@ -90,7 +90,7 @@ void run_messages(Bytes input) {
     case 'p':
       return check_body(bytes, decode_probe);
     case 'v':
-      return check_body(bytes, decode_visit);
+      return check_body(bytes, decode_join);
     case 'b':
       return check_beat(bytes);
     default:

@@ -303,15 +303,15 @@ TEST(Messages, RefuseTruncatedBodiesAndWrongTypes) {
       << "deep nesting must not overflow the stack";
 }
 
-TEST(Messages, AnInvitationOffersOnlyASeatWithoutAModel) {
+TEST(Messages, AnInvitationOffersOnlyASlotWithoutAModel) {
   for (const bool has_model : {false, true}) {
-    Visit visit;
-    visit.kind = Visit::Kind::invitation;
+    JoinMessage visit;
+    visit.kind = JoinMessage::Kind::invitation;
     visit.job = 5;
     visit.offered = 1;
-    visit.seats[1] = {.ticket = 7, .has_model = has_model};
+    visit.slots[1] = {.incarnation = 7, .has_model = has_model};
     const std::string text = encode(visit);
-    EXPECT_EQ(decode_visit(std::as_bytes(std::span(text))).has_value(), !has_model);
+    EXPECT_EQ(decode_join(std::as_bytes(std::span(text))).has_value(), !has_model);
   }
 }
 

@@ -1,6 +1,6 @@
 // A stall is no death: first the class that decides, then whole jobs with default settings.
 
-#include "node/cluster/failure_detector.h"
+#include "node/cluster/network/failure_detector.h"
 
 #include <gtest/gtest.h>
 
@@ -221,7 +221,7 @@ std::string logs_after_returns(const std::function<void(SimProgram&)>& end, bool
     end(*job.processes.back().program);
     job.run(1.5);
     OpenJob::Process& next = job.start({0}, 1);
-    if (!is_one_host) next.program->door->origin = static_cast<std::uint32_t>(100 + round);
+    if (!is_one_host) next.program->join->origin = static_cast<std::uint32_t>(100 + round);
   }
   EXPECT_TRUE(job.run_until([&] { return job.is_whole(); }, 200)) << job.logs();
   return job.logs();

@@ -48,7 +48,7 @@ class OpenJob {
     process.program = std::make_unique<SimProgram>(
         world, at, process.x,
         [this, &process](SimProgram&, const Values& answer) { react(process, answer); });
-    Door::Options& door = process.program->door.emplace();
+    JoinHandshake::Options& door = process.program->join.emplace();
     door.address = address_of(at);
     door.origin = at;
     for (const NodeId other : join) door.join.push_back(address_of(other));
@@ -89,7 +89,7 @@ class OpenJob {
     const std::vector<Process*> all = living();
     return std::ranges::all_of(all, [&](const Process* process) {
       const SimProgram& program = *process->program;
-      return program.cluster && program.state.has_seat &&
+      return program.cluster && program.state.is_member &&
              program.cluster->view(program.state.clock->news()->self()).size() == all.size();
     });
   }

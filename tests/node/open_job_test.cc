@@ -343,7 +343,7 @@ TEST(OpenJob, AHostWithAnotherConfigurationIsRefusedAndDisturbsNobody) {
   job.start_hosts(2);
   ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
   const Process& other = job.start({0});
-  other.program->door->shared["shared.seed"] = "2";
+  other.program->join->shared["shared.seed"] = "2";
   job.run(1);
   EXPECT_EQ(other.program->end,
             "tcp://0:1 refuses this host: configurations differ: shared.seed is 2 here, and not "
@@ -358,7 +358,7 @@ TEST(OpenJob, AFirstHostThatReturnsWithAnotherConfigurationLearnsOfTheJob) {
   job.processes[0].program->kill();
   job.run(5);
   const Process& first = job.start({}, 0);
-  first.program->door->shared["shared.seed"] = "2";
+  first.program->join->shared["shared.seed"] = "2";
   job.run(3);
   EXPECT_EQ(first.program->end,
             "a running job with this token calls this host, but cannot take it: configurations "

@@ -13,7 +13,7 @@ starling_tests(experiment_tests MODULE experiment FOLDER node LABELS unit
   LIBRARIES starling::network_tool)
 
 starling_tests(cluster_tests MODULE cluster FOLDER node LABELS unit
-  SOURCES cluster_state_test keys_test leads_test link_test meeting_test reason_test
+  SOURCES cluster_state_test keys_test seed_addresses_test link_test meeting_test reason_test
     redial_test start_rule_test token_test wire_test
   LIBRARIES starling::cluster)
 starling_tests(membership_tests MODULE cluster FOLDER node LABELS simulation

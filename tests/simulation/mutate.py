@@ -80,17 +80,17 @@ BUGS = {
         "false",
     ),
     "both_halves_run": (
-        "node/cluster/start_rule.cc",
+        "node/cluster/membership/start_rule.cc",
         "is_member(voters[0])",
         "true",
     ),
     "a_third_is_enough": (
-        "node/cluster/start_rule.cc",
+        "node/cluster/membership/start_rule.cc",
         "2 * present > voters.size()",
         "3 * present > voters.size()",
     ),
     "checkpoints_not_compared": (
-        "node/cluster/start_rule.cc",
+        "node/cluster/membership/start_rule.cc",
         "!std::binary_search(record.snapshots.begin(), record.snapshots.end(), snapshot)",
         "false",
     ),
@@ -135,7 +135,7 @@ BUGS = {
         "mix_piggyback(now, k); mix_piggyback(now, k);",
     ),
     "checkpoints_compared_by_step": (
-        "node/cluster/start_rule.cc",
+        "node/cluster/membership/start_rule.cc",
         "std::binary_search(record.snapshots.begin(), record.snapshots.end(), snapshot)",
         "std::ranges::count(record.snapshots, snapshot.step, &HeldSnapshot::step) > 0",
     ),
@@ -170,7 +170,7 @@ BUGS = {
         "write_checkpoints(); node.last_request_ = {};",
     ),
     "blank_model_enters": (
-        "node/cluster/start_rule.cc",
+        "node/cluster/membership/start_rule.cc",
         "return step_ == 0;",
         "return true;",
     ),
@@ -210,7 +210,7 @@ BUGS = {
         "",
     ),
     "flapper_admitted_at_once": (
-        "node/cluster/flapping.cc",
+        "node/cluster/network/flapping.cc",
         "record.losses < kLossesOfAFlapper",
         "true",
     ),
@@ -235,7 +235,7 @@ BUGS = {
         "edge.done_sent = true; if (options_.self == 1) { edge.done_acknowledged = true; return; }",
     ),
     "slowest_node_sets_the_step": (
-        "node/cluster/start_rule.cc",
+        "node/cluster/membership/start_rule.cc",
         "std::ranges::sort(steps, std::greater());",
         "std::ranges::sort(steps);",
     ),
@@ -293,17 +293,17 @@ BUGS = {
     ),
     # Open jobs: joining, the clock and pairwise gossip. tests/simulation/open/ has their scenarios.
     "host_behind_invites": (
-        "node/cluster/door.cc",
+        "node/cluster/open/join_handshake.cc",
         "rank_of(own) < rank_of(other)",
         "rank_of(other) < rank_of(own)",
     ),
     "checkpoint_not_told": (
-        "node/cluster/door.cc",
+        "node/cluster/open/join_handshake.cc",
         "standing_ = {disk.has_value(), disk.value_or(0)};",
         "standing_ = {};",
     ),
     "other_settings_admitted": (
-        "node/cluster/door.cc",
+        "node/cluster/open/join_handshake.cc",
         "!difference.empty()",
         "false",
     ),
@@ -313,11 +313,11 @@ BUGS = {
         "",
     ),
     "member_never_moves": (
-        "node/cluster/door.cc",
+        "node/cluster/open/join_handshake.cc",
         "if (standing_.has_ended) return; next_ = {invitation.job, invitation.offered, false, "
-        "invitation.seats};",
+        "invitation.slots};",
         "if (standing_.has_ended || network_) return; next_ = Entry({invitation.job, "
-        "invitation.offered, false, invitation.seats});",
+        "invitation.offered, false, invitation.slots});",
     ),
     "step_counted_twice": (
         "node/embedding/calls/job_clock.cc",

@@ -17,7 +17,7 @@ class LockstepClock final : public JobClock {
  private:
   std::uint64_t estimate() const override { return mixed_ + (own_.steps - counted_.steps) * pace_; }
   std::uint64_t in_model() const override { return mixed_; }
-  void seat_taken() override { counted_ = own_; }
+  void on_membership() override { counted_ = own_; }
   void continue_from(std::uint64_t progress) override {
     if (progress > 0) mixed_ = progress;
     counted_ = own_;
@@ -76,7 +76,7 @@ class FreeClock final : public JobClock {
     told_ = now;
     return true;
   }
-  void seat_taken() override { made_at_exact_ = own_.made; }
+  void on_membership() override { made_at_exact_ = own_.made; }
   bool forget_job() override {
     members_.clear();
     outside_view_ = told_ = exact_ = 0;
@@ -147,7 +147,7 @@ void JobClock::count(double weight) {
   ++own_.steps;
   own_.mark = mark_;
   own_.made += weight > 0 ? 1 : 0;
-  if (!has_seat_) return;
+  if (!is_member_) return;
   if (resumed_ > 0) continue_from(std::exchange(resumed_, 0));
   news_->count(own_, is_urgent());
 }
@@ -170,10 +170,10 @@ void JobClock::resume(std::uint64_t progress, std::uint64_t own_steps) {
 
 // --- for the node
 
-void JobClock::move_to(NodeId seat, std::uint64_t progress) {
+void JobClock::move_to(NodeId slot, std::uint64_t progress) {
   const std::lock_guard lock(mutex_);
-  news_->move_to(seat);
-  has_seat_ = false;
+  news_->move_to(slot);
+  is_member_ = false;
   defers_resume_ = forget_job();
   if (progress == 0) return;
   shown_ = 0;
@@ -196,12 +196,12 @@ std::uint64_t JobClock::of_model() const {
   return in_model();
 }
 
-void JobClock::take_seat(const HostCounts& counts) {
+void JobClock::become_member(const HostCounts& counts) {
   const std::lock_guard lock(mutex_);
   given_ = own_ = counts;
   mark_ = counts.mark;
-  has_seat_ = true;
-  seat_taken();
+  is_member_ = true;
+  on_membership();
 }
 
 void JobClock::accept(const Collective& what, double weight, std::uint64_t mark) {

@@ -35,15 +35,15 @@ class JobClock {
   void resume(std::uint64_t progress, std::uint64_t own_steps);
 
   // --- for the node
-  // The host enters an open job, and counts for it from take_seat() on. progress: of the model with
-  // which it founds the job; else 0.
-  void move_to(NodeId seat, std::uint64_t progress);
+  // The host enters an open job, and counts for it from become_member() on. progress: of the
+  // model with which it founds the job; else 0.
+  void move_to(NodeId slot, std::uint64_t progress);
   // There, the progress of resume() belongs to a model that only this host has. So it counts for
   // the others only with the next step, unless this call takes it before. 0: there is none.
   std::uint64_t take_resumed();
   std::uint64_t progress() const;
-  std::uint64_t of_model() const;            // the steps that the model of this node contains
-  void take_seat(const HostCounts& counts);  // before the program has its first model
+  std::uint64_t of_model() const;                // the steps that the model of this node contains
+  void become_member(const HostCounts& counts);  // before the program has its first model
   // The program makes a call. Its steps so far belong to that call, however late the node takes it.
   void accept(const Collective& what, double weight, std::uint64_t mark);
   Tally tally(const Collective& what, bool asked, const SharedModel& model);
@@ -71,7 +71,7 @@ class JobClock {
   virtual std::uint64_t estimate() const = 0;
   virtual std::uint64_t in_model() const = 0;
   virtual bool is_urgent() { return false; }  // whether a neighbor must hear of this step at once
-  virtual void seat_taken() = 0;
+  virtual void on_membership() = 0;
   virtual bool forget_job() { return false; }  // returns whether the progress comes from the news
   virtual void continue_from(std::uint64_t progress) = 0;
   virtual Tally own_tally(bool moves, bool has_passed) = 0;
@@ -82,7 +82,7 @@ class JobClock {
 
   mutable std::mutex mutex_;
   std::uint64_t shown_ = 0, mark_ = 0, resumed_ = 0;
-  bool has_seat_ = true, defers_resume_ = false;
+  bool is_member_ = true, defers_resume_ = false;
   bool counts_itself_ = false, moves_ = false;  // moves: the latest call has a weight
 };
 

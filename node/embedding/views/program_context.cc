@@ -51,7 +51,7 @@ double ProgramContext::elapsed() const { return seconds_in(now() - started_at); 
 // No member completes the last collective before all have begun it.
 bool ProgramContext::may_have_ended(const DoneBody& done) const {
   return status_of(done.status) == RunStatus::stopped &&
-         (program.stop_at || program.says_goodbye || cluster.options.door);
+         (program.stop_at || program.says_goodbye || cluster.options.join);
 }
 
 void ProgramContext::leave_if_asked() const {
@@ -116,15 +116,15 @@ void ProgramContext::read_newest_checkpoint() {
 }
 
 // An algorithm keeps the count of the farthest member: it ends the run, and bounds epsilon.
-void ProgramContext::take_seat() {
+void ProgramContext::become_member() {
   JobClock& clock = *program.clock;
   HostCounts own = clock.news()->counts_of(cluster.options.self);
-  program.has_seat = true;
+  program.is_member = true;
   if (const HostCounts before = clock.own(); program.opened)  // it comes from another part
-    return clock.take_seat({own.made, before.steps, before.mixes, before.mark});
+    return clock.become_member({own.made, before.steps, before.mixes, before.mark});
   if (program.file && program.file->own.steps >= own.steps)
     own = {own.made, program.file->own.steps, program.file->own.mixes, own.mark};
-  clock.take_seat(own);
+  clock.become_member(own);
   if (!program.way->has_own_pace()) return;
   program.first_mark = program.model->history.mark;
   std::uint64_t& mixes = program.model->history.mixes;
@@ -146,12 +146,12 @@ void ProgramContext::announce_view(Lock& lock, const View& view, const RunParame
   const SharedModel& model = *program.model;
   if (program.inner) program.inner->use(view, parameters);
   membership.set_step(model.mixes());
-  if (cluster.options.door) forget_view(view);
+  if (cluster.options.join) forget_view(view);
   result.views.push_back({view.members, model.mixes()});
-  const auto seat = cluster.options.door ? std::optional(cluster.options.self) : std::nullopt;
+  const auto slot = cluster.options.join ? std::optional(cluster.options.self) : std::nullopt;
   const Unlocked unlocked(cluster.driver, lock);
   cluster.options.on_view_start({view, parameters, model.mixes(), model.values.bytes, settings,
-                                 nullptr, model.history.progress, seat});
+                                 nullptr, model.history.progress, slot});
 }
 
 void ProgramContext::open_program() {

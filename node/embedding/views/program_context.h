@@ -51,7 +51,7 @@ struct ProgramContext {
   // Once: takes the start values of an inner program, and the state that a neighbor has given.
   void take_start();
   // Once, when the model has caught up: a process that returns continues the counts of its id.
-  void take_seat();
+  void become_member();
   void read_newest_checkpoint();  // if there is one
   void announce_view(Lock& lock, const View& view, const RunParameters& parameters);
   void open_program();  // gives it its first model, unless it has one

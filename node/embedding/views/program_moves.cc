@@ -3,19 +3,19 @@
 
 #include <utility>
 
-#include "node/cluster/door.h"
+#include "node/cluster/open/join_handshake.h"
 #include "node/embedding/views/program_context.h"
 
 namespace starling::embedding {
 
 void ProgramContext::enter_job() {
-  const Entry& entry = cluster.options.door->entry();
+  const Entry& entry = cluster.options.join->entry();
   History& history = program.model->history;
-  program.has_seat = false;
+  program.is_member = false;
   program.file.reset();
   program.neighbor_calls.leave_job();
   program.newest_values.leave_job();
-  program.clock->move_to(entry.seat, entry.founds && program.opened ? entry.own_progress : 0);
+  program.clock->move_to(entry.slot, entry.founds && program.opened ? entry.own_progress : 0);
   if (!entry.notice.empty()) notify(entry.notice);
   if (!program.opened) {
     program.joined_state.reset();
@@ -36,9 +36,9 @@ bool ProgramContext::needs_view() const {
 }
 
 void ProgramContext::tell_door() {
-  if (!cluster.options.door || !program.has_seat) return;
-  if (const std::string text = cluster.options.door->take_warning(); !text.empty()) notify(text);
-  cluster.options.door->stand({true, program.clock->progress(),
+  if (!cluster.options.join || !program.is_member) return;
+  if (const std::string text = cluster.options.join->take_warning(); !text.empty()) notify(text);
+  cluster.options.join->stand({true, program.clock->progress(),
                                program.calls->has_finished() || program.stop_at.has_value(),
                                program.makes_last_mean, needs_view()});
 }
@@ -57,7 +57,7 @@ void ProgramContext::forget_view(const View& next) {
 void ProgramContext::part_if_loaded() {
   const std::uint64_t progress = std::exchange(program.loaded_progress, 0);
   if (progress == 0) return;
-  if (cluster.state.listed().size() > 1) cluster.options.door->part(progress);
+  if (cluster.state.listed().size() > 1) cluster.options.join->part(progress);
   program.clock->news()->raise_earlier(progress -
                                        std::min(progress, program.clock->news()->made()));
 }

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "node/cli/error.h"
-#include "node/cluster/door.h"
+#include "node/cluster/open/join_handshake.h"
 #include "node/config/in_place.h"
 #include "node/embedding/views/program_checkpoints.h"
 #include "node/embedding/views/program_view.h"
@@ -65,7 +65,7 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
     program_.long_wait = text;
     if (program_.opened) context_.report();
   };
-  if (options_.door) context_.enter_job();
+  if (options_.join) context_.enter_job();
   program.way->enter(context_, options_);
   context_.result.algorithm = {options_.settings.algorithm.kind, options_.settings.algorithm.why};
   program_.slot.attach(&cluster.transport);
@@ -101,7 +101,7 @@ Membership::Start ProgramRun::agree() {
   };
   options_.absence_loses_model = program_.way->has_own_models();
   Membership::Start start = membership_.agree(context_.settings, constants, local_);
-  const bool has_moved = options_.door && !options_.door->entry().founds && !program_.has_seat;
+  const bool has_moved = options_.join && !options_.join->entry().founds && !program_.is_member;
   program_.is_outdated = start.is_outdated || (has_moved && !program_.way->has_own_pace());
   // The view may end before it has begun. The next one must not take the checkpoints for too new.
   if (!program_.opened && !options_.compares_progress) local_.step = start.step;
@@ -157,7 +157,7 @@ RunParameters ProgramRun::join() {
   Membership::Start start = agree();
   context_.take_start();
   if (options_.checkpoints && !program_.opened) resume(start);
-  if (options_.door) return std::move(start.parameters);
+  if (options_.join) return std::move(start.parameters);
   use_disk_if_no_model_lives(start);
   if (!local_.has_model && !program_.inner && !membership_.has_all_nodes())
     context_.notify("the job begins with " + membership_.describe_members() +
@@ -177,7 +177,7 @@ RunParameters ProgramRun::next_view() {
   if (!local_.is_guest) local_.snapshots.clear();
   local_.may_have_ended = [this](const DoneBody& done) { return context_.may_have_ended(done); };
   Membership::Start start = agree();
-  if (options_.door) return std::move(start.parameters);
+  if (options_.join) return std::move(start.parameters);
   use_disk_if_no_model_lives(start);
   options_.log("from step " + std::to_string(local_.step) + ": " +
                membership_.describe_change(before));

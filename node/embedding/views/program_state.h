@@ -70,7 +70,7 @@ struct ProgramState {
   std::optional<std::uint64_t> first_mark;
   bool is_outdated = false;  // Membership::Start
   bool opened = false;       // the program has its first model
-  bool has_seat = false;     // the model is that of the cluster, and the program counts for it
+  bool is_member = false;    // the model is that of the cluster, and the program counts for it
   bool makes_last_mean = false;
   // In an open job: the program has just replaced the model by one of this progress; 0: it has not.
   std::uint64_t loaded_progress = 0;

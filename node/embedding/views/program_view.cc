@@ -20,7 +20,7 @@ constexpr Instant kBetweenVotes = std::chrono::milliseconds(500);
 ProgramView::ProgramView(ProgramContext& context, RunParameters parameters)
     : context_(context), parameters_(std::make_shared<const RunParameters>(std::move(parameters))) {
   const ParticipantOptions& options = cluster_.options;
-  if (!options.door && context.membership.has_all_nodes())
+  if (!options.join && context.membership.has_all_nodes())
     switching_.emplace(Switching::Options{context.settings,
                                           options.self,
                                           {},
@@ -81,7 +81,7 @@ bool ProgramView::run() {
       name_mismatch(lock);
       return true;
     }
-    if (!program_.has_seat) context_.take_seat();
+    if (!program_.is_member) context_.become_member();
     use_way();
     context_.announce_view(lock, context_.view(), *parameters_);
     context_.answer(lock);

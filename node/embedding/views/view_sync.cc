@@ -204,11 +204,11 @@ std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
       [&](std::span<const std::byte> own) { return gather(own, view.size(), perform); },
       program.opened);
   compare_files(histories);
-  if (context.cluster.options.door && program.way->has_own_pace()) adopt_newcomers(histories);
+  if (context.cluster.options.join && program.way->has_own_pace()) adopt_newcomers(histories);
   const std::uint64_t collectives = histories[rank].collectives;
   const Standings standings(std::move(histories), *program.way);
   const auto catch_up = [&](std::vector<Storage> state, Storage mean) {
-    if (context.cluster.options.door) model.history.collectives = collectives;
+    if (context.cluster.options.join) model.history.collectives = collectives;
     const History own = model.history, next = standings.history_of(rank, own, view.id);
     set_clock(context, standings, own, !state.empty());
     program.way->catch_up(next, std::move(state));

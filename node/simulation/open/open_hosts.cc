@@ -133,7 +133,7 @@ void OpenHosts::start(const HostEvent& event) {
     process.program->disk = machine.disk;
   }
 
-  Door::Options& door = process.program->door.emplace();
+  JoinHandshake::Options& door = process.program->join.emplace();
   door.address = address_of_host(host);
   door.origin = host;
   for (const NodeId other : event.joins) door.join.push_back(address_of_host(other));
@@ -201,9 +201,9 @@ bool OpenHosts::are_one_job() {
   const std::vector<HostProcess*> all = living();
   return std::ranges::all_of(all, [&](const HostProcess* process) {
     const SimProgram& program = *process->program;
-    return program.cluster && program.state.has_seat && !process->x.empty() &&
+    return program.cluster && program.state.is_member && !process->x.empty() &&
            program.entries.back().job == all[0]->program->entries.back().job &&
-           program.cluster->view(program.entries.back().seat).size() == all.size();
+           program.cluster->view(program.entries.back().slot).size() == all.size();
   });
 }
 

@@ -67,7 +67,7 @@ class OpenHosts {
   bool run(double seconds);
 
   std::vector<HostProcess*> living();  // only those with the right token and settings
-  // Each of them has a seat, and a path to all others.
+  // Each of them has a slot, and a path to all others.
   bool are_one_job();
   std::string logs() const;
 

@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "node/cli/error.h"
-#include "node/cluster/door.h"
+#include "node/cluster/open/join_handshake.h"
 #include "node/config/open_job.h"
 #include "node/embedding/views/program_view.h"
 #include "node/embedding/ways/pair/jump_guard.h"
@@ -101,8 +101,8 @@ class PairWay final : public Way {
       peers_ = std::make_unique<Kind>(options.self, options.settings.seed, context.framing().hashes,
                                       context.cluster.network, context.cluster.state);
     };
-    options.door ? make(std::type_identity<OpenPeers>()) : make(std::type_identity<ViewPeers>());
-    if (!guard_ || options.door)
+    options.join ? make(std::type_identity<OpenPeers>()) : make(std::type_identity<ViewPeers>());
+    if (!guard_ || options.join)
       guard_.emplace(on_jump_, *context.program.clock->news(),
                      [this](const std::string& text) { context_->notify(text); });
     options.mixing_need = [](const Settings&, bool) { return MixingNeed::weights; };
@@ -115,14 +115,14 @@ class PairWay final : public Way {
       if (early_) continue_early(lock);
       context_->advance_inner(lock);
       serve_program(lock, enough);
-      if (context_->cluster.options.door) watch_holder();
+      if (context_->cluster.options.join) watch_holder();
     };
-    if (options.door) enter_open_job(options);
+    if (options.join) enter_open_job(options);
   }
   void leave() override {
     // The copy of another model has not arrived, so this host may yet go on with its own.
     if (const ProgramState& program = context_->program;
-        context_->cluster.options.door && !program.has_seat && !program.inner)
+        context_->cluster.options.join && !program.is_member && !program.inner)
       copy_bytes(model_.seen.bytes, model_.values.bytes);
     early_.reset();
     gossip_.reset();
@@ -210,7 +210,7 @@ class PairWay final : public Way {
   // Advances the transfers, and answers a mix.
   void serve_program(Lock& lock, bool may_mix) {
     ProgramState& program = context_->program;
-    if (!program.opened || !program.has_seat || rests_) return;
+    if (!program.opened || !program.is_member || rests_) return;
     if (may_mix) context_->take_request(lock);
     gossip().advance(y(), context_->now());
     guard_->watch(members_, y(), context_->now());
@@ -288,13 +288,13 @@ class PairWay final : public Way {
     const ParticipantOptions& options = context_->cluster.options;
     // The next view finds that this node was absent, and replaces its model.
     model_.history = {.has_model = 1, .mixes = context_->local.step};
-    if (options.door)
+    if (options.join)
       for (const auto& [id, host] : context_->program.clock->news()->hosts())
         model_.history.mark = std::max(model_.history.mark, host.counts.mark);
-    context_->take_seat();
+    context_->become_member();
     context_->announce_view(lock, view, parameters);
     context_->open_program();
-    if (!options.door) options.log("mixing already, while the members still agree on a view");
+    if (!options.join) options.log("mixing already, while the members still agree on a view");
   }
   void give_up_early_start() {  // the view has begun after all
     if (std::exchange(early_, std::nullopt)) gossip().forget_requests();
@@ -305,8 +305,8 @@ class PairWay final : public Way {
   void enter_open_job(ParticipantOptions& options) {
     ProgramState& program = context_->program;
     if (!program.opened) copy_bytes(model_.values.bytes, model_.seen.bytes);  // see leave()
-    options.wants_view = [this, &program, founds = options.door->entry().founds] {
-      if (!program.has_seat) return founds || program.neighbor_calls.has_heard();
+    options.wants_view = [this, &program, founds = options.join->entry().founds] {
+      if (!program.is_member) return founds || program.neighbor_calls.has_heard();
       context_->look_for_end(std::nullopt);
       return context_->needs_view();
     };
@@ -316,7 +316,7 @@ class PairWay final : public Way {
       for (const NodeId rank : view.graph.neighbors(view.rank(context_->cluster.options.self)))
         neighbors.push_back(view.members[rank]);
       program.slot.set_neighbors(std::move(neighbors));
-      if (program.has_seat) {
+      if (program.is_member) {
         members_ = view.members;
         context_->announce_view(lock, view, known);
       } else if (early_) {
@@ -332,7 +332,7 @@ class PairWay final : public Way {
   bool awaits_hosts() {
     const ParticipantOptions& options = context_->cluster.options;
     const std::size_t least = options.settings.membership.min_nodes;
-    if (!options.door || members_.size() >= least) {
+    if (!options.join || members_.size() >= least) {
       too_few_since_.reset();
       return false;
     }

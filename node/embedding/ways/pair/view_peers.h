@@ -76,7 +76,7 @@ class ViewPeers : public Peers {
   bool has_majority_ = true;
 };
 
-// In an open job, a host whose model may be outdated loses its seat. So every neighbor is a peer
+// In an open job, a host whose model may be outdated loses its slot. So every neighbor is a peer
 // while its edge is up, and all are equally likely.
 class OpenPeers final : public ViewPeers {
  public:

@@ -1,4 +1,4 @@
-// The cluster state of an open job: seats change hands, and edges come and go with their hosts.
+// The cluster state of an open job: slots change hands, and edges come and go with their hosts.
 
 #include <xxhash.h>
 
@@ -14,33 +14,35 @@ std::uint64_t distance_of(NodeId self, NodeId other) {
   return XXH3_64bits(both, sizeof both);
 }
 
-ClusterState ClusterState::of_open_job(NodeId self, const Seats& seats) {
-  ClusterState state(Graph::from_edges(kSeats, {}));
+ClusterState ClusterState::of_open_job(NodeId self, const Slots& slots) {
+  ClusterState state(Graph::from_edges(kSlots, {}));
   state.self_ = self;
   state.listed_.clear();
-  state.seats_.resize(kSeats);
-  state.seat_version_.resize(kSeats);
-  for (const auto& [id, seat] : seats) state.merge_seat(id, seat);
+  state.slots_.resize(kSlots);
+  state.slot_version_.resize(kSlots);
+  for (const auto& [id, slot] : slots) state.merge_slot(id, slot);
   return state;
 }
 
-bool ClusterState::merge_seat(NodeId i, const Seat& seat) {
-  if (seat <= seats_[i]) return false;
-  const Seat before = std::exchange(seats_[i], seat);
-  if (before.ticket == seat.ticket && before.is_gone == seat.is_gone)
-    return learn(seat_version_[i]);
-  const auto digest_of = [i](const Seat& one) {
-    return one.ticket == 0 ? 0 : XXH3_64bits_withSeed(&i, sizeof i, 2 * one.ticket + one.is_gone);
+bool ClusterState::merge_slot(NodeId i, const Slot& slot) {
+  if (slot <= slots_[i]) return false;
+  const Slot before = std::exchange(slots_[i], slot);
+  if (before.incarnation == slot.incarnation && before.is_gone == slot.is_gone)
+    return learn(slot_version_[i]);
+  const auto digest_of = [i](const Slot& one) {
+    return one.incarnation == 0
+               ? 0
+               : XXH3_64bits_withSeed(&i, sizeof i, 2 * one.incarnation + one.is_gone);
   };
-  holders_ += digest_of(seat) - digest_of(before);
+  holders_ += digest_of(slot) - digest_of(before);
   std::erase(listed_, i);
-  if (seat.is_taken()) listed_.insert(std::ranges::lower_bound(listed_, i), i);
+  if (slot.is_taken()) listed_.insert(std::ranges::lower_bound(listed_, i), i);
   if (before.is_taken()) forget_holder(i);
   ++generation_;
-  return learn(seat_version_[i]);
+  return learn(slot_version_[i]);
 }
 
-// The network keeps its link to that seat, so the edge of this node only begins again.
+// The network keeps its link to that slot, so the edge of this node only begins again.
 void ClusterState::forget_holder(NodeId i) {
   samples_[i] = 0;
   wishes_[i] = {};
@@ -58,7 +60,7 @@ void ClusterState::forget_holder(NodeId i) {
   edges_.resize(kept);
   edge_version_.resize(kept);
   edge_states_.resize(kept);
-  required_ = graph_ = Graph::from_edges(kSeats, edges_);
+  required_ = graph_ = Graph::from_edges(kSlots, edges_);
 }
 
 void ClusterState::add_links(std::vector<Edge> links) {
@@ -66,7 +68,7 @@ void ClusterState::add_links(std::vector<Edge> links) {
   if (links.empty()) return;
   std::ranges::sort(links);
   links.erase(std::unique(links.begin(), links.end()), links.end());
-  add_edges(Graph::from_edges(kSeats, std::move(links)));
+  add_edges(Graph::from_edges(kSlots, std::move(links)));
   required_ = graph_;
 }
 

@@ -1,9 +1,9 @@
 // When a host of an open job knocks at which address.
-#include "node/cluster/leads.h"
+#include "node/cluster/open/seed_addresses.h"
 
 #include <gtest/gtest.h>
 
-namespace starling::tests::leads_test {
+namespace starling::tests::seed_addresses_test {
 namespace {
 
 struct Clock final : Transport {
@@ -19,9 +19,9 @@ struct Clock final : Transport {
 
 constexpr const char* kAddress = "tcp://10.0.0.1:7000";
 
-TEST(Leads, AnAddressGetsOneKnockAtATime) {
+TEST(SeedAddresses, AnAddressGetsOneKnockAtATime) {
   Clock clock;
-  Leads leads(clock, {kAddress});
+  SeedAddresses leads(clock, {kAddress});
   EXPECT_EQ(leads.take(), kAddress);
   clock.time += std::chrono::minutes(1);
   EXPECT_EQ(leads.take(), std::nullopt);
@@ -31,13 +31,13 @@ TEST(Leads, AnAddressGetsOneKnockAtATime) {
   EXPECT_EQ(leads.take(), kAddress);
 }
 
-TEST(Leads, AMissingHostIsCalledAtOnceAndThenAfterPauses) {
+TEST(SeedAddresses, AMissingHostIsCalledAtOnceAndThenAfterPauses) {
   Clock clock;
-  Leads leads(clock, {});
+  SeedAddresses leads(clock, {});
   const ClusterState state = ClusterState::of_open_job(
-      0, {{0, {.ticket = 1, .has_model = true}},
-          {1, {.ticket = 2, .has_model = true, .address = kAddress}},
-          {2, {.ticket = 3, .has_model = false, .address = "tcp://10.0.0.2:7000"}}});
+      0, {{0, {.incarnation = 1, .has_model = true}},
+          {1, {.incarnation = 2, .has_model = true, .address = kAddress}},
+          {2, {.incarnation = 3, .has_model = false, .address = "tcp://10.0.0.2:7000"}}});
   const std::vector<NodeId> missing = {1, 2};
   leads.follow(state, missing);
   EXPECT_EQ(leads.take(), kAddress);
@@ -50,4 +50,4 @@ TEST(Leads, AMissingHostIsCalledAtOnceAndThenAfterPauses) {
 }
 
 }  // namespace
-}  // namespace starling::tests::leads_test
+}  // namespace starling::tests::seed_addresses_test

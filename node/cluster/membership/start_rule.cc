@@ -1,4 +1,4 @@
-#include "node/cluster/start_rule.h"
+#include "node/cluster/membership/start_rule.h"
 
 #include <algorithm>
 #include <functional>

@@ -1,4 +1,4 @@
-#include "node/cluster/dialer.h"
+#include "node/cluster/network/dialer.h"
 
 #include <algorithm>
 

@@ -4,7 +4,7 @@
 #include <cstddef>
 #include <string>
 
-#include "node/cluster/failure_detector.h"
+#include "node/cluster/network/failure_detector.h"
 
 namespace starling::cluster {
 

@@ -1,4 +1,4 @@
-#include "node/cluster/link_gauge.h"
+#include "node/cluster/network/link_gauge.h"
 
 #include <algorithm>
 #include <utility>

@@ -16,14 +16,14 @@ namespace starling::cluster {
 // Each host keeps a few edges that it has dialed, and accepts all others. It learns only by trying
 // whether a host can be dialed, so hosts behind NAT need no setting.
 //
-// A host to which no path of edges leads is missing. If it stays so, the others mark its seat as
+// A host to which no path of edges leads is missing. If it stays so, the others mark its slot as
 // gone, and forget all about it. A host without a model has no edge that is up, so it shows that
-// it lives by new revisions of its seat.
+// it lives by new revisions of its slot.
 //
 // Threads   that of the Network.
-class Seating {
+class Overlay {
  public:
-  Seating(NodeId self, ClusterState& state) : self_(self), state_(state) {}
+  Overlay(NodeId self, ClusterState& state) : self_(self), state_(state) {}
 
   struct Moment {
     Instant now{0};
@@ -31,14 +31,14 @@ class Seating {
     std::set<NodeId> sessions;  // also those of guests
   };
   bool is_due(Instant now) const;
-  // Call it when it is due. It may change seats in the state.
+  // Call it when it is due. It may change slots in the state.
   void tend(const Moment& moment);
 
-  bool dials(NodeId seat) const { return chosen_.contains(seat); }
+  bool dials(NodeId slot) const { return chosen_.contains(slot); }
   // This host has just met that one. at_once: no other host may be able to dial it.
-  void introduce(NodeId seat, Instant now, bool at_once);
-  void forget(NodeId seat);  // its holder has changed
-  // The seats with a host, but without a path to it, ascending.
+  void introduce(NodeId slot, Instant now, bool at_once);
+  void forget(NodeId slot);  // its holder has changed
+  // The slots with a host, but without a path to it, ascending.
   const std::vector<NodeId>& missing() const { return missing_; }
   // Whether this host has no model, and for long no neighbor that has one.
   bool is_stranded() const { return is_stranded_; }

@@ -1,4 +1,4 @@
-#include "node/cluster/seating.h"
+#include "node/cluster/open/overlay.h"
 
 #include <algorithm>
 #include <iterator>
@@ -21,9 +21,9 @@ constexpr int kMostRetryDoublings = 6;
 
 }  // namespace
 
-bool Seating::is_due(Instant now) const { return now - tended_at_ >= kTendEvery; }
+bool Overlay::is_due(Instant now) const { return now - tended_at_ >= kTendEvery; }
 
-void Seating::tend(const Moment& moment) {
+void Overlay::tend(const Moment& moment) {
   if (began_at_ == Instant(0)) began_at_ = renewed_at_ = donor_at_ = moment.now;
   if (moment.now - std::exchange(tended_at_, moment.now) > kOwnPause) {
     absences_.clear();
@@ -34,90 +34,90 @@ void Seating::tend(const Moment& moment) {
     std::ranges::set_difference(state_.listed(), state_.view(self_).members,
                                 std::back_inserter(missing_));
   }
-  state_.seat(self_).has_model ? vacate(moment) : await_model(moment);
+  state_.slot(self_).has_model ? vacate(moment) : await_model(moment);
   choose(moment);
 }
 
 // Hosts that were cut off together are gone in one step. So this news never reaches their part.
-void Seating::vacate(const Moment& moment) {
+void Overlay::vacate(const Moment& moment) {
   std::erase_if(absences_, [this](const auto& entry) {
     return !std::ranges::binary_search(missing_, entry.first);
   });
   for (const NodeId i : missing_) {
-    const Seat& seat = state_.seat(i);
-    Absence& absence = absences_.try_emplace(i, Absence{moment.now, seat.revision}).first->second;
-    if (std::exchange(absence.revision, seat.revision) != seat.revision) absence.since = moment.now;
+    const Slot& slot = state_.slot(i);
+    Absence& absence = absences_.try_emplace(i, Absence{moment.now, slot.revision}).first->second;
+    if (std::exchange(absence.revision, slot.revision) != slot.revision) absence.since = moment.now;
     const Instant patience =
-        kGracesUntilGone * moment.grace + (seat.has_model ? Instant(0) : kTimeToConnect);
-    if (moment.now - absence.since > patience) state_.merge_seat(i, {seat.ticket, true});
+        kGracesUntilGone * moment.grace + (slot.has_model ? Instant(0) : kTimeToConnect);
+    if (moment.now - absence.since > patience) state_.merge_slot(i, {slot.incarnation, true});
   }
 }
 
-void Seating::await_model(const Moment& moment) {
-  if (std::ranges::any_of(moment.sessions, [this](NodeId i) { return state_.seat(i).has_model; }))
+void Overlay::await_model(const Moment& moment) {
+  if (std::ranges::any_of(moment.sessions, [this](NodeId i) { return state_.slot(i).has_model; }))
     donor_at_ = moment.now;
   is_stranded_ = moment.now - donor_at_ > kTimeToConnect + moment.grace;
   if (moment.now - renewed_at_ < kTimeToConnect / kGracesUntilGone) return;
   renewed_at_ = moment.now;
-  Seat own = state_.seat(self_);
+  Slot own = state_.slot(self_);
   ++own.revision;
-  state_.merge_seat(self_, own);
+  state_.merge_slot(self_, own);
 }
 
 // An attempt that takes longer than the grace goes on, but another one begins beside it.
-void Seating::choose(const Moment& moment) {
+void Overlay::choose(const Moment& moment) {
   std::size_t hopeful = 0;
   for (auto choice = chosen_.begin(); choice != chosen_.end();) {
-    auto& [seat, since] = *choice;
-    if (moment.sessions.contains(seat)) since = moment.now;
+    auto& [slot, since] = *choice;
+    if (moment.sessions.contains(slot)) since = moment.now;
     hopeful += moment.now - since < moment.grace ? 1 : 0;
     if (moment.now - since < kTimeToConnect + moment.grace) {
       ++choice;
       continue;
     }
-    Failures& failures = failures_[seat];
+    Failures& failures = failures_[slot];
     failures.retry_at =
         moment.now + kTimeToConnect * (1 << std::min(failures.count++, kMostRetryDoublings));
     choice = chosen_.erase(choice);
   }
   if (hopeful >= kDialedEdges || moment.sessions.size() >= kEnoughEdges) return;
-  for (const NodeId seat : candidates(moment)) {
+  for (const NodeId slot : candidates(moment)) {
     if (hopeful++ == kDialedEdges || chosen_.size() >= kMostChosen) return;
-    chosen_[seat] = moment.now;
+    chosen_[slot] = moment.now;
   }
 }
 
 // A host without any neighbor is in a hurry. Those that it has met, or that have many edges, can
 // probably be dialed. Otherwise that would make a hub of the host that everybody joins by.
-std::vector<NodeId> Seating::candidates(const Moment& moment) const {
+std::vector<NodeId> Overlay::candidates(const Moment& moment) const {
   const bool is_lonely = moment.sessions.empty() && moment.now - began_at_ >= moment.grace;
   std::vector<NodeId> found;
   for (const NodeId i : state_.listed()) {
-    const Seat& seat = state_.seat(i);
+    const Slot& slot = state_.slot(i);
     const auto failed = failures_.find(i);
-    if (i != self_ && seat.has_model && (!seat.address.empty() || met_.contains(i)) &&
+    if (i != self_ && slot.has_model && (!slot.address.empty() || met_.contains(i)) &&
         !moment.sessions.contains(i) && !chosen_.contains(i) &&
         (failed == failures_.end() || moment.now >= failed->second.retry_at))
       found.push_back(i);
   }
   std::ranges::sort(found, {}, [&](NodeId i) {
     const std::size_t edges = is_lonely ? state_.graph().neighbors(i).size() : 0;
-    return std::tuple(!(is_lonely && met_.contains(i)), kSeats - edges, distance_of(self_, i));
+    return std::tuple(!(is_lonely && met_.contains(i)), kSlots - edges, distance_of(self_, i));
   });
   return found;
 }
 
-void Seating::introduce(NodeId seat, Instant now, bool at_once) {
-  met_.insert(seat);
-  failures_.erase(seat);
-  if (at_once) chosen_[seat] = now;
+void Overlay::introduce(NodeId slot, Instant now, bool at_once) {
+  met_.insert(slot);
+  failures_.erase(slot);
+  if (at_once) chosen_[slot] = now;
 }
 
-void Seating::forget(NodeId seat) {
-  absences_.erase(seat);
-  chosen_.erase(seat);
-  failures_.erase(seat);
-  met_.erase(seat);
+void Overlay::forget(NodeId slot) {
+  absences_.erase(slot);
+  chosen_.erase(slot);
+  failures_.erase(slot);
+  met_.erase(slot);
 }
 
 }  // namespace starling::cluster

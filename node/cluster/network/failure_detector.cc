@@ -1,4 +1,4 @@
-#include "node/cluster/failure_detector.h"
+#include "node/cluster/network/failure_detector.h"
 
 #include <algorithm>
 #include <stdexcept>

@@ -1,4 +1,4 @@
-#include "node/cluster/flapping.h"
+#include "node/cluster/network/flapping.h"
 
 #include <algorithm>
 #include <utility>

@@ -10,9 +10,9 @@
 #include <utility>
 #include <vector>
 
-#include "node/cluster/flapping.h"
-#include "node/cluster/leads.h"
 #include "node/cluster/network.h"
+#include "node/cluster/network/flapping.h"
+#include "node/cluster/open/seed_addresses.h"
 
 namespace starling::cluster {
 
@@ -22,9 +22,9 @@ struct Move {};
 // How a host comes into an open job.
 struct Entry {
   std::uint64_t job = 0;  // random; a new one for each host that begins alone
-  NodeId seat = 0;
+  NodeId slot = 0;
   bool founds = false;  // it begins alone, with its own model
-  Seats seats;          // its own, and some to dial
+  Slots slots;          // its own, and some to dial
   std::optional<std::pair<NodeId, std::string>> inviter = {};  // if this host has dialed it
   std::uint64_t own_progress = 0;                              // of the model that it brings
   std::string notice = {};                                     // what it gives up, for the user
@@ -35,30 +35,30 @@ struct Entry {
 // A job has no majority, so it may fall into parts that all go on: after a cut, or when its first
 // host starts again with an empty disk. A newcomer is only the smallest such part. So one rule
 // serves all cases: of two hosts that meet and are not in one part, the one that is ahead offers a
-// seat, and the other gives up all that it knows and takes it. The rest of its part misses it,
+// slot, and the other gives up all that it knows and takes it. The rest of its part misses it,
 // knocks, and follows. So the states of two parts never have to merge.
 //
 // A door stands between a Network and its transport, and outlives the Network.
 //
 // Threads   as Transport.
 // Source    docs/internals/protocol.md
-class Door final : public Transport, TransportEvents {
+class JoinHandshake final : public Transport, TransportEvents {
  public:
   struct Options {
     std::string instance;                       // random
-    std::string address;                        // Seat::address
-    std::uint32_t origin = 0;                   // Seat::origin
+    std::string address;                        // Slot::address
+    std::uint32_t origin = 0;                   // Slot::origin
     std::vector<std::string> join;              // endpoints
     bool may_found = false;                     // it begins a job if it finds none
     bool keeps_model = false;                   // in memory, when it moves
     std::map<std::string, std::string> shared;  // must be equal on all hosts
     Instant start_limit{0}, grace{0};
-    // While this host has no seat.
+    // While this host has no slot.
     std::function<void(const std::string&)> warn = [](const std::string&) {};
   };
-  Door(Transport& transport, Options options);
+  JoinHandshake(Transport& transport, Options options);
 
-  // Waits until this host has a seat. disk: the progress of its checkpoint, if it has one.
+  // Waits until this host has a slot. disk: the progress of its checkpoint, if it has one.
   // meanwhile is called again and again, and may throw.
   // Errors    ConfigError for another token or configuration; LostError after start_limit, or if
   //           the job has ended.
@@ -66,9 +66,9 @@ class Door final : public Transport, TransportEvents {
   const Entry& entry() const { return entry_; }
   // Serves the network of that entry until the result ends, which closes its connections.
   struct Leave {
-    void operator()(Door* door) const { door->end_stay(); }
+    void operator()(JoinHandshake* door) const { door->end_stay(); }
   };
-  using Stay = std::unique_ptr<Door, Leave>;
+  using Stay = std::unique_ptr<JoinHandshake, Leave>;
   Stay attach(ClusterState& state, Network& network);
 
   // This host has the model of its part, and is this far.
@@ -104,33 +104,33 @@ class Door final : public Transport, TransportEvents {
   void closed(ConnectionId connection, const Closure& closure) override;
 
   void end_stay();
-  bool is_inside() const { return network_ && state_->seat(entry_.seat).has_model && !next_; }
+  bool is_inside() const { return network_ && state_->slot(entry_.slot).has_model && !next_; }
   bool may_found() const;
   bool has_waited_to_found(Instant since) const;
   void name_wait(Instant since, bool& has_warned) const;
   void knock();
   void count_losses();
   bool takes_turn(ConnectionId connection);
-  Visit own_visit(Visit::Kind kind) const;
-  void tell(ConnectionId connection, const Visit& visit);
+  JoinMessage own_visit(JoinMessage::Kind kind) const;
+  void tell(ConnectionId connection, const JoinMessage& visit);
   void note_refusal(const std::string& text);
   // Returns the answer; nothing: the visit is over. address: empty if the other host has dialed.
-  std::optional<Visit> meet(const Visit& other, const std::string& address);
-  std::optional<Visit> compare(const Visit& other, const std::string& address);
-  std::string reason_to_wait(const Visit& other) const;  // empty: none
-  Visit invitation_for(const Visit& other, const std::string& address);
-  void accept(const Visit& invitation, const std::string& address);
+  std::optional<JoinMessage> meet(const JoinMessage& other, const std::string& address);
+  std::optional<JoinMessage> compare(const JoinMessage& other, const std::string& address);
+  std::string reason_to_wait(const JoinMessage& other) const;  // empty: none
+  JoinMessage invitation_for(const JoinMessage& other, const std::string& address);
+  void accept(const JoinMessage& invitation, const std::string& address);
   std::uint64_t draw();
 
   Transport& transport_;
   const Options options_;
-  Leads leads_;
+  SeedAddresses seeds_;
   struct Member {
-    NodeId seat = 0;
+    NodeId slot = 0;
     std::uint32_t origin = 0;
   };
   Flapping flapping_;                        // by origin, because each process is a new host
-  std::map<std::uint64_t, Member> members_;  // by ticket
+  std::map<std::uint64_t, Member> members_;  // by incarnation
   std::uint64_t counted_generation_ = 0;     // of the state, when they were listed
   TransportEvents* events_ = nullptr;        // of the network, during poll()
   ClusterState* state_ = nullptr;

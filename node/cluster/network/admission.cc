@@ -1,4 +1,4 @@
-#include "node/cluster/admission.h"
+#include "node/cluster/network/admission.h"
 
 #include <algorithm>
 
