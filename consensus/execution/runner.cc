@@ -141,6 +141,7 @@ Program Runner<Real>::run_main_loop() {
       begin_agreement_round();
     }
     if (before_step_) before_step_(step_);
+    if (is_halted_) co_return;
     context_.attach_piggyback(&piggyback_);
     context_.unpark(true);
   }

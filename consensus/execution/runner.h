@@ -118,6 +118,7 @@ class Runner {
   void resume(Snapshot snapshot);
 
   void advance();
+  void halt() { is_halted_ = true; }  // for before_step: this step and all later ones never begin
   // Adds requests (Piggyback::kStop, ...). All nodes know them at the end of the next agreement
   // round.
   void request(std::uint32_t requests) { requests_ |= requests; }
@@ -184,6 +185,7 @@ class Runner {
   const std::vector<double> optimum_;
   SharedDistances* const distances_;  // null: they travel in the piggyback
   const std::function<void(std::uint64_t)> before_step_;
+  bool is_halted_ = false;
   const AlgorithmEntry* algorithm_;
   AlgorithmChoice choice_;
   Spectrum interval_;                                 // for which the current plan was made

@@ -13,7 +13,7 @@
 namespace starling::cluster {
 
 // The types of frames. A new type needs an entry and a body here, the encoding of this body in
-// messages.cc, and its meaning in network_frames.cc.
+// messages.cc, and its meaning in network/network.cc.
 enum class FrameType : std::uint8_t {
   HELLO = 1,  // Greeting: the caller wants a session
   WELCOME,    // Greeting: the session begins
@@ -70,7 +70,7 @@ struct Standing {
 // What a host says at the door of an open job.
 struct JoinMessage {
   enum class Kind : std::uint8_t {
-    request,     // the first frame of the host that has dialed
+    knock,       // the first frame of the host that has dialed
     answer,      // this host offers no slot, but may take one
     member,      // both hosts are in one part
     wait,        // knock again soon
@@ -217,6 +217,7 @@ inline constexpr std::string_view kStartValue = "the start value of x";
 // While a node has two public keys, one common key is enough.
 std::optional<Refusal> compare_shared(NodeId self, const std::map<std::string, std::string>& ours,
                                       const Greeting& theirs);
+bool is_public_key(const std::string& key);  // among these values
 // For a node that calls itself `claimed` but has proven another key.
 Refusal wrong_key(NodeId self, NodeId claimed);
 

@@ -1,6 +1,7 @@
 #include "node/cluster/model_transfer.h"
 
 #include <algorithm>
+#include <utility>
 
 namespace starling::cluster {
 
@@ -11,8 +12,36 @@ constexpr Instant kRequestAgain = std::chrono::seconds(2);
 constexpr Instant kNextDonor = std::chrono::seconds(5);
 constexpr Instant kTrainerConnects = std::chrono::seconds(1);
 constexpr std::uint64_t kMaxModelBytes = std::uint64_t{1} << 40;
-constexpr std::uint64_t kMostReserved = 1 << 28;  // on the word of a donor alone
+constexpr std::uint64_t kMostReserved = 1 << 28;            // on the word of a donor alone
+constexpr std::uint64_t kFirstParts = 8, kMostParts = 512;  // in flight
+
+void ask(Sessions& sessions, NodeId peer, std::uint64_t offset) {
+  Neighbor* const n = sessions.find(peer);
+  if (!n || !n->session) return;
+  n->is_asked = true;
+  sessions.send(*n, FrameType::ASK, encode(AskBody{offset}));
+}
+
+// The parts in flight grow with those that have arrived, so they double in each round trip.
+bool has_room(const Neighbor& n, std::size_t part_bytes) {
+  if (!n.session || !n.parts_acknowledged) return false;
+  const std::uint64_t arrived = *n.parts_acknowledged;
+  const std::uint64_t window = std::min(kFirstParts + arrived / part_bytes, kMostParts);
+  return n.parts_end - arrived < window * part_bytes;
+}
 }  // namespace
+
+void ModelDonor::on_ask(Sessions& sessions, Neighbor& from, std::uint64_t offset) {
+  if (!from.is_guest && sessions.own.expected_view == sessions.own.view)
+    return void(sessions.count_drop("an ASK of a node that has a model"));
+  std::erase_if(sessions.update.asks, [&](const auto& old) { return old.from == from.id; });
+  sessions.update.asks.push_back({from.id, offset});
+  const auto before = std::exchange(from.parts_acknowledged, offset);
+  const bool continues = before && *before <= offset && offset <= from.parts_end;
+  if (!continues) from.parts_end = offset;
+  if (!continues || before == offset)
+    sessions.count_change(from, Admission::Change::request, "it asks for the model too often");
+}
 
 void ModelDonor::add_request(const NetworkUpdate::Ask& request, Instant now) {
   if (now - used_at_ > kGuestIsGone) unfinished_.clear();
@@ -36,15 +65,34 @@ void ModelDonor::keep(std::vector<std::byte> model, std::uint64_t step, Instant 
 
 void ModelDonor::send_parts(Network& network) {
   if (needs_copy_) return;
-  for (const auto& request : requests_)
-    while (const auto offset = network.next_part(request.from)) {
-      if (*offset >= model_.size()) break;
-      const auto rest = std::span<const std::byte>(model_).subspan(*offset);
-      network.send_part(request.from, {step_, *offset, model_.size(),
-                                       rest.first(std::min(network.part_bytes(), rest.size()))});
-      if (rest.size() <= network.part_bytes()) unfinished_.erase(request.from);
+  const std::size_t part_bytes = network.options.part_bytes;
+  for (const auto& request : std::exchange(requests_, {}))
+    for (Neighbor& n = *network.find(request.from);
+         has_room(n, part_bytes) && n.parts_end < model_.size();) {
+      const auto rest = std::span<const std::byte>(model_).subspan(n.parts_end);
+      const PartBody part{step_, n.parts_end, model_.size(),
+                          rest.first(std::min(part_bytes, rest.size()))};
+      n.parts_end += part.bytes.size();
+      // No ASK acknowledges a model of one part. So the next one begins a new fetch.
+      if (part.bytes.size() == part.total) n.parts_acknowledged = part.total;
+      network.send(n, FrameType::PART, encode(part));
+      if (rest.size() <= part_bytes) unfinished_.erase(n.id);
     }
-  requests_.clear();
+}
+
+void ModelFetch::on_part(Sessions& sessions, const Neighbor& from, const PartBody& part) {
+  if (!from.is_asked) return void(sessions.count_drop("a PART that nobody has asked for"));
+  sessions.update.parts.push_back(
+      {from.id, part.step, part.offset, part.total, {part.bytes.begin(), part.bytes.end()}});
+}
+
+std::vector<NodeId> ModelFetch::donors(const Network& network) {
+  std::vector<NodeId> found;
+  for (const Neighbor& n : network)
+    if (!network.own.has_model && n.session && n.is_guest) found.push_back(n.id);
+  if (const auto& news = network.gossip.news)
+    std::ranges::stable_partition(found, [&](NodeId i) { return news->counts_of(i).made > 0; });
+  return found;
 }
 
 void ModelFetch::begin(NodeId donor, Network& network, Instant now) {
@@ -52,16 +100,16 @@ void ModelFetch::begin(NodeId donor, Network& network, Instant now) {
   asked_.insert(donor);
   model_.clear();
   requested_at_ = begun_at_ = now;
-  network.ask(donor, 0);
+  ask(network, donor, 0);
 }
 
 // A program that only receives has no state of an optimizer to give. If others have trained, one of
 // them gets the grace to connect.
 bool ModelFetch::awaits_trainer(const Network& network, NodeId donor, Instant now) {
-  const auto news = network.news();
+  const auto& news = network.gossip.news;
   if (!news || news->counts_of(donor).made > 0) return false;
   if (!first_poll_at_) first_poll_at_ = now;
-  const Instant patience = news->made() > 0 ? network.grace() : Instant(0);
+  const Instant patience = news->made() > 0 ? network.options.grace : Instant(0);
   return now - *first_poll_at_ < std::clamp(patience, kTrainerConnects, kNextDonor);
 }
 
@@ -74,7 +122,7 @@ void ModelFetch::poll(Network& network, const std::vector<NodeId>& donors, Insta
       if (!asked_.contains(donor)) return begin(donor, network, now);
   if (now - requested_at_ < kRequestAgain) return;
   requested_at_ = now;
-  network.ask(*donor_, model_.size());
+  ask(network, *donor_, model_.size());
 }
 
 void ModelFetch::receive(const NetworkUpdate::Part& part, Network& network, Instant now) {
@@ -84,15 +132,15 @@ void ModelFetch::receive(const NetworkUpdate::Part& part, Network& network, Inst
     model_.clear();
     model_.reserve(std::min(part.total, kMostReserved));
     step_ = part.step;
-    donor_instance_ = network.instance_of(part.from);
+    donor_instance_ = network.find(part.from)->instance;
   }
   if (part.offset != model_.size()) return;
-  if (part.step != step_ || network.instance_of(part.from) != donor_instance_)
+  if (part.step != step_ || network.find(part.from)->instance != donor_instance_)
     return begin(part.from, network, now);
   model_.insert(model_.end(), part.bytes.begin(), part.bytes.end());
   requested_at_ = now;
   complete_ = model_.size() == part.total;
-  if (!complete_) network.ask(part.from, model_.size());
+  if (!complete_) ask(network, part.from, model_.size());
 }
 
 }  // namespace starling::cluster

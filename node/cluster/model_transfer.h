@@ -1,6 +1,6 @@
 #pragma once
 
-#include "node/cluster/network.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 
@@ -10,6 +10,8 @@ namespace starling::cluster {
 // does not wait.
 class ModelDonor {
  public:
+  // A member may ask, too, between its record and the start of the view.
+  static void on_ask(Sessions& sessions, Neighbor& from, std::uint64_t offset);
   // Whether keep() should be called at the start of the next step, when x is complete.
   bool needs_copy() const { return needs_copy_; }
   void keep(std::vector<std::byte> model, std::uint64_t step, Instant now);
@@ -36,6 +38,9 @@ class ModelDonor {
 // is asked, too, if none has begun for a while. The first one that begins is the one to go on with.
 class ModelFetch {
  public:
+  static void on_part(Sessions& sessions, const Neighbor& from, const PartBody& part);
+  // Of a guest: the neighbors with a model, those whose programs have trained first.
+  static std::vector<NodeId> donors(const Network& network);
   // Requests the next part, from the first donor if the last one is gone.
   void poll(Network& network, const std::vector<NodeId>& donors, Instant now);
   void receive(const NetworkUpdate::Part& part, Network& network, Instant now);

@@ -7,7 +7,7 @@
 #include <mutex>
 #include <thread>
 
-#include "node/cluster/network.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 

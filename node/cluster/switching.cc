@@ -58,7 +58,7 @@ void Switching::poll(std::unique_lock<std::mutex>& lock, Instant now) {
     if (prepared_ && !ready_) complete();
   } catch (const std::runtime_error& error) {
     prepared_.reset();
-    network_.prepare(current_);
+    network_.rewiring.prepare(current_);
     options_.log(std::string("switch refused: ") + error.what());
   }
 }
@@ -108,7 +108,7 @@ void Switching::prepare(std::unique_lock<std::mutex>& lock) {
   std::vector<Edge> needed = graph.edge_list();
   for (const Edge& edge : current_.edge_list())
     if (!graph.adjacent(edge.u, edge.v)) needed.push_back(edge);
-  network_.prepare(Graph::from_edges(graph.nodes(), std::move(needed)));
+  network_.rewiring.prepare(Graph::from_edges(graph.nodes(), std::move(needed)));
   const std::uint64_t age = (seen_.sequence << 20) + seen_.origin;
   state_.merge_next(options_.self, {next.key, age, 0, true, record});
   network_.broadcast_state();

@@ -137,7 +137,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     if (options_.kill_at == step) std::raise(SIGKILL);
     if (const bool apart = options_.isolation.covers(step); std::exchange(apart_, apart) != apart) {
       const auto lock = cluster_.driver.lock();
-      cluster_.network.block_peers(apart ? options_.isolation.nodes : std::set<NodeId>{});
+      cluster_.network.handshake.block_peers(apart ? options_.isolation.nodes : std::set<NodeId>{});
     }
     if (options_.on_step_start)
       options_.on_step_start({step, bytes_of(x), context_->gossip_steps()});

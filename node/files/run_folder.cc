@@ -152,9 +152,15 @@ NodeFolder::NodeFolder(const std::string& run_path, std::uint32_t node, Metrics 
       metrics_path_(joined(path_, "metrics.jsonl")) {
   create_folder(path_);
   lock_.emplace(path_);
-  unlink(file("events").c_str());
   for (const std::string& folder : {path_, file("checkpoints")}) remove_unfinished_files(folder);
+  if (metrics == Metrics::later) return;
+  unlink(file("events").c_str());
   open_metrics(metrics == Metrics::replace);
+}
+
+void NodeFolder::replace_metrics() {
+  unlink(file("events").c_str());
+  open_metrics(true);
 }
 
 void NodeFolder::open_metrics(bool replace) {

@@ -57,12 +57,14 @@ class RunFolder {
 // The folder of one node: metrics.jsonl, samples, summary.json, model.safetensors, log.txt.
 class NodeFolder {
  public:
-  enum class Metrics { replace, append };  // append: for a node that restarts
+  // append: for a node that restarts; later: nothing changes before replace_metrics()
+  enum class Metrics { replace, append, later };
   NodeFolder(const std::string& run_path, std::uint32_t node, Metrics metrics = Metrics::replace);
   ~NodeFolder();
   NodeFolder(const NodeFolder&) = delete;
   NodeFolder& operator=(const NodeFolder&) = delete;
 
+  void replace_metrics();  // and the events
   // Writes one line at once, so that a crash of the process does not lose it. When the file reaches
   // `kMostMetrics` bytes, every second line is removed.
   void append_metrics(std::string_view json);

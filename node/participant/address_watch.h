@@ -7,7 +7,7 @@
 #include <mutex>
 #include <thread>
 
-#include "node/cluster/network.h"
+#include "node/cluster/network/network.h"
 #include "node/config/config.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/participant/larger_cluster.h"

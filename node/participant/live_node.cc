@@ -1,228 +1,122 @@
 #include "node/participant/live_node.h"
 
-#include <spdlog/sinks/ostream_sink.h>
 #include <spdlog/spdlog.h>
 
-#include <cstdlib>
 #include <limits>
-#include <random>
 
-#include "node/cli/error.h"
-#include "node/config/address_book.h"
 #include "node/config/open_job.h"
-#include "node/discovery/host_addresses.h"
 #include "node/discovery/keys.h"
-#include "node/discovery/meeting_folder.h"
 #include "node/experiment/cpu_affinity.h"
 #include "node/experiment/description.h"
 #include "node/experiment/faulty_terms.h"
 #include "node/experiment/trained_model.h"
-#include "node/files/checkpoints.h"
 #include "node/files/earlier_model.h"
 #include "node/files/file.h"
-#include "node/files/program_snapshot.h"
-#include "node/files/run_folder.h"
-#include "node/participant/address_watch.h"
-#include "node/participant/lent_links.h"
-#include "node/participant/newcomers.h"
-#include "node/participant/node_control.h"
-#include "node/participant/node_log.h"
+#include "node/participant/fixed_host.h"
 #include "node/participant/node_report.h"
 #include "node/participant/open_host.h"
-#include "node/participant/participant.h"
-#include "node/participant/resumption.h"
 
 namespace starling::participant {
 
 namespace {
 
-// NetworkOptions::instance.
-std::string random_instance() {
-  std::random_device device;
-  char text[33];
-  std::snprintf(text, sizeof text, "%08x%08x%08x%08x", device(), device(), device(), device());
-  return text;
-}
-
-NetworkOptions completed(NetworkOptions network, const LiveNodeOptions& options,
-                         const std::optional<KeyBook>& keys, OpenHost* open,
-                         const LentLinks* lent) {
-  if (lent) {
-    constexpr std::size_t kFewSites = 6;
-    network.spares_edges = network.endpoints.size() > kFewSites;
-    network.dial_only.clear();
-    for (std::size_t i = 0; i < network.endpoints.size(); ++i)
-      network.endpoints[i] = std::to_string(i);
+// The parts of a node in one cluster.
+struct Run {
+  Run(Process& node, Host& way_in, Host::Place given, Experiment& experiment,
+      const Resumption& resumption)
+      : process(node),
+        host(way_in),
+        place(std::move(given)),
+        has_resumed(resumption.resumes),
+        participation(options_for(experiment, resumption)) {
+    board.begin_cluster(process.config, participation.self);
+    if (Checkpoints* const disk = participation.checkpoints.get()) {
+      if (!disk->held().empty()) board.set_checkpoint(disk->held().back().step, false);
+      disk->on_write = [this](std::uint64_t step) { board.set_checkpoint(step, true); };
+    }
+    const Lock lock = driver.lock();
+    if (const HostProgram* const program = process.options.program)
+      place.sockets.expect_frames_of(program->dimension * sizeof(float));
   }
-  if (open) {  // the door has compared the configurations
-    network.shared.clear();
-    network.job = open->join().entry().job;
-    network.sorted_addresses = order_for_this_host();
-    return network;
-  }
-  if (options.program) network.shared[std::string(kStartValue)] = options.program->start;
-  if (options.program && options.program->run)
-    network.shared["the number of values of x"] = options.program->values;
-  network.keys = keys;
-  network.keys_arrive_late = !options.meet.empty();
-  network.dial_only.insert(options.book.removed.begin(), options.book.removed.end());
-  if (options.book.number > 0) network.shared[kBookNumber] = std::to_string(options.book.number);
-  if (const char* const secret = std::getenv("STARLING_SECRET")) network.secret = secret;
-  return network;
-}
 
-// What a process keeps when its cluster grows.
-struct Lasting {
-  LargerCluster larger;
-  std::shared_ptr<const Growth> grown;
-  std::optional<NodeFolder> folder;
-  std::shared_ptr<spdlog::logger> log;
-  std::uint32_t folder_id = 0;
-  std::unique_ptr<OpenHost> open;  // null: the ids are fixed
-  const LentLinks* lent = nullptr;
-};
-
-// Where the address book lets this node listen; empty: it does not.
-std::string booked_address(const Config& config, const LiveNodeOptions& options,
-                           const Lasting& lasting) {
-  const bool has_book = options.meet.empty() && !lasting.open && !lasting.lent;
-  return has_book ? listen_address(config, options.id) : "";
-}
-
-void copy_warnings(spdlog::logger& log, std::ostream& stream) {
-  auto& sink = log.sinks().emplace_back(std::make_shared<spdlog::sinks::ostream_sink_mt>(stream));
-  sink->set_level(spdlog::level::warn);
-  sink->set_pattern("%v");
-}
-
-// Waits for a slot in an open job.
-NodeId take_slot(const Config& config, const LiveNodeOptions& options, const Resumption& resumption,
-                 Lasting& lasting) try {
-  const HostProgram* const program = options.program;
-  spdlog::logger& log = *lasting.log;
-  if (!lasting.open) {
-    JoinHandshake::Options door;
-    door.instance = random_instance();
-    door.origin = origin_of(*lasting.folder);
-    door.keeps_model = program != nullptr;
-    if (program) door.shared["the number of values of x"] = program->values;
-    door.warn = [&log, program](const std::string& text) {
-      log.warn("{}", text);
-      ParticipantReport report;
-      report.long_wait = text;
-      if (program) program->on_report(report);
+  ParticipantOptions options_for(Experiment& experiment, const Resumption& resumption) {
+    const Config& config = process.config;
+    const LiveNodeOptions& options = process.options;
+    const auto writer = [this](spdlog::level::level_enum level) {
+      return [this, level](const std::string& text) {
+        if (level > spdlog::level::debug) board.add_event(text);
+        process.log->log(level, "{}", text);
+      };
     };
-    lasting.open = std::make_unique<OpenHost>(config, std::move(door));
-  }
-  std::optional<std::uint64_t> progress;
-  if (const auto disk = open_checkpoints(resumption, config); disk && !disk->held().empty())
-    progress = progress_in(disk->read(disk->held().back()), 1);
-  const Entry& entry = lasting.open->join().enter(progress, [&] {
-    if (options.signal() != 0) throw LostError("stopped by a signal or command before the start");
-  });
-  log.info("this host {} as node {}", entry.founds ? "begins an open job" : "joins", entry.slot);
-  return entry.slot;
-} catch (const std::runtime_error& error) {
-  lasting.log->debug("{}", error.what());
-  throw;
-}
-
-struct Run {  // the parts of a running node
-  Run(const Config& config, Experiment& experiment, const LiveNodeOptions& options,
-      const NodeFolder& folder, spdlog::logger& log, const Resumption& resumption,
-      const std::optional<KeyBook>& keys, const std::optional<KeyBook>& signers,
-      const Lasting& lasting)
-      : control(config, options.id, folder.path(), options.signal, log),
-        open(lasting.open.get()),
-        pool(open ? open->pool() : own_pool),
-        state(open ? ClusterState::of_open_job(options.id, open->join().entry().slots)
-                   : ClusterState(experiment.graph, experiment.removed)),
-        sockets(open ? open->transport()
-                     : own_sockets.emplace(options.meet.empty()
-                                               ? booked_address(config, options, lasting)
-                                           : config.local.bind.empty() ? any_address()
-                                                                       : config.local.bind,
-                                           zmq_options(config, keys))),
-        transport(lasting.lent ? lasting.lent->transport
-                  : open       ? static_cast<Transport&>(open->join())
-                               : sockets),
-        own_address(booked_address(config, options, lasting), sockets, log),
-        network(completed(network_options(config, options.id, random_instance()), options, signers,
-                          open, lasting.lent),
-                state, transport),
-        stay(open ? open->join().attach(state, network) : nullptr),
-        driver(network, transport),
-        has_resumed(resumption.resumes) {
-    ParticipantOptions& p = participation = participant_options(config, experiment, options.id);
-    p.grown = lasting.grown;
-    p.join = stay.get();
-    p.admits = [&lasting] { return lasting.larger.digest(); };
-    p.removes = [&lasting] { return lasting.larger.removed(); };
+    ParticipantOptions p = participant_options(config, experiment, place.network.self);
+    p.join = place.join;
+    p.grown = process.grown;
+    p.admits = [this] { return process.larger.digest(); };
+    p.removes = [this] { return process.larger.removed(); };
     p.reads_book = options.meet.empty();
     p.awaited = options.awaited;
     p.isolation = options.isolation;
     p.kill_at = options.kill_at;
+    p.signal = [this] { return process.control->signal(); };
+    p.audit = writer(spdlog::level::debug);
+    p.log = writer(spdlog::level::info);
+    p.warn = writer(spdlog::level::warn);
     if (!config.local.data.empty())
-      own_rows = p.own_rows =
-          std::make_shared<OwnRows>(config, experiment, options.id, keys, random_instance(),
-                                    [&log](const std::string& text) { log.warn("{}", text); });
-    p.log = [&log](const std::string& text) { log.info("{}", text); };
-    p.warn = [&log](const std::string& text) { log.warn("{}", text); };
-    p.audit = [&log](const std::string& text) { log.debug("{}", text); };
-    if (p.adoption)
-      p.on_view_start = [&folder, adoption = p.adoption](const ViewStart&) {
-        folder.write_samples(adoption->rows());
-      };
-    if (options.program) p.on_view_start = options.program->on_view_start;
-    if (options.program) {
-      const auto lock = driver.lock();
-      sockets.expect_frames_of(options.program->dimension * sizeof(float));
-    }
+      p.own_rows = std::make_shared<OwnRows>(config, experiment, p.self, place.keys,
+                                             random_instance(), p.warn);
+    if (place.keys) p.mask_secret = make_key_pair().secret_key;
     p.checkpoints = open_checkpoints(resumption, config);
-    if (experiment.ledger)
-      p.on_view_start = [then = p.on_view_start,
-                         ledger = experiment.ledger](const ViewStart& start) {
-        ledger->begin_at(start.step);
-        then(start);
-      };
-    p.on_view_start = [then = p.on_view_start, &folder, &log,
-                       is_first = !p.grown](const ViewStart& start) mutable {
-      if (const auto step =
-              std::exchange(is_first, false) ? unfinished_step(folder.path()) : std::nullopt;
-          step && start.step == 0 && *step > 0)
-        log.warn(
-            "the run begins at step 0, although {} is an unfinished model of step {}; it can serve "
-            "as shared.objective.start, and shared.membership.checkpoint_every lets runs resume",
-            folder.file("model.safetensors"), *step);
-      then(start);
+    p.store_events = [this](std::string_view events) { process.folder->append_events(events); };
+    p.on_view_start = [this, &experiment](const ViewStart& start) {
+      begin_view(start, experiment);
     };
-    if (keys) p.mask_secret = make_key_pair().secret_key;
-    control.attach(p, state, network, driver, [this] { own_address.follow(); });
-    p.store_events = [&folder](std::string_view events) { folder.append_events(events); };
-    participant.emplace(p, state, network, driver, transport, pool);
+    p.on_waiting = [this] {
+      host.use_view(nullptr);
+      board.observe(place.state, network);
+      board.begin_waiting();
+    };
+    return p;
+  }
+
+  void begin_view(const ViewStart& start, const Experiment& experiment) {
+    const NodeFolder& folder = *process.folder;
+    host.use_view(&start.view);
+    const bool is_first = !std::exchange(has_begun, true) && !process.grown;
+    if (const auto step = is_first ? unfinished_step(folder.path()) : std::nullopt;
+        step && start.step == 0 && *step > 0)
+      process.log->warn(
+          "the run begins at step 0, although {} is an unfinished model of step {}; it can serve "
+          "as shared.objective.start, and shared.membership.checkpoint_every lets runs resume",
+          folder.file("model.safetensors"), *step);
+    if (experiment.ledger) experiment.ledger->begin_at(start.step);
+    if (process.options.program)
+      process.options.program->on_view_start(start);
+    else if (participation.adoption)
+      folder.write_samples(participation.adoption->rows());
+    const Lock lock = driver.lock();
+    board.observe(place.state, network);
+    board.begin_view(start);
   }
 
   DropCounts drops() {
-    const auto lock = driver.lock();
+    const Lock lock = driver.lock();
     return network.drops();
   }
 
-  NodeControl control;
-  OpenHost* const open;  // it has the pool and the sockets of an open job
-  Pool own_pool;         // must outlive the transport, because frames refer to its buffers
-  std::optional<ZmqTransport> own_sockets;
-  Pool& pool;
-  ClusterState state;
-  ZmqTransport& sockets;
-  Transport& transport;
-  OwnAddress own_address;
-  Network network;
-  JoinHandshake::Stay stay;
-  NetworkDriver driver;
+  Process& process;
+  Host& host;
+  StatusBoard& board = process.control->board();
+  Host::Place place;
   const bool has_resumed;
-  std::shared_ptr<OwnRows> own_rows;  // null: all nodes read the same data
-  ParticipantOptions participation;
-  std::optional<Participant> participant;
+  bool has_begun = false;
+  const ParticipantOptions participation;
+  Network network{place.network, place.state, place.transport, [this] {
+                    board.observe(place.state, network);
+                    host.at_beats();
+                  }};
+  const JoinHandshake::Stay stay = JoinHandshake::attach(place.join, network, *network.roster);
+  NetworkDriver driver{network, place.transport};
+  std::optional<Participant> participant;  // nothing: it mixes in place
 };
 
 void close_ledger(PrivacyLedger& ledger, ParticipantResult& result, const NodeFolder& folder,
@@ -259,11 +153,15 @@ template <class Real>
 ParticipantResult run_participant(const Config& config, const Experiment& experiment, Run& run,
                                   LocalObjective* local, NodeFolder& folder, NodeReport& report,
                                   const HostProgram* program, spdlog::logger& log) {
-  const RunParameters parameters = run.participant->join(local ? local->objective.get() : nullptr);
+  run.participant.emplace(run.participation, run.place.state, run.network, run.driver,
+                          run.place.transport, run.place.pool);
+  const auto joined = run.participant->join(local ? local->objective.get() : nullptr);
+  if (!joined) return run.participant->result_without_view();
+  const RunParameters& parameters = *joined;
   const Settings& settings = config.shared;
   const std::string& why = parameters.algorithm.reason;
   log.info("running with {} of {} nodes, algorithm {}{}", parameters.matrix.graph.nodes(),
-           run.state.listed().size(), parameters.algorithm.kind,
+           run.place.state.listed().size(), parameters.algorithm.kind,
            why.empty() ? "" : " (auto: " + why + ")");
   if (!parameters.step_doubt.empty()) log.warn("{}", parameters.step_doubt);
   if (const auto& route = parameters.mix.sum)
@@ -295,7 +193,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         if (knows_no_value) now.progress.objective = kUnknown;
         log_mixing(now.mismatches, now.estimate);
         report.update(now);
-        run.control.report(now);
+        run.board.report(now);
         if (program) program->on_report(now);
       },
       [&](Context<Real>& context, const ParticipantResult& now) {
@@ -306,7 +204,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
               now);
         const bool unfinished = now.lost || now.status == RunStatus::failed;
         save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
-                         local ? *local : run.own_rows->local(), now,
+                         local ? *local : run.participation.own_rows->local(), now,
                          unfinished ? std::optional(now.reason) : std::nullopt, run.has_resumed,
                          run.participation.self, folder, log);
         if (now.lost)
@@ -329,13 +227,15 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
   const HostProgram* const program = options.program;
   const auto tell = [&](const ParticipantReport& now) {
     report.update(now);
-    run.control.report(now);
+    run.board.report(now);
     if (program) program->on_report(now);
   };
   const auto save = [&](std::span<const std::byte> x, const ParticipantResult& result,
                         const std::string& failure) {
     const LocalObjective none;
-    const LocalObjective& rows = program ? none : local ? *local : run.own_rows->local();
+    const LocalObjective& rows = program ? none
+                                 : local ? *local
+                                         : run.participation.own_rows->local();
     const auto write = [&]<class Real>(const Real* values) {
       save_model<Real>({values, x.size() / sizeof(Real)}, config, experiment, rows, result,
                        failure.empty() ? std::nullopt : std::optional(failure), run.has_resumed,
@@ -346,22 +246,64 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
     else
       write(reinterpret_cast<const double*>(x.data()));
   };
-  const LiveCluster cluster{run.participation, run.state, run.network, run.driver,
-                            run.transport,     run.pool,  tell,        save};
+  const LiveCluster cluster{run.participation,   run.place.state, run.network, run.driver,
+                            run.place.transport, run.place.pool,  tell,        save};
   return program ? program->run(cluster)
                  : options.run_pairwise(cluster, config, local ? local->objective.get() : nullptr);
 }
 
-// Errors    Growth, Move
-NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting) {
+NodeEnd conclude(Process& process, const Experiment& experiment, Run& run, NodeReport& report,
+                 ParticipantResult& result) {
+  const Config& config = process.config;
+  const NodeFolder& folder = *process.folder;
+  spdlog::logger& log = *process.log;
+  const bool has_launcher =
+      process.options.progress_lines;  // it shows warnings and lost nodes itself
+  run.host.end(result);
+  if (experiment.ledger) close_ledger(*experiment.ledger, result, folder, log);
+  const std::string status(to_string(result.status));
+  const int code = exit_code(exit_code_of_status(status));
+  if (code == 1) log.error("{}", result.reason);
+  if (!result.warning.empty())
+    log.log(has_launcher ? spdlog::level::info : spdlog::level::warn, "warning: {}",
+            result.warning);
+  if (process.larger.digest() != 0)
+    log.warn(
+        "the run has ended before the cluster grew or shrank, so the later address book had no "
+        "part in it");
+  const SampleCount samples = count_samples(config, experiment, run.place.state, result);
+  report.finish(result, run.drops(), code, result.reason, samples);
+  log.debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);
+  const StopSettings& stop = config.shared.stop;
+  const double used_s = result.is_out_of_time ? stop.seconds : result.wall_seconds;
+  log.log(samples.missing.empty() || has_launcher ? spdlog::level::info : spdlog::level::warn,
+          "{} (step {}, {:.1f} s); results: {}{}",
+          result.has_last_mean && result.status == RunStatus::stopped
+              ? "finished"
+              : describe_end(result.status, result.steps, used_s, stop),
+          result.steps, result.wall_seconds, folder.path(), samples.missing);
+  return {code, result.reason, folder.path()};
+}
+
+// A host that never gets in leaves its reason in the folder, too. Its caller prints the error.
+Host::Place enter(Process& process, Host& host, Experiment& experiment,
+                  const Resumption& resumption) try {
+  return host.enter(experiment, resumption);
+} catch (const std::runtime_error& error) {
+  process.log->debug("{}", error.what());
+  NodeReport(*process.folder, process.folder_id, NodeReport::Output::none, process.config.shared)
+      .finish({}, {}, exit_code(exit_code_of(error)), error.what());
+  throw;
+}
+
+// Returns the end of the node, or why it goes on in another cluster.
+std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
+                                           std::ostream* warnings = nullptr) {
+  Config& config = process.config;
+  const LiveNodeOptions& options = process.options;
   const HostProgram* const program = options.program;
-  pin_to_cpus(config.local.cpus);
-  const bool open = is_open(config);
-  if (!lasting.folder)
-    lasting.folder_id = open ? take_free_folder(options.out, lasting.folder) : options.id;
-  const Resumption resumption =
-      pin_stored_choices(config, options.out, lasting.folder_id,
-                         program && !open ? program->start : "", lasting.grown != nullptr);
+  const Resumption resumption = pin_stored_choices(config, options.out, process.folder_id,
+                                                   host.start_values(), process.grown != nullptr);
   Experiment experiment =
       make_experiment(config, options.id, program ? program->objective : ProgramObjective());
   if (!options.book.removed.empty()) use_book(experiment, config.shared, options.book);
@@ -374,169 +316,90 @@ NodeEnd run_in_cluster(Config& config, LiveNodeOptions options, Lasting& lasting
     local = make_objective(config, experiment, options.id);
     release_rows(config, experiment);
   }
-  const bool owns_process = !program && !lasting.lent;
+  const bool owns_process = !program && !warnings;
   if (owns_process) tune_malloc();
-  NodeFolder& folder =
-      lasting.folder ? *lasting.folder : lasting.folder.emplace(options.out, options.id);
-  const bool on_terminal = owns_process && !options.progress_lines && NodeReport::on_terminal();
-  auto& log = lasting.log;
-  const std::string name = open ? "starling" : "node " + std::to_string(options.id);
-  if (!log) log = make_log(folder, name, on_terminal, owns_process);
-  if (lasting.lent) copy_warnings(*log, lasting.lent->warnings);
-  for (const std::string& text : config.warnings) log->debug("{}", text);
-  for (const std::string& text : resumption.warnings) log->warn("{}", text);
+  process.begin_log(host.name(), owns_process, warnings);
+  NodeFolder& folder = *process.folder;
+  spdlog::logger& log = *process.log;
+  for (const std::string& text : config.warnings) log.debug("{}", text);
+  for (const std::string& text : resumption.warnings) log.warn("{}", text);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
-  if (open) move_to_slot(experiment, options.id = take_slot(config, options, resumption, lasting));
-  NodeReport report(folder, options.id,
-                    options.progress_lines ? NodeReport::Output::json
-                    : on_terminal          ? NodeReport::Output::terminal
-                                           : NodeReport::Output::none,
-                    config.shared);
-  folder.write_samples(experiment.rows[options.id]);
   write_file_atomically(folder.file("config.toml"), print_config(config));
-  std::optional<MeetingFolder> meeting;
-  if (!options.meet.empty())
-    meeting.emplace(options.meet, options.id, experiment.nodes(), config.shared.security != "none",
-                    in_place ? std::optional(options.book) : std::nullopt);
-  Newcomers newcomers(options.meet, options.id, options.book);
-  const auto keys = lasting.lent ? lasting.lent->keys
-                    : meeting    ? meeting->keys({})
-                                 : key_book(config, options.id);
-  Run run(config, experiment, options, folder, *log, resumption, keys,
-          meeting ? meeting->signers() : keys, lasting);
-  if (options.id_source != "--id" && !open)
-    log->info("node {}, from {}", options.id, options.id_source);
-  const std::string& note = run.sockets.listen_note();
-  const std::string& bound = run.sockets.bound_endpoint();
-  log->info("{}{}, samples={}, {}", bound.empty() ? "only dialing" : "listening on " + bound,
-            note.empty() ? "" : " (" + note + ")", experiment.samples[options.id],
-            meeting        ? "meeting in " + options.meet
-            : lasting.lent ? "over the links of this site"
-            : open         ? "keys: those of the token"
-                           : describe_keys(config, options.id));
-  if (!experiment.data.description.empty()) log->info("{}", experiment.data.description);
-  for (const std::string& text : experiment.data.notes) log->warn("{}", text);
-  if (meeting) meeting->publish(run.sockets.bound_endpoint());
-  if (meeting && in_place) {
-    auto& on_view_start = run.participation.on_view_start;
-    on_view_start = [&meeting, &newcomers, then = on_view_start](const ViewStart& start) {
-      meeting->require_open_job(start.view.members);
-      if (start.view.id != 0) newcomers.set_view(start.view.members);
-      then(start);
-    };
-    run.participation.on_waiting = [&newcomers, then = run.participation.on_waiting] {
-      newcomers.set_view({});
-      then();
-    };
-  }
-  const auto read_addresses = [&] {
-    if (options.reload_requested() && !open)
-      take_address_book(run.network, config, options.reload(), options.id, lasting.larger,
-                        run.own_address, *log);
-  };
-  const Regularly watching([&] {
-    try {
-      meeting ? meet(run.network, *meeting, config, *log) : read_addresses();
-      if (meeting && in_place) newcomers.poll(config, lasting.larger);
-    } catch (const std::exception& error) {
-      log->warn("the address book stays as it was: {}", error.what());
-    }
-  });
+
+  Run run(process, host, enter(process, host, experiment, resumption), experiment, resumption);
+  const NodeId id = run.participation.self;
+  NodeReport report(folder, id,
+                    options.progress_lines                      ? NodeReport::Output::json
+                    : owns_process && NodeReport::on_terminal() ? NodeReport::Output::terminal
+                                                                : NodeReport::Output::none,
+                    config.shared);
+  folder.write_samples(experiment.rows[id]);
+  const std::string &note = run.place.sockets.listen_note(),
+                    &bound = run.place.sockets.bound_endpoint();
+  log.info("{}{}, samples={}, {}", bound.empty() ? "only dialing" : "listening on " + bound,
+           note.empty() ? "" : " (" + note + ")", experiment.samples[id], run.place.description);
+  if (!experiment.data.description.empty()) log.info("{}", experiment.data.description);
+  for (const std::string& text : experiment.data.notes) log.warn("{}", text);
+  const Regularly watching([&] { host.watch(run.network); });
 
   try {
     ParticipantResult result =
         in_place || config.shared.synchrony.pairwise()
-            ? run_in_place(config, experiment, run, local.get(), folder, report, options, *log)
+            ? run_in_place(config, experiment, run, local.get(), folder, report, options, log)
         : config.shared.precision == Precision::float32
             ? run_participant<float>(config, experiment, run, local.get(), folder, report, program,
-                                     *log)
+                                     log)
             : run_participant<double>(config, experiment, run, local.get(), folder, report, program,
-                                      *log);
-    if (meeting && in_place && result.status == RunStatus::stopped && result.has_last_mean)
-      meeting->note_end(result.views.back().members);
-    if (experiment.ledger) close_ledger(*experiment.ledger, result, folder, *log);
-    const std::string status(to_string(result.status));
-    const int code = exit_code(exit_code_of_status(status));
-    if (code == 1) log->error("{}", result.reason);
-    if (!result.warning.empty())  // a launcher shows it once, in its table
-      log->log(options.progress_lines ? spdlog::level::info : spdlog::level::warn, "warning: {}",
-               result.warning);
-    if (lasting.larger.digest() != 0)
-      log->warn(
-          "the run has ended before the cluster grew or shrank, so the later address book had no "
-          "part in it");
-    const SampleCount samples = count_samples(config, experiment, run.state, result);
-    report.finish(result, run.drops(), code, result.reason, samples);
-    log->debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);
-    // A launcher that reads the progress lines reports lost nodes itself.
-    const bool warns = !samples.missing.empty() && !options.progress_lines;
-    const StopSettings& stop = config.shared.stop;
-    const double used_s = result.is_out_of_time ? stop.seconds : result.wall_seconds;
-    log->log(warns ? spdlog::level::warn : spdlog::level::info,
-             "{} (step {}, {:.1f} s); results: {}{}",
-             result.has_last_mean && result.status == RunStatus::stopped
-                 ? "finished"
-                 : describe_end(result.status, result.steps, used_s, stop),
-             result.steps, result.wall_seconds, folder.path(), samples.missing);
-    return {code, result.reason, folder.path()};
+                                      log);
+    if (result.next) return std::move(*result.next);
+    return conclude(process, experiment, run, report, result);
   } catch (const std::exception& error) {
     const ExitCode kind = exit_code_of(error);
-    const int signal = run.control.signal();
+    const int signal = process.control->signal();
     const int code =
         kind == ExitCode::lost && signal != 0 ? signal_exit_code(signal) : exit_code(kind);
-    log->error("{}", error.what());
-    if (options.signal() != SIGKILL) run.participant->leave_failed(code, reason_of(error));
+    log.error("{}", error.what());
+    if (const Lock lock = run.driver.lock(); options.signal() != SIGKILL)
+      leave_failed(run.network, run.participation, run.participant ? run.participant->step() : 0,
+                   code, reason_of(error));
     try {
       report.finish(ParticipantResult{}, run.drops(), code, error.what());
     } catch (const RunError& second) {
-      log->error("{}", second.what());
+      log.error("{}", second.what());
     }
-    return {code, error.what()};
+    return NodeEnd{code, error.what()};
   }
 }
 
-// Only the members of the last view found the next cluster. Any other node joins it like a new one.
-void follow_meeting(Config& config, LiveNodeOptions& options, Growth& growth,
-                    spdlog::logger& log) try {
-  const std::uint32_t next = options.book.number + 1;
-  const MeetingBook following = book_after(options.meet, options.book).value_or(options.book);
-  if (std::ranges::binary_search(following.removed, options.id))
-    log.warn("the cluster has grown without this node, which asks to join again");
-  options.book = await_book(config, options.meet, options.id, following, options.signal);
-  growth.has_model &= options.book.number == next;
-  config = with_nodes(config, options.book.ids);
-} catch (const std::exception& error) {
-  log.error("{}", error.what());
-  throw;
+NodeEnd run_in_open_job(Process& process) {
+  for (OpenHost host(process);;) {
+    const auto outcome = run_in_cluster(process, host);
+    if (const auto* const end = std::get_if<NodeEnd>(&outcome)) return *end;
+    process.log->info("this host leaves its part of the job");
+  }
+}
+
+NodeEnd run_in_fixed_clusters(Process& process) {
+  for (;;) {
+    auto outcome = run_in_cluster(process, *std::make_unique<FixedHost>(process));
+    if (const auto* const end = std::get_if<NodeEnd>(&outcome)) return *end;
+    follow_later_book(process, std::get<Growth>(std::get<Exit>(std::move(outcome))));
+  }
 }
 
 }  // namespace
 
 NodeEnd run_live_node(Config config, const LiveNodeOptions& options, const LentLinks& lent) {
-  Lasting lasting;
-  lasting.lent = &lent;
-  return run_in_cluster(config, options, lasting);
+  pin_to_cpus(config.local.cpus);
+  Process process(std::move(config), options);
+  FixedHost host(process, &lent);
+  return std::get<NodeEnd>(run_in_cluster(process, host, &lent.warnings));
 }
 
-NodeEnd run_live_node(Config config, const LiveNodeOptions& given) {
-  LiveNodeOptions options = given;
-  for (Lasting lasting;;) {
-    try {
-      return run_in_cluster(config, options, lasting);
-    } catch (const Move&) {
-      lasting.log->info("this host leaves its part of the job");
-    } catch (Growth& growth) {
-      const Book before = book_of(std::exchange(config, lasting.larger.config()));
-      lasting.larger.withdraw();
-      if (!options.meet.empty()) follow_meeting(config, options, growth, *lasting.log);
-      const Book now = options.meet.empty() ? book_of(config) : options.book;
-      lasting.log->info("at step {}, the cluster {} to {} nodes", growth.step,
-                        now.ids > before.ids || !options.meet.empty() ? "grows" : "shrinks",
-                        now.listed().size());
-      lasting.grown =
-          growth.has_model ? std::make_shared<const Growth>(std::move(growth)) : nullptr;
-    }
-  }
+NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
+  pin_to_cpus(config.local.cpus);
+  Process process(std::move(config), options);
+  return is_open(process.config) ? run_in_open_job(process) : run_in_fixed_clusters(process);
 }
 
 }  // namespace starling::participant

@@ -5,7 +5,6 @@
 #include <span>
 #include <string>
 
-#include "node/cluster/membership.h"
 #include "node/config/config.h"
 #include "node/discovery/meeting_book.h"
 #include "node/experiment/experiment.h"
@@ -29,6 +28,8 @@ struct LiveCluster {
                      const std::string& failure)>
       save;
 };
+
+inline constexpr const char* kValuesOfX = "the number of values of x";  // among the shared values
 
 // A program that runs a node as one of its parts (program_node.h). The process belongs to the
 // program: the node writes nothing to stdout and stderr, and leaves malloc as it is.

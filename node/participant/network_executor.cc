@@ -44,7 +44,7 @@ void NetworkExecutor<Real>::detach() {
 // Uses the links and the rows of W of the current graph. A switch brings another graph.
 template <class Real>
 void NetworkExecutor<Real>::adopt(const RunParameters& parameters) {
-  if (adopted_) network_.use(parameters.matrix.graph, context_->streams() - 1);
+  if (adopted_) network_.rewiring.use(parameters.matrix.graph, context_->streams() - 1);
   adopted_ = &parameters;
   gossip_.adopt(parameters);
   std::vector<Link*> links;

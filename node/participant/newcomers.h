@@ -12,7 +12,7 @@
 // How a cluster of programs grows in a meeting folder. A process that the book lacks asks to join.
 // The lowest member of the running view then writes the next book: its members, and all that ask.
 // So the dead and those that have left count no more. The change itself is that of an address book
-// (membership_growth.cc), which needs a majority of the earlier cluster.
+// (later_book.h), which needs a majority of the earlier cluster.
 
 namespace starling::participant {
 

@@ -10,13 +10,12 @@
 namespace starling::participant {
 
 NodeControl::NodeControl(const Config& config, NodeId id, const std::string& node_folder,
-                         std::function<int()> signal, spdlog::logger& log)
-    : signal_(std::move(signal)), log_(log), files_(node_folder), board_(config, id) {
+                         std::function<int()> signal)
+    : signal_(std::move(signal)), files_(node_folder) {
+  board_.begin_cluster(config, id);
   if (!config.local.web.empty()) {
     page_.emplace(config.local.web, config.local.web_token_file);
-    const std::string url = page_->serve([this] { return snapshot(); });
-    board_.set_web(url);
-    log_.info("live page: {}", url);
+    board_.set_web(page_->serve([this] { return snapshot(); }));
   }
   files_.clear();  // a request to an earlier process must not end this one
   files_.answer(snapshot());
@@ -29,35 +28,9 @@ NodeControl::~NodeControl() {
   files_.clear();
 }
 
-void NodeControl::attach(ParticipantOptions& options, const ClusterState& state, Network& network,
-                         NetworkDriver& driver, std::function<void()> at_beats) {
-  const auto observe = [this, &state, &network] { board_.observe(state, network); };
-  options.signal = [this] { return signal(); };
-  options.on_waiting = [this, observe] {
-    observe();
-    board_.begin_waiting();
-  };
-  options.on_view_start = [this, observe, &driver,
-                           then = options.on_view_start](const ViewStart& start) {
-    then(start);
-    const auto lock = driver.lock();
-    observe();
-    board_.begin_view(start);
-  };
-  if (Checkpoints* const disk = options.checkpoints.get()) {
-    if (!disk->held().empty()) board_.set_checkpoint(disk->held().back().step, false);
-    disk->on_write = [this](std::uint64_t step) { board_.set_checkpoint(step, true); };
-  }
-  for (auto* const write : {&options.log, &options.warn})
-    *write = [this, then = *write](const std::string& text) {
-      board_.add_event(text);
-      then(text);
-    };
-  const auto lock = driver.lock();
-  network.call_at_beats([observe, at_beats = std::move(at_beats)] {
-    observe();
-    at_beats();
-  });
+void NodeControl::use_log(spdlog::logger& log) {
+  log_ = &log;
+  if (page_) log.info("live page: {}", snapshot().web);
 }
 
 int NodeControl::signal() {
@@ -76,12 +49,13 @@ NodeStatus NodeControl::snapshot() const {
 void NodeControl::take_requests() try {
   const bool stop = files_.take(OperatorRequest::stop);
   if ((stop || files_.take(OperatorRequest::leave)) && requested_ == 0) {
-    log_.info("starling stop asks this node to {}", stop ? "stop the run" : "leave");
+    if (log_)
+      log_.load()->info("starling stop asks this node to {}", stop ? "stop the run" : "leave");
     requested_ = stop ? SIGINT : SIGTERM;
   }
   if (files_.take(OperatorRequest::status)) files_.answer(snapshot());
 } catch (const RunError& error) {
-  log_.warn("cannot answer starling status: {}", error.what());
+  if (log_) log_.load()->warn("cannot answer starling status: {}", error.what());
 }
 
 }  // namespace starling::participant

@@ -20,14 +20,11 @@ class NodeControl {
   // signal    of the process or the program, as ParticipantOptions::signal
   // Errors    ConfigError for local.web; RunError if the folder cannot be written.
   NodeControl(const Config& config, NodeId id, const std::string& node_folder,
-              std::function<int()> signal, spdlog::logger& log);
+              std::function<int()> signal);
   ~NodeControl();
 
-  // Adds the hooks that feed the board. This object must outlive the participant and the network.
-  // The network has one hook for its heartbeats, which also calls `at_beats`.
-  void attach(ParticipantOptions& options, const ClusterState& state, Network& network,
-              NetworkDriver& driver, std::function<void()> at_beats);
-  void report(const ParticipantReport& report) { board_.report(report); }
+  void use_log(spdlog::logger& log);  // it must outlive this object
+  StatusBoard& board() { return board_; }
   // That signal, or else the one that `starling stop` stands for. Only for the thread of the node.
   int signal();
 
@@ -36,7 +33,7 @@ class NodeControl {
   void take_requests();
 
   std::function<int()> signal_;
-  spdlog::logger& log_;
+  std::atomic<spdlog::logger*> log_{nullptr};
   ControlFiles files_;
   StatusBoard board_;
   std::atomic<int> requested_{0};

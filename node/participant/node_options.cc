@@ -26,6 +26,10 @@ std::uint32_t chunks_in(std::uint64_t bytes, const Config& config) {
       std::clamp<std::uint64_t>(bytes / config.shared.chunk, 1, 1 << 16));
 }
 
+Instant duration(double seconds) {
+  return std::chrono::duration_cast<Instant>(std::chrono::duration<double>(seconds));
+}
+
 }  // namespace
 
 std::vector<std::string> endpoints_of(const Config& config) {
@@ -48,9 +52,6 @@ NetworkOptions network_options(const Config& config, std::uint32_t id, std::stri
   options.limits.window = chunks_in(config.local.link_window, config);
   options.limits.first_window = chunks_in(1 << 20, config);
   options.limits.header_checksum = config.shared.checksum == "header";
-  const auto duration = [](double s) {
-    return std::chrono::duration_cast<Instant>(std::chrono::duration<double>(s));
-  };
   options.grace = duration(config.local.grace);
   options.silence_limit = duration(config.local.silence_limit);
   options.grace_max = duration(config.local.grace_max);
@@ -58,6 +59,20 @@ NetworkOptions network_options(const Config& config, std::uint32_t id, std::stri
   options.awaits_books =
       !config.sources.sites.empty() || config.shared.membership.checkpoint_every > 0;
   return options;
+}
+
+NetworkOptions network_options(const Config& config, const Entry& entry, std::string instance) {
+  NetworkOptions options = network_options(config, entry.slot, std::move(instance));
+  options.shared.clear();  // the join handshake has compared them
+  options.job = entry.job;
+  return options;
+}
+
+JoinHandshake::Options join_options_of(const Config& config, std::string instance) {
+  return {.instance = std::move(instance),
+          .shared = shared_values(config),
+          .start_limit = duration(config.local.start_limit),
+          .grace = duration(config.local.grace)};
 }
 
 ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys) {

@@ -4,7 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "node/cluster/membership.h"
+#include "node/cluster/membership/options.h"
+#include "node/cluster/open/join_handshake.h"
 #include "node/config/config.h"
 #include "node/experiment/experiment.h"
 #include "node/transport/zmq_transport.h"
@@ -14,6 +15,8 @@ namespace starling::participant {
 // The options of node `id`, for a live or a simulated node. `config` and `experiment` must outlive
 // the node.
 NetworkOptions network_options(const Config& config, std::uint32_t id, std::string instance);
+NetworkOptions network_options(const Config& config, const Entry& entry, std::string instance);
+JoinHandshake::Options join_options_of(const Config& config, std::string instance);  // no addresses
 ParticipantOptions participant_options(const Config& config, const Experiment& experiment,
                                        std::uint32_t id);
 ZmqOptions zmq_options(const Config& config, std::optional<KeyBook> keys);

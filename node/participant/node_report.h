@@ -3,7 +3,7 @@
 #include <nlohmann/json_fwd.hpp>
 #include <string>
 
-#include "node/cluster/network.h"
+#include "node/cluster/network/network.h"
 #include "node/experiment/experiment.h"
 #include "node/files/run_folder.h"
 #include "node/participant/participant.h"

@@ -1,5 +1,6 @@
 #include "node/participant/open_host.h"
 
+#include <spdlog/spdlog.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -63,33 +64,8 @@ ZmqOptions options_with_token(Config config) {
   return zmq_options(config, common_keys(keys_of_token(config.local.token_file)));
 }
 
-JoinHandshake::Options completed(JoinHandshake::Options options, const Config& config,
-                                 const std::string& bound) {
-  const std::string listen = listen_endpoint(config);
-  if (!listen.empty() && !is_wildcard(listen) && !is_hub_address(listen))
-    options.address = listen;
-  else if (!bound.empty())
-    options.address = addresses_for_others(bound);
-  options.join = join_endpoints(config);
-  // A first host that starts again finds the others at its hub.
-  if (is_hub_address(listen) && std::ranges::count(options.join, listen) == 0)
-    options.join.push_back(listen);
-  options.may_found = !listen.empty();
-  options.shared.merge(shared_values(config));
-  const auto span_of = [](double seconds) {
-    return std::chrono::duration_cast<Instant>(std::chrono::duration<double>(seconds));
-  };
-  options.start_limit = span_of(config.local.start_limit);
-  options.grace = span_of(config.local.grace);
-  return options;
-}
-
-}  // namespace
-
-OpenHost::OpenHost(const Config& config, JoinHandshake::Options options)
-    : transport_(where_to_listen(config), options_with_token(config)),
-      door_(transport_, completed(std::move(options), config, transport_.bound_endpoint())) {}
-
+// Slot::origin: a process that starts again has the same machine and folder. An address would not
+// do, because containers may have equal private ones, and the hosts behind a hub share that of it.
 std::uint32_t origin_of(const NodeFolder& folder) {
   std::array<char, HOST_NAME_MAX + 1> name{};
   gethostname(name.data(), name.size() - 1);
@@ -99,25 +75,64 @@ std::uint32_t origin_of(const NodeFolder& folder) {
   return static_cast<std::uint32_t>(secure_word(machine + " " + name.data() + " " + path));
 }
 
-std::uint32_t take_free_folder(const std::string& out, std::optional<NodeFolder>& folder) {
-  for (std::uint32_t number = 0;; ++number) {
-    try {
-      folder.emplace(out, number);
-      return number;
-    } catch (const ConfigError&) {  // another process has it
-      if (number == kSlots) throw;
-    }
-  }
+// The experiment has been made for one node.
+void move_rows_to_slot(Experiment& experiment, NodeId slot) {
+  const auto move = [slot](auto& by_node) {
+    by_node.resize(kSlots);
+    std::swap(by_node[0], by_node[slot]);
+  };
+  experiment.graph = Graph::from_edges(kSlots, {});
+  move(experiment.rows);
+  move(experiment.samples);
+  move(experiment.weights);
 }
 
-void move_to_slot(Experiment& experiment, NodeId slot) {
-  experiment.graph = Graph::from_edges(kSlots, {});
-  experiment.rows.resize(kSlots);
-  experiment.samples.resize(kSlots);
-  experiment.weights.resize(kSlots);
-  std::swap(experiment.rows[0], experiment.rows[slot]);
-  std::swap(experiment.samples[0], experiment.samples[slot]);
-  std::swap(experiment.weights[0], experiment.weights[slot]);
+}  // namespace
+
+JoinHandshake::Options OpenHost::join_options() const {
+  const HostProgram* const program = process_.options.program;
+  const std::string listen = listen_endpoint(config_), &bound = sockets_->bound_endpoint();
+  JoinHandshake::Options options = join_options_of(config_, random_instance());
+  if (!listen.empty() && !is_wildcard(listen) && !is_hub_address(listen))
+    options.address = listen;
+  else if (!bound.empty())
+    options.address = addresses_for_others(bound);
+  options.origin = origin_of(*process_.folder);
+  options.seeds = join_endpoints(config_);
+  // A first host that starts again finds the others at its hub.
+  if (is_hub_address(listen) && std::ranges::count(options.seeds, listen) == 0)
+    options.seeds.push_back(listen);
+  options.may_found = !listen.empty();
+  options.keeps_model = program != nullptr;
+  if (program) options.shared[kValuesOfX] = program->values;
+  options.warn = [this, program](const std::string& text) {
+    process_.log->warn("{}", text);
+    process_.control->board().add_event(text);
+    ParticipantReport report;
+    report.long_wait = text;
+    if (program) program->on_report(report);
+  };
+  return options;
+}
+
+Host::Place OpenHost::enter(Experiment& experiment, const Resumption& resumption) {
+  if (!sockets_) sockets_.emplace(where_to_listen(config_), options_with_token(config_));
+  if (!join_) join_.emplace(*sockets_, join_options());
+  const Entry& entry = join_->enter(open_checkpoints(resumption, config_).get(),
+                                    [this] { return process_.control->signal(); });
+  process_.log->info("this host {} as node {}", entry.founds ? "begins an open job" : "joins",
+                     entry.slot);
+  move_rows_to_slot(experiment, entry.slot);
+  NetworkOptions network = network_options(config_, entry, random_instance());
+  network.sorted_addresses = order_for_this_host();
+  return {pool_,
+          *sockets_,
+          *join_,
+          ClusterState::of_open_job(entry.slot, entry.slots),
+          std::move(network),
+          "keys: those of the token",
+          {},
+          &*join_};
 }
 
 }  // namespace starling::participant

@@ -3,7 +3,8 @@
 #include "consensus/execution/runner.h"
 #include "consensus/objectives/objective.h"
 #include "consensus/program/gradient_use.h"
-#include "node/cluster/membership.h"
+#include "node/cluster/fixed/fixed_cluster.h"
+#include "node/cluster/membership/membership.h"
 #include "node/cluster/switching.h"
 #include "node/participant/step_times.h"
 #include "node/participant/transfer_counts.h"
@@ -64,6 +65,7 @@ struct ParticipantResult {
   bool is_out_of_time = false;     // on the clock of any member
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended
   bool lost = false;               // the model is only the last one before a LostError or Growth
+  std::optional<Exit> next;        // a Growth or a Move: the node goes on in another cluster
 };
 
 // The reason of a node that learns about the end of the run before its first view.
@@ -77,17 +79,19 @@ using Deliver = std::function<void(Context<Real>&, const ParticipantResult&)>;
 // If the members change, the algorithm starts again from the current x of each node, with the
 // graph, the weights and the step size of the new view.
 //
-// Errors    ConfigError if configurations differ or two processes use one id; LostError; Growth;
-//           every exception of the objective.
-class Participant {
+// Errors    ConfigError if configurations differ or two processes use one id; LostError; every
+//           exception of the objective.
+class Participant final : Workload {
  public:
   // The pool must outlive the transport, because frames refer to its buffers.
   Participant(ParticipantOptions options, ClusterState& state, Network& network,
               NetworkDriver& driver, Transport& transport, Pool& pool);
 
   // Waits for the first view and returns its parameters. own: the objective over the rows of this
-  // node; must outlive the run. Null with ParticipantOptions::own_rows.
-  RunParameters join(Objective* own);
+  // node; must outlive the run. Null with ParticipantOptions::own_rows. Nothing: the node has
+  // followed a later address book instead.
+  std::optional<RunParameters> join(Objective* own);
+  ParticipantResult result_without_view() const;
 
   // Runs the algorithm to its end. parameters: from join(). It calls `report` now and then, and
   // `deliver` once, with the model and the result so far, also before a LostError.
@@ -96,8 +100,7 @@ class Participant {
                         const std::function<void(const ParticipantReport&)>& report,
                         const Deliver<Real>& deliver);
 
-  // Sends this exit code and reason to the neighbors, and waits a moment until they have it.
-  void leave_failed(int code, const Reason& reason);
+  std::uint64_t step() const { return step_; }
 
  private:
   template <class Real>
@@ -110,28 +113,30 @@ class Participant {
     Instant last_step{0}, notable_wait = kNotableWait;
   };
   template <class Real>
-  std::unique_ptr<ViewRun<Real>> next_view(ViewRun<Real>& last, RunTotals& totals);
+  bool next_view(std::unique_ptr<ViewRun<Real>>& view, RunTotals& totals);
+  template <class Real>
+  void grow(ViewRun<Real>& view, ParticipantResult& result, const Deliver<Real>& deliver);
   template <class Real>
   void send_done(ViewRun<Real>& view, ParticipantResult& result, bool abandon);
   void finish_gradient();
-  void let_neighbors_begin();
   void report_stop();
   std::vector<double> samples_of_members();
-  void load_checkpoint(Membership::Start& start);
-  Membership::Start agree();
+  void load_checkpoint(Start& start);
+  std::optional<Start> agree(const MayHaveEnded& may_have_ended);
+  Constants constants(const View& view) override { return constants_of(objective_in(view)); }
   Objective& objective_in(const View& view);
   double elapsed() const;
 
   ParticipantOptions options_;
-  Settings settings_;  // after all switches so far
   ClusterState& state_;
   Network& network_;
   NetworkDriver& driver_;
   Transport& transport_;
   Pool& pool_;
-  Membership membership_;
+  Member member_{options_, *this, state_, network_, driver_};
+  FixedCluster cluster_{member_};
+  Membership membership_{member_, cluster_};
   Objective* own_ = nullptr;
-  LocalState local_;
   Switching::Request last_request_;
   std::optional<Snapshot> snapshot_;  // from which the first view continues
   std::uint64_t step_ = 0;

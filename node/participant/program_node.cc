@@ -14,6 +14,7 @@
 #include "node/discovery/meeting_folder.h"
 #include "node/participant/newcomers.h"
 #include "node/participant/node_report.h"
+#include "node/participant/process.h"
 
 namespace starling::participant {
 
@@ -189,10 +190,16 @@ void ProgramNode::run() {
   try {
     Config config = load_for_run();
     const Identity identity = identity_of(config, options_);
-    MeetingBook book{{config.shared.topology.nodes, {}}};
-    if (!options_.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id))
-      book = enter_meeting(config, options_.meet, options_.id ? *options_.id : identity.id->number,
-                           [this] { return signal_.load(); });
+    LiveNodeOptions live;
+    live.meet = options_.meet;
+    live.out = options_.out.empty() ? "runs/" + config.shared.name : options_.out;
+    live.signal = [this] { return signal_.load(); };
+    MeetingBook& book = live.book = {{config.shared.topology.nodes, {}}};
+    if (!live.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id)) {
+      live.id = options_.id ? *options_.id : identity.id->number;
+      Process waiting(config, live);
+      book = enter_meeting(config, live.meet, live.id, [&] { return waiting.control->signal(); });
+    }
     if (book.ids != config.shared.topology.nodes) config = with_nodes(config, book.ids);
     const std::uint32_t nodes = config.shared.topology.nodes;
     const Identity::Value id = require_id(options_.id, identity, nodes);
@@ -202,13 +209,8 @@ void ProgramNode::run() {
       figures_.size = nodes;
     }
     const HostProgram program = host(config, id.number);
-    LiveNodeOptions live;
     live.id = id.number;
     live.id_source = id.source;
-    live.meet = options_.meet;
-    live.book = book;
-    live.out = options_.out.empty() ? "runs/" + config.shared.name : options_.out;
-    live.signal = [this] { return signal_.load(); };
     live.reload = [this] { return load_for_run(); };
     live.reload_requested = [this] { return reload_.exchange(false); };
     live.program = &program;

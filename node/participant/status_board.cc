@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
 namespace starling::participant {
 namespace {
@@ -23,7 +24,13 @@ RunFigures figures_of(const Progress& p) {
 
 }  // namespace
 
-StatusBoard::StatusBoard(const Config& config, NodeId id) {
+void StatusBoard::begin_cluster(const Config& config, NodeId id) {
+  const std::lock_guard lock(mutex_);
+  const NodeStatus before = std::exchange(status_, {});
+  status_.web = before.web;
+  status_.events = before.events;
+  observed_ = {};
+  news_.reset();
   status_.name = config.shared.name;
   status_.id = id;
   status_.nodes = std::max(config.shared.topology.nodes, id + 1);
@@ -95,9 +102,10 @@ void StatusBoard::observe(const ClusterState& state, const Network& network) {
   // A repair edge is only an attempt, and two nodes that only dial have no edge.
   const auto should_exist = [&](NodeId u, NodeId v) {
     return state.last_known({u, v}).up() ||
-           (!state.is_repair_edge(u, v) && (network.listens(u) || network.listens(v)));
+           (!state.is_repair_edge(u, v) &&
+            (network.options.listens(u) || network.options.listens(v)));
   };
-  news_ = network.news();
+  news_ = network.gossip.news;
   neighbors_ = network.neighbor_reports();
   std::erase_if(neighbors_, [&](const NeighborReport& link) {
     return !link.connected && link.received_bytes == 0 &&

@@ -15,8 +15,7 @@ namespace starling::participant {
 // Threads   Any.
 class StatusBoard {
  public:
-  StatusBoard(const Config& config, NodeId id);
-
+  void begin_cluster(const Config& config, NodeId id);  // forgets the earlier one
   void begin_waiting();
   void begin_view(const ViewStart& start);
   void report(const ParticipantReport& report);

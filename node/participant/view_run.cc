@@ -35,19 +35,18 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
                                     RunTotals& totals)
     : node_(node),
       totals_(totals),
-      objective_(node.objective_in(node.membership_.view())),
-      settings_(node.settings_),
+      objective_(node.objective_in(node.member_.view)),
+      settings_(node.member_.settings),
       parameters_(std::move(parameters)),
-      executor_(settings_, parameters_, node.membership_.view(), node.options_.self, objective_,
+      executor_(settings_, parameters_, node.member_.view, node.options_.self, objective_,
                 node.network_, node.driver_, node.pool_),
       context_(parameters_, objective_.dimension(),
                chunk_values(settings_, objective_, sizeof(Real)), node.pool_, executor_),
       runner_(
-          settings_, parameters_, node.membership_.rank(), context_,
-          optimum_of(settings_, objective_), [this](std::uint64_t step) { before_step(step); },
-          nullptr, first_step) {
+          settings_, parameters_, node.member_.rank(), context_, optimum_of(settings_, objective_),
+          [this](std::uint64_t step) { before_step(step); }, nullptr, first_step) {
   executor_.bind(context_);
-  if (node.membership_.can_spare(0)) executor_.stop_at_nan();
+  if (node.cluster_.quorum().can_spare(0)) executor_.stop_at_nan();
   context_.set_masks(node.membership_.masks());
   Vector<Real>& model = context_.state("x");
   const std::size_t bytes = static_cast<std::size_t>(model.size()) * sizeof(Real);
@@ -59,7 +58,7 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
   else
     std::memcpy(model.data(), x.data(), bytes);
   if (const ClassPresence* const classes = node.options_.class_presence()) {
-    const auto& members = node.membership_.view().members;
+    const auto& members = node.member_.view.members;
     classes->leave_out(members, std::span<Real>(model.data(), bytes / sizeof(Real)));
     if (const std::string missing = classes->describe(members); !missing.empty())
       node.options_.log(missing);
@@ -68,7 +67,7 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
   const auto resumed = std::exchange(node.snapshot_, std::nullopt);
   if (resumed) runner_.resume(*resumed);
   write_checkpoints();
-  if (node.membership_.has_all_nodes()) {
+  if (node.member_.has_all(node.member_.view)) {
     switching_.emplace(
         Switching::Options{settings_, node.options_.self, constants_of(objective_),
                            node.options_.switch_request, node.options_.rounding, node.options_.log},
@@ -79,9 +78,9 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
       return next;
     });
   }
-  totals.result.views.push_back({node.membership_.view().members, first_step});
+  totals.result.views.push_back({node.member_.view.members, first_step});
   node.options_.on_view_start(
-      {node.membership_.view(), parameters_, first_step,
+      {node.member_.view, parameters_, first_step,
        std::as_bytes(std::span<const Real>(model.data(), bytes / sizeof(Real))), settings_,
        resumed ? &*resumed : nullptr});
 }
@@ -91,15 +90,16 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
 template <class Real>
 void Participant::ViewRun<Real>::write_checkpoints() {
   const std::uint64_t every = settings_.membership.checkpoint_every;
-  if (!node_.options_.checkpoints || every == 0 || !node_.membership_.has_all_nodes()) return;
+  if (!node_.options_.checkpoints || every == 0 || !node_.member_.has_all(node_.member_.view))
+    return;
   const std::uint64_t distance =
-      parameters_.diameter > 0 ? parameters_.diameter : node_.membership_.view().size();
+      parameters_.diameter > 0 ? parameters_.diameter : node_.member_.view.size();
   const auto keep =
       std::min<std::uint64_t>(2 + (distance + every - 1) / every, kMaxSnapshots - kModelsKept);
-  runner_.keep_snapshots(
-      every, [this, keep, view = node_.membership_.view().id](const Snapshot& snapshot) {
-        node_.options_.checkpoints->write(snapshot, view, keep);
-      });
+  runner_.keep_snapshots(every,
+                         [this, keep, view = node_.member_.view.id](const Snapshot& snapshot) {
+                           node_.options_.checkpoints->write(snapshot, view, keep);
+                         });
 }
 
 // Wherever the runner cannot write a checkpoint of its own: while nodes are missing, on another
@@ -110,7 +110,7 @@ void Participant::ViewRun<Real>::save_model_if_due(std::uint64_t step) {
   Checkpoints* const disk = node_.options_.checkpoints.get();
   const std::uint64_t every = settings_.membership.checkpoint_every;
   if (!disk || every == 0) return;
-  const bool runner_writes = node_.membership_.has_all_nodes() && !runner_.switched() &&
+  const bool runner_writes = node_.member_.has_all(node_.member_.view) && !runner_.switched() &&
                              runner_.mismatches().empty() && !settings_.synchrony.parcels();
   const std::uint64_t newest = disk->held().empty() ? 0 : disk->held().back().step;
   if (step / every <= newest / every || (runner_writes && step != totals_.result.views.back().step))
@@ -153,11 +153,12 @@ void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
   if (step > 0) totals_.result.step_times.add(seconds_between(totals_.last_step, now));
   totals_.last_step = now;
   node_.step_ = step;
-  node_.membership_.set_step(step);
+  node_.member_.set_step(step);
   if (node_.isolated_ != options.isolation.covers(step)) {
     node_.isolated_ = !node_.isolated_;
     const auto lock = node_.driver_.lock();
-    node_.network_.block_peers(node_.isolated_ ? options.isolation.nodes : std::set<NodeId>{});
+    node_.network_.handshake.block_peers(node_.isolated_ ? options.isolation.nodes
+                                                         : std::set<NodeId>{});
   }
   const auto model = model_bytes();
   if (options.on_step_start) options.on_step_start({step, model, context_.gossip_steps()});
@@ -166,7 +167,10 @@ void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
   save_model_if_due(step);
   node_.membership_.offer_model(model, step);
   executor_.begin_step(runner_.piggyback());
-  if (node_.membership_.awaits_restart(node_.membership_.view(), step)) throw Leave{};
+  if (node_.cluster_.quorum().awaits_restart(node_.member_.view, step)) {
+    is_halted_ = true;
+    runner_.halt();
+  }
 }
 
 // All members have made this switch. A node that left the view earlier makes it at its next start.
@@ -174,8 +178,8 @@ template <class Real>
 void Participant::ViewRun<Real>::on_switched() {
   const std::shared_ptr<const PlannedSwitch>& made = runner_.switched();
   const std::uint64_t step = node_.step_ = runner_.progress().step;
-  node_.membership_.set_step(step);
-  node_.settings_ = switching_->settings();
+  node_.member_.set_step(step);
+  node_.member_.settings = switching_->settings();
   {
     const auto lock = node_.driver_.lock();
     node_.membership_.on_switched(switching_->last_made(), made->parameters);
@@ -213,7 +217,7 @@ bool Participant::ViewRun<Real>::may_have_ended(const DoneBody& done) {
   const bool last_step =
       settings_.synchrony.parcels()
           ? runner_.progress().step >= stop.steps && !(known.requests & Piggyback::kStepsLeft)
-          : node_.step_ + node_.membership_.view().size() >= stop.steps;
+          : node_.step_ + node_.member_.view.size() >= stop.steps;
   const bool out_of_time = stop.seconds > 0 && node_.elapsed() > stop.seconds;
   return last_step || out_of_time || node_.options_.signal() != 0 ||
          (known.requests & (Piggyback::kStop | Piggyback::kOutOfTime)) != 0;
@@ -232,46 +236,42 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
   const auto& options = node_.options_;
   const StopSettings& stop = settings_.stop;
   const auto may_have_ended = [this](const DoneBody& done) { return this->may_have_ended(done); };
-  try {
-    while (!finished()) {
-      runner_.advance();
-      if (node_.step_ != reported_step_ ||
-          node_.transport_.now() - reported_at_ > milliseconds(200))
-        report_progress(report);
-      const int signal = options.signal();
-      if (signal == SIGKILL) throw LostError("this node has ended at once");
-      const bool leaves =
-          signal == SIGTERM && (options.others_wait || (node_.membership_.can_spare(options.self) &&
-                                                        !node_.membership_.is_only_listener()));
-      if (signal != 0) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
-      if (stop.seconds > 0 && node_.elapsed() > stop.seconds)
-        runner_.request(Piggyback::kOutOfTime);
-      if (finished()) break;
-      auto lock = node_.driver_.lock();
-      if (signal != 0 && !leaves) node_.membership_.sign_stop();
-      if (switching_) switching_->poll(lock, node_.transport_.now());
-      if (row_pace_) publish_pace();
-      data_bytes_ = node_.network_.data_bytes();
-      control_bytes_ = node_.network_.control_bytes();
-      if (executor_.advance()) {
-        watch_.reset();
-        continue;
-      }
-      node_.network_.set_status(status());
-      watch_.require_progress(node_.transport_.now());
-      if (const auto text =
-              watch_.name_long_wait("this node", node_.transport_.now(), totals_.notable_wait))
-        options.warn(*text);
-      name_early_end();
-      exclude_broken_member();
-      if (const Link* missing = executor_.needs_frame_of())
-        node_.membership_.expect_frame(missing->peer(), may_have_ended);
-      node_.network_.poll(executor_.idle_time(milliseconds(100)));
-      if (node_.membership_.changed(may_have_ended)) return false;
-      if (executor_.advance()) watch_.reset();
+  while (!finished()) {
+    runner_.advance();
+    if (is_halted_) return false;
+    if (node_.step_ != reported_step_ || node_.transport_.now() - reported_at_ > milliseconds(200))
+      report_progress(report);
+    const int signal = options.signal();
+    if (signal == SIGKILL) throw LostError("this node has ended at once");
+    const bool leaves = signal == SIGTERM &&
+                        (options.others_wait || (node_.cluster_.quorum().can_spare(options.self) &&
+                                                 !node_.cluster_.is_only_listener()));
+    if (signal != 0) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
+    if (stop.seconds > 0 && node_.elapsed() > stop.seconds) runner_.request(Piggyback::kOutOfTime);
+    if (finished()) break;
+    auto lock = node_.driver_.lock();
+    if (signal != 0 && !leaves) node_.member_.sign_stop();
+    if (switching_) switching_->poll(lock, node_.transport_.now());
+    if (row_pace_) publish_pace();
+    data_bytes_ = node_.network_.data_bytes();
+    control_bytes_ = node_.network_.control_bytes();
+    if (executor_.advance()) {
+      watch_.reset();
+      continue;
     }
-  } catch (const Leave&) {
-    return false;
+    node_.network_.own.status = status();
+    watch_.require_progress(node_.transport_.now());
+    if (const auto text =
+            watch_.name_long_wait("this node", node_.transport_.now(), totals_.notable_wait))
+      options.warn(*text);
+    name_early_end();
+    if (excludes_broken_member()) return false;
+    if (const Link* missing = executor_.needs_frame_of())
+      node_.membership_.expect_frame(missing->peer(), may_have_ended);
+    if (node_.member_.exit) return false;
+    node_.network_.poll(executor_.idle_time(milliseconds(100)));
+    if (node_.membership_.changed(may_have_ended)) return false;
+    if (executor_.advance()) watch_.reset();
   }
   if (runner_.status() != RunStatus::left || this_node_leaves()) return true;
   node_.step_ = runner_.progress().step;
@@ -289,16 +289,17 @@ void Participant::ViewRun<Real>::name_early_end() {
 }
 
 template <class Real>
-void Participant::ViewRun<Real>::exclude_broken_member() {
+bool Participant::ViewRun<Real>::excludes_broken_member() {
   if (const auto source = executor_.source_of_nan()) {
     if (*source == node_.options_.self)
       throw RunError(
           "diverged: a value of this node is no longer finite, unlike those of its neighbors; is "
           "the step size too large?");
     node_.network_.expel(*source, "it sends values that are not finite");
-    throw Leave{};
+    return true;
   }
   watch_.expel_if_stalled(node_.transport_.now());
+  return false;
 }
 
 template <class Real>
@@ -316,7 +317,7 @@ template <class Real>
 bool Participant::ViewRun<Real>::finished() {
   if (!runner_.ended()) return false;
   const auto lock = node_.driver_.lock();
-  if (runner_.status() == RunStatus::converged && node_.membership_.holds_result()) {
+  if (runner_.status() == RunStatus::converged && node_.cluster_.holds_result()) {
     node_.membership_.offer_model(model_bytes(), node_.step_);
     return false;
   }

@@ -17,7 +17,7 @@ class Participant::ViewRun {
   // After this, the background thread sends no frames that refer to the context.
   ~ViewRun() { executor_.detach(); }
 
-  // Returns true at the end of the run, and false if the view has changed.
+  // Returns true at the end of the run, and false if the view has changed or the node is done.
   bool run(const std::function<void(const ParticipantReport&)>& report);
 
   NetworkExecutor<Real>& executor() { return executor_; }
@@ -31,7 +31,6 @@ class Participant::ViewRun {
   bool may_have_ended(const DoneBody& done);
 
  private:
-  struct Leave {};  // thrown at the start of a step, to leave the view
   void write_checkpoints();
   void save_model_if_due(std::uint64_t step);
   void save_model(std::uint64_t step);
@@ -41,7 +40,7 @@ class Participant::ViewRun {
   bool finished();
   bool this_node_leaves() const;
   void name_early_end();
-  void exclude_broken_member();
+  bool excludes_broken_member();
   std::span<const std::byte> model_bytes();
   void publish_pace();
   BeatBody status();
@@ -58,7 +57,7 @@ class Participant::ViewRun {
   std::optional<RowPace> row_pace_;  // only if rows move by speed
   NeighborWatch watch_{node_.options_, node_.network_};
   Instant reported_at_{0};
-  bool has_named_early_end_ = false;
+  bool has_named_early_end_ = false, is_halted_ = false;
   std::uint64_t reported_step_ = UINT64_MAX, control_bytes_ = 0;
   CostShares data_bytes_;
 };

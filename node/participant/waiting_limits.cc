@@ -15,6 +15,7 @@ namespace {
 // How long a node that was asked to end waits for a neighbor, and one that must end at once.
 constexpr Instant kLastWait = std::chrono::seconds(10), kLastMoment = std::chrono::seconds(1);
 constexpr Instant kPollForDone = std::chrono::milliseconds(50);
+constexpr Instant kShortPoll = std::chrono::milliseconds(20);
 
 }  // namespace
 
@@ -32,10 +33,8 @@ std::optional<std::string> NeighborWatch::name_long_wait(const char* who, Instan
   named_after_ *= 2;
   std::string text = std::string(who) + " has waited " + std::to_string(std::lround(seconds(now))) +
                      " s for node " + std::to_string(*peer_);
-  for (const NeighborReport& neighbor : network_.neighbor_reports())
-    if (const auto next = neighbor.beat.waiting_for;
-        neighbor.peer == peer_ && next && next != options_.self)
-      text += ", which waits for node " + std::to_string(*next);
+  if (const auto next = network_.find(*peer_)->beat.waiting_for; next && next != options_.self)
+    text += ", which waits for node " + std::to_string(*next);
   if (now - since_ < notable) {
     options_.audit(text);
     return std::nullopt;
@@ -51,30 +50,50 @@ double NeighborWatch::seconds(Instant now) const {
 void NeighborWatch::require_progress(Instant now) {
   if (options_.signal() == 0) return;
   if (!signaled_at_) signaled_at_ = now;
-  if (peer_ && now - std::max({*signaled_at_, since_, network_.moved_at()}) > kLastWait)
+  if (peer_ && now - std::max({*signaled_at_, since_, network_.heartbeats.moved_at()}) > kLastWait)
     throw LostError("stopped by a signal while waiting for node " + std::to_string(*peer_));
 }
 
 void NeighborWatch::expel_if_stalled(Instant now) const {
   if (!peer_ || options_.stall_limit_s == 0) return;
-  const auto [data_at, waits] = network_.last_data_of(*peer_);
-  const std::chrono::duration<double> waited = now - std::max(since_, data_at);
-  if (waited.count() > (waits ? 2 : 1) * options_.stall_limit_s)
+  const Neighbor& awaited = *network_.find(*peer_);
+  const std::chrono::duration<double> waited = now - std::max(since_, awaited.data_at);
+  if (waited.count() > (awaited.beat.waiting_for ? 2 : 1) * options_.stall_limit_s)
     network_.expel(*peer_, "it has sent only heartbeats for local.stall_limit");
 }
 
-void send_done_and_wait(Network& network, Transport& transport, const ParticipantOptions& options,
-                        const DoneBody& done, bool abandon, const std::function<bool()>& is_hurried,
+void send_done_and_wait(Network& network, const ParticipantOptions& options, const DoneBody& done,
+                        bool abandon, const std::function<bool()>& is_hurried,
                         const std::function<void()>& meanwhile) {
-  network.finish(done, abandon);
-  for (Instant since = transport.now(); !network.finished(); meanwhile()) {
+  const Transport& transport = network.transport;
+  network.farewell.begin(done, abandon);
+  for (Instant since = transport.now(); !network.farewell.is_over(); meanwhile()) {
     const Instant now = transport.now();
     if (!is_hurried()) since = now;
-    if (options.signal() == SIGKILL ? now - since > kLastMoment
-                                    : now - std::max(since, network.moved_at()) > kLastWait)
+    if (options.signal() == SIGKILL
+            ? now - since > kLastMoment
+            : now - std::max(since, network.heartbeats.moved_at()) > kLastWait)
       return;
     network.poll(kPollForDone);
   }
+}
+
+void let_neighbors_begin(Network& network, const ParticipantOptions& options) {
+  const Instant since = network.transport.now();
+  while (network.gossip.is_ahead_of_a_neighbor() && options.signal() == 0 &&
+         network.transport.now() - since < std::chrono::duration<double>(options.grace_s))
+    network.poll(kShortPoll);
+}
+
+void leave_failed(Network& network, const ParticipantOptions& options, std::uint64_t step, int code,
+                  const Reason& reason) {
+  // A REFUSE or DONE may still be on its way.
+  constexpr std::chrono::milliseconds kLeast(150), kMost(500);
+  let_neighbors_begin(network, options);
+  network.farewell.begin({step, code, "failed", reason.text, reason.code}, true);
+  const Instant begin = network.transport.now();
+  while (network.transport.now() < begin + (network.farewell.is_over() ? kLeast : kMost))
+    network.poll(kShortPoll);
 }
 
 }  // namespace starling::participant

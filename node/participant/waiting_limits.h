@@ -4,7 +4,7 @@
 #include <functional>
 #include <optional>
 
-#include "node/cluster/membership.h"
+#include "node/cluster/membership/options.h"
 
 // How long a node waits inside a view and at its end, whether it runs an algorithm or a program.
 
@@ -45,8 +45,13 @@ class NeighborWatch {
 // is_hurried  whether to give up after some seconds in which no vector has traveled
 // meanwhile   is called after each poll
 void send_done_and_wait(
-    Network& network, Transport& transport, const ParticipantOptions& options, const DoneBody& done,
-    bool abandon, const std::function<bool()>& is_hurried,
-    const std::function<void()>& meanwhile = [] {});
+    Network& network, const ParticipantOptions& options, const DoneBody& done, bool abandon,
+    const std::function<bool()>& is_hurried, const std::function<void()>& meanwhile = [] {});
+// A node that has not begun cannot tell the end of a neighbor from a start that has failed. So the
+// end waits for it, at most for the grace.
+void let_neighbors_begin(Network& network, const ParticipantOptions& options);
+// Sends this exit code and reason to the neighbors, and waits a moment until they have it.
+void leave_failed(Network& network, const ParticipantOptions& options, std::uint64_t step, int code,
+                  const Reason& reason);
 
 }  // namespace starling::participant

@@ -90,14 +90,10 @@ void SimNode::live() {
       else
         take_part<double>(participant);
       conclude();
-    } catch (Growth& growth) {
-      ending_.model = growth.model;
-      ending_.code = SimEnding::kGrown;
-      ending_.growth = std::make_shared<const Growth>(std::move(growth));
     } catch (const std::exception& error) {
       ending_.code = exit_code(exit_code_of(error));
       ending_.reason = error.what();
-      participant.leave_failed(ending_.code, reason_of(error));
+      leave_failed(network, participant_setup, participant.step(), ending_.code, reason_of(error));
     }
     ending_.drops = network.drops();
     if (adoption) ending_.rows = adoption->rows();
@@ -170,10 +166,10 @@ void SimNode::begins(const ViewStart& view) {
 
 template <class Real>
 void SimNode::take_part(Participant& participant) {
-  const RunParameters parameters =
-      participant.join(config_.local.data.empty() ? objective_ : nullptr);
+  const auto parameters = participant.join(config_.local.data.empty() ? objective_ : nullptr);
+  if (!parameters) return void(ending_.result = participant.result_without_view());
   ending_.result = participant.run<Real>(
-      parameters, [this](const ParticipantReport& now) { note(now); },
+      *parameters, [this](const ParticipantReport& now) { note(now); },
       [this](Context<Real>& context, const ParticipantResult&) {
         const auto& x = context.state("x");
         const auto bytes =
@@ -216,6 +212,13 @@ void SimNode::note(const ParticipantReport& now) {
 }
 
 void SimNode::conclude() {
+  if (ending_.result.next) {
+    ending_.growth =
+        std::make_shared<const Growth>(std::get<Growth>(*std::exchange(ending_.result, {}).next));
+    ending_.model = ending_.growth->model;
+    ending_.code = SimEnding::kGrown;
+    return;
+  }
   for (auto& made : ending_.result.switches) made.at = options_.transport.clock.true_span(made.at);
   ending_.code = exit_code(exit_code_of_status(to_string(ending_.result.status)));
   ending_.reason = ending_.result.reason;

@@ -106,7 +106,7 @@ class SimProgram {
   NodeId id() const { return id_; }
   std::size_t most_bytes_of_chunks() const { return pool_.allocated_bytes(); }
 
-  std::optional<JoinHandshake::Options> door;  // not empty: the id is that of a host of an open job
+  std::optional<JoinHandshake::Options> join;  // not empty: the id is that of a host of an open job
   const ClusterState* cluster = nullptr;       // while it is in a cluster
   std::vector<Entry> entries;                  // into an open job
   std::shared_ptr<Checkpoints> disk;           // null: it has none
@@ -145,8 +145,8 @@ class SimProgram {
     return std::string(32 - number.size(), '0') + number;
   }
 
-  // The door is null if the ids are fixed.
-  RunStatus take_part(JoinHandshake* open) {
+  // open: null if the ids are fixed.
+  ParticipantResult take_part(JoinHandshake* open) {
     const Config& config = world_.config;
     const NodeId self = open ? open->entry().slot : id_;
     ParticipantOptions options = participant_options(config, world_.experiment, open ? 0 : id_);
@@ -158,12 +158,11 @@ class SimProgram {
     if (logs_links) options.audit = options.log;
     ClusterState known = open ? ClusterState::of_open_job(self, open->entry().slots)
                               : ClusterState(world_.experiment.graph);
-    NetworkOptions links = network_options(config, self, new_instance());
-    if (open) links.shared.clear();
-    links.job = open ? open->entry().job : 0;
+    NetworkOptions links = open ? network_options(config, open->entry(), new_instance())
+                                : network_options(config, self, new_instance());
     Transport& transport = open ? static_cast<Transport&>(*open) : transport_;
     Network network(std::move(links), known, transport);
-    const JoinHandshake::Stay stay = open ? open->attach(known, network) : nullptr;
+    const JoinHandshake::Stay stay = JoinHandshake::attach(open, network, *network.roster);
     NetworkDriver driver(network, transport, nullptr);
     const auto report = [this](const ParticipantReport& now) {
       step = now.progress.step;
@@ -175,29 +174,23 @@ class SimProgram {
                             transport, pool_, report,  [](auto, auto&, auto&) {}};
     const auto forget = [](const ClusterState** pointer) { *pointer = nullptr; };
     const std::unique_ptr<const ClusterState*, decltype(forget)> shown(&(cluster = &known), forget);
-    return embedding::run_program(parts, state).status;
+    return embedding::run_program(parts, state);
   }
 
-  RunStatus take_part_in_open_job() {
-    door->instance = new_instance();
-    door->warn = [this](const std::string& text) { note(text); };
-    for (JoinHandshake open(transport_, *door);;) try {
-        std::optional<std::uint64_t> stored;
-        if (disk && !disk->held().empty()) stored = progress_in(disk->read(disk->held().back()), 1);
-        const Entry& entry = entries.emplace_back(open.enter(stored, [this] {
-          if (signal_ != 0) throw LostError("stopped by a signal or command before the start");
-        }));
-        note((entry.founds ? "founds as " : "joins as ") + std::to_string(entry.slot));
-        return take_part(&open);
-      } catch (const Move&) {
-        note("moves");
-      }
+  ParticipantResult take_part_in_open_job() {
+    join->instance = new_instance();
+    join->warn = [this](const std::string& text) { note(text); };
+    for (JoinHandshake open(transport_, *join);; note("moves")) {
+      const Entry& entry = entries.emplace_back(open.enter(disk.get(), [this] { return signal_; }));
+      note((entry.founds ? "founds as " : "joins as ") + std::to_string(entry.slot));
+      if (ParticipantResult result = take_part(&open); !result.next) return result;
+    }
   }
 
   void live() {
     world_.counter.starts(id_);
     try {
-      end = to_string(door ? take_part_in_open_job() : take_part(nullptr));
+      end = to_string((join ? take_part_in_open_job() : take_part(nullptr)).status);
     } catch (const NodeKilled&) {
       end = "killed";
     } catch (const std::exception& error) {

@@ -155,13 +155,14 @@ class ThreadCluster {
     NetworkDriver driver(network, *transports_[self]);
     Participant participant(options, state, network, driver, *transports_[self], *pools_[self]);
     try {
-      const RunParameters parameters = participant.join(&objective);
+      const RunParameters parameters = participant.join(&objective).value();
       outcome.result = settings_.precision == Precision::float32
                            ? live<float>(participant, parameters, outcome)
                            : live<double>(participant, parameters, outcome);
     } catch (const std::exception& error) {
       outcome.error = error.what();
-      participant.leave_failed(4, reason_of(error));
+      const Lock lock = driver.lock();
+      leave_failed(network, options, participant.step(), 4, reason_of(error));
     }
     outcome.drops = network.drops();
     return outcome;

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "node/cluster/network.h"
+#include "node/cluster/network/network.h"
 #include "topology/random.h"
 
 namespace starling::tests::cluster_state_test {

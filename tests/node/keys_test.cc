@@ -4,7 +4,7 @@
 #include <set>
 
 #include "node/cli/error.h"
-#include "node/cluster/network.h"
+#include "node/cluster/network/network.h"
 #include "node/config/config.h"
 #include "node/discovery/keys.h"
 #include "node/transport/curve.h"

@@ -3,6 +3,7 @@
 
 #include <string>
 
+#include "node/cluster/model_transfer.h"
 #include "tests/node/two_nodes.h"
 
 namespace starling::tests::network_edge_test {
@@ -61,7 +62,7 @@ TEST_F(OneEdge, EndsItsSessionAtAWrongBitInAControlFrame) {
 
 TEST_F(OneEdge, CarriesTheStatusOfTheNeighbor) {
   meet();
-  networks[0]->set_status({12, 1, 0.5});
+  networks[0]->own.status = {12, 1, 0.5};
   run(milliseconds(300));
   const BeatBody beat = networks[1]->neighbor_reports().at(0).beat;
   EXPECT_EQ(beat.step, 12u);
@@ -81,19 +82,19 @@ TEST_F(OneEdge, IsDialedAtItsNewAddress) {
 
 TEST_F(OneEdge, HasNoSessionWhileItIsBlocked) {
   meet();
-  networks[0]->block_peers({1});
+  networks[0]->handshake.block_peers({1});
   run(seconds(3));
   EXPECT_FALSE(networks[0]->in_session(1));
   EXPECT_FALSE(state[1].edge(0).up());
-  networks[0]->block_peers({});
+  networks[0]->handshake.block_peers({});
   run(seconds(7));
   EXPECT_TRUE(connected());
 }
 
 TEST_F(OneEdge, OfTheGraphBecomesNoRepairEdge) {
-  networks[0]->dial_for_repair(1);
+  networks[0]->rewiring.dial_for_repair(1);
   meet();
-  networks[0]->drop_repair_edges();
+  networks[0]->rewiring.drop_repair_edges();
   EXPECT_TRUE(connected());
   for (const ClusterState& known : state) EXPECT_FALSE(known.is_repair_edge(0, 1));
 }
@@ -101,8 +102,8 @@ TEST_F(OneEdge, OfTheGraphBecomesNoRepairEdge) {
 TEST_F(OneEdge, LeadsOnlyAGuestToADonor) {
   networks[0]->set_has_model();
   run(seconds(1));
-  EXPECT_EQ(networks[1]->donors(), std::vector<NodeId>{0});
-  EXPECT_EQ(networks[0]->donors(), std::vector<NodeId>{});
+  EXPECT_EQ(ModelFetch::donors(*networks[1]), std::vector<NodeId>{0});
+  EXPECT_EQ(ModelFetch::donors(*networks[0]), std::vector<NodeId>{});
   EXPECT_FALSE(state[0].edge(0).up());
 }
 
@@ -124,27 +125,27 @@ TEST_F(OneEdge, ReturnsWithALaterGraph) {
 TEST_F(OneEdge, WithoutMixesOutlastsASwitch) {
   meet();
   networks[0]->links().at(0)->deactivate();
-  networks[0]->use(Graph::from_edges(2, {}), 0);
-  networks[0]->finish({5, 0, "converged", ""});
+  networks[0]->rewiring.use(Graph::from_edges(2, {}), 0);
+  networks[0]->farewell.begin({5, 0, "converged", ""});
   run(milliseconds(100));
-  EXPECT_EQ(networks[1]->endings().size(), 1u);
+  EXPECT_EQ(networks[1]->farewell.endings().size(), 1u);
 }
 
 TEST_F(OneEdge, KeepsItsStreamsIfTheSameViewIsPreparedAgain) {
-  networks[0]->expect_view(7);
+  networks[0]->rewiring.expect_view(7);
   networks[0]->finish_streams(3);
-  networks[0]->expect_view(7);
+  networks[0]->rewiring.expect_view(7);
   EXPECT_EQ(networks[0]->links().at(0)->finished_here(), 3u);
-  networks[0]->expect_view(8);
+  networks[0]->rewiring.expect_view(8);
   EXPECT_EQ(networks[0]->links().at(0)->finished_here(), 0u);
 }
 
 // A neighbor with another exit code is a lost node; the run has not ended.
 TEST_F(OneEdge, GoesDownWhenTheNeighborFailsAlone) {
   meet();
-  networks[0]->finish({5, 1, "failed", "no space left"}, true);
+  networks[0]->farewell.begin({5, 1, "failed", "no space left"}, true);
   run(milliseconds(100));
-  EXPECT_TRUE(networks[1]->endings().empty());
+  EXPECT_TRUE(networks[1]->farewell.endings().empty());
   EXPECT_EQ(state[1].edge(0).reason.text, "no space left");
 }
 

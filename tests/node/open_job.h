@@ -48,14 +48,13 @@ class OpenJob {
     process.program = std::make_unique<SimProgram>(
         world, at, process.x,
         [this, &process](SimProgram&, const Values& answer) { react(process, answer); });
-    JoinHandshake::Options& door = process.program->join.emplace();
-    door.address = address_of(at);
-    door.origin = at;
-    for (const NodeId other : join) door.join.push_back(address_of(other));
-    door.may_found = join.empty();
-    door.keeps_model = true;
-    door.start_limit = seconds_of(world.config.local.start_limit);
-    door.grace = seconds_of(world.config.local.grace);
+    JoinHandshake::Options& options = process.program->join.emplace();
+    options.address = address_of(at);
+    options.origin = at;
+    for (const NodeId other : join) options.seeds.push_back(address_of(other));
+    options.may_found = join.empty();
+    options.start_limit = seconds_of(world.config.local.start_limit);
+    options.grace = seconds_of(world.config.local.grace);
     return process;
   }
   void start_hosts(NodeId count) {

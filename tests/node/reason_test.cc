@@ -90,7 +90,8 @@ TEST_P(AnyReason, OfARefusalDecidesByItsCode) {
 TEST_P(AnyReason, OfALossBeforeTheStartDecidesByItsCode) {
   const Reason& reason = GetParam();
   meet();
-  networks[0]->finish({5, exit_code(ExitCode::lost), "failed", reason.text, reason.code}, true);
+  networks[0]->farewell.begin({5, exit_code(ExitCode::lost), "failed", reason.text, reason.code},
+                              true);
   run(milliseconds(100));
   EXPECT_EQ(networks[1]->take_update().gave_up.has_value(), reason.code != start_limit);
   EXPECT_EQ(state[1].edge(0).cause, reason.code == lost_node ? Cause::lost : Cause::failed);

@@ -45,7 +45,7 @@ class End {
 
   // Mixes the vector 0, 1, 2, ... Writing each chunk takes this time.
   void mix(milliseconds per_chunk) {
-    const RunParameters parameters = participant_.join(&objective_);
+    const RunParameters parameters = participant_.join(&objective_).value();
     NetworkExecutor<double> executor(settings_, parameters, state_.view(self_), self_, objective_,
                                      network_, driver_, pool_);
     Context<double> context(parameters, kChunk * kChunks, kChunk, pool_, executor);
@@ -60,8 +60,8 @@ class End {
       while (!mixing.operation().finished && state_.complete())
         if (!executor.advance()) network_.poll(milliseconds(50));
       finished = mixing.operation().finished;
-      network_.finish({0, 0, "stopped", ""}, !finished);
-      while (!network_.finished()) {
+      network_.farewell.begin({0, 0, "stopped", ""}, !finished);
+      while (!network_.farewell.is_over()) {
         network_.poll(milliseconds(50));
         executor.advance();
       }

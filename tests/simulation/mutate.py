@@ -25,39 +25,39 @@ BUGS = {
         "std::max(next, stream.acknowledged) + (next > 0)",
     ),
     "early_frames_dropped": (
-        "node/cluster/network_frames.cc",
-        "frame.header.view != expected_view_",
-        "frame.header.view != view_",
+        "node/cluster/network/network.cc",
+        "frame.header.view != own.expected_view",
+        "frame.header.view != own.view",
     ),
     "view_not_checked": (
-        "node/cluster/network_frames.cc",
-        "frame.header.view != expected_view_",
+        "node/cluster/network/network.cc",
+        "frame.header.view != own.expected_view",
         "false",
     ),
     "left_without_done": (
-        "node/cluster/network.cc",
-        "edge->done_acknowledged || edge->retired",
-        "done_.has_value()",
+        "node/cluster/network/farewell.cc",
+        "n.done_acknowledged || n.retired",
+        "sessions_.own.done.has_value()",
     ),
     "silence_before_draining": (
-        "node/cluster/network.cc",
+        "node/cluster/network/network.cc",
         "paused > kPaused",
         "false",
     ),
     "session_taken_for_resumed": (
-        "node/cluster/network_handshake.cc",
-        "peer.view == expected_view_",
+        "node/cluster/network/handshake.cc",
+        "peer.view == sessions_.own.expected_view",
         "true",
     ),
     "both_ends_dial": (
-        "node/cluster/network_handshake.cc",
-        "options_.self < hello->id",
+        "node/cluster/network/handshake.cc",
+        "options_.self < hello.id",
         "true",
     ),
     "state_not_sent_again": (
-        "node/cluster/network_handshake.cc",
-        "edge.known_version = 0;",
-        "",
+        "node/cluster/network/state_gossip.cc",
+        "n.known_version = n.start_version = 0;",
+        "n.start_version = 0;",
     ),
     "checksum_not_read": (
         "node/cluster/wire.cc",
@@ -70,14 +70,14 @@ BUGS = {
         "0",
     ),
     "switch_not_announced": (
-        "node/cluster/membership.cc",
+        "node/cluster/membership/membership.cc",
         "state_.merge_in_force(made)",
         "false",
     ),
     "record_of_another_view": (
-        "node/cluster/membership.cc",
-        "prepared->view != view.id",
-        "false",
+        "node/cluster/membership/records.cc",
+        "!member_.has_prepared(node, view)",
+        "!member_.state.prepared(node)",
     ),
     "both_halves_run": (
         "node/cluster/membership/start_rule.cc",
@@ -95,9 +95,9 @@ BUGS = {
         "false",
     ),
     "own_interval": (
-        "node/cluster/membership_start.cc",
-        "execution::agree(settings, std::move(mixing), numbers)",
-        "execution::agree(settings, std::move(mixing), {&numbers[view.rank(options_.self)], 1})",
+        "node/cluster/membership/start_plan.cc",
+        "execution::agree(member.settings, std::move(mixing), numbers)",
+        "execution::agree(member.settings, std::move(mixing), {&numbers[self], 1})",
     ),
     "one_checkpoint_kept": (
         "node/participant/view_run.cc",
@@ -140,9 +140,9 @@ BUGS = {
         "std::ranges::count(record.snapshots, snapshot.step, &HeldSnapshot::step) > 0",
     ),
     "one_node_gets_repair_calls": (
-        "node/cluster/membership_paths.cc",
-        "repaired_at_ = now;",
-        "repaired_at_ = now; repair_to_ = num_nodes_ - 1;",
+        "node/cluster/fixed/paths.cc",
+        "repaired_at_ = member_.now();",
+        "repaired_at_ = member_.now(); repair_to_ = member_.num_ids - 1;",
     ),
     "adopted_rows_replace_own": (
         "node/experiment/adoption.cc",
@@ -150,9 +150,9 @@ BUGS = {
         "own = experiment_.rows[shards_of(members)[rank].back()];",
     ),
     "death_noticed_late": (
-        "node/cluster/network_timing.cc",
-        "silent < options_.grace / 2",
-        "silent < options_.grace * 10",
+        "node/cluster/network/heartbeats.cc",
+        "silent < grace / 2",
+        "silent < grace * 10",
     ),
     "torn_checkpoint_accepted": (
         "node/files/checkpoints.cc",
@@ -161,8 +161,8 @@ BUGS = {
     ),
     "first_part_sent_again": (
         "node/cluster/model_transfer.cc",
-        "std::span<const std::byte>(model_).subspan(*offset)",
-        "std::span<const std::byte>(model_).first(model_.size() - *offset)",
+        "std::span<const std::byte>(model_).subspan(n.parts_end)",
+        "std::span<const std::byte>(model_).first(model_.size() - n.parts_end)",
     ),
     "old_request_repeated": (
         "node/participant/view_run.cc",
@@ -175,28 +175,28 @@ BUGS = {
         "return true;",
     ),
     "old_common_checkpoint_wins": (
-        "node/cluster/membership_start.cc",
+        "node/cluster/membership/start_plan.cc",
         "rule.is_recent(common->step)",
         "true",
     ),
     "long_gradient_not_announced": (
         "node/participant/participant.cc",
-        "network_.set_busy(true);",
+        "network_.heartbeats.set_busy(true);",
         "",
     ),
     "blank_disk_votes": (
-        "node/cluster/membership_start.cc",
+        "node/cluster/fixed/fixed_cluster.cc",
         "p.has_run && p.has_vote",
         "p.has_run",
     ),
     "vote_before_the_model": (
-        "node/cluster/membership_start.cc",
-        "if (!options_.mixes_in_place) models_are_compared();",
+        "node/cluster/membership/membership.cc",
+        "if (!member_.workload.mixes_in_place()) models_are_compared();",
         "models_are_compared();",
     ),
     "long_grace_not_announced": (
-        "node/cluster/network_timing.cc",
-        "up && silent > options_.grace",
+        "node/cluster/network/heartbeats.cc",
+        "up && silent > grace",
         "false",
     ),
     "better_checkpoint_deleted": (
@@ -205,9 +205,9 @@ BUGS = {
         "remove(h.step);",
     ),
     "later_book_ignored": (
-        "node/cluster/membership.cc",
-        "pause_for_later_book();",
-        "",
+        "node/cluster/fixed/later_book.cc",
+        "roster_.later_book()",
+        "std::optional<Reason>()",
     ),
     "flapper_admitted_at_once": (
         "node/cluster/network/flapping.cc",
@@ -215,13 +215,13 @@ BUGS = {
         "true",
     ),
     "short_visit_not_counted": (
-        "node/cluster/membership_flapping.cc",
-        "take_visit(i, view)",
+        "node/cluster/membership/losses.cc",
+        "take_brief_return(i, view)",
         "false",
     ),
     "patience_not_shared": (
-        "node/cluster/membership.cc",
-        "share_impatience(view);",
+        "node/cluster/membership/membership.cc",
+        "losses_.share_impatience(view);",
         "",
     ),
     "long_wait_not_named": (
@@ -230,9 +230,10 @@ BUGS = {
         "true",
     ),
     "last_frame_lost": (
-        "node/cluster/network.cc",
-        "edge.done_sent = true;",
-        "edge.done_sent = true; if (options_.self == 1) { edge.done_acknowledged = true; return; }",
+        "node/cluster/network/farewell.cc",
+        "n.done_sent = true;",
+        "n.done_sent = true; if (sessions_.options.self == 1) "
+        "{ n.done_acknowledged = true; return; }",
     ),
     "slowest_node_sets_the_step": (
         "node/cluster/membership/start_rule.cc",
@@ -267,7 +268,7 @@ BUGS = {
         "std::optional<std::size_t>()",
     ),
     "second_fetch_ignored": (
-        "node/cluster/network_graphs.cc",
+        "node/cluster/model_transfer.cc",
         "part.bytes.size() == part.total",
         "false",
     ),
@@ -294,13 +295,13 @@ BUGS = {
     # Open jobs: joining, the clock and pairwise gossip. tests/simulation/open/ has their scenarios.
     "host_behind_invites": (
         "node/cluster/open/join_handshake.cc",
-        "rank_of(own) < rank_of(other)",
-        "rank_of(other) < rank_of(own)",
+        "cluster::is_behind(own, other)",
+        "cluster::is_behind(other, own)",
     ),
     "checkpoint_not_told": (
         "node/cluster/open/join_handshake.cc",
-        "standing_ = {disk.has_value(), disk.value_or(0)};",
-        "standing_ = {};",
+        "disk && !disk->held().empty()",
+        "false",
     ),
     "other_settings_admitted": (
         "node/cluster/open/join_handshake.cc",
@@ -316,7 +317,7 @@ BUGS = {
         "node/cluster/open/join_handshake.cc",
         "if (standing_.has_ended) return; next_ = {invitation.job, invitation.offered, false, "
         "invitation.slots};",
-        "if (standing_.has_ended || network_) return; next_ = Entry({invitation.job, "
+        "if (standing_.has_ended || roster_) return; next_ = Entry({invitation.job, "
         "invitation.offered, false, invitation.slots});",
     ),
     "step_counted_twice": (

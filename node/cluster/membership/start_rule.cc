@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "node/cluster/leader.h"
 #include "node/files/checkpoints.h"
 
 namespace starling::cluster {
@@ -18,16 +19,17 @@ bool is_majority(std::span<const NodeId> members, std::span<const NodeId> voters
 
 StartRule::StartRule(std::span<const Prepared> records, const Options& options)
     : records_(records), options_(options), slack_(options.checkpoint_every + options.nodes) {
+  std::vector<Claim> claims;
   std::vector<std::uint64_t> steps;
   for (const Prepared& record : records) {
     const bool disk_counts = !options.majority_runs && !record.snapshots.empty();
     steps.push_back(std::max(record.step, disk_counts ? record.snapshots.back().step : 0));
+    // The start values count as a model of step 0, and a guest has only a copy.
+    claims.push_back({.has_model = true,
+                      .progress = steps.back(),
+                      .has_run = record.has_run || !record.has_model});
   }
-  const auto claim = [&](NodeId rank) {  // a guest has only a copy
-    return std::pair(steps[rank], records[rank].has_run || !records[rank].has_model);
-  };
-  for (NodeId rank = 1; rank < steps.size(); ++rank)
-    if (claim(rank) > claim(leader_)) leader_ = rank;
+  leader_ = static_cast<NodeId>(leader_of(claims));
   std::ranges::sort(steps, std::greater());
   const std::size_t doubted = std::min<std::size_t>(
       options.majority_runs ? (steps.size() > 2 ? 1 : 0) : options.byzantine, steps.size() - 1);

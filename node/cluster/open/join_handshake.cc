@@ -6,6 +6,8 @@
 #include <utility>
 
 #include "node/cli/error.h"
+#include "node/cluster/leader.h"
+#include "node/files/program_snapshot.h"
 
 namespace starling::cluster {
 
@@ -24,10 +26,16 @@ constexpr Instant kBetweenKnocksOfHost = std::chrono::milliseconds(250);
 constexpr std::size_t kLeastNewcomers = 4, kSlotsInInvitation = 32;
 constexpr std::uint32_t kMostSlotDoublings = 6;
 
-// Both ends of a visit find the same one to be ahead.
-auto rank_of(const JoinMessage& v) {
-  return std::tuple(v.standing.has_model, v.standing.progress, v.standing.has_ended, v.hosts,
-                    v.may_found, v.job, v.instance);
+// Both hosts find the same one to be behind.
+bool is_behind(const JoinMessage& own, const JoinMessage& other) {
+  const auto claim_of = [](const JoinMessage& one, const JoinMessage& rival) {
+    return Claim{
+        .has_model = one.standing.has_model,
+        .progress = one.standing.progress,
+        .has_ended = one.standing.has_ended,
+        .tie_breakers = {one.hosts, one.may_found, one.job, one.instance > rival.instance}};
+  };
+  return leader_of(std::array{claim_of(own, other), claim_of(other, own)}) == 1;
 }
 
 std::string difference_of(const std::map<std::string, std::string>& caller,
@@ -52,7 +60,7 @@ std::string seconds_in(Instant span) {
 JoinHandshake::JoinHandshake(Transport& transport, Options options)
     : transport_(transport),
       options_(std::move(options)),
-      seeds_(transport, options_.join),
+      seeds_(transport, options_.seeds),
       flapping_(options_.grace, options_.grace) {
   flapping_.allow_pauses(true);
 }
@@ -63,15 +71,17 @@ std::uint64_t JoinHandshake::draw() {
 
 // --- outside
 
-const Entry& JoinHandshake::enter(std::optional<std::uint64_t> disk,
-                                  const std::function<void()>& meanwhile) {
-  if (!(has_stood_ && options_.keeps_model)) standing_ = {disk.has_value(), disk.value_or(0)};
+const Entry& JoinHandshake::enter(const Checkpoints* disk, const std::function<int()>& signal) {
+  if (!(has_stood_ && options_.keeps_model)) {
+    const bool has_file = disk && !disk->held().empty();
+    standing_ = {has_file, has_file ? progress_in(disk->read(disk->held().back()), 1) : 0};
+  }
   has_met_worse_ = false;
   refusal_.clear();
   seeds_.hurry();
   const Instant since = now();
   for (bool has_warned = false; !next_;) {
-    meanwhile();
+    if (signal() != 0) throw LostError("stopped by a signal or command before the start");
     transport_.poll(kLookEvery, *this);
     knock();
     if (next_) break;
@@ -91,7 +101,7 @@ const Entry& JoinHandshake::enter(std::optional<std::uint64_t> disk,
         true,
         {{0,
           {Slot{}.next_incarnation(draw()), false, 0, false, options_.address, options_.origin}}}};
-    if (!options_.join.empty() && !has_met_any_ && !has_stood_)
+    if (!options_.seeds.empty() && !has_met_any_ && !has_stood_)
       next_->notice =
           "no member answers, so this host begins a job of its own: " + seeds_.describe();
   }
@@ -125,11 +135,13 @@ void JoinHandshake::name_wait(Instant since, bool& has_warned) const {
 
 // --- inside
 
-JoinHandshake::Stay JoinHandshake::attach(ClusterState& state, Network& network) {
-  state_ = &state;
-  network_ = &network;
-  if (entry_.inviter) network.introduce(entry_.inviter->first, entry_.inviter->second, false);
-  return Stay(this);
+JoinHandshake::Stay JoinHandshake::attach(JoinHandshake* join, Sessions& sessions, Roster& roster) {
+  if (!join) return nullptr;
+  join->state_ = &sessions.state;
+  join->roster_ = &dynamic_cast<SlotRoster&>(roster);
+  if (const auto& inviter = join->entry_.inviter)
+    join->roster_->introduce(inviter->first, inviter->second, false);
+  return Stay(join);
 }
 
 void JoinHandshake::end_stay() {
@@ -139,7 +151,7 @@ void JoinHandshake::end_stay() {
   for (const ConnectionId connection : std::exchange(of_network_, {})) transport_.close(connection);
   members_.clear();  // this host has left them, so their absence is no loss
   state_ = nullptr;
-  network_ = nullptr;
+  roster_ = nullptr;
 }
 
 void JoinHandshake::stand(const Standing& standing) {
@@ -149,20 +161,19 @@ void JoinHandshake::stand(const Standing& standing) {
   Slot own = state_->slot(entry_.slot);
   ++own.revision;
   own.has_model = true;
-  network_->merge_slot(entry_.slot, own);
+  roster_->merge_slot(entry_.slot, own);
 }
 
-void JoinHandshake::part(std::uint64_t progress) {
+void JoinHandshake::secede(std::uint64_t progress) {
   standing_ = {true, progress};
   has_stood_ = true;
   next_.reset();
-  throw Move{};
 }
 
-void JoinHandshake::check() {
-  if (standing_.has_ended) return;
+bool JoinHandshake::must_move() const {
+  if (standing_.has_ended) return false;
   if (!ending_.empty()) throw LostError(ending_);
-  if (next_ || (!entry_.founds && !is_inside() && network_->has_lost_slot())) throw Move{};
+  return next_ || (!entry_.founds && !is_inside() && roster_->has_lost_slot());
 }
 
 // --- knocks
@@ -177,11 +188,11 @@ void JoinHandshake::knock() {
     transport_.close(entry.first);
     return true;
   });
-  if (next_ || (network_ && !is_inside())) return;
-  if (network_) seeds_.follow(*state_, network_->missing_slots());
-  if (network_) count_losses();
-  const auto hosts = static_cast<Instant::rep>(network_ ? state_->listed().size() : 0);
-  const Instant pause = network_ ? std::max(kBetweenKnocksOfHost, hosts * kBetweenKnocksOfPart)
+  if (next_ || (roster_ && !is_inside())) return;
+  if (roster_) seeds_.follow(*state_, roster_->missing());
+  if (roster_) count_losses();
+  const auto hosts = static_cast<Instant::rep>(roster_ ? state_->listed().size() : 0);
+  const Instant pause = roster_ ? std::max(kBetweenKnocksOfHost, hosts * kBetweenKnocksOfPart)
                         : knocks_.empty() ? Instant(0)
                                           : kHeadStart;
   if (at - knocked_at_ < pause) return;
@@ -218,7 +229,7 @@ JoinMessage JoinHandshake::own_visit(JoinMessage::Kind kind) const {
   visit.origin = options_.origin;
   visit.failed_entries = num_failed_entries_;
   if (kind == JoinMessage::Kind::request) visit.shared = options_.shared;
-  if (!network_) return visit;
+  if (!roster_) return visit;
   visit.job = entry_.job;
   visit.slot = entry_.slot;
   visit.incarnation = state_->slot(entry_.slot).incarnation;
@@ -259,18 +270,18 @@ std::optional<JoinMessage> JoinHandshake::meet(const JoinMessage& other,
   has_met_any_ = true;
   if (other.kind == Kind::wait) met_better_at_ = now();
   if (!knocks) delay_ = other.refusal;
-  if (next_ || (network_ && !is_inside())) return answer(Kind::wait);
+  if (next_ || (roster_ && !is_inside())) return answer(Kind::wait);
   // Two hosts are in one part only if both think so: one that has slept has given up nobody yet.
   // A later incarnation may be news on its way, so the host that has knocked decides.
-  if (network_ && other.job == entry_.job) {
+  if (roster_ && other.job == entry_.job) {
     const Slot& slot = state_->slot(other.slot);
     const bool is_holder = slot.belongs_to(other.incarnation);
     if (knocks && (is_holder || slot.incarnation < other.incarnation))
       return own_visit(Kind::member);
     if (other.kind == Kind::member && is_holder) {
       seeds_.rest(address, other.incarnation, other.hosts);
-      if (std::ranges::binary_search(network_->missing_slots(), other.slot))
-        network_->introduce(other.slot, address, true);
+      if (std::ranges::binary_search(roster_->missing(), other.slot))
+        roster_->introduce(other.slot, address, true);
       return std::nullopt;
     }
   }
@@ -288,13 +299,13 @@ std::optional<JoinMessage> JoinHandshake::compare(const JoinMessage& other,
                                                   const std::string& address) {
   using Kind = JoinMessage::Kind;
   const JoinMessage own = own_visit(Kind::answer);
-  const bool is_behind = rank_of(own) < rank_of(other);
+  const bool is_behind = cluster::is_behind(own, other);
   if (is_behind && other.standing.has_ended)
     ending_ = "the job has ended at progress " + std::to_string(other.standing.progress) +
               " before this host could join";
   if (is_behind && (other.may_found || other.standing.has_model)) met_better_at_ = now();
   has_met_worse_ |= !is_behind;
-  const bool may_invite = !is_behind && network_ && !standing_.has_ended;
+  const bool may_invite = !is_behind && roster_ && !standing_.has_ended;
   const std::string delay = may_invite ? reason_to_wait(other) : "";
   if (may_invite && delay.empty()) return invitation_for(other, address);
   if (other.kind == Kind::answer) return std::nullopt;
@@ -330,9 +341,9 @@ JoinMessage JoinHandshake::invitation_for(const JoinMessage& other, const std::s
     return visit;
   }
   const NodeId slot = visit.offered = free[draw() % free.size()];
-  network_->merge_slot(slot, {state_->slot(slot).next_incarnation(draw()), false, 0, false,
-                              other.address, other.origin});
-  if (!address.empty()) network_->introduce(slot, address, true);
+  roster_->merge_slot(slot, {state_->slot(slot).next_incarnation(draw()), false, 0, false,
+                             other.address, other.origin});
+  if (!address.empty()) roster_->introduce(slot, address, true);
   std::ranges::sort(members, {}, [slot](NodeId i) { return distance_of(slot, i); });
   members.resize(std::min(members.size(), kSlotsInInvitation));
   members.insert(members.end(), {entry_.slot, slot});
@@ -387,7 +398,7 @@ void JoinHandshake::received(ConnectionId connection, ReceivedBytes head, Receiv
       of_network_.contains(connection) ? DecodedFrame{} : decode(head.bytes(), payload.bytes());
   const auto knock = knocks_.find(connection);
   const bool is_visit = frame && frame.header.type == FrameType::JOIN;
-  if (!is_visit && network_ && knock == knocks_.end())
+  if (!is_visit && roster_ && knock == knocks_.end())
     return events_->received(connection, std::move(head), std::move(payload));
   const bool is_sound = is_visit && verify(frame, head.bytes()) == FrameError::none;
   const auto visit = is_sound ? decode_join(frame.payload) : std::nullopt;
@@ -405,7 +416,7 @@ void JoinHandshake::received(ConnectionId connection, ReceivedBytes head, Receiv
 
 void JoinHandshake::opened(ConnectionId connection) {
   if (knocks_.contains(connection)) return tell(connection, own_visit(JoinMessage::Kind::request));
-  if (network_) events_->opened(connection);
+  if (roster_) events_->opened(connection);
 }
 
 void JoinHandshake::closed(ConnectionId connection, const Closure& closure) {

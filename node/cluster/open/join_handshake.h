@@ -10,14 +10,12 @@
 #include <utility>
 #include <vector>
 
-#include "node/cluster/network.h"
 #include "node/cluster/network/flapping.h"
 #include "node/cluster/open/seed_addresses.h"
+#include "node/cluster/open/slot_roster.h"
+#include "node/files/checkpoints.h"
 
 namespace starling::cluster {
-
-// Thrown when a host leaves its part of an open job, to enter another one.
-struct Move {};
 
 // How a host comes into an open job.
 struct Entry {
@@ -46,11 +44,11 @@ class JoinHandshake final : public Transport, TransportEvents {
  public:
   struct Options {
     std::string instance;                       // random
-    std::string address;                        // Slot::address
+    std::string address = {};                   // Slot::address
     std::uint32_t origin = 0;                   // Slot::origin
-    std::vector<std::string> join;              // endpoints
+    std::vector<std::string> seeds = {};        // endpoints
     bool may_found = false;                     // it begins a job if it finds none
-    bool keeps_model = false;                   // in memory, when it moves
+    bool keeps_model = true;                    // in memory, when it moves
     std::map<std::string, std::string> shared;  // must be equal on all hosts
     Instant start_limit{0}, grace{0};
     // While this host has no slot.
@@ -58,25 +56,24 @@ class JoinHandshake final : public Transport, TransportEvents {
   };
   JoinHandshake(Transport& transport, Options options);
 
-  // Waits until this host has a slot. disk: the progress of its checkpoint, if it has one.
-  // meanwhile is called again and again, and may throw.
-  // Errors    ConfigError for another token or configuration; LostError after start_limit, or if
-  //           the job has ended.
-  const Entry& enter(std::optional<std::uint64_t> disk, const std::function<void()>& meanwhile);
+  // Waits until this host has a slot. disk: null if it has none. signal: as in ParticipantOptions.
+  // Errors    ConfigError for another token or configuration; LostError after start_limit or a
+  //           signal, or if the job has ended.
+  const Entry& enter(const Checkpoints* disk, const std::function<int()>& signal);
   const Entry& entry() const { return entry_; }
   // Serves the network of that entry until the result ends, which closes its connections.
   struct Leave {
     void operator()(JoinHandshake* door) const { door->end_stay(); }
   };
   using Stay = std::unique_ptr<JoinHandshake, Leave>;
-  Stay attach(ClusterState& state, Network& network);
+  static Stay attach(JoinHandshake* join, Sessions& sessions, Roster& roster);  // join may be null
 
   // This host has the model of its part, and is this far.
   void stand(const Standing& standing);
-  // This host has loaded a model of this progress, so it is a part of its own. Errors: Move.
-  [[noreturn]] void part(std::uint64_t progress);
-  // Errors    Move; LostError if a part that is ahead has ended.
-  void check();
+  // This host has loaded a model of this progress, so it is a partition of its own, and must move.
+  void secede(std::uint64_t progress);
+  // Errors    LostError if a partition that is ahead has ended.
+  bool must_move() const;
   std::string take_warning() { return std::exchange(warning_, {}); }  // for the user; empty: none
 
   Instant now() const override { return transport_.now(); }
@@ -104,7 +101,7 @@ class JoinHandshake final : public Transport, TransportEvents {
   void closed(ConnectionId connection, const Closure& closure) override;
 
   void end_stay();
-  bool is_inside() const { return network_ && state_->slot(entry_.slot).has_model && !next_; }
+  bool is_inside() const { return roster_ && state_->slot(entry_.slot).has_model && !next_; }
   bool may_found() const;
   bool has_waited_to_found(Instant since) const;
   void name_wait(Instant since, bool& has_warned) const;
@@ -134,7 +131,7 @@ class JoinHandshake final : public Transport, TransportEvents {
   std::uint64_t counted_generation_ = 0;     // of the state, when they were listed
   TransportEvents* events_ = nullptr;        // of the network, during poll()
   ClusterState* state_ = nullptr;
-  Network* network_ = nullptr;
+  SlotRoster* roster_ = nullptr;
   std::set<ConnectionId> of_network_;
   std::map<ConnectionId, Knock> knocks_;
   ConnectionId caller_ = 0;  // the member whose visit is under way

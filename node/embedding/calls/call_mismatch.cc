@@ -30,11 +30,12 @@ std::string compare_calls(const std::string& own_call, std::span<const NodeId> m
                           const Perform& perform) {
   std::string padded = own_call;
   padded.resize(kCallTextBytes, '\0');
-  const Storage all = gather(std::as_bytes(std::span(padded)), members.size(), perform);
+  const auto all = gather(std::as_bytes(std::span(padded)), members.size(), perform);
+  if (!all) return "";
 
   using Group = std::pair<std::string_view, std::vector<NodeId>>;
   std::vector<Group> groups;
-  const char* const texts = reinterpret_cast<const char*>(all.bytes.data());
+  const char* const texts = reinterpret_cast<const char*>(all->bytes.data());
   for (std::size_t rank = 0; rank < members.size(); ++rank) {
     std::string_view call(texts + rank * kCallTextBytes, kCallTextBytes);
     call = call.substr(0, call.find('\0'));

@@ -107,9 +107,11 @@ const Link* Exchange::waiting_for() const {
   return neighbor ? route_->links[*neighbor] : nullptr;
 }
 
-Storage gather(std::span<const std::byte> own, std::size_t members, const Perform& perform) {
+std::optional<Storage> gather(std::span<const std::byte> own, std::size_t members,
+                              const Perform& perform) {
   Storage all = allocate(members * own.size());
-  perform({Kind::sync}, {ValueType::bytes, own.size(), copy_of(own), 1, all, true});
+  if (!perform({Kind::sync}, {ValueType::bytes, own.size(), copy_of(own), 1, all, true}))
+    return std::nullopt;
   return all;
 }
 

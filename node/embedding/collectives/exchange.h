@@ -83,9 +83,11 @@ class Exchange {
   Outcome outcome_;
 };
 
-// Runs one collective to its end. All members name the same one.
-using Perform = std::function<Exchange::Outcome(const Collective&, const Transfer&)>;
-// The bytes of all members, by rank. Each gives equally many.
-Storage gather(std::span<const std::byte> own, std::size_t members, const Perform& perform);
+// Runs one collective to its end. All members name the same one. Nothing: the view has ended, and
+// all further calls return at once.
+using Perform = std::function<std::optional<Exchange::Outcome>(const Collective&, const Transfer&)>;
+// The bytes of all members, by rank. Each gives equally many. Nothing: the view has ended.
+std::optional<Storage> gather(std::span<const std::byte> own, std::size_t members,
+                              const Perform& perform);
 
 }  // namespace starling::embedding

@@ -263,9 +263,8 @@ CallCounts CountedCalls::offer(std::uint64_t view) {
 
 // The members that were present say for each other one where it can continue. It never goes back
 // behind all its neighbors. Without a neighbor that was present, it joins the farthest member.
-CountedCalls::Place CountedCalls::place_after_absence(std::span<const CallCounts> all,
-                                                      const View& view, NodeId rank,
-                                                      const Gather& gather) const {
+std::optional<CountedCalls::Place> CountedCalls::place_after_absence(
+    std::span<const CallCounts> all, const View& view, NodeId rank, const Gather& gather) const {
   const CallCounts& latest = latest_of(all);
   Place farthest;
   std::vector<Place> own;  // for each absent member
@@ -279,10 +278,11 @@ CountedCalls::Place CountedCalls::place_after_absence(std::span<const CallCounts
     own.push_back(knows ? std::max(peer->second.settled, peer->second.joined) : Place{});
   }
   if (own.empty() || farthest.calls == 0) return place();
-  const Storage bytes = gather(std::as_bytes(std::span(own)));
+  const auto bytes = gather(std::as_bytes(std::span(own)));
+  if (!bytes) return std::nullopt;
   if (!was_absent(all[rank], latest)) return place();
   std::vector<Place> told(all.size() * own.size());
-  copy_bytes(bytes.bytes, std::as_writable_bytes(std::span(told)));
+  copy_bytes(bytes->bytes, std::as_writable_bytes(std::span(told)));
   Place next, slowest = farthest;
   for (const NodeId j : view.graph.neighbors(rank)) {
     if (was_absent(all[j], latest)) continue;
@@ -292,12 +292,14 @@ CountedCalls::Place CountedCalls::place_after_absence(std::span<const CallCounts
   return std::max(next, slowest);
 }
 
-void CountedCalls::catch_up(std::span<const CallCounts> all, const View& view, NodeId rank,
+bool CountedCalls::catch_up(std::span<const CallCounts> all, const View& view, NodeId rank,
                             const Gather& gather, bool has_program) {
   const CallCounts& latest = latest_of(all);
   for (const NodeId id : neighbors_)
     if (!std::ranges::binary_search(members_, id)) peers_[id].joined = place();
-  const Place next = place_after_absence(all, view, rank, gather);
+  const auto found = place_after_absence(all, view, rank, gather);
+  if (!found) return false;
+  const Place& next = *found;
   members_ = view.members;
   std::uint64_t most_calls = 0, means = 0;
   for (const CallCounts& member : all) {
@@ -322,6 +324,7 @@ void CountedCalls::catch_up(std::span<const CallCounts> all, const View& view, N
   counts_.views = latest.views + 1;
   counts_.view = view.id;
   publish();
+  return true;
 }
 
 // --- a mismatch

@@ -69,8 +69,9 @@ class CountedCalls {
   void set_neighbors(std::vector<NodeId> ids);
   CallCounts offer(std::uint64_t view);
   // all: the offers by rank. gather: as in exchange.h. has_program: it may have read position().
-  using Gather = std::function<Storage(std::span<const std::byte>)>;
-  void catch_up(std::span<const CallCounts> all, const View& view, NodeId rank,
+  using Gather = std::function<std::optional<Storage>(std::span<const std::byte>)>;
+  // Returns false if the view has ended meanwhile.
+  bool catch_up(std::span<const CallCounts> all, const View& view, NodeId rank,
                 const Gather& gather, bool has_program);
 
   // --- a mismatch
@@ -117,8 +118,8 @@ class CountedCalls {
   std::optional<NodeId> missing() const;
   void collect();
   void end_call();
-  Place place_after_absence(std::span<const CallCounts> all, const View& view, NodeId rank,
-                            const Gather& gather) const;
+  std::optional<Place> place_after_absence(std::span<const CallCounts> all, const View& view,
+                                           NodeId rank, const Gather& gather) const;
   void publish();
 
   Post post_{Link::kCalls};

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "node/cluster/network.h"
+#include "node/cluster/network/network.h"
 #include "node/embedding/neighbors/letter.h"
 
 namespace starling::embedding {

@@ -51,21 +51,25 @@ double ProgramContext::elapsed() const { return seconds_in(now() - started_at); 
 // No member completes the last collective before all have begun it.
 bool ProgramContext::may_have_ended(const DoneBody& done) const {
   return status_of(done.status) == RunStatus::stopped &&
-         (program.stop_at || program.says_goodbye || cluster.options.join);
+         (program.stop_at || program.says_goodbye || role.believes_any_stop());
 }
 
-void ProgramContext::leave_if_asked() const {
+bool ProgramContext::leaves() {
   const int signal = cluster.options.signal();
-  if (signal != SIGKILL && (signal != SIGTERM || program.stop_at)) return;
-  if (membership.may_leave()) throw Departure{};
-  if (signal == SIGKILL) throw LostError("this node has ended at once");
+  if (member.exit || (signal != SIGKILL && (signal != SIGTERM || program.stop_at)))
+    return member.exit.has_value();
+  if (role.kind().may_leave())
+    member.exit = Departure{};
+  else if (signal == SIGKILL)
+    throw LostError("this node has ended at once");
+  return member.exit.has_value();
 }
 
 void ProgramContext::look_for_end(const Wish& seen) {
-  leave_if_asked();
+  if (leaves()) return;
   const bool is_asked = cluster.options.signal() != 0;
   const bool is_late = settings.stop.seconds > 0 && elapsed() > settings.stop.seconds;
-  if (is_asked) membership.sign_stop();
+  if (is_asked) member.sign_stop();
   if (program.runs_algorithm())
     program.must_finish |= is_asked || is_late;
   else if (is_asked || is_late)
@@ -76,15 +80,6 @@ void ProgramContext::look_for_end(const Wish& seen) {
 
 void ProgramContext::note_stop(const Wish& seen) {
   if (is_a(seen, Kind::stop)) program.end_at(seen->step, seen->begin);
-}
-
-void ProgramContext::await_view() {
-  program.neighbor_calls.receive();
-  if (!program.opened) return;
-  program.newest_values.advance();
-  leave_if_asked();
-  tell_door();
-  local.step = program.model->mixes();  // a way may mix meanwhile
 }
 
 // The objective of a node with rows of its own exists only when the members have agreed.
@@ -145,13 +140,12 @@ void ProgramContext::become_member() {
 void ProgramContext::announce_view(Lock& lock, const View& view, const RunParameters& parameters) {
   const SharedModel& model = *program.model;
   if (program.inner) program.inner->use(view, parameters);
-  membership.set_step(model.mixes());
-  if (cluster.options.join) forget_view(view);
+  member.set_step(model.mixes());
+  role.record_view(*this, view);
   result.views.push_back({view.members, model.mixes()});
-  const auto slot = cluster.options.join ? std::optional(cluster.options.self) : std::nullopt;
   const Unlocked unlocked(cluster.driver, lock);
   cluster.options.on_view_start({view, parameters, model.mixes(), model.values.bytes, settings,
-                                 nullptr, model.history.progress, slot});
+                                 nullptr, model.history.progress, role.slot()});
 }
 
 void ProgramContext::open_program() {
@@ -169,7 +163,9 @@ void ProgramContext::take_request(Lock& lock) {
       request->access();
       program.slot.answer({});
     }
-    return part_if_loaded();
+    if (const std::uint64_t progress = std::exchange(program.loaded_progress, 0))
+      role.on_load(progress);
+    return;
   }
   {
     const Unlocked unlocked(cluster.driver, lock);
@@ -184,7 +180,7 @@ void ProgramContext::take_request(Lock& lock) {
 
 Laggards ProgramContext::own_laggards() const {
   const NodeId self = cluster.options.self;
-  const auto [peer, delay] = cluster.network.slowest_link();
+  const auto [peer, delay] = cluster.network.heartbeats.slowest_link();
   Laggards own = Laggards::of(self, program.advice.work(),
                               {std::min(self, peer), std::max(self, peer)}, delay);
   own.other_call = program.calls->wish().value_or(Collective{}).other_call();
@@ -195,7 +191,7 @@ void ProgramContext::end_mix(Lock& lock, const Laggards& of_all) {
   const SharedModel& model = *program.model;
   const Instant before = std::exchange(last_mix_at, now());
   result.step_times.add(seconds_in(last_mix_at - before));
-  membership.set_step(model.mixes());
+  member.set_step(model.mixes());
   program.advice.end_mix(last_mix_at, of_all);
   other_call = of_all.other_call;
   program.clock->end_mix(model.mixes());
@@ -254,7 +250,7 @@ void ProgramContext::name_long_wait(Instant now) {
 }
 
 void ProgramContext::report() {
-  tell_door();
+  role.publish(*this);
   reported_at = cluster.driver.now();
   result.progress.step = program.model->mixes();
   result.progress.contraction_promised = result.mixing.contraction_promised;

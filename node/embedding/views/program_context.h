@@ -1,12 +1,9 @@
 #pragma once
 
 #include "node/cluster/switching.h"
-#include "node/embedding/views/program_state.h"
+#include "node/embedding/views/program_role.h"
 
 namespace starling::embedding {
-
-// Thrown when this node leaves, and the others continue.
-struct Departure {};
 
 // A guest fetches the state of the program from a neighbor, followed by its hash. The model comes
 // when the guest is a member, so that it is current.
@@ -19,34 +16,29 @@ std::vector<std::byte> sealed(std::vector<std::byte> state);
 struct ProgramContext {
   const LiveCluster& cluster;
   ProgramState& program;
+  Member& member;
   Membership& membership;
-  Settings settings;  // after all switches so far
+  ProgramRole& role;
+  Settings& settings = member.settings;
+  LocalState& local = member.local;
   Switching::Request last_request = {};
   ParticipantResult result = {};
   Instant started_at{0}, last_mix_at{0}, reported_at{0};
   NeighborWatch watch{cluster.options, cluster.network};
-  LocalState local = {};         // what this node brings into the next view
   bool has_start = false;        // see take_start()
   std::uint32_t other_call = 0;  // as in Laggards, during the latest mix
 
   Framing framing() const { return {cluster.pool, settings.chunk, settings.checksum == "payload"}; }
-  const View& view() const { return membership.view(); }
+  const View& view() const { return member.view; }
   Instant now() const { return cluster.driver.now(); }
   double elapsed() const;
   bool may_have_ended(const DoneBody& done) const;
-  // Errors    Departure, or LostError if the node must end at once and the others need it.
-  void leave_if_asked() const;
-  // Notes a signal, the limit of time, or a stop that this node has seen. Errors as above.
+  // Whether this node is done. A signal makes it depart.
+  // Errors    LostError if the node must end at once, and the others need it.
+  bool leaves();
+  // Notes a signal, the limit of time, or a stop that this node has seen. It may be done afterwards.
   void look_for_end(const Wish& seen);
   void note_stop(const Wish& seen);
-  void await_view();  // again and again between two views; errors as above
-
-  // --- in an open job (program_moves.cc)
-  void enter_job();                    // before the way enters
-  bool needs_view() const;             // pairwise mixes do not
-  void tell_door();                    // how far this host is
-  void forget_view(const View& next);  // the latest one of the result, unless it is the first
-  void part_if_loaded();               // Errors: Move.
 
   // Once: takes the start values of an inner program, and the state that a neighbor has given.
   void take_start();
@@ -54,8 +46,8 @@ struct ProgramContext {
   void become_member();
   void read_newest_checkpoint();  // if there is one
   void announce_view(Lock& lock, const View& view, const RunParameters& parameters);
-  void open_program();  // gives it its first model, unless it has one
-  void take_request(Lock& lock);
+  void open_program();            // gives it its first model, unless it has one
+  void take_request(Lock& lock);  // the node may be done afterwards
   Laggards own_laggards() const;  // the work of this program, and the slowest link of this node
   // This node has made a mix: counts it, answers the program, and writes a checkpoint if it is due.
   void end_mix(Lock& lock, const Laggards& of_all);

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "node/cli/error.h"
-#include "node/cluster/open/join_handshake.h"
 #include "node/config/in_place.h"
 #include "node/embedding/views/program_checkpoints.h"
 #include "node/embedding/views/program_view.h"
@@ -13,64 +12,59 @@ namespace starling::embedding {
 
 namespace {
 
-class ProgramRun {
+class ProgramRun final : Workload {
  public:
   ProgramRun(const LiveCluster& cluster, ProgramState& program);
-  ~ProgramRun();
+  ~ProgramRun() override;
   ProgramRun(const ProgramRun&) = delete;
   ProgramRun& operator=(const ProgramRun&) = delete;
 
   ParticipantResult run();
 
  private:
-  std::optional<std::vector<std::byte>> state_for_guest();
-  RunParameters join();
-  RunParameters next_view();
-  Membership::Start agree();
-  void resume(const Membership::Start& start);
-  void use_disk_if_no_model_lives(const Membership::Start& start);
+  Constants constants(const View& view) override {
+    return program_.inner ? program_.inner->constants(view) : Constants{};
+  }
+  MixingNeed mixing_need() const override;
+  bool mixes_in_place() const override { return true; }
+  bool has_own_models() const override { return program_.way->has_own_models(); }
+  bool has_own_pace() const override { return program_.way->has_own_pace(); }
+  std::optional<std::vector<std::byte>> copy_for_guests(std::span<const std::byte>) override;
+  void while_waiting(Lock& lock, bool enough_are_present) override;
+  void on_long_wait(const std::string& text) override;
+  bool wants_view() override { return program_.way->wants_view(); }
+  void use_members(Lock& lock, const View& view, RunParameters known) override {
+    program_.way->use_members(lock, view, std::move(known));
+  }
+
+  std::optional<RunParameters> join();
+  std::optional<RunParameters> next_view();
+  std::optional<Start> agree();
+  void resume(const Start& start);
+  void leave();
   void save(const std::string& failure = {});
   void announce_departure();
   void send_done(RunStatus status, bool abandon);
 
   const LiveCluster& cluster_;
   ProgramState& program_;
-  ParticipantOptions options_;
-  Membership membership_;
-  ProgramContext context_;
-  LocalState& local_ = context_.local;
+  const ParticipantOptions& options_ = cluster_.options;
+  Member member_{options_, *this, cluster_.state, cluster_.network, cluster_.driver};
+  const std::unique_ptr<ProgramRole> role_ = ProgramRole::make(member_, program_);
+  Membership membership_{member_, role_->kind()};
+  ProgramContext context_{cluster_, program_, member_, membership_, *role_};
+  LocalState& local_ = member_.local;
   bool ends_with_all_ = false;
 };
 
 ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
-    : cluster_(cluster),
-      program_(program),
-      options_(cluster.options),
-      membership_(options_, cluster.state, cluster.network, cluster.driver, cluster.transport),
-      context_{cluster, program, membership_, options_.settings} {
-  options_.mixes_in_place = true;
-  options_.compares_progress = program.way->has_own_pace();
-  options_.model_for_guests = [this] { return state_for_guest(); };
-  // A checkpoint may turn out to be of a run that gossips.
-  options_.mixing_need = [](const Settings& settings, bool has_schedule) {
-    const bool may_gossip =
-        has_schedule || names_gossip(settings) || settings.membership.checkpoint_every > 0;
-    return may_gossip ? MixingNeed::spectrum : MixingNeed::graph;
-  };
-  options_.while_waiting = [this](Lock& lock, bool) {
-    context_.await_view();
-    context_.advance_inner(lock);
-  };
-  options_.on_long_wait = [this](const std::string& text) {
-    program_.long_wait = text;
-    if (program_.opened) context_.report();
-  };
-  if (options_.join) context_.enter_job();
-  program.way->enter(context_, options_);
+    : cluster_(cluster), program_(program) {
+  role_->enter(context_);
+  program.way->enter(context_);
   context_.result.algorithm = {options_.settings.algorithm.kind, options_.settings.algorithm.why};
   program_.slot.attach(&cluster.transport);
   const auto lock = cluster_.driver.lock();
-  cluster.network.spread(program.clock->news());
+  cluster.network.gossip.news = program.clock->news();
   const Framing framing = context_.framing();
   const Post::Options post{&cluster.network, framing.chunk_bytes, framing.hashes,
                            most_mean_values(program.model->dimension())};
@@ -86,8 +80,33 @@ ProgramRun::~ProgramRun() {
   program_.newest_values.disconnect();
 }
 
+// A checkpoint may turn out to be of a run that gossips.
+MixingNeed ProgramRun::mixing_need() const {
+  if (has_own_pace()) return MixingNeed::weights;
+  const Settings& settings = member_.settings;
+  const bool may_gossip =
+      member_.schedule || names_gossip(settings) || settings.membership.checkpoint_every > 0;
+  return may_gossip ? MixingNeed::spectrum : MixingNeed::graph;
+}
+
+void ProgramRun::while_waiting(Lock& lock, bool enough_are_present) {
+  program_.neighbor_calls.receive();
+  if (program_.opened) {
+    program_.newest_values.advance();
+    if (context_.leaves()) return;
+    role_->publish(context_);
+    local_.step = program_.model->mixes();  // a way may mix meanwhile
+  }
+  program_.way->advance_between_views(lock, enough_are_present);
+}
+
+void ProgramRun::on_long_wait(const std::string& text) {
+  program_.long_wait = text;
+  if (program_.opened) context_.report();
+}
+
 // A program that has not begun passes on what it has received itself.
-std::optional<std::vector<std::byte>> ProgramRun::state_for_guest() {
+std::optional<std::vector<std::byte>> ProgramRun::copy_for_guests(std::span<const std::byte>) {
   if (!program_.opened && !local_.model.empty()) return local_.model;
   if (!program_.opened && program_.joined_state) return sealed(*program_.joined_state);
   if (!program_.opened || !program_.gives_state) return sealed({});
@@ -95,22 +114,19 @@ std::optional<std::vector<std::byte>> ProgramRun::state_for_guest() {
   return state ? std::optional(sealed(std::move(*state))) : std::nullopt;
 }
 
-Membership::Start ProgramRun::agree() {
-  const auto constants = [inner = program_.inner](const View& view) {
-    return inner ? inner->constants(view) : Constants{};
-  };
-  options_.absence_loses_model = program_.way->has_own_models();
-  Membership::Start start = membership_.agree(context_.settings, constants, local_);
-  const bool has_moved = options_.join && !options_.join->entry().founds && !program_.is_member;
-  program_.is_outdated = start.is_outdated || (has_moved && !program_.way->has_own_pace());
+std::optional<Start> ProgramRun::agree() {
+  auto start =
+      membership_.agree([this](const DoneBody& done) { return context_.may_have_ended(done); });
+  if (!start) return start;
+  program_.is_outdated = start->is_outdated;
   // The view may end before it has begun. The next one must not take the checkpoints for too new.
-  if (!program_.opened && !options_.compares_progress) local_.step = start.step;
+  if (!program_.opened && !has_own_pace()) local_.step = start->step;
   return start;
 }
 
-void ProgramRun::resume(const Membership::Start& start) {
+void ProgramRun::resume(const Start& start) {
   // The view compares the files. None of them replaces the model of a running majority.
-  if (options_.compares_progress) {
+  if (has_own_pace()) {
     context_.read_newest_checkpoint();
     if (!start.joins_run && program_.file)
       options_.log("resuming at step " + std::to_string(program_.file->own.mixes));
@@ -128,21 +144,7 @@ void ProgramRun::resume(const Membership::Start& start) {
   options_.checkpoints->forget_after(start.step);
 }
 
-// A guest has only the state of a neighbor's program. If that neighbor has died before it could
-// give its model, the view compares the files.
-void ProgramRun::use_disk_if_no_model_lives(const Membership::Start& start) {
-  History& history = program_.model->history;
-  if (start.has_runner || program_.opened || history.has_model) return;
-  program_.joined_state.reset();
-  context_.read_newest_checkpoint();
-  if (!history.has_model) return;
-  if (program_.way->memory()) history.spoiled = 1;
-  program_.is_outdated = false;
-  options_.warn("no member has a model in its memory; this node has a checkpoint of step " +
-                std::to_string(history.mixes));
-}
-
-RunParameters ProgramRun::join() {
+std::optional<RunParameters> ProgramRun::join() {
   {
     const auto lock = cluster_.driver.lock();
     context_.started_at = context_.last_mix_at = cluster_.transport.now();
@@ -154,56 +156,53 @@ RunParameters ProgramRun::join() {
     cluster_.network.start();
   }
   if (options_.checkpoints && !local_.has_model) local_.snapshots = options_.checkpoints->held();
-  Membership::Start start = agree();
+  std::optional<Start> start = agree();
+  if (!start) return std::nullopt;
   context_.take_start();
-  if (options_.checkpoints && !program_.opened) resume(start);
-  if (options_.join) return std::move(start.parameters);
-  use_disk_if_no_model_lives(start);
-  if (!local_.has_model && !program_.inner && !membership_.has_all_nodes())
-    context_.notify("the job begins with " + membership_.describe_members() +
-                    "; if it has ended before, this run replaces its result");
-  options_.log(
-      "running with " + std::to_string(membership_.view().size()) + " of " +
-      std::to_string(cluster_.state.listed().size()) + " nodes, " +
-      (program_.inner ? "algorithm " + start.parameters.algorithm.kind : "mixing in place"));
-  return std::move(start.parameters);
+  if (options_.checkpoints && !program_.opened) resume(*start);
+  role_->begin_view(context_, *start, nullptr);
+  return std::move(start->parameters);
 }
 
-RunParameters ProgramRun::next_view() {
-  const View before = membership_.view();
+std::optional<RunParameters> ProgramRun::next_view() {
+  if (member_.exit) return std::nullopt;
+  const View before = member_.view;
   if (program_.opened) local_ = {true, program_.model->mixes(), {}, {}};
   local_.has_model = true;
   local_.is_guest = program_.model->history.has_model == 0;
   if (!local_.is_guest) local_.snapshots.clear();
-  local_.may_have_ended = [this](const DoneBody& done) { return context_.may_have_ended(done); };
-  Membership::Start start = agree();
-  if (options_.join) return std::move(start.parameters);
-  use_disk_if_no_model_lives(start);
-  options_.log("from step " + std::to_string(local_.step) + ": " +
-               membership_.describe_change(before));
-  return std::move(start.parameters);
+  std::optional<Start> start = agree();
+  if (!start) return std::nullopt;
+  role_->begin_view(context_, *start, &before);
+  return std::move(start->parameters);
+}
+
+// Tells the neighbors why this node is done. A host that moves just hangs up.
+void ProgramRun::leave() {
+  if (const auto* const neighbor = member_.exit_by<NeighborDone>()) {
+    if (!program_.opened) throw LostError(ended_before_joining(*neighbor));
+    return send_done(RunStatus::stopped, true);
+  }
+  if (Growth* const growth = member_.exit_by<Growth>())
+    growth->elapsed = cluster_.transport.now() - context_.started_at;
+  const bool departs = member_.exit_by<Departure>();
+  if (departs) announce_departure();
+  if (!member_.exit_by<Move>()) send_done(RunStatus::left, true);
+  if (!departs)
+    context_.result.next = member_.exit;
+  else if (options_.signal() == SIGKILL)
+    throw LostError("this node has ended at once");
 }
 
 ParticipantResult ProgramRun::run() {
   try {
-    for (RunParameters parameters = join();; parameters = next_view()) {
-      ProgramView view(context_, std::move(parameters));
+    for (auto parameters = join(); parameters; parameters = next_view()) {
+      ProgramView view(context_, std::move(*parameters));
       if (!view.run()) continue;
       ends_with_all_ = true;
       send_done(RunStatus::stopped, false);
       break;
     }
-  } catch (const NeighborDone& neighbor) {
-    if (!program_.opened) throw LostError(ended_before_joining(neighbor));
-    send_done(RunStatus::stopped, true);
-  } catch (const Departure&) {
-    announce_departure();
-    send_done(RunStatus::left, true);
-    if (options_.signal() == SIGKILL) throw LostError("this node has ended at once");
-  } catch (Growth& growth) {
-    growth.elapsed = cluster_.transport.now() - context_.started_at;
-    send_done(RunStatus::left, true);
-    throw;
   } catch (const LostError& error) {
     if (options_.signal() == SIGKILL) throw;
     // After the last mean, a program that closes has missed only the goodbye of the others.
@@ -213,6 +212,8 @@ ParticipantResult ProgramRun::run() {
     }
     send_done(RunStatus::stopped, true);
   }
+  if (member_.exit) leave();
+  if (context_.result.next) return std::move(context_.result);
   if (!program_.mismatch.empty()) {
     save(program_.mismatch);
     throw ConfigError(program_.mismatch);
@@ -239,7 +240,8 @@ void ProgramRun::save(const std::string& failure) {
 void ProgramRun::announce_departure() {
   constexpr Instant kMoment = std::chrono::milliseconds(100);
   const auto lock = cluster_.driver.lock();
-  membership_.announce_departure();
+  member_.leaves = true;
+  member_.publish_wishes();
   for (const Instant begin = cluster_.transport.now(); cluster_.transport.now() < begin + kMoment;)
     cluster_.network.poll(kMoment / 4);
 }
@@ -247,10 +249,10 @@ void ProgramRun::announce_departure() {
 void ProgramRun::send_done(RunStatus status, bool abandon) {
   const auto lock = cluster_.driver.lock();
   Network& network = cluster_.network;
-  program_.closers = membership_.view().members;
+  program_.closers = member_.view.members;
   std::erase_if(program_.closers, [this](NodeId i) { return !cluster_.state.wishes(i).stop; });
   ParticipantResult& result = context_.result;
-  send_done_and_wait(network, cluster_.transport, options_,
+  send_done_and_wait(network, options_,
                      {program_.model->mixes(), 0, std::string(to_string(status)), ""}, abandon,
                      [] { return true; });
   result.status = status;
@@ -280,6 +282,12 @@ Wish ProgramState::stop() const {
 
 bool ProgramState::runs_algorithm() const { return inner && inner->ends_with_mean(); }
 
+bool ProgramState::needs_view() const {
+  const Wish wish = calls->wish();
+  return !way->has_own_pace() || (wish && wish->kind != Kind::mix) || stop_at || says_goodbye ||
+         neighbor_calls.waits();
+}
+
 ParticipantResult run_program(const LiveCluster& cluster, ProgramState& program) {
   return ProgramRun(cluster, program).run();
 }
@@ -291,16 +299,15 @@ ParticipantResult run_inner_program(const LiveCluster& cluster, const Config& co
   program.inner = &inner;
   program.prepare(config, cluster.options.self, single ? ValueType::float32 : ValueType::float64,
                   allocate(0));
-  try {
-    return run_program(cluster, program);
-  } catch (Growth& growth) {
-    if (const SharedModel& model = *program.model; program.opened) {
-      growth.step = model.mixes();
-      growth.progress = program.clock->progress();
-      growth.model.assign(model.values.bytes.begin(), model.values.bytes.end());
-    }
-    throw;
+  ParticipantResult result = run_program(cluster, program);
+  if (Growth* const growth = result.next ? std::get_if<Growth>(&*result.next) : nullptr;
+      growth && program.opened) {
+    const SharedModel& model = *program.model;
+    growth->step = model.mixes();
+    growth->progress = program.clock->progress();
+    growth->model.assign(model.values.bytes.begin(), model.values.bytes.end());
   }
+  return result;
 }
 
 }  // namespace starling::embedding

@@ -28,6 +28,7 @@ struct ProgramState {
     if (auto next = way->successor(others_are_in_step)) way = std::move(next);
   }
   bool runs_algorithm() const;
+  bool needs_view() const;                                                // pairwise mixes do not
   bool waits() const { return calls->wish() || neighbor_calls.waits(); }  // the program
   // after_calls: each program may still make this many neighbor calls in all.
   void end_at(std::uint64_t step, std::uint64_t after_calls = 0) {
@@ -68,7 +69,7 @@ struct ProgramState {
   // Programs with their own pace make every mean, also after a pause, so the node can number them.
   // This is the mark before the first one. The program reads it after the first answer.
   std::optional<std::uint64_t> first_mark;
-  bool is_outdated = false;  // Membership::Start
+  bool is_outdated = false;  // as in Start
   bool opened = false;       // the program has its first model
   bool is_member = false;    // the model is that of the cluster, and the program counts for it
   bool makes_last_mean = false;

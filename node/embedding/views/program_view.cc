@@ -20,7 +20,7 @@ constexpr Instant kBetweenVotes = std::chrono::milliseconds(500);
 ProgramView::ProgramView(ProgramContext& context, RunParameters parameters)
     : context_(context), parameters_(std::make_shared<const RunParameters>(std::move(parameters))) {
   const ParticipantOptions& options = cluster_.options;
-  if (!options.join && context.membership.has_all_nodes())
+  if (context.role.may_switch())
     switching_.emplace(Switching::Options{context.settings,
                                           options.self,
                                           {},
@@ -41,7 +41,7 @@ ProgramView::~ProgramView() {
 void ProgramView::use_graph() {
   const View& view = context_.view();
   const Graph& graph = parameters_->matrix.graph;
-  const NodeId rank = context_.membership.rank();
+  const NodeId rank = context_.member.rank();
   Route route{context_.framing(),
               view.id,
               rank,
@@ -73,25 +73,28 @@ void ProgramView::use_way() {
 
 bool ProgramView::run() {
   Lock lock = cluster_.driver.lock();
-  try {
-    use_graph();
-    first_mixes_ = synchronize(context_, route_->self, together(lock));
-    context_.membership.models_are_compared();
-    if (program_.neighbor_calls.has_mismatch()) {
-      name_mismatch(lock);
-      return true;
-    }
-    if (!program_.is_member) context_.become_member();
-    use_way();
-    context_.announce_view(lock, context_.view(), *parameters_);
-    context_.answer(lock);
-    context_.open_program();
-    for (serves_ = true; serve(lock);) {
-    }
-  } catch (const Changed&) {
-    program_.way->interrupt(*exchanges_.back(), lock);
+  for (serves_ = begin(lock); serves_ && serve(lock);) {
+  }
+  if (has_changed_ && !context_.member.exit) program_.way->interrupt(*exchanges_.back(), lock);
+  return !is_over();
+}
+
+// Returns whether the members have caught up, and their calls match.
+bool ProgramView::begin(Lock& lock) {
+  use_graph();
+  auto first_mixes = synchronize(context_, route_->self, together(lock));
+  if (!first_mixes) return false;
+  first_mixes_ = std::move(*first_mixes);
+  context_.membership.models_are_compared();
+  if (program_.neighbor_calls.has_mismatch()) {
+    name_mismatch(lock);
     return false;
   }
+  if (!program_.is_member) context_.become_member();
+  use_way();
+  context_.announce_view(lock, context_.view(), *parameters_);
+  context_.answer(lock);
+  context_.open_program();
   return true;
 }
 
@@ -107,7 +110,7 @@ Perform ProgramView::together(Lock& lock) {
 
 // Makes one collective. Returns whether the run continues.
 bool ProgramView::serve(Lock& lock) {
-  const Exchange::Outcome outcome = complete(
+  const auto made = complete(
       open({[this](const Collective& collective) { return program_.way->allows(collective); },
             [this](const Collective& collective) {
               Transfer transfer = program_.way->transfer(collective);
@@ -116,6 +119,8 @@ bool ProgramView::serve(Lock& lock) {
               return transfer;
             }}),
       lock);
+  if (!made) return false;
+  const Exchange::Outcome& outcome = *made;
   const Kind kind = outcome.collective.kind;
   if (kind == Kind::stop || kind == Kind::goodbye) return false;
   if (kind == Kind::mean || kind == Kind::finish) program_.neighbor_calls.count_mean();
@@ -159,8 +164,8 @@ void ProgramView::serve_neighbors(const Exchange& exchange, Way::Pause& pause, L
     calls.note_mismatch();
   if (calls.has_mismatch()) {
     if (wish) program_.mismatched_call = program_.calls->describe();
-    network_.renew_view();
-    throw Changed{};
+    network_.rewiring.renew_view();
+    has_changed_ = true;
   }
   if (const Link* const source = calls.waiting_for(); source && !exchange.begun())
     pause.missing = source;
@@ -175,9 +180,10 @@ void ProgramView::name_mismatch(Lock& lock) {
   context_.answer(lock);  // a mean that the others have completed
   program_.end_at(0);
   program_.mismatch = "the calls of the nodes do not match, so the run ends";
-  program_.mismatch +=
-      ": " + compare_calls(program_.neighbor_calls.describe_mismatch().value_or(other),
-                           context_.view().members, together(lock));
+  const std::string calls =
+      compare_calls(program_.neighbor_calls.describe_mismatch().value_or(other),
+                    context_.view().members, together(lock));
+  if (!calls.empty()) program_.mismatch += ": " + calls;
 }
 
 Exchange& ProgramView::open(Exchange::Rules rules) {
@@ -185,7 +191,7 @@ Exchange& ProgramView::open(Exchange::Rules rules) {
   return *exchanges_.emplace_back(std::make_unique<Exchange>(route_, streams_, std::move(rules)));
 }
 
-Exchange::Outcome ProgramView::complete(Exchange& exchange, Lock& lock) try {
+std::optional<Exchange::Outcome> ProgramView::complete(Exchange& exchange, Lock& lock) try {
   Way& way = *program_.way;
   const auto completes = [&] {
     exchange.advance();
@@ -194,11 +200,14 @@ Exchange::Outcome ProgramView::complete(Exchange& exchange, Lock& lock) try {
   while (!completes()) {
     context_.advance_inner(lock);
     Way::Pause pause = way.advance(*this, exchange, lock);
+    if (is_over()) return std::nullopt;
     if (completes()) break;
     context_.note_stop(exchange.smallest());
     serve_neighbors(exchange, pause, lock);
-    wait(pause.missing.value_or(exchange.waiting_for()),
-         std::min(pause.most.value_or(kLongestPoll), kLongestPoll), lock);
+    if (!is_over())
+      wait(pause.missing.value_or(exchange.waiting_for()),
+           std::min(pause.most.value_or(kLongestPoll), kLongestPoll), lock);
+    if (is_over()) return std::nullopt;
   }
   network_.finish_streams(++streams_);
   network_.flush();
@@ -206,7 +215,8 @@ Exchange::Outcome ProgramView::complete(Exchange& exchange, Lock& lock) try {
   return exchange.outcome();
 } catch (const ProtocolError& error) {
   network_.expel(error.peer, error.what());
-  throw Changed{};
+  has_changed_ = true;
+  return std::nullopt;
 }
 
 // Every frame that has arrived is used by now, so a neighbor that has ended sends no further one.
@@ -215,15 +225,16 @@ void ProgramView::wait(const Link* missing, Instant most, Lock& lock) {
   const MayHaveEnded may_have_ended = [this](const DoneBody& done) {
     return context_.may_have_ended(done);
   };
-  context_.leave_if_asked();
+  if (context_.leaves()) return;
   if (missing) membership.expect_frame(missing->peer(), may_have_ended);
+  if (is_over()) return;
   membership.offer_model({}, model_.mixes());
-  if (membership.changed(may_have_ended)) throw Changed{};
   // Membership lets a node that leaves finish its agreement round. Here it has none.
   const ClusterState& state = cluster_.state;
-  if (std::exchange(generation_, state.generation()) != generation_ &&
-      state.view(cluster_.options.self).id != membership.view().id)
-    throw Changed{};
+  has_changed_ = membership.changed(may_have_ended) ||
+                 (std::exchange(generation_, state.generation()) != generation_ &&
+                  state.view(cluster_.options.self).id != context_.view().id);
+  if (is_over()) return;
   watch_neighbor(missing);
   const Instant now = cluster_.transport.now();
   if (now - context_.reported_at > kReportEvery) context_.report();
@@ -235,7 +246,7 @@ void ProgramView::watch_neighbor(const Link* missing) {
   const Instant now = cluster_.transport.now();
   NeighborWatch& watch = context_.watch;
   watch.wait_for(missing, now);
-  network_.set_status({model_.mixes(), watch.peer(), watch.seconds(now), 0});
+  network_.own.status = {model_.mixes(), watch.peer(), watch.seconds(now), 0};
   // After close(), programs that are behind still make their steps and their neighbor calls.
   if (!program_.stop_at || *program_.stop_at + program_.stop_calls == 0)
     watch.require_progress(now);
@@ -273,7 +284,7 @@ void ProgramView::switch_if_agreed(const SwitchVotes& votes) {
   switching_->next(true);
   context_.settings = switching_->settings();
   context_.membership.on_switched(switching_->last_made(), voted_->parameters);
-  network_.use(voted_->parameters.matrix.graph, streams_);
+  network_.rewiring.use(voted_->parameters.matrix.graph, streams_);
   parameters_ = {voted_, &voted_->parameters};
   use_graph();
   use_way();

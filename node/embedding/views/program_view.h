@@ -14,7 +14,7 @@ namespace starling::embedding {
 // a time. The Way says which one this node wants, and what the result does to the model.
 //
 // Threads   that of the node. It takes the lock of the driver itself.
-// Errors    Departure, NeighborDone, Growth, LostError.
+// Errors    LostError.
 class ProgramView {
  public:
   ProgramView(ProgramContext& context, RunParameters parameters);
@@ -22,7 +22,7 @@ class ProgramView {
   ProgramView(const ProgramView&) = delete;
   ProgramView& operator=(const ProgramView&) = delete;
 
-  // Returns true at the end of the run, and false if the view has changed.
+  // Returns true at the end of the run, and false if the view has changed or the node is done.
   bool run();
 
   // --- for the way
@@ -42,8 +42,8 @@ class ProgramView {
   }
 
  private:
-  struct Changed {};
-
+  bool is_over() const { return has_changed_ || context_.member.exit; }
+  bool begin(Lock& lock);
   void use_graph();
   void use_way();
   bool serve(Lock& lock);
@@ -51,7 +51,7 @@ class ProgramView {
   void name_mismatch(Lock& lock);
   Perform together(Lock& lock);
   Exchange& open(Exchange::Rules rules);
-  Exchange::Outcome complete(Exchange& exchange, Lock& lock);
+  std::optional<Exchange::Outcome> complete(Exchange& exchange, Lock& lock);
   void wait(const Link* missing, Instant most, Lock& lock);
   void watch_neighbor(const Link* missing);
   void switch_if_agreed(const SwitchVotes& votes);
@@ -66,6 +66,7 @@ class ProgramView {
   std::shared_ptr<const PlannedSwitch> voted_;
   std::uint64_t vote_ = 0, refused_switch_ = 0;
   Instant next_vote_at_{0};
+  bool has_changed_ = false;
   bool serves_ = false;  // the members have caught up, and their calls match
   std::shared_ptr<const Route> route_;
   std::deque<std::unique_ptr<Exchange>> exchanges_;  // until the neighbors have their frames

@@ -1,10 +1,10 @@
 #include "node/embedding/views/view_sync.h"
 
 #include <algorithm>
-#include <tuple>
 #include <vector>
 
 #include "node/cli/error.h"
+#include "node/cluster/leader.h"
 
 namespace starling::embedding {
 
@@ -15,6 +15,7 @@ Wish collective_in(const LabelWords& words) {
   return label ? std::optional(label->collective) : std::nullopt;
 }
 
+// Empty if the view has ended.
 std::vector<History> gather_histories(ProgramState& program, const View& view,
                                       const Perform& perform) {
   History own = program.calls->history();
@@ -22,9 +23,10 @@ std::vector<History> gather_histories(ProgramState& program, const View& view,
   if (!own.is_file) own.progress = program.clock->of_model();
   own.calls = program.neighbor_calls.offer(view.id);
   own.made = program.clock->news()->made();
+  const auto bytes = gather(std::as_bytes(std::span(&own, 1)), view.size(), perform);
+  if (!bytes) return {};
   std::vector<History> all(view.size());
-  copy_bytes(gather(std::as_bytes(std::span(&own, 1)), view.size(), perform).bytes,
-             std::as_writable_bytes(std::span(all)));
+  copy_bytes(bytes->bytes, std::as_writable_bytes(std::span(all)));
   program.adapt_way(std::ranges::any_of(all, &History::in_step));
   for (History& history : all) {
     const auto last = collective_in(history.last);
@@ -36,35 +38,23 @@ std::vector<History> gather_histories(ProgramState& program, const View& view,
 
 // Either the checkpoints are outdated, or the models that have run.
 void compare_files(std::vector<History>& all) {
-  std::optional<std::uint64_t> most[2];  // by History::is_file
+  std::vector<Claim> claims;
   for (const History& member : all)
-    if (auto& of_kind = most[member.is_file != 0]; member.has_model && !member.outdated)
-      of_kind = std::max(of_kind.value_or(0), member.progress);
-  if (!most[0] || !most[1]) return;
-  for (History& member : all) member.outdated |= (member.is_file != 0) != (most[1] > most[0]);
-}
-
-// In an open job, a host may gossip for long before its first view. It has a current model, and has
-// missed no call, so it gets the history of the others. Only they can have a result to give.
-void adopt_newcomers(std::vector<History>& all) {
-  const History elder = std::ranges::max(all, {}, [](const History& member) {
-    return std::pair(member.begun.number, member.collectives);
-  });
-  for (History& member : all) {
-    if (member.begun.number > 0 || elder.begun.number == 0 || member.is_file) continue;
-    member.collectives = elder.collectives;
-    member.model = elder.model;
-    member.begun = elder.begun;
-    member.holds_mean = 0;
-    member.spoiled = 1;
-  }
+    if (member.has_model && !member.outdated)
+      claims.push_back(
+          {.has_model = true, .progress = member.progress, .has_run = !member.is_file});
+  if (std::ranges::all_of(claims, &Claim::has_run) || std::ranges::none_of(claims, &Claim::has_run))
+    return;
+  const bool file_leads = !claims[leader_of(claims)].has_run;
+  for (History& member : all) member.outdated |= (member.is_file != 0) != file_leads;
 }
 
 // Sends the source of the leader to the members that have a target.
-void broadcast(NodeId leader, bool leads, const Storage& source, const Storage& target,
+bool broadcast(NodeId leader, bool leads, const Storage& source, const Storage& target,
                std::size_t bytes, const Perform& perform) {
-  perform({Kind::sync}, {ValueType::bytes, bytes, leads ? source : Storage(), leads ? 1.0 : 0.0,
-                         target, false, leader});
+  return perform({Kind::sync}, {ValueType::bytes, bytes, leads ? source : Storage(),
+                                leads ? 1.0 : 0.0, target, false, leader})
+      .has_value();
 }
 
 // What all members conclude from their histories.
@@ -78,14 +68,7 @@ class Standings {
                                       return std::pair(history.confirmed.number, history.progress);
                                     })
                        .confirmed),
-        leader_(static_cast<NodeId>(
-            std::ranges::max_element(all_, {},
-                                     [this](const History& h) {
-                                       return std::tuple(h.has_model, !h.outdated, !was_absent(h),
-                                                         h.collectives, h.holds_mean, !h.spoiled,
-                                                         h.progress, h.mixes);
-                                     }) -
-            all_.begin())) {}
+        leader_(find_leader()) {}
 
   NodeId leader_rank() const { return leader_; }
   const History& leader() const { return all_[leader_]; }
@@ -128,6 +111,17 @@ class Standings {
   }
 
  private:
+  NodeId find_leader() const {
+    std::vector<Claim> claims(all_.size());
+    std::ranges::transform(all_, claims.begin(), [this](const History& h) {
+      return Claim{.has_model = h.has_model != 0,
+                   .is_current = !h.outdated,
+                   .was_present = !was_absent(h),
+                   .progress = h.collectives,
+                   .tie_breakers = {h.holds_mean, !h.spoiled, h.progress, h.mixes}};
+    });
+    return static_cast<NodeId>(leader_of(claims));
+  }
   bool was_absent(const History& member) const {
     return member.begun.number < confirmed_.number ||
            (member.begun.number == confirmed_.number && member.begun.id != confirmed_.id);
@@ -139,11 +133,10 @@ class Standings {
   const NodeId leader_;
 };
 
-// Returns what this node has received; nothing if it has the model.
-std::vector<Storage> share_model(const ProgramState& program, const Standings& standings,
-                                 NodeId rank, const Perform& perform) {
-  std::vector<Storage> state;
-  if (!standings.any(&Standings::lacks_model)) return state;
+// state: gets what this node has received. Returns false if the view has ended.
+bool share_model(const ProgramState& program, const Standings& standings, NodeId rank,
+                 const Perform& perform, std::vector<Storage>& state) {
+  if (!standings.any(&Standings::lacks_model)) return true;
   const NodeId leader = standings.leader_rank();
   const Storage common = program.way->memory().value_or(Way::Memory{}).common;
   for (const Storage& own : {program.model->values, common}) {
@@ -151,21 +144,22 @@ std::vector<Storage> share_model(const ProgramState& program, const Standings& s
     // The old model stays until the new one is complete, since the leader may die.
     if (standings.lacks_model(rank))
       state.push_back(program.model->history.has_model ? allocate(own.bytes.size()) : own);
-    broadcast(leader, rank == leader, own, state.empty() ? Storage() : state.back(),
-              own.bytes.size(), perform);
+    if (!broadcast(leader, rank == leader, own, state.empty() ? Storage() : state.back(),
+                   own.bytes.size(), perform))
+      return false;
   }
-  return state;
+  return true;
 }
 
-Storage share_mean(const Calls& calls, const Standings& standings, NodeId rank,
-                   const Perform& perform) {
+// The same for the last mean.
+bool share_mean(const Calls& calls, const Standings& standings, NodeId rank, const Perform& perform,
+                Storage& mean) {
   const Collective last = collective_in(standings.leader().last).value_or(Collective{});
-  if (last.kind != Kind::mean || !standings.any(&Standings::lacks_mean)) return {};
+  if (last.kind != Kind::mean || !standings.any(&Standings::lacks_mean)) return true;
   const std::size_t bytes = last.count * size_of(last.type);
-  Storage mean = standings.lacks_mean(rank) ? allocate(bytes) : Storage();
+  if (standings.lacks_mean(rank)) mean = allocate(bytes);
   const NodeId leader = standings.leader_rank();
-  broadcast(leader, rank == leader, calls.last_mean(), mean, bytes, perform);
-  return mean;
+  return broadcast(leader, rank == leader, calls.last_mean(), mean, bytes, perform);
 }
 
 void set_clock(ProgramContext& context, const Standings& standings, const History& own,
@@ -191,24 +185,26 @@ void set_clock(ProgramContext& context, const Standings& standings, const Histor
 
 }  // namespace
 
-std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
-                                       const Perform& perform) {
+std::optional<std::vector<std::uint64_t>> synchronize(ProgramContext& context, NodeId rank,
+                                                      const Perform& perform) {
   ProgramState& program = context.program;
   SharedModel& model = *program.model;
   const View& view = context.view();
   std::vector<History> histories = gather_histories(program, view, perform);
+  if (histories.empty()) return std::nullopt;
   std::vector<CallCounts> counts(histories.size());
   std::ranges::transform(histories, counts.begin(), &History::calls);
-  program.neighbor_calls.catch_up(
-      counts, view, rank,
-      [&](std::span<const std::byte> own) { return gather(own, view.size(), perform); },
-      program.opened);
+  const auto gather_all = [&](std::span<const std::byte> own) {
+    return gather(own, view.size(), perform);
+  };
+  if (!program.neighbor_calls.catch_up(counts, view, rank, gather_all, program.opened))
+    return std::nullopt;
   compare_files(histories);
-  if (context.cluster.options.join && program.way->has_own_pace()) adopt_newcomers(histories);
+  context.role.align(histories);
   const std::uint64_t collectives = histories[rank].collectives;
   const Standings standings(std::move(histories), *program.way);
   const auto catch_up = [&](std::vector<Storage> state, Storage mean) {
-    if (context.cluster.options.join) model.history.collectives = collectives;
+    model.history.collectives = collectives;
     const History own = model.history, next = standings.history_of(rank, own, view.id);
     set_clock(context, standings, own, !state.empty());
     program.way->catch_up(next, std::move(state));
@@ -218,19 +214,24 @@ std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
     throw LostError("every node that had the model of the run is lost");
   if (program.start_weight && standings.leader().collectives == 0) {
     model.history.has_model = 1;
-    const Exchange::Outcome outcome =
-        perform({Kind::sync},
-                {model.type, model.dimension(), model.values, *program.start_weight, model.values});
-    if (outcome.weight == 0) throw LostError("the node with the start values is missing");
+    const auto outcome = perform({Kind::sync}, {model.type, model.dimension(), model.values,
+                                                *program.start_weight, model.values});
+    if (!outcome) return std::nullopt;
+    if (outcome->weight == 0) throw LostError("the node with the start values is missing");
     catch_up({}, {});
-    program.calls->commit(outcome);
+    program.calls->commit(*outcome);
     model.name_after(view.id);
   } else {
-    std::vector<Storage> state = share_model(program, standings, rank, perform);
-    catch_up(std::move(state), share_mean(*program.calls, standings, rank, perform));
+    std::vector<Storage> state;
+    Storage mean;
+    if (!share_model(program, standings, rank, perform, state) ||
+        !share_mean(*program.calls, standings, rank, perform, mean))
+      return std::nullopt;
+    catch_up(std::move(state), std::move(mean));
   }
   if (program.way->has_own_models()) {
-    perform({Kind::sync}, {});  // no member completes this before all have caught up
+    // No member completes this before all have caught up.
+    if (!perform({Kind::sync}, {})) return std::nullopt;
     model.history.confirmed = model.history.begun;
   }
   std::vector<std::uint64_t> first_mix(view.size());

@@ -16,10 +16,11 @@ namespace starling::embedding {
 // In gossip, each member has a model of its own, and the mean of the run is in all of them. So a
 // member keeps its model and its count of mixes, unless the others have run a view without it.
 //
-// Returns the number of mixes with which each member begins this view, by rank.
+// Returns the number of mixes with which each member begins this view, by rank; nothing if the
+// view has ended meanwhile.
 //
 // Errors    LostError if no member has a model of the run; those of `perform`.
-std::vector<std::uint64_t> synchronize(ProgramContext& context, NodeId rank,
-                                       const Perform& perform);
+std::optional<std::vector<std::uint64_t>> synchronize(ProgramContext& context, NodeId rank,
+                                                      const Perform& perform);
 
 }  // namespace starling::embedding

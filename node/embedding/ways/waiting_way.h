@@ -21,6 +21,7 @@ class WaitingWay : public Way {
   void commit(const Exchange::Outcome& outcome) override;
   void use(const ProgramView&) override { waits_since_.reset(); }
   void end_view() override { was_uneven_ = false; }
+  void advance_between_views(Lock& lock, bool) override { context_->advance_inner(lock); }
   void catch_up(History next, std::vector<Storage> state) override;
 
  protected:
@@ -28,7 +29,7 @@ class WaitingWay : public Way {
 
   bool is_patient() const { return model_.moves_alone(); }
   void begin_waiting();  // for the program, unless this node has begun that since its last mix
-  // The wish itself, or the end of the run if that is due.
+  // The wish itself, or the end of the run if that is due. The node may be done afterwards.
   Wish or_end(Wish wish, const Wish& seen);
   // The mix that others have begun, once the patience with this node's program is over.
   Wish without_program(Wish begun, const Wish& seen, Pause& pause);

@@ -13,7 +13,6 @@ namespace starling::embedding {
 
 struct ProgramContext;
 class ProgramView;
-using Lock = std::unique_lock<std::mutex>;  // of the NetworkDriver
 
 // A way of mixing: what a mix and the last mean do to the model. ProgramView runs one collective
 // after the other, and leaves to the way all that depends on it. A new way needs accept(),
@@ -42,14 +41,18 @@ class Way {
   virtual void commit(const Exchange::Outcome& outcome) = 0;
 
   // --- clusters and views
-  // The way may replace the options that tell Membership how to prepare and await a view.
-  virtual void enter(ProgramContext& context, ParticipantOptions&) { context_ = &context; }
+  virtual void enter(ProgramContext& context) { context_ = &context; }
   virtual void leave() {}
   // The way that continues the run; null: this one. Asked whenever graph or members have changed.
   virtual std::unique_ptr<Way> successor(bool /*others_are_in_step*/) { return nullptr; }
   virtual void use(const ProgramView&) {}  // the members have caught up, or have switched the graph
   virtual void interrupt(const Exchange&, Lock&) {}  // the view changes during this collective
   virtual void end_view() {}
+
+  // --- between views, as in Workload
+  virtual void advance_between_views(Lock& lock, bool enough_are_present) = 0;
+  virtual bool wants_view() { return true; }
+  virtual void use_members(Lock&, const View&, RunParameters) {}
 
   // --- catching up (view_sync.h)
   virtual bool has_own_models() const { return false; }  // and counts of mixes, on each member

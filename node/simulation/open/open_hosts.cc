@@ -133,16 +133,12 @@ void OpenHosts::start(const HostEvent& event) {
     process.program->disk = machine.disk;
   }
 
-  JoinHandshake::Options& door = process.program->join.emplace();
-  door.address = address_of_host(host);
-  door.origin = host;
-  for (const NodeId other : event.joins) door.join.push_back(address_of_host(other));
-  door.may_found = event.listens;
-  door.keeps_model = true;
-  door.shared = shared_values(world.config);
-  if (event.flaw == HostEvent::Flaw::other_settings) door.shared["shared.seed"] = "another";
-  door.start_limit = seconds_of(world.config.local.start_limit);
-  door.grace = seconds_of(world.config.local.grace);
+  auto& join = process.program->join.emplace(join_options_of(world.config, ""));
+  join.address = address_of_host(host);
+  join.origin = host;
+  for (const NodeId other : event.joins) join.seeds.push_back(address_of_host(other));
+  join.may_found = event.listens;
+  if (event.flaw == HostEvent::Flaw::other_settings) join.shared["shared.seed"] = "another";
 }
 
 void OpenHosts::react(HostProcess& process, const SimProgram::Values& answer) {

@@ -25,6 +25,7 @@ class ExactWay : public WaitingWay {
     if (exchange.begun()) return pause;
     context_->take_request(lock);
     Wish wish = or_end(calls_.wish(), exchange.smallest());
+    if (context_->member.exit) return pause;
     if (!wish && is_patient()) wish = without_program({}, exchange.smallest(), pause);
     if (!wish && context_->program.neighbor_calls.waits() && view.wants_vote(exchange.smallest()))
       wish = Collective{Kind::vote};

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "consensus/program/run_parameters.h"
-#include "node/cluster/network.h"
+#include "node/cluster/network/network.h"
 #include "node/embedding/collectives/outbox.h"
 #include "node/embedding/ways/pair/peers.h"
 #include "topology/random.h"

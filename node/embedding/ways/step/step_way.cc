@@ -8,7 +8,7 @@
 namespace starling::embedding {
 
 bool asks_for_gossip(const ProgramContext& context) {
-  return names_gossip(context.settings) || context.membership.has_schedule() ||
+  return names_gossip(context.settings) || context.member.schedule ||
          context.program.model->history.keeps_gossip;
 }
 
@@ -21,6 +21,7 @@ Way::Pause StepWay::advance(ProgramView& view, Exchange& exchange, Lock& lock) {
     exchange.announce_wish();
     view.propose(exchange, *wish, view.vote(model_.mixes() + 1));
   }
+  if (context_->member.exit) return pause;
   if (advance_gossip(view, exchange, lock)) pause.most = Instant(0);
   if (gossip_->open()) pause.missing = gossip_->waiting_for();
   return pause;
@@ -33,6 +34,7 @@ Wish StepWay::choose(ProgramView& view, const Wish& seen, Pause& pause, Lock& lo
   if (given_up_ && has_passed(*given_up_)) given_up_.reset();
   // Neighbors rely on a mix whose frames they have, even if the program now wants another thing.
   Wish wish = or_end(open ? open : given_up_ ? given_up_ : calls_.wish(), seen);
+  if (context_->member.exit) return std::nullopt;
   if (!wish && is_patient()) {
     Wish begun = gossip_->begun_elsewhere(model_.mixes(), view.collectives());
     if (begun) begun->step = model_.mixes();  // a schedule may have left it out of some rounds

@@ -1,0 +1,89 @@
+#include "node/cluster/fixed/paths.h"
+
+#include "node/cluster/model_transfer.h"
+
+namespace starling::cluster {
+
+namespace {
+// By then, both ends of an edge have tried it.
+constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
+}  // namespace
+
+// The lowest node of a partition dials the missing nodes in turn. This makes a new path between
+// partitions that have lost their last one.
+void Paths::repair(const View& view) {
+  if (member_.has_all(view) || view.members[0] != member_.self)
+    return network_.rewiring.dial_for_repair(std::nullopt);
+  if (member_.seconds_since(repaired_at_) < member_.options.grace_s) return;
+  repaired_at_ = member_.now();
+  const bool urgent = quorum_.has_leavers() && quorum_.awaits_cut_off_nodes(view);
+  for (NodeId tried = 0; tried < member_.num_ids; ++tried) {
+    repair_to_ = (repair_to_ + 1) % member_.num_ids;
+    if (!view.holds(repair_to_) && network_.options.listens(repair_to_) &&
+        !(urgent && quorum_.has_left(repair_to_)))
+      return network_.rewiring.dial_for_repair(repair_to_);
+  }
+}
+
+// A node cannot tell a late neighbor from one behind a firewall. So it looks for other paths, and
+// gives them up if the configured graph turns out to work.
+void Paths::find(const View& view) {
+  if (!member_.has_all(view)) incomplete_at_ = member_.now();
+  if (member_.needs_whole_graph() || !ModelFetch::donors(network_).empty()) return;
+  if (state_.complete() && !quorum_.has_run(view.members))
+    return network_.rewiring.drop_repair_edges();
+  const auto cuts_off = [&](const Edge& edge) {
+    return cannot_connect(edge) && view.holds(edge.u) != view.holds(edge.v);
+  };
+  if (member_.now() - member_.wait.since > kEdgeOverdue ||
+      (member_.has_met_all && !member_.has_all(view)) ||
+      (view.members[0] == member_.self && std::ranges::any_of(state_.edges(), cuts_off)))
+    repair(view);
+}
+
+bool Paths::has_first_graph(const View& view) const {
+  if (!member_.has_all(view)) return false;
+  const bool complete = state_.complete();
+  if (member_.needs_whole_graph()) return complete;
+  return member_.now() - incomplete_at_ > kEdgeOverdue ||
+         std::ranges::none_of(state_.edges(), [&](const Edge& edge) {
+           const bool up = state_.last_known(edge).up();
+           return state_.is_repair_edge(edge.u, edge.v) ? up && complete
+                                                        : !up && !complete && !cannot_connect(edge);
+         });
+}
+
+void Paths::tend_view() {
+  if (!member_.has_all(member_.view)) repair(member_.view);
+  if (edges_due_at_ && member_.now() > *edges_due_at_) report_detours(member_.view, true);
+}
+
+// Only the first start waits for edges. In a later view, those of a new node may be on their way.
+void Paths::report_detours(const View& view, bool edges_are_overdue) {
+  edges_due_at_.reset();
+  std::string missing, added;
+  bool has_news = false;
+  for (std::size_t e = 0; e < state_.edges().size(); ++e) {
+    const auto [u, v] = state_.edges()[e];
+    const bool up = state_.edge(e).up();
+    if (!view.holds(u) || !view.holds(v) || !state_.required().adjacent(u, v) ||
+        up != state_.is_repair_edge(u, v))
+      continue;
+    if (!up) {
+      const bool has_worked = state_.edge(e).counter > 1;
+      if (has_worked && member_.local.has_model) continue;  // the log has its failure
+      if (!edges_are_overdue && !cannot_connect({u, v})) {
+        edges_due_at_ = member_.now() + kEdgeOverdue;
+        continue;
+      }
+      has_news |= reported_edges_.insert({u, v}).second;
+    }
+    std::string& names = up ? added : missing;
+    names += (names.empty() ? "" : ", ") + std::to_string(u) + "-" + std::to_string(v);
+  }
+  if (!has_news) return;
+  member_.options.warn("neither end can reach the other on edge " + missing +
+                       "; the run uses the other edges" + (added.empty() ? "" : " and " + added));
+}
+
+}  // namespace starling::cluster

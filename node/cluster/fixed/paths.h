@@ -1,0 +1,35 @@
+#pragma once
+
+#include "node/cluster/fixed/quorum.h"
+
+namespace starling::cluster {
+
+// Paths between nodes whose configured edges do not work: after a death, or behind firewalls.
+class Paths {
+ public:
+  Paths(Member& member, const Quorum& quorum) : member_(member), quorum_(quorum) {}
+
+  void begin_wait() { incomplete_at_ = member_.now(); }
+  void find(const View& view);  // before the first view
+  void repair(const View& view);
+  // Whether all nodes are present, with every configured edge that can work.
+  bool has_first_graph(const View& view) const;
+  void report_detours(const View& view, bool edges_are_overdue);
+  void tend_view();
+
+ private:
+  bool cannot_connect(const Edge& edge) const {
+    return !network_.options.listens(edge.u) && !network_.options.listens(edge.v);
+  }
+
+  Member& member_;
+  const Quorum& quorum_;
+  const ClusterState& state_ = member_.state;
+  Network& network_ = member_.network;
+  NodeId repair_to_ = 0;
+  Instant repaired_at_{0}, incomplete_at_{0};  // the second: when a node was last missing
+  std::set<Edge> reported_edges_;
+  std::optional<Instant> edges_due_at_;  // when to report those that the view still lacks
+};
+
+}  // namespace starling::cluster

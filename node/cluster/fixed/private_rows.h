@@ -1,0 +1,38 @@
+#pragma once
+
+#include "node/cluster/membership/member.h"
+
+namespace starling::cluster {
+
+// Nodes with rows of their own agree on a scaling, and wait for a lost node although they could go
+// on. Gossip waits when it has converged, because its result lacks those rows. Masked sums wait
+// before the next sum: it would repeat the last one without that node, and the difference is its part.
+class PrivateRows {
+ public:
+  explicit PrivateRows(Member& member) : member_(member) {}
+
+  void publish_statement();
+  bool agree(Lock& lock, const View& view);  // returns whether all members have the scaling
+  bool holds_view(const View& view, std::span<const Prepared> records);
+  bool protects_rows() const { return !reported_lost_.empty(); }
+  void begin_view(const View& view, std::uint64_t step);
+  // The view has converged. Returns whether it still waits for a lost node.
+  bool holds_result();
+
+ private:
+  double limit_s(const View& view) const;
+  std::span<const NodeId> members_of_sums() const;
+  bool awaits_slower_dialers(const View& view, std::span<const Prepared> records) const;
+
+  Member& member_;
+  ClusterState& state_ = member_.state;
+  const ParticipantOptions& options_ = member_.options;
+  OwnRows* const rows_ = options_.own_rows.get();     // null: all nodes read the same data
+  std::pair<std::uint64_t, std::uint64_t> seen_{};    // version of the state, view
+  std::pair<std::uint64_t, std::uint64_t> stated_{};  // revisions in the state and in rows_
+  bool has_agreed_ = false;
+  std::vector<NodeId> reported_lost_;
+  std::optional<Instant> converged_at_;
+};
+
+}  // namespace starling::cluster

@@ -1,0 +1,96 @@
+#include "node/cluster/membership/member.h"
+
+#include <iterator>
+
+#include "consensus/execution/derive_parameters.h"
+#include "consensus/execution/requirements.h"
+#include "node/cluster/membership/waits.h"
+
+namespace starling::cluster {
+
+double Member::seconds_since(Instant moment) const {
+  return std::chrono::duration<double>(now() - moment).count();
+}
+
+// Records wait behind the vectors of the last view, a guest fetches x, and a member finishes its
+// gradient. A member may lie about these, so they excuse no more than it could stall in a view.
+double Member::idle_seconds(Instant since) const {
+  const double stall = workload.mixes_in_place() ? kLeastExcuse_s : options.stall_limit_s;
+  const std::chrono::duration<double> moved = network.heartbeats.moved_at() - since;
+  double excused = std::max(moved.count(), 0.0);
+  if (stall > 0) excused = std::min(excused, std::max(stall, kLeastExcuse_s));
+  return seconds_since(since) - excused;
+}
+
+bool Member::has_waited_for_answers() const {
+  constexpr double kAnswerLimit_s = 5;
+  return idle_seconds(wait.asked_at) >= options.grace_s + kAnswerLimit_s;
+}
+
+std::vector<NodeId> Member::missing_in(const View& some) const {
+  std::vector<NodeId> missing;
+  std::ranges::set_difference(state.listed(), some.members, std::back_inserter(missing));
+  return missing;
+}
+
+bool Member::masks_sums() const {
+  return !options.mask_secret.empty() && uses_sums(options.settings);
+}
+
+// A robust rule needs the promised number of neighbors at each node.
+bool Member::needs_whole_graph() const {
+  return needs_all_links(schedule.get()) ||
+         !way_of(options.settings).allows(Feature::smaller_views);
+}
+
+std::vector<double> Member::samples_of(const View& some) const {
+  if (options.adoption) return options.adoption->samples(some.members, some.paces);
+  std::vector<double> samples;
+  for (const NodeId i : some.members) {
+    if (state.samples(i) == 0) return {};
+    samples.push_back(static_cast<double>(state.samples(i)));
+  }
+  return samples;
+}
+
+// Without a schedule, the members mix on the static graph of their links. Exact sums find a short
+// route there, while the rounds that a loss leaves would only approach the sum.
+Mixing Member::mixing_in(const View& some, bool is_whole, MixingNeed need,
+                         std::span<const double> samples) const {
+  Settings used = settings;
+  std::shared_ptr<const Schedule> rounds = schedule;
+  if (schedule && !is_whole) {
+    std::vector<NodeId> ranks;
+    for (const NodeId i : some.members) ranks.push_back(state.listed_rank(i));
+    rounds = uses_sums(used) ? nullptr : restricted_schedule(schedule, ranks, some.graph);
+    if (!rounds) used.topology.weights = "auto";
+  }
+  const bool keeps_weights = need == MixingNeed::weights && is_whole && !rounds;
+  if (need != MixingNeed::spectrum && !keeps_weights) used.topology.weights = "metropolis";
+  Mixing mixing = make_mixing(used, some.graph, std::move(rounds), samples);
+  mixing.follows_loss = !is_whole;
+  return mixing;
+}
+
+// The step size of an algorithm on pairwise gossip needs only the smoothness.
+NodeRecord Member::pairwise_record(const View& some, const Mixing& mixing) const {
+  NodeRecord record;
+  if (!settings.synchrony.pairwise()) return record;
+  record.constants = scaled(workload.constants(some), mixing, some.rank(self));
+  record.constants.size = {};  // as in propose()
+  return record;
+}
+
+// This also replaces the wishes of an earlier process of this node.
+void Member::publish_wishes() {
+  const Wishes& known = state.wishes(self);
+  // A node that returns counts again when the others have taken it into a view.
+  Wishes own{known.revision, stops, has_begun() && !stops ? options.admits() : 0,
+             leaves || (known.left && !has_begun()), options.name};
+  if (own == known) return;
+  ++own.revision;
+  state.merge_wishes(self, own);
+  network.broadcast_state();
+}
+
+}  // namespace starling::cluster

@@ -1,0 +1,89 @@
+#include "node/cluster/membership/start_plan.h"
+
+#include "consensus/execution/derive_parameters.h"
+#include "node/cluster/membership/waits.h"
+
+namespace starling::cluster {
+
+namespace {
+
+std::string describe_checkpoints(const View& view, std::span<const Prepared> records) {
+  std::string text = "no checkpoint is common to all nodes:";
+  for (NodeId rank = 0; rank < view.size(); ++rank) {
+    text += (rank == 0 ? " node " : ", node ") + std::to_string(view.members[rank]);
+    text += records[rank].snapshots.empty() ? " has none" : " has";
+    for (const HeldSnapshot& held : records[rank].snapshots)
+      text += " " + std::to_string(held.step) + (held.view == kModelOnly ? " (only x)" : "");
+  }
+  return text;
+}
+
+}  // namespace
+
+StartRule rule_for(const Member& member, std::span<const Prepared> records, bool is_running) {
+  const Settings& s = member.options.settings;
+  const auto byzantine = static_cast<std::uint32_t>(s.mixing.max_byzantine_neighbors);
+  return {records,
+          {s.membership.checkpoint_every, member.num_ids, is_running, member.has_own_steps(),
+           s.mixing.robust() ? byzantine : 0}};
+}
+
+bool checkpoints_fit_the_data(const ParticipantOptions& options) {
+  const std::string& stored = options.checkpoints->agreement();
+  return !options.own_rows || stored.empty() || stored == options.own_rows->agreement();
+}
+
+StartPlan::StartPlan(const Member& node, const ClusterKind& kind, const View& next,
+                     std::span<const Prepared> all)
+    : member(node),
+      view(next),
+      records(all),
+      is_running(kind.is_running(all)),
+      rule(rule_for(node, all, is_running)) {
+  const bool must_be_exact = member.settings.membership.resume == "exact";
+  const std::optional<HeldSnapshot> common = rule.common_checkpoint();
+  if (common && kind.is_whole(view) && (must_be_exact || rule.is_recent(common->step)))
+    exact = common;
+  else if (must_be_exact && rule.step() > 0 && std::ranges::none_of(records, &Prepared::has_model))
+    throw LostError("shared.membership.resume = \"exact\": " +
+                    (member.has_all(view) ? describe_checkpoints(view, records)
+                                          : describe_missing(member, view)));
+}
+
+Start StartPlan::begin(Mixing mixing, std::optional<NodeId> leader) const {
+  const ParticipantOptions& options = member.options;
+  const NodeId self = view.rank(member.self);
+  const bool compares_progress = member.workload.has_own_pace();  // inside the view
+  const std::uint64_t step = exact ? exact->step : rule.step();
+  bool restarts = false;
+  std::vector<NodeRecord> numbers;
+  for (NodeId rank = 0; rank < view.size(); ++rank) {
+    restarts |= rule.checkpoint_of(rank) && !is_running && !compares_progress && !exact;
+    numbers.push_back(records[rank].record);
+  }
+  if (restarts)
+    options.warn("the run continues from step " + std::to_string(step) + " of node " +
+                 std::to_string(leader.value_or(view.members[rule.leader()])));
+  if (options.checkpoints) {
+    // With steps of its own, a node that has run is often ahead of the view.
+    const bool arrives = !member.has_begun() && !options.grown;
+    const std::uint64_t near =
+        step + (arrives && is_running ? member.num_ids : rule.last_near_step() - rule.step());
+    const bool fits = checkpoints_fit_the_data(options);
+    if (!fits || (!compares_progress && (arrives || !member.has_own_steps())))
+      if (const std::string kept = options.checkpoints->set_aside_after(fits ? near : 0);
+          !kept.empty())
+        options.warn("the run is at step " + std::to_string(step) + ", and does not use " + kept +
+                     ", which stays");
+    if (options.own_rows) options.checkpoints->set_agreement(options.own_rows->agreement());
+  }
+  return {.parameters = execution::agree(member.settings, std::move(mixing), numbers),
+          .step = step,
+          .checkpoint = exact ? exact : rule.checkpoint_of(self),
+          .exact = exact.has_value(),
+          .is_outdated = restarts && rule.must_receive(self),
+          .joins_run = is_running,
+          .has_runner = std::ranges::any_of(records, &Prepared::has_run)};
+}
+
+}  // namespace starling::cluster

@@ -1,0 +1,33 @@
+#pragma once
+
+#include "node/cluster/membership/membership.h"
+#include "node/embedding/views/program_state.h"
+
+namespace starling::embedding {
+
+struct ProgramContext;
+
+// All that differs between a program in a fixed cluster and one in an open job, whatever its way.
+//
+// Threads   as ProgramContext.
+class ProgramRole {
+ public:
+  static std::unique_ptr<ProgramRole> make(Member& member, ProgramState& program);
+  virtual ~ProgramRole() = default;
+
+  virtual ClusterKind& kind() = 0;
+  virtual std::optional<NodeId> slot() const { return std::nullopt; }  // ViewStart::slot
+  virtual bool may_switch() const { return false; }                    // the graph of this view
+  virtual bool believes_any_stop() const { return false; }             // of a neighbor
+
+  virtual void enter(ProgramContext&) {}  // before the way does
+  // The members have agreed. before: the earlier view; null: there is none.
+  virtual void begin_view(ProgramContext& context, const Start& start, const View* before) = 0;
+  virtual void align(std::vector<History>& /*of_all*/) const {}  // before the members compare them
+  virtual void record_view(ProgramContext&, const View&) {}      // before it enters the result
+  virtual void publish(ProgramContext&) {}                       // how far this node is
+  // The program has replaced the model by one of this progress. The node may be done afterwards.
+  virtual void on_load(std::uint64_t /*progress*/) {}
+};
+
+}  // namespace starling::embedding

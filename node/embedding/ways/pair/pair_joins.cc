@@ -1,0 +1,126 @@
+// How a process that gossips pairwise comes to its peers, in a fixed cluster and in an open job.
+
+#include <utility>
+
+#include "node/cli/error.h"
+#include "node/cluster/open/join_handshake.h"
+#include "node/config/open_job.h"
+#include "node/embedding/ways/pair/pair_way.h"
+
+namespace starling::embedding {
+
+namespace {
+
+// Its peers are the neighbors in its view. Only a process that returns mixes before that.
+class FixedPairWay final : public PairWay {
+ public:
+  using PairWay::PairWay;
+
+  void enter(ProgramContext& context) override {
+    Way::enter(context);
+    connect<ViewPeers>();
+    if (!guard_) renew_guard();
+  }
+  void use_members(Lock&, const View& view, RunParameters known) override {
+    if (!context_->program.opened) begin_early(view, std::move(known));
+  }
+
+ private:
+  void on_early_copy() override {
+    context_->cluster.options.log("mixing already, while the members still agree on a view");
+  }
+};
+
+// Every neighbor is a peer, and there is a view only for collectives.
+class OpenPairWay final : public PairWay {
+ public:
+  using PairWay::PairWay;
+
+  void enter(ProgramContext& context) override {
+    Way::enter(context);
+    connect<OpenPeers>();
+    renew_guard();
+    if (!context.program.opened) copy_bytes(model_.values.bytes, model_.seen.bytes);  // see leave()
+  }
+  void leave() override {
+    // The copy of another model has not arrived, so this host may yet go on with its own.
+    if (!context_->program.is_member && !context_->program.inner)
+      copy_bytes(model_.seen.bytes, model_.values.bytes);
+    PairWay::leave();
+  }
+
+  // Without a view, nobody else watches the neighbor that holds the program.
+  void advance_between_views(Lock& lock, bool enough_are_present) override {
+    PairWay::advance_between_views(lock, enough_are_present);
+    if (context_->member.exit) return;
+    context_->watch.wait_for(holder(), context_->now());
+    context_->watch.expel_if_stalled(context_->now());
+    context_->name_long_wait(context_->now());
+  }
+  bool wants_view() override {
+    const ProgramState& program = context_->program;
+    if (!program.is_member)
+      return context_->cluster.options.join->entry().founds || program.neighbor_calls.has_heard();
+    context_->look_for_end(std::nullopt);
+    return program.needs_view();
+  }
+  void use_members(Lock& lock, const View& view, RunParameters known) override {
+    ProgramState& program = context_->program;
+    program.clock->begin_view({view.members});
+    std::vector<NodeId> neighbors;
+    for (const NodeId rank : view.graph.neighbors(view.rank(context_->cluster.options.self)))
+      neighbors.push_back(view.members[rank]);
+    program.slot.set_neighbors(std::move(neighbors));
+    if (program.is_member) {
+      members_ = view.members;
+      context_->announce_view(lock, view, known);
+    } else if (early_) {
+      members_ = view.members;
+      early_.emplace(view, std::move(known));
+    } else if (view.size() > 1) {
+      begin_early(view, std::move(known));
+    }
+  }
+
+ private:
+  void on_early_copy() override {
+    for (const auto& [id, host] : context_->program.clock->news()->hosts())
+      model_.history.mark = std::max(model_.history.mark, host.counts.mark);
+  }
+
+  // A view of an open job never lacks nodes, so that means and the end do not wait for them.
+  bool awaits_hosts() override {
+    const ParticipantOptions& options = context_->cluster.options;
+    const std::size_t least = options.settings.membership.min_nodes;
+    if (members_.size() >= least) {
+      too_few_since_.reset();
+      return false;
+    }
+    const std::string text = "the job has " + std::to_string(members_.size()) + " of " +
+                             std::to_string(least) + " hosts (shared.membership.min_nodes)";
+    if (!too_few_since_) {
+      too_few_since_ = context_->now();
+      context_->notify(text + ", so this program waits");
+      context_->report();
+    }
+    if (context_->now() - *too_few_since_ > std::chrono::duration<double>(options.hold_limit_s))
+      throw LostError(text + ", and local.hold_limit has passed");
+    return true;
+  }
+
+  std::optional<Instant> too_few_since_;
+};
+
+}  // namespace
+
+std::unique_ptr<Way> make_pair_way(const Config& config, SharedModel& model, Calls& calls) {
+  using Rule = JumpGuard::Rule;
+  const std::string& given = config.local.on_jump;
+  if (is_open(config))
+    return std::make_unique<OpenPairWay>(config, model, calls,
+                                         given == "keep" ? Rule::keep : Rule::drop);
+  const Rule rule = given == "keep" ? Rule::keep : given == "drop" ? Rule::drop : Rule::warn;
+  return std::make_unique<FixedPairWay>(config, model, calls, rule);
+}
+
+}  // namespace starling::embedding
