@@ -13,6 +13,7 @@
 #include "node/config/identity.h"
 #include "node/config/open_job.h"
 #include "node/config/site_lines.h"
+#include "node/config/token_text.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/discovery/token.h"
@@ -126,6 +127,11 @@ int serve_as_hub(const Arguments& arguments) {
 }
 
 int body(const Arguments& arguments) {
+  if (const auto& words = arguments.words(); !words.empty())
+    throw ConfigError("unexpected argument" +
+                      (contains_token(words[0]) ? "" : " '" + printable(words[0]) + "'") +
+                      (arguments.has("join") ? "; separate the addresses of --join with commas"
+                                             : "; --help lists the options"));
   if (arguments.has("hub")) return serve_as_hub(arguments);
   const Identity identity =
       arguments.has("id") || arguments.has("sites") ? Identity{} : find_identity();

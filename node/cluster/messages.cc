@@ -262,6 +262,7 @@ std::string encode(const JoinMessage& body) {
                {"origin", body.origin},
                {"standing", {s.has_model, s.progress, s.has_ended}},
                {"founds", body.may_found},
+               {"knows", body.knows_address},
                {"failed", body.failed_entries},
                {"part", {body.job, body.incarnation, body.slot, body.hosts}},
                {"shared", body.shared},
@@ -280,6 +281,7 @@ std::optional<JoinMessage> decode_join(std::span<const std::byte> bytes) {
     body.standing = {boolean(standing.at(0)), whole<std::uint64_t>(standing.at(1)),
                      boolean(standing.at(2))};
     body.may_found = boolean(json.at("founds"));
+    body.knows_address = json.contains("knows") && boolean(json.at("knows"));
     body.failed_entries = whole<std::uint32_t>(json.at("failed"));
     body.job = whole<std::uint64_t>(part.at(0));
     body.incarnation = whole<std::uint64_t>(part.at(1));
@@ -290,10 +292,10 @@ std::optional<JoinMessage> decode_join(std::span<const std::byte> bytes) {
     body.slots = slots_of(json.at("seats"));
     body.refusal = printable(text_of(json.at("refusal")));
     const auto own = body.slots.find(body.offered);
-    const bool has_slot = body.job != 0 && own != body.slots.end() && own->second.is_taken() &&
-                          !own->second.has_model;
+    const bool offers_slot = body.job != 0 && own != body.slots.end() && own->second.is_taken() &&
+                             !own->second.has_model;
     if (body.kind > JoinMessage::Kind::refusal ||
-        (body.kind == JoinMessage::Kind::invitation && !has_slot))
+        (body.kind == JoinMessage::Kind::invitation && !offers_slot))
       throw Json::out_of_range::create(406, "not a visit", &json);
   });
 }

@@ -67,13 +67,13 @@ struct Standing {
   bool needs_view = false;  // so each host that comes or dies makes its program wait
 };
 
-// What a host says at the door of an open job.
+// What a host says in the join handshake of an open job.
 struct JoinMessage {
   enum class Kind : std::uint8_t {
-    knock,       // the first frame of the host that has dialed
+    request,     // the first frame of the host that has dialed
     answer,      // this host offers no slot, but may take one
-    member,      // both hosts are in one part
-    wait,        // knock again soon
+    member,      // both hosts are in one partition
+    wait,        // call again soon
     invitation,  // the receiver has the slot `offered`
     refusal
   } kind = Kind::request;
@@ -81,13 +81,14 @@ struct JoinMessage {
   Standing standing{};
   bool may_found = false;
   std::uint32_t failed_entries = 0;        // in a row
-  std::uint64_t job = 0, incarnation = 0;  // job 0: it is in no part
+  std::uint64_t job = 0, incarnation = 0;  // job 0: it is in no job
   NodeId slot = 0, hosts = 0;
-  std::map<std::string, std::string> shared{};  // of a knock
+  std::map<std::string, std::string> shared{};  // of a request
   NodeId offered = 0;                           // of an invitation
   Slots slots{};                                // the same
   std::string refusal{};                        // or the reason to wait
   std::uint32_t origin = 0;                     // Slot::origin
+  bool knows_address = false;  // of a request: a member of its job has been at that address
 };
 
 // A greeting is the first message that needs packets of full size.

@@ -49,7 +49,7 @@ std::map<std::string, std::string> defaults_of_open_job() {
 
 std::string own_endpoint(std::string_view address) {
   std::string endpoint = with_scheme(address);
-  if (endpoint.starts_with("tcp://:")) endpoint.insert(endpoint.rfind(':'), "0.0.0.0");
+  if (endpoint.starts_with("tcp://:")) endpoint.insert(endpoint.rfind(':'), any_host());
   return endpoint;
 }
 

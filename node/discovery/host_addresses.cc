@@ -4,11 +4,11 @@
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 
 #include "node/config/address_book.h"
+#include "node/transport/zmq_transport.h"
 #include "topology/text.h"
 
 namespace starling::discovery {
@@ -57,6 +57,18 @@ std::string host_in(std::string_view endpoint) {
   return std::string(endpoint.substr(0, endpoint.rfind(':')));
 }
 
+// As Address::text; empty for a name.
+std::string canonical(const std::string& host) {
+  const bool ipv6 = host.starts_with('[') && host.ends_with(']');
+  const int family = ipv6 ? AF_INET6 : AF_INET;
+  in6_addr bytes{};
+  char text[INET6_ADDRSTRLEN];
+  if (::inet_pton(family, (ipv6 ? host.substr(1, host.size() - 2) : host).c_str(), &bytes) != 1)
+    return "";
+  ::inet_ntop(family, &bytes, text, sizeof text);
+  return ipv6 ? "[" + std::string(text) + "]" : text;
+}
+
 // Puts the addresses that probably answer first. Every address stays, because this is a guess.
 //
 //   a node on this host           loopback, which works even if the network of the host changes
@@ -87,15 +99,7 @@ std::string sorted_for_us(const std::string& listen, const std::vector<Address>&
 
 }  // namespace
 
-std::string any_address() {
-  const int probe = ::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  sockaddr_in6 all{};
-  all.sin6_family = AF_INET6;
-  const bool ipv6 =
-      probe >= 0 && ::bind(probe, reinterpret_cast<const sockaddr*>(&all), sizeof all) == 0;
-  if (probe >= 0) ::close(probe);
-  return ipv6 ? "tcp://[::]:*" : "tcp://0.0.0.0:*";  // the first includes IPv4
-}
+std::string any_address() { return "tcp://" + any_host() + ":*"; }
 
 std::vector<std::string> endpoints_behind(const std::string& bound) {
   const std::string host = host_in(bound), port = bound.substr(bound.rfind(':'));
@@ -107,9 +111,8 @@ std::vector<std::string> endpoints_behind(const std::string& bound) {
 }
 
 bool is_forwarded(const std::string& endpoint) {
-  in_addr ipv4{};
-  const std::string host = host_in(endpoint);
-  return ::inet_pton(AF_INET, host.c_str(), &ipv4) == 1 && ipv4.s_addr != INADDR_ANY &&
+  const std::string host = canonical(host_in(endpoint));
+  return !host.empty() && host != "0.0.0.0" && host != "[::]" &&
          !on_this_host(parse_endpoint(endpoint).value_or(Endpoint{})) &&
          std::ranges::count(addresses_of_host(), host, &Address::text) == 0;
 }

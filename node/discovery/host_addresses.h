@@ -16,7 +16,7 @@ std::string any_address();
 // The endpoints at which a socket listens. A wildcard stands for all addresses of this host.
 std::vector<std::string> endpoints_behind(const std::string& bound);
 
-// Whether the endpoint has an IPv4 address that this host lacks, such as that of its router.
+// Whether the endpoint has an address that this host lacks, such as that of its router.
 bool is_forwarded(const std::string& endpoint);
 
 // Sorts the endpoints of another node, separated by spaces: those that probably answer come first.

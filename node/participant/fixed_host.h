@@ -8,8 +8,8 @@
 
 namespace starling::participant {
 
-// A node in one cluster with fixed ids. It finds the others in an address book, in a meeting folder,
-// or over links that its program lends.
+// A node in one cluster with fixed ids. It finds the others in an address book, in a meeting
+// folder, or over links that its program lends.
 class FixedHost final : public Host {
  public:
   explicit FixedHost(Process& process, const LentLinks* lent = nullptr)

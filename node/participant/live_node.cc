@@ -61,6 +61,7 @@ struct Run {
     p.audit = writer(spdlog::level::debug);
     p.log = writer(spdlog::level::info);
     p.warn = writer(spdlog::level::warn);
+    if (options.program) p.on_long_wait = options.program->on_long_wait;
     if (!config.local.data.empty())
       p.own_rows = std::make_shared<OwnRows>(config, experiment, p.self, place.keys,
                                              random_instance(), p.warn);

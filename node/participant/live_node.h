@@ -41,6 +41,7 @@ struct HostProgram {
   std::string values;
   std::function<void(const ViewStart&)> on_view_start;
   std::function<void(const ParticipantReport&)> on_report;
+  std::function<void(const std::string&)> on_long_wait;
   // x and the result at the end of the run.
   std::function<void(std::span<const std::byte> x, const ParticipantResult&)> on_end;
   std::uint64_t dimension = 0;  // of x

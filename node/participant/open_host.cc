@@ -44,7 +44,8 @@ std::string where_to_listen(const Config& config) {
     return listen + "/" + std::to_string(std::uniform_int_distribution<std::int64_t>(1)(device));
   }
   if (!config.local.bind.empty()) return config.local.bind;
-  if (!listen.empty()) return is_forwarded(listen) ? "tcp://0.0.0.0" + port_of(listen) : listen;
+  if (!listen.empty())
+    return is_forwarded(listen) ? "tcp://" + any_host() + port_of(listen) : listen;
   if (!config.local.proxy.empty()) return "";
   return std::ranges::all_of(join, is_loopback) ? "tcp://127.0.0.1:*" : any_address();
 }
@@ -108,9 +109,7 @@ JoinHandshake::Options OpenHost::join_options() const {
   options.warn = [this, program](const std::string& text) {
     process_.log->warn("{}", text);
     process_.control->board().add_event(text);
-    ParticipantReport report;
-    report.long_wait = text;
-    if (program) program->on_report(report);
+    if (program) program->on_long_wait(text);
   };
   return options;
 }

@@ -45,7 +45,9 @@ void OwnAddress::follow() {
   if (now.is_pending) return;
   if (!name.empty() && name != "localhost")  // other hosts know another address
     for (std::string& found : now.found)
-      if (is_loopback_endpoint(found)) found = "tcp://0.0.0.0" + found.substr(found.rfind(':'));
+      if (is_loopback_endpoint(found))
+        found = (found.starts_with("tcp://[") ? "tcp://[::]" : "tcp://0.0.0.0") +
+                found.substr(found.rfind(':'));
   const std::string error = now.found.empty() ? now.error : listen_on_one_of(now.found);
   if (std::exchange(warned_, error) != error && !error.empty())
     log_.warn("the address of this node has changed, and others cannot call it there yet: {}",

@@ -25,7 +25,6 @@ struct ParticipantReport {
   double gradient_age = 0;                       // mean in this view, in steps
   std::optional<TransferCounts> transfers = {};  // of pairwise gossip
   std::string advice = {};                       // ParticipantResult::advice
-  std::string long_wait = {};                    // the latest one that the node has warned of
   std::string others_wait_in = {};  // another program, in the latest mix: "finish", "mean CHANNEL"
   std::string lone_training = {};   // the warning that this program trains on after others
   std::vector<std::string> notices = {};           // the latest further warnings for a program

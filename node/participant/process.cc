@@ -15,8 +15,9 @@ namespace starling::participant {
 
 namespace {
 
-// The ids of an open job change, so its processes on one machine number their folders by themselves:
-// each takes the first one that is not in use. A process that starts again thus finds its checkpoints.
+// The ids of an open job change, so its processes on one machine number their folders by
+// themselves: each takes the first one that is not in use. A process that starts again thus finds
+// its checkpoints.
 std::uint32_t take_folder(const Config& config, const LiveNodeOptions& options,
                           std::optional<NodeFolder>& folder) {
   const std::uint32_t last = is_open(config) ? kSlots : options.id;

@@ -109,7 +109,7 @@ std::string ProgramNode::stats() const {
   json["step"] = now.step;
   json["status"] = now.status;
   if (!now.report.advice.empty()) json["advice"] = now.report.advice;
-  if (!now.report.long_wait.empty()) json["long_wait"] = now.report.long_wait;
+  if (!now.long_wait.empty()) json["long_wait"] = now.long_wait;
   if (!now.report.others_wait_in.empty()) json["others_wait_in"] = now.report.others_wait_in;
   if (!now.report.lone_training.empty()) json["lone_training"] = now.report.lone_training;
   if (!now.report.notices.empty()) json["notices"] = now.report.notices;
@@ -161,7 +161,13 @@ HostProgram ProgramNode::figures_host(bool counts_steps) {
     figures_.report.estimate = nullptr;
     if (counts_steps) figures_.step = report.progress.step;
   };
+  host.on_long_wait = [this](const std::string& text) { note_long_wait(text); };
   return host;
+}
+
+void ProgramNode::note_long_wait(const std::string& text) {
+  const std::lock_guard lock(mutex_);
+  figures_.long_wait = text;
 }
 
 void ProgramNode::count_step() {
@@ -198,7 +204,12 @@ void ProgramNode::run() {
     if (!live.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id)) {
       live.id = options_.id ? *options_.id : identity.id->number;
       Process waiting(config, live);
-      book = enter_meeting(config, live.meet, live.id, [&] { return waiting.control->signal(); });
+      const auto began = std::chrono::steady_clock::now();
+      book = enter_meeting(config, live.meet, live.id, [&] {
+        if (std::chrono::steady_clock::now() - began > kNotableWait)
+          note_long_wait("no start yet: the running cluster has not admitted this node");
+        return waiting.control->signal();
+      });
     }
     if (book.ids != config.shared.topology.nodes) config = with_nodes(config, book.ids);
     const std::uint32_t nodes = config.shared.topology.nodes;

@@ -56,7 +56,7 @@ class ProgramNode {
     std::vector<std::uint32_t> members;
     std::uint64_t step = 0;
     ParticipantReport report;
-    std::string status = "starting", warning;
+    std::string status = "starting", warning, long_wait;
   };
   Figures figures() const;
   std::string stats() const;  // starling_stats()
@@ -76,6 +76,7 @@ class ProgramNode {
   HostProgram figures_host(bool counts_steps = true);
   std::string describe_start(std::span<const std::byte> x) const;  // HostProgram::start
   void count_step();
+  void note_long_wait(const std::string& text);
   void record_end(const ParticipantResult& result);
   void set_failure(const NodeEnd& end);  // before the program can see the end
 

@@ -263,7 +263,7 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
     watch_.require_progress(node_.transport_.now());
     if (const auto text =
             watch_.name_long_wait("this node", node_.transport_.now(), totals_.notable_wait))
-      options.warn(*text);
+      options.name_wait(*text);
     name_early_end();
     if (excludes_broken_member()) return false;
     if (const Link* missing = executor_.needs_frame_of())

@@ -109,7 +109,8 @@ class SimProgram {
   std::optional<JoinHandshake::Options> join;  // not empty: the id is that of a host of an open job
   const ClusterState* cluster = nullptr;       // while it is in a cluster
   std::vector<Entry> entries;                  // into an open job
-  std::shared_ptr<Checkpoints> disk;           // null: it has none
+  bool has_ignored_member = false;    // it has founded a job after a member has answered it
+  std::shared_ptr<Checkpoints> disk;  // null: it has none
   embedding::ProgramState state;
   std::string end = "running", log;  // a status, "killed", or an error
   bool logs_links = false;           // the log also has the lines that only a log file gets
@@ -182,6 +183,7 @@ class SimProgram {
     join->warn = [this](const std::string& text) { note(text); };
     for (JoinHandshake open(transport_, *join);; note("moves")) {
       const Entry& entry = entries.emplace_back(open.enter(disk.get(), [this] { return signal_; }));
+      has_ignored_member |= entry.founds && !state.opened && world_.counter.has_been_answered(id_);
       note((entry.founds ? "founds as " : "joins as ") + std::to_string(entry.slot));
       if (ParticipantResult result = take_part(&open); !result.next) return result;
     }

@@ -98,6 +98,12 @@ void FrameCounter::arrived(NodeId from, NodeId to, std::span<const std::byte> he
                                            : counts_.fresh);
     counter = greeting->edge_counter;
   }
+  if (h.type == FrameType::JOIN) {
+    using enum JoinMessage::Kind;
+    const auto message = decode_join(head.subspan(kHeaderBytes));
+    if (message && message->job != 0 && (message->kind == wait || message->kind == invitation))
+      answered_.insert(to);
+  }
   if (h.type == FrameType::DATA && h.view != running_[to])
     ++(h.view == running_[from] ? counts_.early : counts_.late);
   if (h.type != FrameType::DATA && h.type != FrameType::BEAT && h.type != FrameType::DONE) return;

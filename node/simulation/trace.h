@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -52,7 +53,12 @@ class FrameCounter {
   void sent(NodeId from, NodeId to, std::span<const std::byte> head);
   void arrived(NodeId from, NodeId to, std::span<const std::byte> head);
   void begins(NodeId node, std::uint64_t view) { running_[node] = view; }
-  void starts(NodeId node) { running_[node] = 0; }
+  void starts(NodeId node) {
+    running_[node] = 0;
+    answered_.erase(node);
+  }
+  // Whether a member of a job has told this process to wait, or has invited it.
+  bool has_been_answered(NodeId node) const { return answered_.contains(node); }
 
   struct Counts {
     std::uint64_t data = 0, resent = 0;
@@ -73,6 +79,7 @@ class FrameCounter {
   // By sender and receiver, then by view and number.
   std::vector<std::map<NodeId, std::map<std::pair<std::uint64_t, std::uint32_t>, Stream>>> streams_;
   std::map<Direction, std::uint32_t> counters_, done_;
+  std::set<NodeId> answered_;
   Counts counts_;
 };
 

@@ -44,7 +44,14 @@ std::string_view view_of(std::span<const std::uint8_t> bytes) {
   return {reinterpret_cast<const char*>(bytes.data()), bytes.size()};
 }
 
+// It chooses the code of the hashes, so no thread may hash before.
+void require_sodium() {
+  static const bool kIsReady = sodium_init() >= 0;
+  if (!kIsReady) throw std::runtime_error("cannot initialize libsodium");
+}
+
 void hash_into(std::span<std::uint8_t> hash, std::string_view text) {
+  require_sodium();
   crypto_generichash(hash.data(), hash.size(), reinterpret_cast<const std::uint8_t*>(text.data()),
                      text.size(), nullptr, 0);
 }
@@ -93,7 +100,7 @@ std::string public_key_of(const std::string& secret_key) {
 }
 
 void secret_random(std::span<std::byte> bytes) {
-  if (sodium_init() < 0) throw std::runtime_error("cannot initialize libsodium");
+  require_sodium();
   unsigned char key[randombytes_SEEDBYTES];
   randombytes_buf(key, sizeof key);
   randombytes_buf_deterministic(bytes.data(), bytes.size(), key);
@@ -170,6 +177,7 @@ std::string proof_of(std::string_view secret, std::string_view text) {
   const auto bytes = [](std::string_view part) {
     return reinterpret_cast<const std::uint8_t*>(part.data());
   };
+  require_sodium();
   Number key{}, proof{};
   crypto_generichash(key.data(), key.size(), bytes(secret), secret.size(), nullptr, 0);
   crypto_generichash(proof.data(), proof.size(), bytes(text), text.size(), key.data(), key.size());
@@ -178,7 +186,7 @@ std::string proof_of(std::string_view secret, std::string_view text) {
 
 void add_random(std::string_view secret, std::uint64_t nonce, bool subtract,
                 std::span<std::uint64_t> words) {
-  if (sodium_init() < 0) throw std::runtime_error("cannot initialize libsodium");
+  require_sodium();
   Number key{};
   crypto_generichash(key.data(), key.size(), reinterpret_cast<const std::uint8_t*>(secret.data()),
                      secret.size(), nullptr, 0);

@@ -10,19 +10,45 @@
 #endif
 
 #include <algorithm>
+#include <atomic>
+#include <chrono>
 #include <climits>
 #include <memory>
+#include <thread>
 
 namespace starling::transport {
 namespace {
 
 constexpr std::uint64_t kLeastCountedBytes = 4096;  // of a frame; this limits the frames of a key
 
-// Null: not available. The ciphers stay until the process ends, because threads of a node may
-// outlive main(). For the same reason, OpenSSL must not clean up at the exit.
+// Threads of a node may outlive main(), so OpenSSL should not clean up at the exit. But a program
+// may have initialized it first, as Python's hashlib does. Then the cleanup waits for the frames in
+// progress, and no further one is sealed.
+class CipherUse {
+ public:
+  CipherUse() { ++users_; }
+  ~CipherUse() { --users_; }
+  CipherUse(const CipherUse&) = delete;
+  CipherUse& operator=(const CipherUse&) = delete;
+
+  static bool has_ended() { return has_ended_; }
+  static void end() {
+    constexpr int kMostMilliseconds = 1000;  // the child of a fork has lost its users
+    has_ended_ = true;
+    for (int waited = 0; users_ > 0 && waited < kMostMilliseconds; ++waited)
+      std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
+
+ private:
+  static inline std::atomic<int> users_{0};
+  static inline std::atomic<bool> has_ended_{false};
+};
+
+// Null: not available. The ciphers stay until the process ends.
 const EVP_CIPHER* algorithm_of(Cipher cipher) {
   static const std::array<const EVP_CIPHER*, 3> kAlgorithms = [] {
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
+    OPENSSL_atexit(CipherUse::end);
     const std::array<const EVP_CIPHER*, 3> found{
         nullptr, EVP_CIPHER_fetch(nullptr, "ChaCha20-Poly1305", nullptr),
         EVP_CIPHER_fetch(nullptr, "AES-256-GCM", nullptr)};
@@ -96,7 +122,8 @@ bool FrameSeal::open(std::span<std::byte> head, std::span<std::byte> payload) {
 
 // The tags follow the output of the head.
 bool FrameSeal::transform(bool seals, const Part& head, const Part& payload) {
-  if (is_broken_ || head.in.size() > INT_MAX) return false;
+  const CipherUse use;
+  if (is_broken_ || CipherUse::has_ended() || head.in.size() > INT_MAX) return false;
   const auto sizes = two_words<16>(head.in.size(), payload.in.size());
   const auto transform_record = [&](std::size_t number, const Part& record) {
     const std::unique_ptr<EVP_CIPHER_CTX, decltype(&EVP_CIPHER_CTX_free)> owner(

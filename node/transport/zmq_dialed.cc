@@ -56,7 +56,9 @@ DialedConnection::DialedConnection(ConnectionId id, zmq::context_t& context,
   const std::string& endpoint = tunnel_ ? tunnel_->entrance() : target.endpoint;
   kept_.emplace(KeptSockets::Side::remote, endpoint);
   try {
-    socket_ = make_dealer(context, options, is_ipv6(endpoint), target.server_key, target.ticket);
+    socket_ = target.is_probe ? make_probe(context, options, is_ipv6(endpoint))
+                              : make_dealer(context, options, is_ipv6(endpoint), target.server_key,
+                                            target.ticket);
     monitor_.emplace(context, socket_, kDialedEvents);
     socket_.connect(endpoint);
   } catch (const zmq::error_t& error) {
@@ -86,6 +88,7 @@ void DialedConnection::on_event(const MonitorEvent& event, TransportEvents& even
       connection_fd_ = static_cast<int>(event.value);
       return;
     case ZMQ_EVENT_HANDSHAKE_SUCCEEDED:
+      if (target_.is_probe) return;
       open_ = true;
       events.opened(id_);
       return;
@@ -100,18 +103,21 @@ void DialedConnection::on_event(const MonitorEvent& event, TransportEvents& even
     default:
       ending_ = failed_handshake(event);
   }
-  if (auto failure = tunnel_ ? tunnel_->failure() : std::nullopt) ending_ = failure;
+  if (auto failure = tunnel_ ? tunnel_->failure() : std::nullopt) {
+    ending_ = failure;
+    needs_probe_ = false;
+  }
   ending_->is_timeout = !open_ && deadline_in({}) >= latest_refusal_;
   connection_fd_ = -1;
   pending_ = true;
 }
 
 // A host with another token closes at once. One that is frozen says nothing about its token.
-Closure DialedConnection::failed_handshake(const MonitorEvent& event) const {
+Closure DialedConnection::failed_handshake(const MonitorEvent& event) {
   if (!has_common_keys_) return describe_handshake_failure(event, !server_key().empty());
   if (deadline_in({}) >= earliest_timeout_) return {"no answer in time"};
-  return {"handshake failed: the other side has another token, or is no host of an open job",
-          Closure::Code::handshake};
+  needs_probe_ = !target_.is_probe && target_.ticket.empty();
+  return {"it closes without a greeting, like a forwarded port with no host behind it"};
 }
 
 void DialedConnection::end(const std::string& reason) {
@@ -129,6 +135,12 @@ bool DialedConnection::read(TransportEvents& events, ZmqCounters& counters) {
         socket_.handle() != nullptr ? read_message(socket_, head_, payload_) : Reading::nothing;
     if (reading == Reading::nothing) {
       on_empty(counters);
+      break;
+    }
+    if (target_.is_probe) {
+      ending_ = {"handshake failed: the other side has another token, or is no host of an open job",
+                 Closure::Code::handshake};
+      pending_ = false;
       break;
     }
     ++num_messages_;

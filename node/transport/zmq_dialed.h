@@ -25,6 +25,7 @@ struct DialTarget {
   std::string error;             // why its names have no address
   std::string hub_request = {};  // whom a hub must call (hub_protocol.h)
   std::string ticket = {};       // not empty: a second port, for sealed frames
+  bool is_probe = false;         // DialedConnection::needs_probe()
 };
 
 // Finds the endpoint and the key of a node that work. Each failure leads to the next combination.
@@ -63,6 +64,10 @@ class DialedConnection {
   // Why the connection ended; null while frames may still arrive.
   const Closure* ending() const { return ending_ && !pending_ ? &*ending_ : nullptr; }
 
+  // A host with another token greets, and then closes. A forwarder without a host behind it only
+  // closes. libzmq reports both alike, so a second call only looks for the greeting.
+  bool needs_probe() const { return needs_probe_; }
+
   // Descriptors to wait for, or -1, and the calls for readable ones.
   int socket_fd() const;
   int monitor_fd() const { return monitor_ ? monitor_->fd() : -1; }
@@ -84,7 +89,7 @@ class DialedConnection {
 
  private:
   void on_event(const MonitorEvent& event, TransportEvents& events);
-  Closure failed_handshake(const MonitorEvent& event) const;
+  Closure failed_handshake(const MonitorEvent& event);
   void on_empty(ZmqCounters& counters);
 
   ConnectionId id_;
@@ -102,6 +107,7 @@ class DialedConnection {
   bool open_ = false;
   bool closed_ = false;
   bool pending_ = true;
+  bool needs_probe_ = false;
   int connection_fd_ = -1;
   Inflow inflow_;
   std::uint64_t num_messages_ = 0;

@@ -261,6 +261,13 @@ zmq::socket_t make_router(zmq::context_t& context, const ZmqOptions& options, bo
   return socket;
 }
 
+zmq::socket_t make_probe(zmq::context_t& context, const ZmqOptions& options, bool ipv6) {
+  zmq::socket_t socket = make_socket(context, zmq::socket_type::stream, options, ipv6, false);
+  socket.set(zmq::sockopt::stream_notify, false);
+  socket.set(zmq::sockopt::reconnect_ivl, kNeverReconnectMs);
+  return socket;
+}
+
 zmq::socket_t make_dealer(zmq::context_t& context, const ZmqOptions& options, bool ipv6,
                           const std::string& server_key, const std::string& ticket) {
   zmq::socket_t socket =
@@ -291,6 +298,16 @@ std::optional<HostPort> local_end_of(int fd) {
   std::string_view name = host.data();
   if (name.starts_with(kMapped) && name.find('.') != name.npos) name.remove_prefix(kMapped.size());
   return HostPort{std::string(name), number_in<std::uint16_t>(port.data()).value_or(0)};
+}
+
+std::string any_host() {
+  const int probe = ::socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  sockaddr_in6 all{};
+  all.sin6_family = AF_INET6;
+  const bool ipv6 =
+      probe >= 0 && ::bind(probe, reinterpret_cast<const sockaddr*>(&all), sizeof all) == 0;
+  if (probe >= 0) ::close(probe);
+  return ipv6 ? "[::]" : "0.0.0.0";  // the first includes IPv4
 }
 
 Bound listen_on(zmq::socket_t& socket, const std::string& endpoint) {

@@ -89,6 +89,8 @@ zmq::socket_t make_router(zmq::context_t& context, const ZmqOptions& options, bo
 // server_key: of the dialed node; empty without encryption. ticket: instead, for a second port.
 zmq::socket_t make_dealer(zmq::context_t& context, const ZmqOptions& options, bool ipv6,
                           const std::string& server_key, const std::string& ticket = {});
+// A plain TCP connection. Whatever the other side sends arrives as a message.
+zmq::socket_t make_probe(zmq::context_t& context, const ZmqOptions& options, bool ipv6);
 
 // The address and port of this end of a TCP connection.
 std::optional<HostPort> local_end_of(int fd);

@@ -161,6 +161,7 @@ class ZmqTransport::Impl final : public Carriers {
     return is_dialed(id) ? nullptr : (is_second(id) ? second_listener_ : listener_).get();
   }
   ConnectionId begin_dial(const DialTarget& target, ConnectionId mark);
+  void begin_probe(const DialedConnection& failed);
   DialTarget next_target(const std::string& endpoints);
   std::string hub_request_for(const DialTarget& target);
   void forget_unused_endpoints(Instant now);
@@ -225,6 +226,17 @@ ConnectionId ZmqTransport::Impl::begin_dial(const DialTarget& target, Connection
   dials_.emplace(id, std::make_unique<DialedConnection>(id, context_, options_, target, deadline));
   items_stale_ = true;
   return id;
+}
+
+// It continues the call that has failed, under the same id.
+void ZmqTransport::Impl::begin_probe(const DialedConnection& failed) {
+  DialTarget target = failed.target();
+  target.is_probe = true;
+  target.node.clear();  // the history has counted this call
+  const Instant deadline =
+      std::min<Instant>(failed.deadline(), steady_now() + options_.connect_timeout);
+  dials_.emplace(failed.id(), std::make_unique<DialedConnection>(failed.id(), context_, options_,
+                                                                 target, deadline));
 }
 
 std::uint16_t ZmqTransport::Impl::port_of(ConnectionId first) const {
@@ -419,7 +431,10 @@ bool ZmqTransport::Impl::read_pending(TransportEvents& events) {
     delivered = dialed->read(events, counters_) || delivered;
     if (dialed->is_closed() || dialed->ending() == nullptr) continue;
     retire(*dialed);
-    events.closed(dialed->id(), *dialed->ending());
+    if (dialed->needs_probe())
+      begin_probe(*dialed);
+    else
+      events.closed(dialed->id(), *dialed->ending());
     delivered = true;
   }
   return delivered;

@@ -32,6 +32,9 @@ std::string zmq_version();
 // Errors    false: the C library refused a setting. The program works without it.
 bool tune_malloc();
 
+// The host in an endpoint that listens on all addresses: "[::]", or "0.0.0.0" without IPv6.
+std::string any_host();
+
 // hub://HOST:PORT/ID: the node waits for its calls at this hub (hub.h). With common keys, each host
 // chooses its ID, and each dial of hub://HOST:PORT reaches the next of the other hosts there.
 inline bool is_hub_address(std::string_view endpoint) { return endpoint.starts_with("hub://"); }

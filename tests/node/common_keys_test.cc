@@ -59,6 +59,19 @@ TEST_F(CommonKeys, TellAnotherTokenFromAHostThatIsGoneOrFrozen) {
   EXPECT_EQ(failure_of(frozen.endpoint(), caller, listener), Closure::Code::other);
 }
 
+TEST_F(CommonKeys, TellAnotherTokenFromAForwarderWithoutAHost) {
+  const TcpListener forwarder({"127.0.0.1", 0});
+  const Interrupt never;
+  End caller("", ours);
+  const ConnectionId call =
+      caller.transport.dial("tcp://127.0.0.1:" + std::to_string(forwarder.port()));
+  ASSERT_TRUE(until({&caller}, [&] {
+    forwarder.accept(deadline_in(1ms), never);  // and closes
+    return caller.journal.is_closed(call);
+  }));
+  EXPECT_EQ(caller.journal.closure_codes[call], Closure::Code::other);
+}
+
 TEST_F(CommonKeys, AreNotProvenByThePublicHalf) {
   End listener(kAnyPort, ours);
   const std::string& endpoint = listener.transport.bound_endpoint();

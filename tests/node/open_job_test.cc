@@ -10,7 +10,7 @@ namespace {
 using Process = OpenJob::Process;
 using Values = OpenJob::Values;
 
-// The rules of the door hold for both ways.
+// The rules of the join handshake hold for both ways.
 class OpenJobWays : public testing::TestWithParam<const char*> {
  protected:
   static std::vector<std::string> way() {

@@ -2,6 +2,7 @@
 #include "node/transport/sealed_frames.h"
 
 #include <gtest/gtest.h>
+#include <openssl/crypto.h>
 #include <sodium.h>
 
 #include <deque>
@@ -25,6 +26,19 @@ Parts sealed(FrameSeal& seal, const Parts& plain) {
   Parts out{{}, Bytes(plain.payload.size())};
   EXPECT_TRUE(seal.seal(plain.head, plain.payload, out.head, out.payload.data()));
   return out;
+}
+
+// That happens at the exit of a program that has used OpenSSL before its node.
+TEST(SealedDeathTest, NoFrameIsSealedAfterTheCleanupOfOpenSsl) {
+  const auto seal_after_cleanup = [] {
+    Crew alone(0);
+    FrameSeal seal(best_cipher(), derive_key(pattern(32, 1), "test"), alone);
+    Bytes head;
+    const bool before = seal.seal(pattern(64, 2), {}, head, nullptr);
+    OPENSSL_cleanup();
+    std::_Exit(before && !seal.seal(pattern(64, 2), {}, head, nullptr) ? 0 : 1);
+  };
+  EXPECT_EXIT(seal_after_cleanup(), testing::ExitedWithCode(0), "");
 }
 
 // --- the format

@@ -13,8 +13,8 @@ starling_tests(experiment_tests MODULE experiment FOLDER node LABELS unit
   LIBRARIES starling::network_tool)
 
 starling_tests(cluster_tests MODULE cluster FOLDER node LABELS unit
-  SOURCES cluster_state_test keys_test seed_addresses_test link_test meeting_test reason_test
-    redial_test start_rule_test token_test wire_test
+  SOURCES cluster_state_test keys_test leader_test link_test meeting_test reason_test
+    redial_test seed_addresses_test start_rule_test token_test wire_test
   LIBRARIES starling::cluster)
 starling_tests(membership_tests MODULE cluster FOLDER node LABELS simulation
   SOURCES membership_test network_driver_test network_edge_test real_links_test soak_case_test
@@ -29,7 +29,7 @@ starling_tests(participant_tests MODULE participant FOLDER node LABELS unit
 starling_tests(transport_tests MODULE transport FOLDER node LABELS threads
   SOURCES common_keys_test encryption_test hub_threads_test proxy_call_test sealed_frames_test
     zmq_accepted_test zmq_transport_test
-  LIBRARIES starling::transport cppzmq PkgConfig::sodium)
+  LIBRARIES starling::transport cppzmq PkgConfig::sodium OpenSSL::Crypto)
 starling_tests(threads_tests MODULE participant FOLDER node LABELS threads
   SOURCES changing_graphs_test contraction_monitor_live_test executor_equality_test resume_test
     robust_equality_test silence_test switching_test masked_sums_test
@@ -40,9 +40,9 @@ starling_tests(executor_equality_large_test FOLDER node SOURCES executor_equalit
 target_compile_definitions(executor_equality_large_test PRIVATE STARLING_LARGE_DIMENSION=1000003)
 
 starling_tests(program_tests MODULE embedding FOLDER node LABELS simulation
-  SOURCES failure_detector_test flapping_test neighbor_calls_test one_job_test open_job_test
-    pair_gossip_test pinned_bits_test program_faults_test program_mixing_test robust_gossip_test
-    scenario_test step_gossip_test segments_test wait_advice_test
+  SOURCES failure_detector_test flapping_test founding_test neighbor_calls_test one_job_test
+    open_job_test pair_gossip_test pinned_bits_test program_faults_test program_mixing_test
+    robust_gossip_test scenario_test step_gossip_test segments_test wait_advice_test
   SWEEPS OpenJobAtScale PairGossipPace
   LIBRARIES starling::simulation starling::embedding starling::xxhash)
 starling_tests(change_coder_tests MODULE embedding FOLDER node LABELS unit

@@ -100,6 +100,9 @@ TEST_F(Token, StaysSecret) {
   for (const mode_t mode : {0644u, 0604u, 0620u})
     expect_refusal(file_with(kToken, mode), "chmod 600");
   expect_refusal(kToken, "is the token itself");
+  std::string capitals = kToken;
+  for (char& c : capitals) c = static_cast<char>(std::toupper(c));
+  expect_refusal(capitals, "is the token itself");
   expect_refusal(folder.file(kToken), "is the token itself");
 }
 

@@ -162,6 +162,16 @@ class Run(unittest.TestCase):
 
         self.assertEqual(starling.run(function, nodes=3), [(0.5, [0, 1])] * 2 + [0])
 
+    def test_the_others_find_new_paths_after_inner_nodes_have_left(self):
+        def function(node):
+            for leaver in (1, 3):
+                node.mean(0.0)
+                if node.id == leaver:
+                    return node.close(leave=True)
+            return node.mean(float(node.id))
+
+        self.assertEqual(starling.run(function, "path", 5), [2.0, 0, 2.0, 0, 2.0])
+
     def test_mix_is_the_mean_unless_the_settings_select_gossip_with_the_given_weights(self):
         def function(node):
             x = np.eye(3)[node.id].copy()

@@ -320,6 +320,26 @@ BUGS = {
         "if (standing_.has_ended || roster_) return; next_ = Entry({invitation.job, "
         "invitation.offered, false, invitation.slots});",
     ),
+    "answered_host_founds": (
+        "node/cluster/open/founding.cc",
+        "is_ahead && other.job != 0",
+        "false",
+    ),
+    "any_refusal_is_final": (
+        "node/cluster/open/founding.cc",
+        "other.knows_address",
+        "true",
+    ),
+    "torn_model_stays": (
+        "node/embedding/ways/waiting_way.cc",
+        "is_half_done && writes_model_",
+        "false",
+    ),
+    "last_mean_in_place": (
+        "node/embedding/ways/pair/pair_way.cc",
+        "allocate(model_.values.bytes.size())",
+        "model_.values",
+    ),
     "step_counted_twice": (
         "node/embedding/calls/job_clock.cc",
         "own_.made += weight > 0 ? 1 : 0;",

@@ -18,7 +18,9 @@ std::optional<NodeId> id_of_folder(const fs::path& folder) {
   constexpr std::string_view kPrefix = "node-";
   const std::string name = folder.filename().string();
   std::error_code ignored;
-  if (!name.starts_with(kPrefix) || !fs::exists(folder / "metrics.jsonl", ignored)) return {};
+  // A node that still reads its data has no metrics yet.
+  const auto has = [&](const char* file) { return fs::exists(folder / file, ignored); };
+  if (!name.starts_with(kPrefix) || !(has("metrics.jsonl") || has("status.json"))) return {};
   return number_in<NodeId>(name.substr(kPrefix.size()));
 }
 

@@ -51,11 +51,12 @@ void Deadlines::check(const View& view) {
                    quorum_.lacks_nodes(view));
 }
 
-// Logs the missing nodes after a second, and again when they change. A file for stderr receives only
-// warnings. A short wait soon ends with the error that names a refusal, but sites may wait for days.
+// Logs the missing nodes after a second, and again when they change. A file for stderr receives
+// only warnings. A short wait soon ends with the error that names a refusal, but sites may wait
+// for days.
 void Deadlines::report(const View& view) {
-  if (member_.waited_s() < 1) return;
   name_long_wait(member_, view, quorum_.lacks_nodes(view));
+  if (member_.waited_s() < 1) return;
   const bool has_model = member_.local.has_model;
   const double limit = has_model ? options_.hold_limit_s : options_.start_limit_s;
   for (const Neighbor& n : member_.network) {
@@ -93,8 +94,8 @@ void Deadlines::check_requests_to_stop(const View& view) {
 void Deadlines::check_start_limit(const View& view) {
   const double waited = member_.waited_s(), limit = options_.start_limit_s;
   if (waited <= limit) return;
-  // A donor answers between two steps.
-  if (!member_.workload.mixes_in_place() && !ModelFetch::donors(member_.network).empty() &&
+  // A donor answers between two steps, however long these take.
+  if (!ModelFetch::donors(member_.network).empty() &&
       (options_.stall_limit_s == 0 || waited <= options_.stall_limit_s))
     return;
   const bool large = !quorum_.needs_all_nodes() && quorum_.is_large_enough(view);

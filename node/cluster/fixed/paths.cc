@@ -7,6 +7,8 @@ namespace starling::cluster {
 namespace {
 // By then, both ends of an edge have tried it.
 constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
+// A call goes on when the next one begins, so slow links need no longer pause.
+constexpr double kLongestRepairPause_s = 1;
 }  // namespace
 
 // The lowest node of a partition dials the missing nodes in turn. This makes a new path between
@@ -14,7 +16,9 @@ constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
 void Paths::repair(const View& view) {
   if (member_.has_all(view) || view.members[0] != member_.self)
     return network_.rewiring.dial_for_repair(std::nullopt);
-  if (member_.seconds_since(repaired_at_) < member_.options.grace_s) return;
+  if (member_.seconds_since(repaired_at_) <
+      std::min(member_.options.grace_s, kLongestRepairPause_s))
+    return;
   repaired_at_ = member_.now();
   const bool urgent = quorum_.has_leavers() && quorum_.awaits_cut_off_nodes(view);
   for (NodeId tried = 0; tried < member_.num_ids; ++tried) {

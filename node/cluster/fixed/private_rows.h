@@ -6,7 +6,7 @@ namespace starling::cluster {
 
 // Nodes with rows of their own agree on a scaling, and wait for a lost node although they could go
 // on. Gossip waits when it has converged, because its result lacks those rows. Masked sums wait
-// before the next sum: it would repeat the last one without that node, and the difference is its part.
+// before the next sum: it would repeat the last one without that node, and so reveal its part.
 class PrivateRows {
  public:
   explicit PrivateRows(Member& member) : member_(member) {}

@@ -61,7 +61,7 @@ bool Quorum::has_run(std::span<const NodeId> nodes) const {
 
 // Lost nodes may have been the only path to others, which repair calls are about to reach. After a
 // departure, this partition could finish without them. After a death, they could lose their models.
-// Each side calls one node per grace, and the first call may go to the dead one.
+// Each side calls at least one node per grace, and the first call may go to the dead one.
 bool Quorum::awaits_cut_off_nodes(const View& view) const {
   constexpr NodeId kGracesForRepair = 2;
   const View& before = member_.view;

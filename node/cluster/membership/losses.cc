@@ -58,8 +58,8 @@ void Losses::count(const View& view, bool can_spare_flappers) {
     flapping_.admit_all();
 }
 
-// A frozen node stays a member as long as one neighbor is patient with it, and then changes the view
-// twice at each freeze. So when one edge falls silent, this node stops waiting for its silent end.
+// A frozen node stays a member as long as one neighbor is patient with it, and then changes the
+// view twice at each freeze. So when an edge falls silent, this node stops waiting for its ends.
 void Losses::share_impatience(const View& view) {
   if (!member_.has_begun()) return;
   for (const Edge& edge : state_.edges())

@@ -30,7 +30,6 @@ class Workload {
 
   // --- between views
   virtual void while_waiting(Lock&, bool /*enough_are_present*/) {}  // again and again
-  virtual void on_long_wait(const std::string&) {}
   virtual bool wants_view() { return true; }
   // Requires  has_own_pace(). These members have not agreed on a view, so its id is 0.
   virtual void use_members(Lock&, const View&, RunParameters /*from_older_records*/) {}
@@ -72,10 +71,10 @@ struct Member {
   bool is_broken = false;    // it has lost an edge, although its id does not show that
   bool has_met_all = false;  // it has prepared a view of all nodes, which another may have begun
 
-  struct Wait {  // for the next view
-    Instant since{0};
-    Instant too_few_at{0};  // when the present nodes were last too few
-    Instant asked_at{0};    // when this node began to expect records or models of the others
+  struct Wait {                     // for the next view
+    Instant began_at{0}, since{0};  // a transfer of the model renews the second
+    Instant too_few_at{0};          // when the present nodes were last too few
+    Instant asked_at{0};  // when this node began to expect records or models of the others
     bool is_named = false;
   } wait = {};
   std::optional<Instant> fetched_at = {};  // of the model, as a guest

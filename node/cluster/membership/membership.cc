@@ -175,7 +175,7 @@ void Membership::begin_wait() {
   const ParticipantOptions& options = member_.options;
   const LocalState& local = member_.local;
   options.on_waiting();
-  member_.wait.since = member_.now();
+  member_.wait.began_at = member_.wait.since = member_.now();
   member_.wait.is_named = false;
   member_.step = local.step;
   losses_.begin_wait();

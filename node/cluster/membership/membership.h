@@ -45,7 +45,7 @@ class Membership {
   bool changed(const MayHaveEnded& may_have_ended) {
     return step_running(may_have_ended) != State::running;
   }
-  // The next frame of this neighbor is missing. After DONE it never comes, so this node may be done.
+  // The next frame of this neighbor is missing. It never comes after DONE, so this node may end.
   void expect_frame(NodeId neighbor, const MayHaveEnded& may_have_ended);
   // This node has made the switch together with all others.
   void on_switched(const Proposal& made, const RunParameters& parameters);

@@ -75,6 +75,11 @@ struct ParticipantOptions {
   std::function<void(const std::string&)> log = [](const std::string&) {};
   std::function<void(const std::string&)> audit = log;  // for the log file only
   std::function<void(const std::string&)> warn = log;
+  std::function<void(const std::string&)> on_long_wait = [](const std::string&) {};
+  void name_wait(const std::string& text) const {  // a warning that the program sees, too
+    warn(text);
+    on_long_wait(text);
+  }
   std::function<void(const ViewStart&)> on_view_start = [](const ViewStart&) {};
   std::function<void()> on_waiting = [] {};  // for the next view; called with the driver's lock
   JoinHandshake* join = nullptr;             // null: the cluster is fixed

@@ -4,6 +4,8 @@
 #include <tuple>
 #include <utility>
 
+#include "node/cluster/model_transfer.h"
+
 namespace starling::cluster {
 
 namespace {
@@ -116,14 +118,20 @@ std::string describe_members(const Member& member) {
 }
 
 void name_long_wait(Member& member, const View& view, bool lacks_nodes) {
-  if (member.now() - member.wait.since <= kNotableWait || std::exchange(member.wait.is_named, true))
-    return;
   const bool runs = member.local.has_model;
-  std::string text =
-      (runs ? "the run stands still: " : "no start yet: ") + describe_missing(member, view);
+  if (member.now() - (runs ? member.wait.since : member.wait.began_at) <= kNotableWait ||
+      std::exchange(member.wait.is_named, true))
+    return;
+  if (const auto donors = ModelFetch::donors(member.network); !donors.empty())
+    return member.options.name_wait("no start yet: this node waits for the model or the state of " +
+                                    list_of(donors) + ", which a member gives between two steps");
+  const bool gossips = member.workload.has_own_pace() && member.has_run && !lacks_nodes;
+  std::string text = !runs     ? "no start yet: "
+                     : gossips ? "gossip goes on, but means and the end wait: "
+                               : "the run stands still: ";
+  text += describe_missing(member, view);
   if (runs && !member.has_all(view) && !lacks_nodes) text += describe_undecided(member, view);
-  member.options.warn(text);
-  member.workload.on_long_wait(text);
+  member.options.name_wait(text);
 }
 
 void check_signal(Member& member, const View& view) {

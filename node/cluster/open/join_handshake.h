@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "node/cluster/network/flapping.h"
-#include "node/cluster/open/seed_addresses.h"
+#include "node/cluster/open/founding.h"
 #include "node/cluster/open/slot_roster.h"
 #include "node/files/checkpoints.h"
 
@@ -28,15 +28,15 @@ struct Entry {
   std::string notice = {};                                     // what it gives up, for the user
 };
 
-// The door of an open job. Hosts that hold the token compare there how far they are.
+// How a host joins an open job. Hosts that hold the token compare how far they are.
 //
-// A job has no majority, so it may fall into parts that all go on: after a cut, or when its first
-// host starts again with an empty disk. A newcomer is only the smallest such part. So one rule
-// serves all cases: of two hosts that meet and are not in one part, the one that is ahead offers a
-// slot, and the other gives up all that it knows and takes it. The rest of its part misses it,
-// knocks, and follows. So the states of two parts never have to merge.
+// A job has no majority, so it may fall into partitions that all go on: after a cut, or when its
+// first host starts again with an empty disk. A newcomer is only the smallest partition. So one
+// rule serves all cases: when hosts of two partitions meet, the one that is ahead offers a
+// slot. The other gives up all that it knows, and takes the slot. The rest of its partition misses
+// it, calls, and follows. So the states of two partitions never have to merge.
 //
-// A door stands between a Network and its transport, and outlives the Network.
+// The handshake stands between a Network and its transport, and outlives the Network.
 //
 // Threads   as Transport.
 // Source    docs/internals/protocol.md
@@ -51,7 +51,7 @@ class JoinHandshake final : public Transport, TransportEvents {
     bool keeps_model = true;                    // in memory, when it moves
     std::map<std::string, std::string> shared;  // must be equal on all hosts
     Instant start_limit{0}, grace{0};
-    // While this host has no slot.
+    // Of a long wait for the model of the job.
     std::function<void(const std::string&)> warn = [](const std::string&) {};
   };
   JoinHandshake(Transport& transport, Options options);
@@ -63,17 +63,17 @@ class JoinHandshake final : public Transport, TransportEvents {
   const Entry& entry() const { return entry_; }
   // Serves the network of that entry until the result ends, which closes its connections.
   struct Leave {
-    void operator()(JoinHandshake* door) const { door->end_stay(); }
+    void operator()(JoinHandshake* join) const { join->end_stay(); }
   };
   using Stay = std::unique_ptr<JoinHandshake, Leave>;
   static Stay attach(JoinHandshake* join, Sessions& sessions, Roster& roster);  // join may be null
 
-  // This host has the model of its part, and is this far.
+  // This host has the model of its partition, and is this far.
   void stand(const Standing& standing);
   // This host has loaded a model of this progress, so it is a partition of its own, and must move.
   void secede(std::uint64_t progress);
-  // Errors    LostError if a partition that is ahead has ended.
-  bool must_move() const;
+  // Call it again and again. Errors: LostError if a partition that is ahead has ended.
+  bool must_move();
   std::string take_warning() { return std::exchange(warning_, {}); }  // for the user; empty: none
 
   Instant now() const override { return transport_.now(); }
@@ -91,7 +91,7 @@ class JoinHandshake final : public Transport, TransportEvents {
   void wake() override { transport_.wake(); }
 
  private:
-  struct Knock {
+  struct Call {
     std::string address;
     Instant since{0};
   };
@@ -102,16 +102,16 @@ class JoinHandshake final : public Transport, TransportEvents {
 
   void end_stay();
   bool is_inside() const { return roster_ && state_->slot(entry_.slot).has_model && !next_; }
-  bool may_found() const;
-  bool has_waited_to_found(Instant since) const;
-  void name_wait(Instant since, bool& has_warned) const;
-  void knock();
+  Founding::Model own_model() const;
+  void found();
+  void name_long_wait();
+  void call();
   void count_losses();
   bool takes_turn(ConnectionId connection);
-  JoinMessage own_visit(JoinMessage::Kind kind) const;
-  void tell(ConnectionId connection, const JoinMessage& visit);
-  void note_refusal(const std::string& text);
-  // Returns the answer; nothing: the visit is over. address: empty if the other host has dialed.
+  JoinMessage own_message(JoinMessage::Kind kind) const;
+  void tell(ConnectionId connection, const JoinMessage& message);
+  void note_refusal(const JoinMessage& other, const std::string& text);
+  // Returns the answer; nothing: there is none. address: empty if the other host has dialed.
   std::optional<JoinMessage> meet(const JoinMessage& other, const std::string& address);
   std::optional<JoinMessage> compare(const JoinMessage& other, const std::string& address);
   std::string reason_to_wait(const JoinMessage& other) const;  // empty: none
@@ -122,30 +122,32 @@ class JoinHandshake final : public Transport, TransportEvents {
   Transport& transport_;
   const Options options_;
   SeedAddresses seeds_;
-  struct Member {
+  Founding founding_{seeds_, options_.may_found, options_.start_limit};
+  struct Present {
     NodeId slot = 0;
     std::uint32_t origin = 0;
   };
-  Flapping flapping_;                        // by origin, because each process is a new host
-  std::map<std::uint64_t, Member> members_;  // by incarnation
-  std::uint64_t counted_generation_ = 0;     // of the state, when they were listed
-  TransportEvents* events_ = nullptr;        // of the network, during poll()
+  Flapping flapping_;                         // by origin, because each process is a new host
+  std::map<std::uint64_t, Present> members_;  // by incarnation
+  std::uint64_t counted_generation_ = 0;      // of the state, when they were listed
+  TransportEvents* events_ = nullptr;         // of the network, during poll()
   ClusterState* state_ = nullptr;
   SlotRoster* roster_ = nullptr;
   std::set<ConnectionId> of_network_;
-  std::map<ConnectionId, Knock> knocks_;
-  ConnectionId caller_ = 0;  // the member whose visit is under way
-  Instant looked_at_{0}, knocked_at_{0}, called_at_{0};
+  std::map<ConnectionId, Call> calls_;
+  ConnectionId caller_ = 0;  // the member whose handshake is under way
+  Instant looked_at_{0}, dialed_at_{0}, called_at_{0};
 
   Standing standing_;  // of the model that this host has, in memory or on its disk
   Entry entry_;
   std::optional<Entry> next_;
-  bool has_stood_ = false, has_met_worse_ = false, has_met_any_ = false;
-  Instant met_better_at_{0};
+  bool has_stood_ = false;
+  std::optional<Instant> waits_since_;  // for the model of the job
+  Instant named_after_{0};
   std::uint32_t num_failed_entries_ = 0;
   std::uint64_t num_draws_ = 0;
-  std::string warning_;
-  std::string refusal_, ending_, delay_;  // the latest ones that other hosts have told
+  std::string warning_, ending_;
+  std::set<std::string> refusals_;  // that the user knows of
 };
 
 }  // namespace starling::cluster

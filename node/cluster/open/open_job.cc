@@ -15,7 +15,8 @@ bool OpenJob::wants_view(Lock& lock, const View& view) {
   // A guest gets the model only in a view or a transfer, so guests cannot begin among themselves.
   const auto has_model = [this](NodeId i) { return state_.slot(i).has_model; };
   if (!member_.local.has_model || std::ranges::none_of(view.members, has_model)) {
-    if (!join_.entry().founds) await_state(view);
+    // It waits as long as a member answers. Otherwise it loses its slot, and joins again.
+    check_signal(member_, view);
     return join_.entry().founds;
   }
   tell_of_members(lock, view);
@@ -24,13 +25,6 @@ bool OpenJob::wants_view(Lock& lock, const View& view) {
                          std::ranges::any_of(view.members, has_prepared);
   if (!is_wanted) member_.wait.since = member_.now();
   return is_wanted;
-}
-
-void OpenJob::await_state(const View& view) {
-  check_signal(member_, view);
-  if (member_.waited_s() > options_.start_limit_s)
-    throw LostError("start_limit = " + in_words(options_.start_limit_s) +
-                    " has passed: this host has a seat, but no member has given it its state");
 }
 
 void OpenJob::check_limits(const View& view) {

@@ -8,8 +8,8 @@ namespace starling::cluster {
 // A job that any host with the token may join. It has no majority, so every view may run.
 //
 // Hundreds of hosts may never be calm long enough to agree on a view, and each attempt sends the
-// records of all hosts to all. Pairwise gossip needs no view. So the members agree only while one of
-// them waits for a collective, and else just follow their edges.
+// records of all hosts to all. Pairwise gossip needs no view. So the members agree only while one
+// of them waits for a collective, and else just follow their edges.
 class OpenJob final : public ClusterKind {
  public:
   OpenJob(Member& member, JoinHandshake& join) : member_(member), join_(join) {}
@@ -29,7 +29,6 @@ class OpenJob final : public ClusterKind {
   }
 
  private:
-  void await_state(const View& view);
   void tell_of_members(Lock& lock, View view);
 
   Member& member_;

@@ -38,7 +38,8 @@ void Overlay::tend(const Moment& moment) {
   choose(moment);
 }
 
-// Hosts that were cut off together are gone in one step. So this news never reaches their part.
+// Hosts that were cut off together are marked as gone in one step. Otherwise one of them could
+// still get in, and tell its own partition that a living host is gone.
 void Overlay::vacate(const Moment& moment) {
   std::erase_if(absences_, [this](const auto& entry) {
     return !std::ranges::binary_search(missing_, entry.first);

@@ -1,6 +1,7 @@
 #include "node/cluster/open/seed_addresses.h"
 
 #include <algorithm>
+#include <array>
 #include <tuple>
 #include <utility>
 
@@ -11,13 +12,18 @@ namespace starling::cluster {
 namespace {
 
 constexpr Instant kBetweenLookUps = std::chrono::milliseconds(250);
-// A given address keeps the first pause. Others probably belong to dead hosts.
 constexpr Instant kFirstPause = std::chrono::milliseconds(300);
-constexpr Instant kLongestLeadPause = std::chrono::seconds(30);
+constexpr Instant kLongestSeedPause = std::chrono::seconds(30),
+                  kLongestHurriedPause = std::chrono::seconds(1);
+// A first host that starts again trains alone until a member calls it. So the pause of a given
+// address is only this fraction of the time for which it has failed. Other pauses double.
+constexpr int kFailingTimePerPause = 16;
 // Another host may take over an address, or share it behind a load balancer.
 constexpr Instant kRestPerHost = std::chrono::seconds(2);
-// A forwarded port looks like another token until its host has started.
-constexpr Instant kRefusalIsSure = std::chrono::seconds(5);
+// A hub or a load balancer leads to another host at each call, so one refusal says little. A failed
+// handshake may also be that of a host that is just starting or ending.
+constexpr Instant kDoubtAboutSettings = 5 * kFirstPause / 2,
+                  kDoubtAboutToken = std::chrono::seconds(5);
 constexpr std::size_t kMostMissed = 16;
 
 }  // namespace
@@ -38,12 +44,12 @@ void SeedAddresses::resolve() {
 std::optional<std::string> SeedAddresses::take() {
   resolve();
   prefers_given_ = !prefers_given_;
-  const auto is_idle = [this](const Lead& lead) {
-    return lead.is_open || lead.due_at > transport_.now();
+  const auto is_idle = [this](const Seed& seed) {
+    return seed.is_open || seed.due_at > transport_.now();
   };
   const auto next = std::ranges::min_element(seeds_, {}, [&](const auto& entry) {
-    const Lead& lead = entry.second;
-    return std::tuple(is_idle(lead), lead.is_given != prefers_given_, lead.due_at);
+    const Seed& seed = entry.second;
+    return std::tuple(is_idle(seed), seed.is_given != prefers_given_, seed.due_at);
   });
   if (next == seeds_.end() || is_idle(next->second)) return std::nullopt;
   next->second.is_open = true;
@@ -51,28 +57,53 @@ std::optional<std::string> SeedAddresses::take() {
 }
 
 void SeedAddresses::hurry() {
-  for (auto& [address, lead] : seeds_) lead.due_at = lead.pause = Instant(0);
+  hurries_ = true;
+  for (auto& [address, seed] : seeds_) seed.due_at = seed.pause = Instant(0);
 }
 
-void SeedAddresses::answer(const std::string& address) {
+SeedAddresses::Seed* SeedAddresses::end_call(const std::string& address, std::string said,
+                                             bool has_failed) {
   const auto found = seeds_.find(address);
-  if (found == seeds_.end()) return;
-  found->second.pause = Instant(0);
-  fail(address, {"it has answered"});
+  if (found == seeds_.end() || !std::exchange(found->second.is_open, false)) return nullptr;
+  Seed& seed = found->second;
+  const Instant now = transport_.now();
+  seed.fails_since = has_failed ? seed.fails_since.value_or(now) : std::optional<Instant>();
+  const Instant wanted = !has_failed     ? Instant(0)
+                         : seed.is_given ? (now - *seed.fails_since) / kFailingTimePerPause
+                                         : 2 * seed.pause;
+  seed.pause = std::clamp(wanted, kFirstPause,
+                          hurries_ && seed.is_given ? kLongestHurriedPause : kLongestSeedPause);
+  seed.due_at = now + seed.pause;
+  seed.said = std::move(said);
+  return &seed;
+}
+
+void SeedAddresses::note_refusal(Seed& seed, std::string text, Instant doubt) {
+  if (std::exchange(seed.refusal, std::move(text)).empty()) seed.sure_at = transport_.now() + doubt;
+}
+
+void SeedAddresses::answer(const std::string& address, const std::string& what) {
+  if (Seed* const seed = end_call(address, what, false)) seed->refusal.clear();
+}
+
+void SeedAddresses::refuse(const std::string& address, const std::string& why) {
+  if (Seed* const seed = end_call(address, "it refuses this host: " + why, true))
+    note_refusal(*seed, address + " refuses this host: " + why, kDoubtAboutSettings);
 }
 
 void SeedAddresses::fail(const std::string& address, const Closure& closure) {
-  const auto found = seeds_.find(address);
-  if (found == seeds_.end() || !std::exchange(found->second.is_open, false)) return;
-  Lead& lead = found->second;
-  lead.pause =
-      std::clamp(2 * lead.pause, kFirstPause, lead.is_given ? kFirstPause : kLongestLeadPause);
-  lead.due_at = transport_.now() + lead.pause;
-  const bool refuses =
+  const bool is_token =
       closure.code == Closure::Code::handshake || closure.code == Closure::Code::unknown_key;
-  lead.error = refuses ? "the handshake fails, perhaps because of another token" : closure.text;
-  lead.refuses_since =
-      refuses ? lead.refuses_since.value_or(transport_.now()) : std::optional<Instant>();
+  Seed* const seed = end_call(
+      address, is_token ? "the handshake fails, perhaps because of another token" : closure.text,
+      true);
+  if (seed && !is_token) seed->refusal.clear();
+  if (seed && is_token)
+    note_refusal(*seed,
+                 address +
+                     " refuses this host: its job has another token, or no member runs behind "
+                     "that port; give all hosts the same STARLING_TOKEN",
+                 kDoubtAboutToken);
 }
 
 void SeedAddresses::drop(const std::string& address) {
@@ -86,11 +117,13 @@ void SeedAddresses::rest(const std::string& address, std::uint64_t incarnation, 
   const auto found = seeds_.find(address);
   if (found == seeds_.end()) return;
   if (!found->second.is_given) return void(seeds_.erase(found));
+  found->second.has_led_to_member = true;
   found->second.incarnation = incarnation;
   found->second.due_at = transport_.now() + hosts * kRestPerHost;
 }
 
 void SeedAddresses::follow(const ClusterState& state, std::span<const NodeId> missing) {
+  hurries_ = false;
   const std::set<std::uint64_t> before = std::exchange(missed_, {});
   for (const NodeId i : missing) {
     const Slot& slot = state.slot(i);
@@ -101,12 +134,13 @@ void SeedAddresses::follow(const ClusterState& state, std::span<const NodeId> mi
 }
 
 void SeedAddresses::miss(const Slot& slot) {
-  for (auto& [address, lead] : seeds_)
-    if (lead.incarnation == slot.incarnation) lead.due_at = Instant(0);
+  for (auto& [address, seed] : seeds_)
+    if (seed.incarnation == slot.incarnation) seed.due_at = Instant(0);
   for (const std::string_view address : split_words(slot.address)) {
-    Lead& lead = seeds_[std::string(address)];
-    lead.added_at = lead.due_at = transport_.now();
-    lead.pause = Instant(0);
+    Seed& seed = seeds_[std::string(address)];
+    seed.added_at = seed.due_at = transport_.now();
+    seed.pause = Instant(0);
+    seed.has_led_to_member = true;
   }
   const auto is_missed = [](const auto& entry) { return !entry.second.is_given; };
   while (static_cast<std::size_t>(std::ranges::count_if(seeds_, is_missed)) > kMostMissed)
@@ -115,25 +149,45 @@ void SeedAddresses::miss(const Slot& slot) {
     }));
 }
 
+bool SeedAddresses::has_led_to_member(const std::string& address) const {
+  return seeds_.contains(address) && seeds_.at(address).has_led_to_member;
+}
+
 bool SeedAddresses::all_have_answered() const {
-  return std::ranges::none_of(seeds_, [](const auto& entry) {
-    const Lead& lead = entry.second;
-    return lead.is_given && (lead.error.empty() || lead.refuses_since);
+  return std::ranges::none_of(seeds_, [this](const auto& entry) {
+    const Seed& seed = entry.second;
+    return seed.is_given && (seed.said.empty() || (!seed.refusal.empty() && !refuses(seed)));
   });
 }
 
-std::optional<std::string> SeedAddresses::refuses_token() const {
-  for (const auto& [address, lead] : seeds_)
-    if (lead.refuses_since && transport_.now() - *lead.refuses_since > kRefusalIsSure)
-      return address;
-  return std::nullopt;
+// A name often has an address of IPv4 and one of IPv6, of which a host serves only one.
+std::optional<std::string> SeedAddresses::refusal(bool of_all) const {
+  std::optional<std::string> found;
+  for (const std::string& endpoint : given_) {
+    std::array<int, 2> refusing{}, others{};  // by IPv6
+    const std::vector<std::string> addresses = transport_.addresses_of(endpoint);
+    for (const std::string& address : addresses) {
+      const auto seed = seeds_.find(address);
+      if (seed != seeds_.end() && seed->second.is_own) continue;
+      const bool is_refusal = seed != seeds_.end() && refuses(seed->second);
+      if (is_refusal) found = seed->second.refusal;
+      ++(is_refusal ? refusing : others)[address.find('[') != address.npos];
+    }
+    const auto all_refuse = [&](std::size_t ipv6) {
+      return refusing[ipv6] > 0 && others[ipv6] == 0;
+    };
+    const bool may_admit =
+        addresses.empty() || (others[0] + others[1] > 0 && !all_refuse(0) && !all_refuse(1));
+    if (of_all && may_admit) return std::nullopt;
+  }
+  return found;
 }
 
 std::string SeedAddresses::describe() const {
   std::string text;
-  for (const auto& [address, lead] : seeds_)
-    if (lead.is_given && !lead.is_own)
-      text += "; " + address + ": " + (lead.error.empty() ? "no answer yet" : lead.error);
+  for (const auto& [address, seed] : seeds_)
+    if (seed.is_given && !seed.is_own)
+      text += "; " + address + ": " + (seed.said.empty() ? "no answer yet" : seed.said);
   for (const std::string& endpoint : given_)
     if (transport_.addresses_of(endpoint).empty()) text += "; " + endpoint + ": no such name";
   return text.empty() ? "this host knows no other address" : text.substr(2);

@@ -88,7 +88,7 @@ std::optional<Roster::Rejection> SlotRoster::screen(const Greeting& hello,
     return {{kGone}};
   merge_slot(hello.id, hello.slot);
   if (!state_.slot(hello.id).belongs_to(hello.slot.incarnation))
-    return {{kGone, Refusal{"this host has lost its seat", ReasonCode::lost_slot}}};
+    return {{kGone, Refusal{"this host has lost its slot", ReasonCode::lost_slot}}};
   connect(hello.id);
   return std::nullopt;
 }

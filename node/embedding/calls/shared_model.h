@@ -16,7 +16,7 @@ struct History {
   // Identifies the collective or checkpoint that has made the model. In gossip, mixes do not count:
   // each member has a model of its own.
   std::uint64_t model = 0;
-  std::uint64_t spoiled = 0;     // 1: an interrupted collective has changed a part of the model
+  std::uint64_t spoiled = 0;     // 1: the model is whole, but may differ from those of the others
   std::uint64_t holds_mean = 0;  // 1: the latest collective was a mean, and its result is here
   std::uint64_t outdated = 0;    // 1: another member begins this view with a much newer checkpoint
   std::uint64_t mark = 0;        // the highest Request::mark of a mean that has been made

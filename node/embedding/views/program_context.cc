@@ -246,7 +246,7 @@ void ProgramContext::name_long_wait(Instant now) {
   if (program.opened && !program.waits() && !program.closed) return;  // it does not wait
   const char* const who = program.inner ? "this node" : "this program";
   if (const auto text = watch.name_long_wait(who, now, program.notable_wait))
-    cluster.options.warn(program.long_wait = *text);
+    cluster.options.name_wait(*text);
 }
 
 void ProgramContext::report() {
@@ -262,7 +262,6 @@ void ProgramContext::report() {
                         watch.peer(),
                         watch.seconds(reported_at)};
   now.advice = result.advice;
-  now.long_wait = program.long_wait;
   now.lone_training = program.lone_training;
   now.notices = program.notices;
   now.job_progress = program.clock->progress();

@@ -36,7 +36,7 @@ struct ProgramContext {
   // Whether this node is done. A signal makes it depart.
   // Errors    LostError if the node must end at once, and the others need it.
   bool leaves();
-  // Notes a signal, the limit of time, or a stop that this node has seen. It may be done afterwards.
+  // Notes a signal, the limit of time, or a stop that this node has seen. It may then be done.
   void look_for_end(const Wish& seen);
   void note_stop(const Wish& seen);
 

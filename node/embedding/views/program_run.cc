@@ -31,7 +31,6 @@ class ProgramRun final : Workload {
   bool has_own_pace() const override { return program_.way->has_own_pace(); }
   std::optional<std::vector<std::byte>> copy_for_guests(std::span<const std::byte>) override;
   void while_waiting(Lock& lock, bool enough_are_present) override;
-  void on_long_wait(const std::string& text) override;
   bool wants_view() override { return program_.way->wants_view(); }
   void use_members(Lock& lock, const View& view, RunParameters known) override {
     program_.way->use_members(lock, view, std::move(known));
@@ -98,11 +97,6 @@ void ProgramRun::while_waiting(Lock& lock, bool enough_are_present) {
     local_.step = program_.model->mixes();  // a way may mix meanwhile
   }
   program_.way->advance_between_views(lock, enough_are_present);
-}
-
-void ProgramRun::on_long_wait(const std::string& text) {
-  program_.long_wait = text;
-  if (program_.opened) context_.report();
 }
 
 // A program that has not begun passes on what it has received itself.

@@ -58,7 +58,6 @@ struct ProgramState {
   };
   std::optional<FileStamp> file;        // of the checkpoint that this process has read
   Instant notable_wait = kNotableWait;  // NeighborWatch::name_long_wait()
-  std::string long_wait;                // the latest warning of a wait
   InnerProgram* inner = nullptr;        // null: the program has a thread of its own
   bool must_finish = false;  // in pairwise gossip: the run ends, and the last mean is due
   std::optional<double>

@@ -32,9 +32,10 @@ ProgramView::ProgramView(ProgramContext& context, RunParameters parameters)
 }
 
 ProgramView::~ProgramView() {
-  const Lock lock = cluster_.driver.lock();
+  Lock lock = cluster_.driver.lock();
+  const bool is_half_done = !exchanges_.empty() && exchanges_.back()->half_done();
   exchanges_.clear();
-  program_.way->end_view();
+  program_.way->end_view(is_half_done, lock);
   context_.watch.reset();
 }
 
@@ -75,7 +76,7 @@ bool ProgramView::run() {
   Lock lock = cluster_.driver.lock();
   for (serves_ = begin(lock); serves_ && serve(lock);) {
   }
-  if (has_changed_ && !context_.member.exit) program_.way->interrupt(*exchanges_.back(), lock);
+  if (has_changed_ && !context_.member.exit) program_.way->interrupt(lock);
   return !is_over();
 }
 

@@ -96,6 +96,42 @@ Transfer WaitingWay::own_part(const Collective& what) {
   return {what.type, what.count, model_.part_of(model_.values, what), calls_.weight()};
 }
 
+// With patience, the input of the last mean is not the model that a later mix would continue from.
+void WaitingWay::choose_output(Transfer& transfer, const Collective& what) {
+  if (transfer.weight > 0 && calls_.asked_for(what) && (what.kind == Kind::mix || !is_patient())) {
+    transfer.output = model_.part_of(model_.values, what);
+    writes_model_ = what;
+  } else {
+    transfer.output = next_model_ = allocate(what.count * size_of(what.type));
+  }
+}
+
+void WaitingWay::forget_output() {
+  writes_model_.reset();
+  next_model_ = {};
+}
+
+void WaitingWay::commit_output(const Exchange::Outcome& outcome) {
+  const bool replaces = next_model_.owner && outcome.weight > 0;
+  if (replaces)
+    copy_bytes(next_model_.bytes, model_.part_of(model_.values, outcome.collective).bytes);
+  if (writes_model_ || replaces) model_.history.spoiled = 0;
+  forget_output();
+}
+
+// Frames may still refer to the model, so the whole one gets new memory.
+void WaitingWay::end_view(bool is_half_done, Lock& lock) {
+  was_uneven_ = false;
+  if (is_half_done && writes_model_ && calls_.asked_for(*writes_model_)) {
+    const Unlocked unlocked(context_->cluster.driver, lock);
+    model_.values = copy_of(model_.values.bytes);
+    copy_bytes(calls_.pending(writes_model_->kind)->input.bytes,
+               model_.part_of(model_.values, *writes_model_).bytes);
+    model_.history.spoiled = 1;
+  }
+  forget_output();
+}
+
 void WaitingWay::commit(const Exchange::Outcome& outcome) {
   const Collective& what = outcome.collective;
   waits_since_.reset();

@@ -14,13 +14,17 @@ namespace starling::embedding {
 // first program that asks for a mix sets the pace, and the others have `patience` times its time. A
 // program that has missed a mix also misses the next ones, until it asks or has missed `bound`.
 //
+// The result of a collective goes straight into the model if the program still has its own values.
+// If the view ends meanwhile, these replace the half written part. So no joiner, checkpoint or
+// later job gets a model from the middle of a mix. Any other result waits in a buffer.
+//
 // Keeps     with patience one more model, and two while the program waits for the last mean.
 class WaitingWay : public Way {
  public:
   void accept(const Request& request) override;
   void commit(const Exchange::Outcome& outcome) override;
   void use(const ProgramView&) override { waits_since_.reset(); }
-  void end_view() override { was_uneven_ = false; }
+  void end_view(bool is_half_done, Lock& lock) override;
   void advance_between_views(Lock& lock, bool) override { context_->advance_inner(lock); }
   void catch_up(History next, std::vector<Storage> state) override;
 
@@ -34,6 +38,9 @@ class WaitingWay : public Way {
   // The mix that others have begun, once the patience with this node's program is over.
   Wish without_program(Wish begun, const Wish& seen, Pause& pause);
   Transfer own_part(const Collective& what);  // all but the output
+  void choose_output(Transfer& transfer, const Collective& what);
+  void forget_output();
+  void commit_output(const Exchange::Outcome& outcome);
   // Applies a mix or the last mean. asked: by this program.
   virtual void commit_model(const Exchange::Outcome& outcome, bool asked) = 0;
   void answer_mix(double weight, bool asked);  // weight: of all members
@@ -44,6 +51,8 @@ class WaitingWay : public Way {
  private:
   void rebase_last_change();
 
+  Wish writes_model_;   // the open collective, if its output is the model
+  Storage next_model_;  // its output otherwise
   double patience_ = 1;
   std::uint64_t bound_ = 0, missed_ = 0;  // mixes in a row
   std::optional<Instant> deadline_;

@@ -46,8 +46,9 @@ class Way {
   // The way that continues the run; null: this one. Asked whenever graph or members have changed.
   virtual std::unique_ptr<Way> successor(bool /*others_are_in_step*/) { return nullptr; }
   virtual void use(const ProgramView&) {}  // the members have caught up, or have switched the graph
-  virtual void interrupt(const Exchange&, Lock&) {}  // the view changes during this collective
-  virtual void end_view() {}
+  virtual void interrupt(Lock&) {}         // the view changes, and the node goes on
+  // is_half_done: the open collective may have written a part of its result.
+  virtual void end_view(bool is_half_done, Lock& lock) = 0;
 
   // --- between views, as in Workload
   virtual void advance_between_views(Lock& lock, bool enough_are_present) = 0;

@@ -33,12 +33,6 @@ void add_to_each_copy(SimProgram::Values& x, std::size_t entry) {
   for (std::size_t k = entry; k < x.size(); k += ModelRecord::kSize) x[k] += 1;
 }
 
-void watch_last_mean(HostProcess& process) {
-  const embedding::ProgramState& state = process.program->state;
-  if (std::exchange(process.is_in_last_mean, state.makes_last_mean) && !state.makes_last_mean)
-    process.has_left_last_mean |= !state.calls->has_finished();
-}
-
 }  // namespace
 
 std::string HostProcess::name() const {
@@ -181,7 +175,6 @@ bool OpenHosts::run(double seconds) {
   world.after(seconds, [is_over] { *is_over = true; });
   for (double events = 0; !*is_over; world.events.step()) {
     if (++events > kMostEventsPerSecond * std::max(seconds, 1.0)) return false;
-    if (finishes_) std::ranges::for_each(processes, watch_last_mean);
   }
   return true;
 }

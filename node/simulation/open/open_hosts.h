@@ -33,7 +33,6 @@ struct HostProcess {
   double started_s = 0, trained_since_s = INFINITY;   // the second: the answer to its first mix
   std::optional<std::uint64_t> stored_progress = {};  // of the checkpoint that it has found
   bool has_foreign_disk = false;
-  bool is_in_last_mean = false, has_left_last_mean = false;  // the second: before its end
   std::unique_ptr<SimProgram> program = {};
   SimProgram::Values x = {}, last = {};  // the latest answer, and that to finish
   std::optional<embedding::Collective::Kind> asked = {};

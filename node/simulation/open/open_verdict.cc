@@ -120,16 +120,12 @@ class OpenJudge {
   void check_founders() {
     for (const HostProcess& process : hosts_.processes) {
       const std::vector<Entry>& entries = process.program->entries;
-      const auto trained_before = [&](NodeId host) {
-        return std::ranges::any_of(hosts_.processes, [&](const HostProcess& other) {
-          return other.host() == host && &other != &process && other.is_right() && other.lives() &&
-                 other.trained_since_s < process.started_s;
-        });
-      };
-      if (process.is_right() && !entries.empty() && entries[0].founds &&
-          entries[0].notice.empty() && !process.stored_progress &&
-          std::ranges::any_of(process.start.joins, trained_before))
+      if (!process.is_right() || entries.empty()) continue;
+      if (entries[0].founds && entries[0].notice.empty() && !process.start.joins.empty())
         violate("second job", process.name() + " has founded a job without a warning");
+      if (process.program->has_ignored_member && !process.stored_progress)
+        violate("second job",
+                process.name() + " has founded a job, although a member had answered");
     }
   }
 
@@ -271,15 +267,13 @@ class OpenJudge {
   }
 
   void check_calm_steps(const HostProcess& process) {
-    const bool is_repeated = std::ranges::any_of(members_, &HostProcess::has_left_last_mean);
     double added = 0;
     for (const HostProcess* member : members_)
       added += static_cast<double>(member->probes_made) / static_cast<double>(members_.size());
     for (std::size_t k = ModelRecord::kProbe; k < process.last.size(); k += ModelRecord::kSize)
       if (!(std::abs(process.last[k] - added) <= kModelTolerance))
-        violate(is_repeated ? "repeated end" : "calm", "the hosts have added " + shortest(added) +
-                                                           " on average, but the last model has " +
-                                                           shortest(process.last[k]));
+        violate("calm", "the hosts have added " + shortest(added) +
+                            " on average, but the last model has " + shortest(process.last[k]));
     const std::uint64_t due = progress_at_calm_ + steps_of_all() - steps_at_calm_;
     if (process.progress < due)
       violate("calm", process.name() + " ends at progress " + std::to_string(process.progress) +

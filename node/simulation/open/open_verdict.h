@@ -20,7 +20,7 @@ struct OpenVerdict {
 //   falls       the progress that a process sees does not fall.
 //   untrained   an untrained model never replaces a trained one, or stays in a newcomer.
 //   foreign     the checkpoint of another job never replaces a running model.
-//   second job  a host that should join a trained job founds none without a warning.
+//   second job  a host that a member has answered founds none; others with join= warn.
 //   stranger    a host with another token or other settings never gets the model.
 //
 // Then the faults end, and each of the following phases has one generous deadline:
@@ -30,7 +30,6 @@ struct OpenVerdict {
 //   one job     hosts that can reach each other become one job, and all go on stepping.
 //   checkpoint  that job is as far as the checkpoints of its hosts were.
 //   calm        each step from then on is in the last model once, and in the last progress.
-//   repeated end  the same, if a new view has interrupted the last mean.
 //   finish      all processes end, and succeed unless a fault hits the finish.
 //   one model   all that report success have equal bits.
 //   split end   the same, after a host was frozen or cut off during the finish.

@@ -20,6 +20,7 @@ from typing import Any, NamedTuple
 import torch
 
 from .. import Refused
+from .._leader import leader_of
 from .host import Host
 from .notices import say
 from .packing import Source, source_of, unpack
@@ -29,14 +30,14 @@ from .side import CHUNK
 from .tensors import bytes_of, reshard
 
 _UNTOLD_SHARE = 50
-_SEATS = 1024  # the ids of an open job
+_SLOTS = 1024  # the ids of an open job
 _RANKS_DIFFER = ("the ranks of this replica have loaded checkpoints of different steps; load one "
                  "step on all of them, or none")
 
 
 def _counts_of_all(host: Host, own: Sequence[int]) -> dict[int, list[int]]:
     """By the id of each member that starts with this one."""
-    ids = _SEATS if host.place.is_open else host.node.size
+    ids = _SLOTS if host.place.is_open else host.node.size
     table = torch.zeros(ids, 1 + len(own), dtype=torch.float64, device="cpu")
     table[host.node.id] = torch.tensor([1, *own], dtype=torch.float64, device="cpu")
     return {node: [round(count / share) for count in counts]
@@ -78,7 +79,7 @@ def follow_most_steps(host: Host, steps: int, start: str | int) -> str | int:
     if not host.can.means or isinstance(start, str) or host.place.is_open:
         return start
     counts = {k: own for k, (own,) in _counts_of_all(host, [steps]).items()}
-    leader = max(counts, key=lambda k: (counts[k], k == start))
+    leader = leader_of({k: (own, k == start) for k, own in counts.items()})
     if leader != start:
         host.door.import_kept(host.mean(host.stream.read(), float(host.node.id == leader)), None)
     lacking = [k for k, own in counts.items()
@@ -100,7 +101,7 @@ def level_steps(host: Host) -> None:
     own = team.loan.own_steps if team.loan and training.steps == team.loan.steps else training.steps
     counts = _counts_of_all(host, [own, team.loan.steps if team.loan else 0,
                                    team.keeps_steps or training.follows_clock])
-    leader = max(counts, key=lambda k: counts[k][0])
+    leader = leader_of({k: own[:1] for k, own in counts.items()})
     most = counts[leader][0]
     behind = [k for k, (steps, _, keeps) in counts.items() if steps < most and not keeps]
     lacking = [k for k in behind if counts[k][1] != most]
@@ -225,7 +226,7 @@ def _most_advanced(host: Host, replica: Replica, state: Mapping[str, Any] | None
     """The state that this process continues from. None in all: attach() has found a later one."""
     training, waits = replica.training, host.can.waits
     files = _files_of_all(host, replica, state, is_fresh)
-    leader = max(files, key=lambda k: files[k][:3])
+    leader = leader_of({k: file[:3] for k, file in files.items()})
     best = files[leader]
     own = files[host.node.id] if len(files) > 1 else best  # in an open job, the id may change
 

@@ -88,7 +88,7 @@ def all_operands() -> list[Operand]:
     """The position in this list is the number of an operand in forced.h."""
     return [
         operand
-        for path in sorted(SOURCES.glob("*.cc"))
+        for path in sorted(SOURCES.rglob("*.cc"))
         for operand in operands_in(path.name, path.read_text("utf-8"))
     ]
 
@@ -106,9 +106,10 @@ def with_switches(path: pathlib.Path, operands: list[Operand]) -> str:
 
 def main() -> None:
     output, operands = pathlib.Path(sys.argv[1]), all_operands()
-    output.mkdir(parents=True, exist_ok=True)
-    for path in SOURCES.glob("*.cc"):
-        (output / path.name).write_text(with_switches(path, operands), "utf-8")
+    for path in SOURCES.rglob("*.cc"):
+        copy = output / path.relative_to(SOURCES)
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        copy.write_text(with_switches(path, operands), "utf-8")
 
 
 if __name__ == "__main__":

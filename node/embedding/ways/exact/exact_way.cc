@@ -1,7 +1,5 @@
 // The exact mean: each mix is one collective (tree_mean.h), so all members hold the same bits.
 //
-// The result goes straight into the model. A view that ends meanwhile leaves that spoiled, which is
-// harmless: the programs still have their values, and the repeated mix overwrites the same part.
 // CodedWay sends changes instead (change_coder.h). They need one whole model on all members.
 
 #include <utility>
@@ -36,12 +34,11 @@ class ExactWay : public WaitingWay {
   }
 
   Transfer transfer(const Collective& what) override {
-    writes_model_ = false;
-    next_model_ = {};
+    forget_output();
     if (!what.is_of_model() || what.is_refusal()) return calls_.transfer(what);
     Transfer transfer = own_part(what);
     transfer.lends_output = true;
-    choose_output(transfer, what);
+    complete(transfer, what);
     return transfer;
   }
 
@@ -50,29 +47,19 @@ class ExactWay : public WaitingWay {
     return gossips ? std::make_unique<StepWay>(*this) : nullptr;
   }
 
-  void interrupt(const Exchange& exchange, Lock&) override {
-    if (exchange.half_done() && std::exchange(writes_model_, false)) model_.history.spoiled = 1;
-  }
-
  protected:
   virtual bool can_gossip() const { return true; }
 
   // A codec also changes what travels.
-  virtual void choose_output(Transfer& transfer, const Collective& what) {
-    // If those who give values die, nobody repeats this mix. So the model must stay whole.
-    writes_model_ = transfer.weight > 0;
-    if (!writes_model_) next_model_ = allocate(what.count * size_of(what.type));
-    transfer.output = writes_model_ ? model_.part_of(model_.values, what) : next_model_;
+  virtual void complete(Transfer& transfer, const Collective& what) {
+    choose_output(transfer, what);
   }
 
   void commit_model(const Exchange::Outcome& outcome, bool asked) override {
     const Collective& what = outcome.collective;
     if (what.is_refusal()) return asked ? calls_.refuse() : void();
     model_.name_after(outcome.view);
-    const Storage arrived = std::exchange(next_model_, {});
-    const bool replaces = arrived.owner && outcome.weight > 0;
-    if (replaces) copy_bytes(arrived.bytes, model_.part_of(model_.values, what).bytes);
-    if (std::exchange(writes_model_, false) || replaces) model_.history.spoiled = 0;
+    commit_output(outcome);
     if (what.kind == Kind::mix)
       end_mix(outcome, asked);
     else if (asked)
@@ -83,10 +70,6 @@ class ExactWay : public WaitingWay {
     ++model_.history.mixes;
     answer_mix(outcome.weight, asked);
   }
-
- private:
-  bool writes_model_ = false;  // the latest transfer
-  Storage next_model_;         // the result of a mix to which this node gives nothing
 };
 
 // With a codec or an outer optimizer.
@@ -133,8 +116,8 @@ class CodedWay final : public ExactWay {
 
   bool can_gossip() const override { return false; }
 
-  void choose_output(Transfer& transfer, const Collective& what) override {
-    if (what.kind == Kind::finish) return ExactWay::choose_output(transfer, what);
+  void complete(Transfer& transfer, const Collective& what) override {
+    if (what.kind == Kind::finish) return choose_output(transfer, what);
     const std::size_t bytes = coder_.message_bytes(what.count);
     if (is_patient() && !calls_.asked_for(what)) {
       const Storage message = allocate(bytes);

@@ -159,7 +159,8 @@ bool PairWay::allows(const Collective& what) const {
 
 Transfer PairWay::transfer(const Collective& what) {
   if (what.kind != Kind::finish) return calls_.transfer(what);
-  return {what.type, what.count, model_.values, calls_.weight(), model_.values};
+  last_mean_ = allocate(model_.values.bytes.size());
+  return {what.type, what.count, model_.values, calls_.weight(), last_mean_};
 }
 
 void PairWay::commit(const Exchange::Outcome& outcome) {
@@ -171,6 +172,8 @@ void PairWay::commit(const Exchange::Outcome& outcome) {
     y().round(noise_of({context_->cluster.options.self, model_.mixes()}));
   }
   if (outcome.collective.kind != Kind::finish) return;
+  const Storage mean = std::exchange(last_mean_, {});
+  if (outcome.weight > 0) copy_bytes(mean.bytes, model_.values.bytes);
   model_.name_after(outcome.view);
   if (calls_.asked_for(outcome.collective)) calls_.answer_with_model();
 }
@@ -200,7 +203,8 @@ void PairWay::use_peers(const View& view, const RunParameters& parameters) {
   members_ = view.members;
 }
 
-void PairWay::end_view() {
+void PairWay::end_view(bool, Lock&) {
+  last_mean_ = {};
   context_->program.makes_last_mean = rests_ = false;
   if (gossip_) gossip_->pause(false);
 }

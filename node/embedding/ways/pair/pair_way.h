@@ -14,7 +14,8 @@ namespace starling::embedding {
 // A switch closes edges, and would lose the replies on them. So it takes two votes. After the
 // first, all nodes pause their requests, and each gives the second when it has its replies.
 //
-// Keeps     two copies of the model, and for values of 16 bits their rest (fine_values.h).
+// Keeps     two copies of the model, and for values of 16 bits their rest (fine_values.h). The last
+//           mean needs a third, because a view may end in its middle.
 class PairWay : public Way {
  public:
   PairWay(const Config& config, SharedModel& model, Calls& calls, JumpGuard::Rule on_jump);
@@ -27,7 +28,7 @@ class PairWay : public Way {
 
   void leave() override;
   void use(const ProgramView& view) override;
-  void end_view() override;
+  void end_view(bool, Lock&) override;
   void advance_between_views(Lock& lock, bool enough_are_present) override;
 
   bool has_own_models() const override { return true; }
@@ -73,6 +74,7 @@ class PairWay : public Way {
   const std::string codec_;
   const bool has_default_bound_;
   const JumpGuard::Rule on_jump_;
+  Storage last_mean_;                 // until it is complete
   Storage rest_;                      // of y()
   std::uint64_t seen_version_ = 0;    // of the cluster state
   std::unique_ptr<ViewPeers> peers_;  // these two last as long as the cluster

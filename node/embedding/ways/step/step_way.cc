@@ -59,6 +59,12 @@ void StepWay::begin_gossip(const Collective& mix, std::uint32_t collectives, con
   gossip_->begin(mix, gossip_transfer(mix), collectives, own);
 }
 
+Transfer StepWay::gossip_transfer(const Collective& mix) {
+  Transfer transfer = own_part(mix);
+  transfer.output = model_.part_of(model_.values, mix);
+  return transfer;
+}
+
 // Returns whether a mix has begun or ended, so that there is more to do at once.
 bool StepWay::advance_gossip(const ProgramView& view, Exchange& exchange, Lock& lock) {
   const Wish mix = gossip_->open();
@@ -94,10 +100,11 @@ void StepWay::end_gossip(const Collective& mix, Lock& lock) {
 // --- mixes that are collectives
 
 Transfer StepWay::transfer(const Collective& what) {
+  forget_output();
   if (!what.is_of_model() || what.is_refusal()) return calls_.transfer(what);
   if (has_passed(what)) return {what.type, what.count};  // its own result is final
   Transfer transfer = own_part(what);
-  transfer.output = model_.part_of(model_.values, what);
+  choose_output(transfer, what);
   return transfer;
 }
 
@@ -118,6 +125,7 @@ void StepWay::commit_model(const Exchange::Outcome& outcome, bool asked) {
   const Collective& what = outcome.collective;
   if (has_passed(what)) return;
   if (what.is_refusal()) return refuse_mix(what, asked);
+  commit_output(outcome);
   if (what.kind == Kind::mix) {
     model_.history.mixes = what.step + 1;
     return answer_mix(outcome.weight, asked);
@@ -145,15 +153,15 @@ void StepWay::use(const ProgramView& view) {
   mixing.interval = parameters.spectrum;
 }
 
-void StepWay::interrupt(const Exchange&, Lock& lock) {
+void StepWay::interrupt(Lock& lock) {
   if (const Wish mix = gossip_ ? gossip_->open() : std::nullopt) {
     gossip_->finish_alone();
     end_gossip(*mix, lock);
   }
 }
 
-void StepWay::end_view() {
-  WaitingWay::end_view();
+void StepWay::end_view(bool is_half_done, Lock& lock) {
+  WaitingWay::end_view(is_half_done, lock);
   gossip_.reset();
   given_up_.reset();
 }

@@ -9,7 +9,7 @@ namespace starling::embedding {
 // a count of its own. Gossip knows no weights, and a switch needs all members at one mix. Such a
 // mix becomes a collective that names its step, and members beyond that step only pass values on.
 //
-// A half mixed model is still a good one, so results go straight into the model.
+// Gossip writes straight into the model. If the view ends, the node completes that mix alone.
 class StepWay : public WaitingWay {
  public:
   // Continues the run of this way, for the rest of the run.
@@ -19,8 +19,8 @@ class StepWay : public WaitingWay {
   Transfer transfer(const Collective& what) override;
   bool may_commit(const Collective& made) override;
   void use(const ProgramView& view) override;
-  void interrupt(const Exchange&, Lock& lock) override;
-  void end_view() override;
+  void interrupt(Lock& lock) override;
+  void end_view(bool is_half_done, Lock& lock) override;
   bool has_own_models() const override { return true; }
 
  protected:
@@ -35,7 +35,7 @@ class StepWay : public WaitingWay {
   void refuse_mix(const Collective& mix, bool asked);
   void commit_model(const Exchange::Outcome& outcome, bool asked) override;
   void begin_gossip(const Collective& mix, std::uint32_t collectives, const Laggards& own);
-  virtual Transfer gossip_transfer(const Collective& mix) { return transfer(mix); }
+  virtual Transfer gossip_transfer(const Collective& mix);
   virtual std::unique_ptr<GossipMix> make_mix(GossipMix::Setup setup) {
     return make_chunk_gossip(std::move(setup));
   }

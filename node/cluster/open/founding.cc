@@ -1,0 +1,76 @@
+#include "node/cluster/open/founding.h"
+
+#include <algorithm>
+
+#include "node/cli/error.h"
+#include "node/cluster/membership/options.h"
+
+namespace starling::cluster {
+
+namespace {
+// A first host that starts again gives the members this time to find it.
+constexpr Instant kTimeToBeFound = std::chrono::milliseconds(1500);
+}  // namespace
+
+void Founding::begin_wait(Instant now) {
+  since_ = now;
+  has_met_worse_ = false;
+}
+
+void Founding::hear(const JoinMessage& other, bool is_ahead, Instant now) {
+  using Kind = JoinMessage::Kind;
+  has_met_any_ = true;
+  has_met_worse_ |= !is_ahead && other.kind != Kind::wait;
+  if (other.kind != Kind::request) delay_ = other.refusal;
+  if (is_ahead && other.job != 0) met_member_at_ = now;
+  if (other.kind == Kind::wait || (is_ahead && (other.may_found || other.standing.has_model)))
+    met_better_at_ = now;
+}
+
+void Founding::hear_refusal(const JoinMessage& other, const std::string& text) {
+  const bool has_called = other.kind == JoinMessage::Kind::request;
+  if (has_called ? other.knows_address : other.hosts > 1) refusal_of_job_ = text;
+}
+
+// A host that only joins does not take an outage for the end of the job.
+bool Founding::is_willing(Model model) const {
+  if (model == Model::trained) return true;
+  if (!refusal_of_job_.empty()) return false;
+  return model == Model::checkpoint ? listens_ || has_met_worse_ : listens_ && !met_member_at_;
+}
+
+bool Founding::may_found(Model model, Instant now) const {
+  return is_willing(model) &&
+         (model == Model::trained || !met_member_at_ || now - *met_member_at_ > start_limit_);
+}
+
+bool Founding::decide(Model model, Instant now) const {
+  if (!has_met_any_ && model != Model::trained) {
+    if (const auto refusal = seeds_.refusal(true)) throw ConfigError(*refusal);
+    if (seeds_.is_empty() && !refusal_of_job_.empty()) throw ConfigError(refusal_of_job_);
+  }
+  // A host that is ahead, or says "wait", renews the limit.
+  const Instant waited = now - std::max(since_, met_better_at_.value_or(since_));
+  if (is_willing(model))
+    return may_found(model, now) && waited >= kTimeToBeFound &&
+           (seeds_.all_have_answered() || now - since_ > kLongestJoinCall);
+  if (waited <= start_limit_) return false;
+  const std::string text =
+      "start_limit = " + in_whole_seconds(start_limit_) + " has passed: " + reason_to_wait(now);
+  if (!met_member_at_ && (seeds_.refusal(false) || !refusal_of_job_.empty()))
+    throw ConfigError(text);
+  throw LostError(text);
+}
+
+std::string Founding::reason_to_wait(Instant now) const {
+  if (!delay_.empty() && now - kNotableWait < met_better_at_) return delay_;
+  const std::string said = seeds_.describe();
+  if (met_member_at_)
+    return "a member has answered, but has not admitted this host; the job may have ended: " + said;
+  if (!refusal_of_job_.empty()) return refusal_of_job_ + "; no other member answers: " + said;
+  if (has_met_any_ && !seeds_.refusal(false))
+    return "no host has begun the job; one must pass listen= (" + said + ")";
+  return "no member answers: " + said;
+}
+
+}  // namespace starling::cluster
