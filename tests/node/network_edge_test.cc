@@ -111,12 +111,12 @@ TEST_F(OneEdge, ReturnsWithALaterGraph) {
   meet();
   const Graph without = Graph::from_edges(2, {});
   for (auto& network : networks) {
-    network->use(without, 0);
+    network->rewiring.use(without, 0);
     network->begin_view(7);
   }
   run(seconds(3));
   EXPECT_FALSE(networks[0]->in_session(1));
-  for (auto& network : networks) network->prepare(pair());
+  for (auto& network : networks) network->rewiring.prepare(pair());
   run(seconds(1));
   EXPECT_TRUE(connected());
 }

@@ -158,7 +158,7 @@ INSTANTIATE_TEST_SUITE_P(First, TwoNodesOfWhichOneHasStarted, ::testing::Values(
 TEST_P(TwoNodesOfWhichOneHasStarted, ResumeACutSessionAndLeaveTheEdgeUp) {
   meet();
   const EdgeState before = state[0].edge(0);
-  for (auto& network : networks) network->expect_view(7);
+  for (auto& network : networks) network->rewiring.expect_view(7);
   networks[GetParam()]->begin_view(7);
   networks[0]->end_session(1, "cut by the test");
   run(seconds(1));
