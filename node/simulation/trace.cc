@@ -102,7 +102,9 @@ void FrameCounter::arrived(NodeId from, NodeId to, std::span<const std::byte> he
     using enum JoinMessage::Kind;
     const auto message = decode_join(head.subspan(kHeaderBytes));
     if (message && message->job != 0 && (message->kind == wait || message->kind == invitation))
-      answered_.insert(to);
+      answered_[to].insert(message->instance);
+    if (message && message->job == 0 && !message->standing.has_model)
+      answered_[to].erase(message->instance);
   }
   if (h.type == FrameType::DATA && h.view != running_[to])
     ++(h.view == running_[from] ? counts_.early : counts_.late);

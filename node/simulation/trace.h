@@ -57,8 +57,11 @@ class FrameCounter {
     running_[node] = 0;
     answered_.erase(node);
   }
-  // Whether a member of a job has told this process to wait, or has invited it.
-  bool has_been_answered(NodeId node) const { return answered_.contains(node); }
+  // Whether a member of a job has told this process to wait, or has invited it. A guest that has
+  // lost its job since, and has said so, was no member.
+  bool has_been_answered(NodeId node) const {
+    return answered_.contains(node) && !answered_.at(node).empty();
+  }
 
   struct Counts {
     std::uint64_t data = 0, resent = 0;
@@ -79,7 +82,7 @@ class FrameCounter {
   // By sender and receiver, then by view and number.
   std::vector<std::map<NodeId, std::map<std::pair<std::uint64_t, std::uint32_t>, Stream>>> streams_;
   std::map<Direction, std::uint32_t> counters_, done_;
-  std::set<NodeId> answered_;
+  std::map<NodeId, std::set<std::string>> answered_;  // by whom, as instances
   Counts counts_;
 };
 

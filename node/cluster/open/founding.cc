@@ -22,7 +22,12 @@ void Founding::hear(const JoinMessage& other, bool is_ahead, Instant now) {
   has_met_any_ = true;
   has_met_worse_ |= !is_ahead && other.kind != Kind::wait;
   if (other.kind != Kind::request) delay_ = other.refusal;
-  if (is_ahead && other.job != 0) met_member_at_ = now;
+  if (is_ahead && other.job != 0) {
+    members_.insert(other.instance);
+    met_member_at_ = now;
+  }
+  // It was only a guest, and has lost the job itself.
+  if (other.job == 0 && !other.standing.has_model) members_.erase(other.instance);
   if (other.kind == Kind::wait || (is_ahead && (other.may_found || other.standing.has_model)))
     met_better_at_ = now;
 }
@@ -36,12 +41,12 @@ void Founding::hear_refusal(const JoinMessage& other, const std::string& text) {
 bool Founding::is_willing(Model model) const {
   if (model == Model::trained) return true;
   if (!refusal_of_job_.empty()) return false;
-  return model == Model::checkpoint ? listens_ || has_met_worse_ : listens_ && !met_member_at_;
+  return model == Model::checkpoint ? listens_ || has_met_worse_ : listens_ && members_.empty();
 }
 
 bool Founding::may_found(Model model, Instant now) const {
   return is_willing(model) &&
-         (model == Model::trained || !met_member_at_ || now - *met_member_at_ > start_limit_);
+         (model == Model::trained || members_.empty() || now - met_member_at_ > start_limit_);
 }
 
 bool Founding::decide(Model model, Instant now) const {
@@ -57,7 +62,7 @@ bool Founding::decide(Model model, Instant now) const {
   if (waited <= start_limit_) return false;
   const std::string text =
       "start_limit = " + in_whole_seconds(start_limit_) + " has passed: " + reason_to_wait(now);
-  if (!met_member_at_ && (seeds_.refusal(false) || !refusal_of_job_.empty()))
+  if (members_.empty() && (seeds_.refusal(false) || !refusal_of_job_.empty()))
     throw ConfigError(text);
   throw LostError(text);
 }
@@ -65,7 +70,7 @@ bool Founding::decide(Model model, Instant now) const {
 std::string Founding::reason_to_wait(Instant now) const {
   if (!delay_.empty() && now - kNotableWait < met_better_at_) return delay_;
   const std::string said = seeds_.describe();
-  if (met_member_at_)
+  if (!members_.empty())
     return "a member has answered, but has not admitted this host; the job may have ended: " + said;
   if (!refusal_of_job_.empty()) return refusal_of_job_ + "; no other member answers: " + said;
   if (has_met_any_ && !seeds_.refusal(false))

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <set>
+
 #include "node/cluster/messages.h"
 #include "node/cluster/open/seed_addresses.h"
 
@@ -38,7 +40,9 @@ class Founding {
   const bool listens_;
   const Instant start_limit_;
   Instant since_{0};
-  std::optional<Instant> met_better_at_, met_member_at_;  // that was ahead
+  std::optional<Instant> met_better_at_;  // that was ahead
+  Instant met_member_at_{0};
+  std::set<std::string> members_;  // instances in a job that were ahead
   bool has_met_any_ = false, has_met_worse_ = false;
   std::string delay_;           // why a member has told this host to wait
   std::string refusal_of_job_;  // that has several hosts, or has had this address

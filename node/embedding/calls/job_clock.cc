@@ -89,7 +89,8 @@ class FreeClock final : public JobClock {
 
   Tally own_tally(bool, bool) override {
     made_at_tally_ = own_.made;
-    return {news_->earlier() + made_by_others(), own_.made, 0};
+    const std::uint64_t made = std::max(own_.made, news_->counts_of(news_->self()).made);
+    return {news_->earlier() + made_by_others(), made, 0};
   }
   void take_tally(const Collective&, const Tally& of_all, bool has_passed, std::uint64_t) override {
     if (has_passed) return;
@@ -149,7 +150,10 @@ void JobClock::count(double weight) {
   own_.made += weight > 0 ? 1 : 0;
   if (!is_member_) return;
   if (resumed_ > 0) continue_from(std::exchange(resumed_, 0));
-  news_->count(own_, is_urgent());
+  // Two partitions may have given this slot to two hosts. Then its count is ahead of this program.
+  HostCounts of_slot = own_;
+  if (weight > 0) of_slot.made = std::max(own_.made, news_->counts_of(news_->self()).made + 1);
+  news_->count(of_slot, is_urgent());
 }
 
 HostCounts JobClock::own() const {
