@@ -19,7 +19,8 @@ void require_address(const Config& config, const char* key, const std::string& e
   const auto parsed = parse_endpoint(endpoint + (is_hub_address(endpoint) ? "/0" : ""));
   if (!parsed || parsed->ipc)
     throw ConfigError(shown(config, key) +
-                      "expected HOST:PORT or hub://HOST:PORT, with a port from 1 to 65535");
+                      "expected HOST:PORT or hub://HOST:PORT, with a port from 1 to 65535, and an "
+                      "IPv6 address in brackets");
 }
 
 [[noreturn]] void refuse_in_open_job(const Config& config, const std::string& key,

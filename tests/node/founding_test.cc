@@ -61,10 +61,10 @@ TEST(Founding, WarnsWithWhatEachAddressHasSaid) {
   job.start({9}, 3);
   const Process& founder = listening(job.start({1, 2, 3, 4}, 0));
   job.run(10);
-  for (const char* words :
-       {"begins a job of its own", "tcp://1:1: it refuses this host: configurations differ",
-        "tcp://2:1: the handshake fails, perhaps because of another token",
-        "tcp://3:1: it waits for a job, too", "tcp://4:1: connection refused"})
+  for (const char* words : {"no member admits this host, so it begins a job of its own",
+                            "tcp://1:1: it refuses this host: configurations differ",
+                            "tcp://2:1: the handshake fails, perhaps because of another token",
+                            "tcp://3:1: it waits for a job, too", "tcp://4:1: connection refused"})
     EXPECT_TRUE(says(founder, words)) << words << "\n" << job.logs();
   EXPECT_GT(founder.steps, 0);
 }

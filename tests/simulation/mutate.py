@@ -315,10 +315,8 @@ BUGS = {
     ),
     "member_never_moves": (
         "node/cluster/open/join_handshake.cc",
-        "if (standing_.has_ended) return; next_ = {invitation.job, invitation.offered, false, "
-        "invitation.slots};",
-        "if (standing_.has_ended || roster_) return; next_ = Entry({invitation.job, "
-        "invitation.offered, false, invitation.slots});",
+        "standing_.has_ended || has_overtaken",
+        "standing_.has_ended || has_overtaken || roster_",
     ),
     "answered_host_founds": (
         "node/cluster/open/founding.cc",

@@ -71,11 +71,11 @@ std::string Founding::reason_to_wait(Instant now) const {
   if (!delay_.empty() && now - kNotableWait < met_better_at_) return delay_;
   const std::string said = seeds_.describe();
   if (!members_.empty())
-    return "a member has answered, but has not admitted this host; the job may have ended: " + said;
+    return "a member has answered, but has not given its model; the job may have ended: " + said;
   if (!refusal_of_job_.empty()) return refusal_of_job_ + "; no other member answers: " + said;
   if (has_met_any_ && !seeds_.refusal(false))
     return "no host has begun the job; one must pass listen= (" + said + ")";
-  return "no member answers: " + said;
+  return (seeds_.refusal(false) ? "no member admits this host: " : "no member answers: ") + said;
 }
 
 }  // namespace starling::cluster

@@ -23,6 +23,9 @@ constexpr Instant kBetweenCallsOfHost = std::chrono::milliseconds(250);
 // Each newcomer fetches a model, so their number at most doubles that of the members.
 constexpr std::size_t kLeastNewcomers = 4, kSlotsInInvitation = 32;
 constexpr std::uint32_t kMostSlotDoublings = 6;
+// An invitation may answer what this host said before an outage. Only a clear lead declines it,
+// because each of two equal partitions is a little ahead of what the other has just said.
+constexpr std::uint64_t kProgressPerLead = 16;
 
 // Both hosts find the same one to be behind.
 bool is_behind(const JoinMessage& own, const JoinMessage& other) {
@@ -102,7 +105,7 @@ void JoinHandshake::found() {
   if (seeds_.is_empty() || own_model() == Founding::Model::trained) return;
   next_->notice = standing_.has_model
                       ? "no member is ahead, so this host continues the job from its checkpoint: "
-                      : "no member answers, so this host begins a job of its own: ";
+                      : "no member admits this host, so it begins a job of its own: ";
   next_->notice += seeds_.describe();
 }
 
@@ -339,12 +342,15 @@ JoinMessage JoinHandshake::invitation_for(const JoinMessage& other, const std::s
 }
 
 void JoinHandshake::accept(const JoinMessage& invitation, const std::string& address) {
-  if (standing_.has_ended) return;
+  const std::uint64_t theirs = invitation.standing.progress;
+  const bool has_overtaken =
+      standing_.has_model && standing_.progress > theirs + theirs / kProgressPerLead;
+  if (standing_.has_ended || has_overtaken) return;
   next_ = {invitation.job, invitation.offered, false, invitation.slots};
   if (!address.empty()) next_->inviter = {invitation.slot, address};
   if (has_stood_ && standing_.has_model)
     next_->notice = "this host has met a part of the job that is at progress " +
-                    std::to_string(invitation.standing.progress) +
+                    std::to_string(theirs) +
                     ", and continues with its model; it drops its own, of progress " +
                     std::to_string(standing_.progress);
 }

@@ -185,9 +185,29 @@ class OpenJudge {
     return reached.size() < staying.size() ? "some hosts have no address of the others" : "";
   }
 
+  // The rule "second job" forbids it to found a job, so it can only give up.
+  bool has_outlived_job(const HostProcess& process) const {
+    const auto is_in_job = [](const HostProcess& other) {
+      return other.is_right() && other.lives() && !other.program->entries.empty() &&
+             (!other.x.empty() || other.program->entries.back().founds);
+    };
+    return process.x.empty() && process.program->end.starts_with("start_limit") &&
+           hosts_.world.counter.has_been_answered(process.host()) &&
+           std::ranges::none_of(hosts_.processes, is_in_job);
+  }
+
   bool nobody_has_failed() {
+    const auto has_failed = [](const HostProcess& process) {
+      return process.is_right() && !process.lives() && !process.is_told_to_end;
+    };
+    if (std::ranges::any_of(hosts_.processes, [&](const HostProcess& process) {
+          return has_failed(process) && process.start.listens && has_outlived_job(process);
+        })) {
+      verdict_.exemption = "the last member has died while a host that listens was joining";
+      return false;
+    }
     for (const HostProcess& process : hosts_.processes)
-      if (process.is_right() && !process.lives() && !process.is_told_to_end)
+      if (has_failed(process))
         violate(process.program->end.find("configurations differ") == std::string::npos ? "ends"
                                                                                         : "refused",
                 process.name() + " has ended: " + process.program->end);
