@@ -12,7 +12,7 @@ COLUMNS = 100
 # The files that may include each external library.
 MAY_INCLUDE = {
     r"<zmq\.|zmq": r"node/transport/|tools/bench/|tests/node/",
-    r"<openssl/": r"node/transport/sealed_frames\.cc",
+    r"<openssl/": r"node/transport/sealed_frames\.cc|tests/node/sealed_frames_test\.cc",
     r"<gtest/|gmock": r"tests/",
     r"<benchmark/": r"tools/bench/",
     r"<toml": r"node/|tests/node/",
