@@ -3,6 +3,7 @@
 #include "tests/node/open_job.h"
 
 #include <cstdio>
+#include <cstring>
 
 namespace starling::tests {
 namespace {
@@ -434,6 +435,36 @@ TEST(OpenJobAtScale, KeepsItsSpeedWhileOneHostInAHundredIsReplacedEachSecond) {
     EXPECT_GT(rough.transfers, 0.85 * calm.transfers);
     ASSERT_TRUE(becomes_whole(job, 60));
     job.finish();
+  }
+}
+
+// A mean that is summed in place would keep the dead host in the parts that were complete.
+TEST(OpenJob, RepeatsTheLastMeanWithTheModelsOfTheSurvivors) {
+  for (const double death_s : {0.2, 0.4}) {
+    LinkModel links = links_of(0.02);
+    links.bandwidth = 1e5;
+    OpenJob job(1, {"shared.chunk=512"}, links);
+    job.size = 10000;  // 0.8 s on a link
+    job.start_hosts(4);
+    ASSERT_TRUE(job.run_until([&] { return job.is_whole(); }, 30)) << job.logs();
+    job.run(3);
+    job.total = 0;
+    std::map<NodeId, std::vector<double>> at_rest;
+    while (at_rest.size() < 4 && job.world.seconds() < 60) {
+      job.world.events.step();
+      for (const Process& process : job.processes) {
+        const auto& state = process.program->state;
+        if (!state.makes_last_mean || at_rest.contains(process.host)) continue;
+        std::vector<double>& values = at_rest[process.host] = std::vector<double>(job.size);
+        std::memcpy(values.data(), state.model->values.bytes.data(), sizeof(double) * job.size);
+      }
+    }
+    job.run(death_s);
+    ASSERT_TRUE(job.processes[2].last.empty());
+    job.processes[2].program->kill();
+    const OpenJob::Values last = job.finish();
+    for (std::size_t k = 0; k < 4; ++k)
+      EXPECT_NEAR(last[k], (at_rest.at(0)[k] + at_rest.at(1)[k] + at_rest.at(3)[k]) / 3, 1e-9);
   }
 }
 

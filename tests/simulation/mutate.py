@@ -333,11 +333,6 @@ BUGS = {
         "is_half_done && writes_model_",
         "false",
     ),
-    "last_mean_in_place": (
-        "node/embedding/ways/pair/pair_way.cc",
-        "allocate(model_.values.bytes.size())",
-        "model_.values",
-    ),
     "step_counted_twice": (
         "node/embedding/calls/job_clock.cc",
         "own_.made += weight > 0 ? 1 : 0;",

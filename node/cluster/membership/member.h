@@ -32,7 +32,7 @@ class Workload {
   virtual void while_waiting(Lock&, bool /*enough_are_present*/) {}  // again and again
   virtual bool wants_view() { return true; }
   // Requires  has_own_pace(). These members have not agreed on a view, so its id is 0.
-  virtual void use_members(Lock&, const View&, RunParameters /*from_older_records*/) {}
+  virtual void use_members(Lock&, const View&, RunParameters&& /*from_older_records*/) {}
 };
 
 // What a node brings into a view.

@@ -32,7 +32,7 @@ class ProgramRun final : Workload {
   std::optional<std::vector<std::byte>> copy_for_guests(std::span<const std::byte>) override;
   void while_waiting(Lock& lock, bool enough_are_present) override;
   bool wants_view() override { return program_.way->wants_view(); }
-  void use_members(Lock& lock, const View& view, RunParameters known) override {
+  void use_members(Lock& lock, const View& view, RunParameters&& known) override {
     program_.way->use_members(lock, view, std::move(known));
   }
 
