@@ -83,8 +83,9 @@ std::optional<Refusal> compare_answer(NodeId self, const std::map<std::string, s
     if (key == kStartValue ||
         (found != answer.shared.end() && same_value(key, hashes.at(key), found->second)))
       continue;
-    return mismatch(key + " is " + value + " on node " + std::to_string(self) +
-                    ", but not on node " + std::to_string(answer.id));
+    const std::string where =
+        " on node " + std::to_string(self) + ", but not on node " + std::to_string(answer.id);
+    return mismatch(std::string(key).append(" is ").append(value).append(where));
   }
   return std::nullopt;
 }

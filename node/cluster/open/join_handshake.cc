@@ -17,6 +17,8 @@ namespace {
 constexpr Instant kLookEvery = std::chrono::milliseconds(20);
 // Each call of a newcomer may cost a slot, so the next one waits a little for its answer.
 constexpr Instant kHeadStart = std::chrono::milliseconds(500);
+// After a longer poll, this host did not run. Answers may have come meanwhile, so it reads first.
+constexpr Instant kPausedPoll = std::chrono::seconds(1);
 // A partition calls at most this often, however many hosts it has; and one host at most this often.
 constexpr Instant kBetweenCallsOfPartition = std::chrono::milliseconds(30);
 constexpr Instant kBetweenCallsOfHost = std::chrono::milliseconds(250);
@@ -80,9 +82,12 @@ const Entry& JoinHandshake::enter(const Checkpoints* disk, const std::function<i
   }
   seeds_.hurry();
   founding_.begin_wait(now());
-  while (!next_) {
+  for (Instant listens_until = now(); !next_;) {
     if (signal() != 0) throw LostError("stopped by a signal or command before the start");
+    const Instant before = now();
     transport_.poll(kLookEvery, *this);
+    if (now() - before > kPausedPoll) listens_until = now() + kHeadStart;
+    if (now() < listens_until) continue;
     call();
     if (next_) break;
     if (!ending_.empty()) throw LostError(ending_);

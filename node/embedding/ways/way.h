@@ -53,7 +53,7 @@ class Way {
   // --- between views, as in Workload
   virtual void advance_between_views(Lock& lock, bool enough_are_present) = 0;
   virtual bool wants_view() { return true; }
-  virtual void use_members(Lock&, const View&, RunParameters) {}
+  virtual void use_members(Lock&, const View&, RunParameters&&) {}
 
   // --- catching up (view_sync.h)
   virtual bool has_own_models() const { return false; }  // and counts of mixes, on each member

@@ -192,6 +192,7 @@ void PairGossip::take_reply(const Arrival& frame, const message::Reply& reply, c
   const Chunk own = chunk_of(y, request.part, codec, frame.chunk, options_.self,
                              peers_.status(j).id, pair.requests);
   require_of(frame, frame.values.bytes.size() == codec.reply_bytes(own.y.size()), kWrongShape);
+  if (copies_) own.y.clear();  // another neighbor may have answered this chunk, too
   require_of(frame, codec.take(own.place, frame.values.bytes.data(), -reply.factor, own.y),
              kNotFinite);
   counts_.values += own.y.size();
@@ -296,7 +297,10 @@ void PairGossip::send_chunks(std::size_t j, const FineValues& y) {
     const Chunk own =
         chunk_of(y, request.part, codec, request.sent, options_.self, peer.id, pair.requests);
     const Storage values = room_for(codec.request_bytes(own.y.size()));
-    codec.ask(own.place, own.y, values.bytes.data());
+    if (copies_)  // the difference from zeros is the model itself
+      std::ranges::fill(values.bytes, std::byte{0});
+    else
+      codec.ask(own.place, own.y, values.bytes.data());
     peers_.send(j, {request.part, asks}, request.sent, values);
   }
 }

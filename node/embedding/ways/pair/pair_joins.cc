@@ -21,7 +21,7 @@ class FixedPairWay final : public PairWay {
     connect<ViewPeers>();
     if (!guard_) renew_guard();
   }
-  void use_members(Lock&, const View& view, RunParameters known) override {
+  void use_members(Lock&, const View& view, RunParameters&& known) override {
     if (!context_->program.opened) begin_early(view, std::move(known));
   }
 
@@ -64,7 +64,7 @@ class OpenPairWay final : public PairWay {
     context_->look_for_end(std::nullopt);
     return program.needs_view();
   }
-  void use_members(Lock& lock, const View& view, RunParameters known) override {
+  void use_members(Lock& lock, const View& view, RunParameters&& known) override {
     ProgramState& program = context_->program;
     program.clock->begin_view({view.members});
     std::vector<NodeId> neighbors;
