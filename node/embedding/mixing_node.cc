@@ -296,7 +296,7 @@ HostProgram MixingNode::host(const Config& config, std::uint32_t id) {
   takes_weights_ = !settings.mixing.robust();
   host.run = [this](const LiveCluster& cluster) {
     ParticipantResult result = run_program(cluster, program_);
-    record_end(result);
+    if (!result.next) record_end(result);  // else the node goes on in another cluster
     return result;
   };
   return host;

@@ -121,6 +121,8 @@ class InPlace(unittest.TestCase):
                 self.assertEqual(first["start"], first["step"])
                 self.assertRegex(first["state"], r"^of node \d$")
             self.assertIsNone(run.told(0)[0]["state"])
+            for told in run.told(0)[1:]:  # also right after the cluster has grown
+                self.assertAlmostEqual(told["step"], told["x"])
             self.stop(run)
             # The files of the five must not make the next job wait for a fifth process.
             (run.folder / "stop").unlink()
