@@ -185,14 +185,14 @@ class OpenJudge {
     return reached.size() < staying.size() ? "some hosts have no address of the others" : "";
   }
 
-  // The rule "second job" forbids it to found a job, so it can only give up.
+  // The rule "second job" forbids it to found a job, so it and those that call it can only give up.
   bool has_outlived_job(const HostProcess& process) const {
     const auto is_in_job = [](const HostProcess& other) {
       return other.is_right() && other.lives() && !other.program->entries.empty() &&
              (!other.x.empty() || other.program->entries.back().founds);
     };
-    return process.x.empty() && process.program->end.starts_with("start_limit") &&
-           hosts_.world.counter.has_been_answered(process.host()) &&
+    return process.is_right() && process.start.listens && !process.is_told_to_end &&
+           process.x.empty() && hosts_.world.counter.has_been_answered(process.host()) &&
            std::ranges::none_of(hosts_.processes, is_in_job);
   }
 
@@ -200,9 +200,12 @@ class OpenJudge {
     const auto has_failed = [](const HostProcess& process) {
       return process.is_right() && !process.lives() && !process.is_told_to_end;
     };
-    if (std::ranges::any_of(hosts_.processes, [&](const HostProcess& process) {
-          return has_failed(process) && process.start.listens && has_outlived_job(process);
-        })) {
+    const auto has_given_up = [&](const HostProcess& process) {
+      return has_failed(process) && process.program->end.starts_with("start_limit");
+    };
+    if (std::ranges::any_of(hosts_.processes, has_given_up) &&
+        std::ranges::any_of(hosts_.processes,
+                            [this](const auto& one) { return has_outlived_job(one); })) {
       verdict_.exemption = "the last member has died while a host that listens was joining";
       return false;
     }
