@@ -176,7 +176,7 @@ Slot slot_of(const Json& json) {
 
 NodeId slot_number(const Json& json) {
   const auto id = whole<NodeId>(json);
-  if (id >= kSlots) throw Json::out_of_range::create(406, "no such seat", &json);
+  if (id >= kSlots) throw Json::out_of_range::create(406, "no such slot", &json);
   return id;
 }
 
@@ -296,7 +296,7 @@ std::optional<JoinMessage> decode_join(std::span<const std::byte> bytes) {
                              !own->second.has_model;
     if (body.kind > JoinMessage::Kind::refusal ||
         (body.kind == JoinMessage::Kind::invitation && !offers_slot))
-      throw Json::out_of_range::create(406, "not a visit", &json);
+      throw Json::out_of_range::create(406, "not a join message", &json);
   });
 }
 
