@@ -399,7 +399,8 @@ file(GLOB scenarios CONFIGURE_DEPENDS ${simulation}/open/stories/*.scenario)
 foreach(file IN LISTS scenarios)
   get_filename_component(name ${file} NAME_WE)
   add_test(NAME simulation.open_${name} COMMAND starling-sim --scenario ${file})
-  set_tests_properties(simulation.open_${name} PROPERTIES LABELS simulation)
+  set_tests_properties(simulation.open_${name} PROPERTIES LABELS simulation
+    FAIL_REGULAR_EXPRESSION "only safety was checked")
 endforeach()
 
 # Faults of the product that are not fixed yet. After a fix, such a test fails, so the soak
