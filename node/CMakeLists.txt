@@ -40,7 +40,7 @@ set_source_files_properties(site_library.cc leader_library.cc PROPERTIES
 target_include_directories(starling_library PUBLIC
   $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)
 target_link_libraries(starling_library PRIVATE starling::embedding nlohmann_json::nlohmann_json)
-target_link_options(starling_library PRIVATE
+target_link_options(starling_library PRIVATE -Wl,--wrap=__cxa_atexit -Wl,-z,nodelete
   -Wl,--version-script=${CMAKE_CURRENT_SOURCE_DIR}/library.map)
 target_compile_definitions(starling_library PRIVATE STARLING_VERSION="${PROJECT_VERSION}")
 set_target_properties(starling_library PROPERTIES OUTPUT_NAME starling

@@ -388,6 +388,11 @@ void starling_free(starling_node* node) {
   if (node && getpid() == node->process) delete node;
 }
 
+// A program may call exit() while the thread of a node runs. So the linker sends each registration
+// of a static destructor in this library here, and no such object is ever destroyed.
+// NOLINTNEXTLINE(bugprone-reserved-identifier)
+extern "C" int __wrap___cxa_atexit(void (*)(void*), void*, void*) { return 0; }
+
 void starling_exit(int status, void* node) {
   if (status == 0) starling_close(static_cast<starling_node*>(node), 0, -1);
   starling_free(static_cast<starling_node*>(node));

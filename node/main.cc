@@ -128,10 +128,11 @@ int serve_as_hub(const Arguments& arguments) {
 
 int body(const Arguments& arguments) {
   if (const auto& words = arguments.words(); !words.empty())
-    throw ConfigError("unexpected argument" +
+    print_message(Stream::error,
+                  "starling-node: warning: ignoring the argument" +
                       (contains_token(words[0]) ? "" : " '" + printable(words[0]) + "'") +
-                      (arguments.has("join") ? "; separate the addresses of --join with commas"
-                                             : "; --help lists the options"));
+                      (arguments.has("join") ? "; separate the addresses of --join with commas\n"
+                                             : "; --help lists the options\n"));
   if (arguments.has("hub")) return serve_as_hub(arguments);
   const Identity identity =
       arguments.has("id") || arguments.has("sites") ? Identity{} : find_identity();

@@ -50,6 +50,12 @@ double first_length(const Problem& problem, const Iterate& here, const Direction
   return problem.linear && direction.decrement > most ? most / direction.decrement : 1;
 }
 
+bool reaches_a_bound(const Problem& problem, const Column& from, const Column& to) {
+  const auto x = to.array();
+  return !problem.smooth() &&
+         (x != from.array() && (x == problem.lower.array() || x == problem.upper.array())).any();
+}
+
 }  // namespace
 
 template <class Real>
@@ -95,7 +101,9 @@ Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direc
       continue;
     }
     const bool long_enough = !segment.steep() || at_bound;
-    if (segment.descends() || long_enough) found = std::move(there);
+    // A step may have missed a bound by its rounding. The next one is too short to lower F.
+    const bool lands = !wolfe && reaches_a_bound(problem, here.x, x);
+    if (segment.descends() || long_enough || lands) found = std::move(there);
     if (long_enough || !wolfe) break;
     if (trial + 1 == kMostTrials && bracket.open()) co_return false;  // F falls without an end
     bracket.lengthen(segment.curves() ? segment.minimum_by_slopes() : 4);

@@ -261,6 +261,7 @@ std::string encode(const JoinMessage& body) {
                {"address", body.address},
                {"origin", body.origin},
                {"standing", {s.has_model, s.progress, s.has_ended}},
+               {"descent", {s.descent.root, s.descent.inherited}},
                {"founds", body.may_found},
                {"knows", body.knows_address},
                {"failed", body.failed_entries},
@@ -280,6 +281,8 @@ std::optional<JoinMessage> decode_join(std::span<const std::byte> bytes) {
     body.origin = whole<std::uint32_t>(json.at("origin"));
     body.standing = {boolean(standing.at(0)), whole<std::uint64_t>(standing.at(1)),
                      boolean(standing.at(2))};
+    body.standing.descent = {whole<std::uint64_t>(json.at("descent").at(0)),
+                             whole<std::uint64_t>(json.at("descent").at(1))};
     body.may_found = boolean(json.at("founds"));
     body.knows_address = json.contains("knows") && boolean(json.at("knows"));
     body.failed_entries = whole<std::uint32_t>(json.at("failed"));

@@ -9,6 +9,7 @@
 
 #include "node/cluster/cluster_state.h"
 #include "node/cluster/wire.h"
+#include "node/files/descent.h"
 
 namespace starling::cluster {
 
@@ -65,6 +66,7 @@ struct Standing {
   bool has_ended = false;
   bool is_busy = false;     // a newcomer would make its last mean begin again
   bool needs_view = false;  // so each host that comes or dies makes its program wait
+  Descent descent = {};
 };
 
 // What a host says in the join handshake of an open job.

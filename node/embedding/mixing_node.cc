@@ -44,7 +44,9 @@ MixingNode::Status MixingNode::wait(void* x, std::chrono::milliseconds limit) {
   if (!answered) return Status::busy;
   if (!x) return Status::ok;
   pending_ = false;
-  const std::optional<Answer> answer = program_.slot.take_answer();
+  std::optional<Answer> answer = program_.slot.take_answer();
+  if (std::exchange(finishes_, false) && !answer && program_.model_at_stop.owner)
+    answer = {program_.model_at_stop, {}};
   auto call = std::exchange(open_call_, nullptr);
   if (!answer) return call ? name_closers(end_status()) : end_status();
   if (!answer->refusal.empty()) {
@@ -119,7 +121,12 @@ MixingNode::Status MixingNode::start_mean(const void* values, ValueType type, st
 }
 
 MixingNode::Status MixingNode::start_finish(const void* x, double weight) {
-  return submit({Kind::finish, 0, 0, options_.dimension, extras_.type}, x, weight);
+  if (pending_) return why_not_now().value_or(Status::refused);
+  const Status status = submit({Kind::finish, 0, 0, options_.dimension, extras_.type}, x, weight);
+  // After `starling stop`, the nodes have agreed on a model without their programs.
+  const bool is_stopped = status == Status::ended && !closing_ && program_.model_at_stop.owner;
+  pending_ = finishes_ = status == Status::ok || is_stopped;
+  return is_stopped ? Status::ok : status;
 }
 
 MixingNode::Status MixingNode::start_neighbor_call(NeighborCall call) {

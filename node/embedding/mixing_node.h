@@ -88,6 +88,7 @@ class MixingNode final : public ProgramNode {
   std::uint32_t kept_vectors_ = 0;  // the program reads these two after the first answer
   bool takes_weights_ = true;
   bool pending_ = true;               // a request is submitted, and its answer not fetched yet
+  bool finishes_ = false;             // ... and it is `finish`
   std::atomic<bool> opened_ = false;  // the first answer is fetched
   std::optional<std::uint64_t> last_mark_;  // if each program has its own pace
   Instant waited_{0};                       // in wait(), since the latest mix has begun

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <map>
 #include <optional>
+#include <utility>
 
 #include "node/cli/error.h"
 #include "node/files/old_snapshots.h"
@@ -22,7 +23,15 @@ void Checkpoints::holds(std::vector<HeldSnapshot> found) {
 }
 
 void Checkpoints::write(const Snapshot& snapshot, std::uint64_t view, std::size_t keep) {
-  store(snapshot, view);
+  try {
+    store(snapshot, view);
+  } catch (const RunError& error) {
+    if (!std::exchange(has_failed_, true))
+      on_failure(error.what() + std::string("; the run goes on, keeps its older checkpoints, and "
+                                            "tries again when the next one is due"));
+    return;
+  }
+  has_failed_ = false;
   std::erase_if(held_, [&](const HeldSnapshot& h) { return h.step == snapshot.step; });
   held_.push_back({snapshot.step, view});
   std::size_t kept = 0;

@@ -23,7 +23,7 @@ std::vector<std::byte> model_in(Snapshot snapshot);
 // The newest snapshots of one node, from which it continues when all nodes were stopped. Derived
 // classes decide where they are stored.
 //
-// Errors  RunError when a snapshot cannot be read or written.
+// Errors  RunError when a snapshot cannot be read or set aside.
 class Checkpoints {
  public:
   virtual ~Checkpoints() = default;
@@ -32,7 +32,8 @@ class Checkpoints {
   const std::vector<HeldSnapshot>& held() const { return held_; }
   virtual Snapshot read(const HeldSnapshot& which) const = 0;
   // Adds a snapshot, then keeps only the newest `keep` of its kind. So those with kModelOnly never
-  // displace the others. The next one of the others replaces them.
+  // displace the others. The next one of the others replaces them. If the disk fails, nothing
+  // changes, and on_failure() hears of the first such write in a row.
   void write(const Snapshot& snapshot, std::uint64_t view, std::size_t keep);
   // Removes the snapshots of later steps: a run that continues from `step` computes others.
   void forget_after(std::uint64_t step);
@@ -40,6 +41,7 @@ class Checkpoints {
   // The same, but they stay for the user. Returns where the newest one is; empty: there was none.
   std::string set_aside_after(std::uint64_t step);
   std::function<void(std::uint64_t step)> on_write = [](std::uint64_t) {};
+  std::function<void(const std::string&)> on_failure = [](const std::string&) {};
 
   // What the hosts of these snapshots have agreed on their data (own_rows.h); empty: not known.
   const std::string& agreement() const { return agreement_; }
@@ -63,6 +65,7 @@ class Checkpoints {
 
   std::string agreement_;
   std::vector<HeldSnapshot> held_;
+  bool has_failed_ = false;  // the latest write
 };
 
 // The content of a checkpoint file. The tensors refer to the snapshot.

@@ -147,11 +147,12 @@ void RunFolder::write_summary(std::string_view json) const {
   write_file_atomically(joined(path_, "summary.json"), with_newline(json));
 }
 
-NodeFolder::NodeFolder(const std::string& run_path, std::uint32_t node, Metrics metrics)
+NodeFolder::NodeFolder(const std::string& run_path, std::uint32_t node, Metrics metrics,
+                       std::unique_ptr<FolderLock> lock)
     : path_(joined(run_path, "node-" + std::to_string(node))),
       metrics_path_(joined(path_, "metrics.jsonl")) {
   create_folder(path_);
-  lock_.emplace(path_);
+  lock_ = lock ? std::move(lock) : std::make_unique<FolderLock>(path_);
   for (const std::string& folder : {path_, file("checkpoints")}) remove_unfinished_files(folder);
   if (metrics == Metrics::later) return;
   unlink(file("events").c_str());
@@ -173,47 +174,64 @@ void NodeFolder::open_metrics(bool replace) {
 
 NodeFolder::~NodeFolder() { close(metrics_); }
 
+void NodeFolder::try_to(const std::function<void()>& write) const try {
+  write();
+} catch (const RunError& error) {
+  if (!on_failure) throw;
+  on_failure(error.what());
+}
+
 void NodeFolder::append_metrics(std::string_view json) {
   const std::string line = with_newline(json);
-  write_all(metrics_, std::as_bytes(std::span(line)), metrics_path_);
-  metrics_bytes_ += line.size();
-  if (metrics_bytes_ > kMostMetrics) thin_metrics();
+  try_to([&] {
+    try {
+      write_all(metrics_, std::as_bytes(std::span(line)), metrics_path_);
+    } catch (const RunError&) {  // a part of a line would spoil the next one
+      std::ignore = ftruncate(metrics_, static_cast<off_t>(metrics_bytes_));
+      throw;
+    }
+    metrics_bytes_ += line.size();
+    if (metrics_bytes_ > kMostMetrics) thin_metrics();
+  });
 }
 
 // Line by line, so that the memory of a node does not grow with the file.
 void NodeFolder::thin_metrics() {
-  const std::string thinned = metrics_path_ + ".tmp";
-  const int next = open(thinned.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_APPEND | O_CLOEXEC, 0640);
-  if (next < 0) throw_write_error(thinned, errno);
-  close(std::exchange(metrics_, next));
-  metrics_bytes_ = 0;
+  const std::string thinned = metrics_path_ + "." + std::to_string(getpid()) + ".tmp";
   std::ifstream all(metrics_path_);
-  for (std::string line; std::getline(all, line); std::getline(all, line)) {
-    line += '\n';
-    write_all(metrics_, std::as_bytes(std::span(line)), thinned);
-    metrics_bytes_ += line.size();
+  std::ofstream half(thinned);
+  for (std::string line; std::getline(all, line); std::getline(all, line)) half << line << '\n';
+  half.close();
+  if (!half || chmod(thinned.c_str(), 0640) != 0 ||
+      std::rename(thinned.c_str(), metrics_path_.c_str()) != 0) {
+    const int error = errno;
+    unlink(thinned.c_str());
+    throw_write_error(metrics_path_, error);
   }
-  if (std::rename(thinned.c_str(), metrics_path_.c_str()) != 0)
-    throw_write_error(metrics_path_, errno);
+  close(metrics_);
+  open_metrics(false);
 }
 
 void NodeFolder::append_events(std::string_view events) const {
-  const std::string path = file("events");
-  int descriptor = open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
-  if (descriptor < 0) throw_write_error(path, errno);
-  const std::unique_ptr<int, void (*)(int*)> closer(&descriptor, [](int* d) { close(*d); });
-  if (lseek(descriptor, 0, SEEK_END) < kMostEvents)
+  try_to([&] {
+    const std::string path = file("events");
+    int descriptor = open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
+    if (descriptor < 0) throw_write_error(path, errno);
+    const std::unique_ptr<int, void (*)(int*)> closer(&descriptor, [](int* d) { close(*d); });
+    if (lseek(descriptor, 0, SEEK_END) >= kMostEvents || std::exchange(lacks_events_, true)) return;
     write_all(descriptor, std::as_bytes(std::span(events)), path);
+    lacks_events_ = false;
+  });
 }
 
 void NodeFolder::write_samples(std::span<const std::uint64_t> rows) const {
   std::string text;
   for (const std::uint64_t row : rows) text += std::to_string(row) + "\n";
-  write_file_atomically(file("samples"), text);
+  try_to([&] { write_file_atomically(file("samples"), text); });
 }
 
 void NodeFolder::write_summary(std::string_view json) const {
-  write_file_atomically(file("summary.json"), with_newline(json));
+  try_to([&] { write_file_atomically(file("summary.json"), with_newline(json)); });
 }
 
 std::string NodeFolder::file(std::string_view name) const { return joined(path_, name); }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <nlohmann/json_fwd.hpp>
 #include <optional>
@@ -59,12 +60,18 @@ class NodeFolder {
  public:
   // append: for a node that restarts; later: nothing changes before replace_metrics()
   enum class Metrics { replace, append, later };
-  NodeFolder(const std::string& run_path, std::uint32_t node, Metrics metrics = Metrics::replace);
+  // lock: of this folder, if the caller has it already.
+  NodeFolder(const std::string& run_path, std::uint32_t node, Metrics metrics = Metrics::replace,
+             std::unique_ptr<FolderLock> lock = {});
   ~NodeFolder();
   NodeFolder(const NodeFolder&) = delete;
   NodeFolder& operator=(const NodeFolder&) = delete;
 
   void replace_metrics();  // and the events
+
+  // Gets the error of a write that the run can do without. Null: such a write throws RunError.
+  std::function<void(const std::string&)> on_failure;
+  void try_to(const std::function<void()>& write) const;  // the four writers below use it, too
   // Writes one line at once, so that a crash of the process does not lose it. When the file reaches
   // `kMostMetrics` bytes, every second line is removed.
   void append_metrics(std::string_view json);
@@ -81,12 +88,13 @@ class NodeFolder {
 
  private:
   std::string path_;
-  std::optional<FolderLock> lock_;
+  std::unique_ptr<FolderLock> lock_;
   void open_metrics(bool replace);
   void thin_metrics();
   std::string metrics_path_;
   int metrics_ = -1;
   std::uint64_t metrics_bytes_ = 0;
+  mutable bool lacks_events_ = false;  // a write has failed, so later events would not fit
 };
 
 // The recorded mixes of a node as a safetensors file with the F64 tensors stream [m], before [m, s]

@@ -33,6 +33,7 @@ struct Run {
     if (Checkpoints* const disk = participation.checkpoints.get()) {
       if (!disk->held().empty()) board.set_checkpoint(disk->held().back().step, false);
       disk->on_write = [this](std::uint64_t step) { board.set_checkpoint(step, true); };
+      disk->on_failure = [this](const std::string& text) { process.warn(text); };
     }
     const Lock lock = driver.lock();
     if (const HostProgram* const program = process.options.program)
@@ -211,7 +212,9 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
         if (now.lost)
           return log.info("the last model, of step {}, is in {}", now.steps,
                           folder.file("model.safetensors"));
-        write_contraction(folder.file("contraction.safetensors"), context.recorder().records());
+        folder.try_to([&] {
+          write_contraction(folder.file("contraction.safetensors"), context.recorder().records());
+        });
         folder.append_events(now.events);
       });
   result.warning = with_column_names(result.warning, experiment.data, result.progress);
@@ -242,10 +245,15 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
                        failure.empty() ? std::nullopt : std::optional(failure), run.has_resumed,
                        run.participation.self, folder, log);
     };
-    if (config.shared.precision == Precision::float32)
-      write(reinterpret_cast<const float*>(x.data()));
-    else
-      write(reinterpret_cast<const double*>(x.data()));
+    try {
+      if (config.shared.precision == Precision::float32)
+        write(reinterpret_cast<const float*>(x.data()));
+      else
+        write(reinterpret_cast<const double*>(x.data()));
+    } catch (const RunError& error) {
+      if (!program) throw;
+      run.process.warn(error.what() + std::string("; only the program has this model"));
+    }
   };
   const LiveCluster cluster{run.participation,   run.place.state, run.network, run.driver,
                             run.place.transport, run.place.pool,  tell,        save};
@@ -325,7 +333,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
   for (const std::string& text : config.warnings) log.debug("{}", text);
   for (const std::string& text : resumption.warnings) log.warn("{}", text);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
-  write_file_atomically(folder.file("config.toml"), print_config(config));
+  folder.try_to([&] { write_file_atomically(folder.file("config.toml"), print_config(config)); });
 
   Run run(process, host, enter(process, host, experiment, resumption), experiment, resumption);
   const NodeId id = run.participation.self;
@@ -363,11 +371,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
     if (const Lock lock = run.driver.lock(); options.signal() != SIGKILL)
       leave_failed(run.network, run.participation, run.participant ? run.participant->step() : 0,
                    code, reason_of(error));
-    try {
-      report.finish(ParticipantResult{}, run.drops(), code, error.what());
-    } catch (const RunError& second) {
-      log.error("{}", second.what());
-    }
+    report.finish(ParticipantResult{}, run.drops(), code, error.what());
     return NodeEnd{code, error.what()};
   }
 }

@@ -18,7 +18,7 @@ NodeControl::NodeControl(const Config& config, NodeId id, const std::string& nod
     board_.set_web(page_->serve([this] { return snapshot(); }));
   }
   files_.clear();  // a request to an earlier process must not end this one
-  files_.answer(snapshot());
+  answer();
   watch_.emplace([this] { take_requests(); });
 }
 
@@ -46,15 +46,17 @@ NodeStatus NodeControl::snapshot() const {
   return status;
 }
 
-void NodeControl::take_requests() try {
+void NodeControl::take_requests() {
   const bool stop = files_.take(OperatorRequest::stop);
   if ((stop || files_.take(OperatorRequest::leave)) && requested_ == 0) {
     if (log_)
       log_.load()->info("starling stop asks this node to {}", stop ? "stop the run" : "leave");
     requested_ = stop ? SIGINT : SIGTERM;
   }
-  if (files_.take(OperatorRequest::status)) files_.answer(snapshot());
-} catch (const RunError& error) {
+  if (files_.take(OperatorRequest::status)) answer();
+}
+
+void NodeControl::answer() try { files_.answer(snapshot()); } catch (const RunError& error) {
   if (log_) log_.load()->warn("cannot answer starling status: {}", error.what());
 }
 

@@ -30,6 +30,7 @@ class NodeControl {
 
  private:
   NodeStatus snapshot() const;
+  void answer();  // starling status
   void take_requests();
 
   std::function<int()> signal_;

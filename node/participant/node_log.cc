@@ -39,6 +39,7 @@ std::shared_ptr<spdlog::logger> make_log(const NodeFolder& folder, const std::st
   // On a terminal, a message replaces the progress line.
   to_stderr->set_pattern(on_terminal ? "\r\033[K%n: %v" : "%n: %v");
   log->set_level(spdlog::level::debug);
+  log->set_error_handler([](const std::string&) {});  // other files tell of a full disk
   log->flush_on(spdlog::level::debug);
   return log;
 }

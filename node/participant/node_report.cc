@@ -27,6 +27,20 @@ std::uint64_t next_metric_after(std::uint64_t step) {
 // A negative value means that the node has not measured it.
 Json known(double value) { return value < 0 ? Json(nullptr) : Json(value); }
 
+Json hosts_json(const std::vector<LastMeanHosts::Host>& hosts) {
+  Json all = Json::array();
+  for (const LastMeanHosts::Host& host : hosts) {
+    Json& one = all.emplace_back(Json{{"id", host.id}});
+    if (!host.address.empty()) one["address"] = host.address;
+    if (!host.why.empty()) one["why"] = host.why;
+  }
+  return all;
+}
+
+Json last_mean_json(const LastMeanHosts& hosts) {
+  return {{"hosts", hosts_json(hosts.present)}, {"missing", hosts_json(hosts.missing)}};
+}
+
 }  // namespace
 
 Json progress_json(NodeId self, const ParticipantReport& report) {
@@ -54,6 +68,7 @@ Json progress_json(NodeId self, const ParticipantReport& report) {
                          {"lost", transfers->lost},
                          {"served", transfers->served},
                          {"values", transfers->values}};
+  if (report.last_mean) json["last_mean"] = last_mean_json(*report.last_mean);
   return json;
 }
 
@@ -167,7 +182,11 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
                {"dropped_frames", drops}};
   summary["samples_used"] = samples.used > 0 ? Json(samples.used) : Json(nullptr);
   summary["samples_configured"] = samples.configured > 0 ? Json(samples.configured) : Json(nullptr);
-  summary["missing_nodes"] = samples.missing_nodes;
+  std::set<NodeId> missing(samples.missing_nodes.begin(), samples.missing_nodes.end());
+  if (result.last_mean)
+    for (const auto& host : result.last_mean->missing) missing.insert(host.id);
+  summary["missing_nodes"] = missing;
+  if (result.last_mean) summary["last_mean"] = last_mean_json(*result.last_mean);
   if (result.epsilon)
     summary[result.epsilon_is_complete ? "epsilon" : "epsilon_estimate"] = *result.epsilon;
   if (!result.warning.empty()) summary["warning"] = result.warning;

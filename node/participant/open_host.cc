@@ -106,11 +106,8 @@ JoinHandshake::Options OpenHost::join_options() const {
   options.may_found = !listen.empty();
   options.keeps_model = program != nullptr;
   if (program) options.shared[kValuesOfX] = program->values;
-  options.warn = [this, program](const std::string& text) {
-    process_.log->warn("{}", text);
-    process_.control->board().add_event(text);
-    if (program) program->on_long_wait(text);
-  };
+  options.warn = [this](const std::string& text) { process_.warn(text); };
+  options.token = token_fingerprint(config_);
   return options;
 }
 

@@ -6,6 +6,7 @@
 #include "node/cluster/fixed/fixed_cluster.h"
 #include "node/cluster/membership/membership.h"
 #include "node/cluster/switching.h"
+#include "node/participant/last_mean_hosts.h"
 #include "node/participant/step_times.h"
 #include "node/participant/transfer_counts.h"
 #include "node/participant/waiting_limits.h"
@@ -29,6 +30,8 @@ struct ParticipantReport {
   std::string lone_training = {};   // the warning that this program trains on after others
   std::vector<std::string> notices = {};           // the latest further warnings for a program
   std::optional<std::uint64_t> job_progress = {};  // of programs: the steps of all of them
+  std::optional<LastMeanHosts> last_mean = {};     // after `finish`
+  std::uint64_t token = 0;                         // its fingerprint, in an open job
 };
 
 struct ParticipantResult {
@@ -64,7 +67,8 @@ struct ParticipantResult {
   bool is_out_of_time = false;     // on the clock of any member
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended
   bool lost = false;               // the model is only the last one before a LostError or Growth
-  std::optional<Exit> next;        // a Growth or a Move: the node goes on in another cluster
+  std::optional<LastMeanHosts> last_mean;
+  std::optional<Exit> next;  // a Growth or a Move: the node goes on in another cluster
 };
 
 // The reason of a node that learns about the end of the run before its first view.

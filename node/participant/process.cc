@@ -3,6 +3,7 @@
 #include <spdlog/sinks/ostream_sink.h>
 #include <spdlog/spdlog.h>
 
+#include <array>
 #include <cstdio>
 #include <filesystem>
 #include <random>
@@ -16,10 +17,36 @@ namespace starling::participant {
 namespace {
 
 // The ids of an open job change, so its processes on one machine number their folders by
-// themselves: each takes the first one that is not in use. A process that starts again thus finds
-// its checkpoints.
+// themselves. Each takes the free one with the best checkpoint, or else the first free one. It
+// keeps the best so far locked, so that some process gets the best of all.
+std::optional<std::uint32_t> best_folder(const Config& config, const std::string& run_folder,
+                                         std::unique_ptr<FolderLock>& lock) {
+  std::optional<std::uint32_t> best;
+  Claim best_claim;
+  if (!is_open(config) || config.shared.membership.checkpoint_every == 0) return best;
+  for (std::uint32_t number = 0; number <= kSlots; ++number) {
+    const std::string path = run_folder + "/node-" + std::to_string(number);
+    if (std::error_code unreadable; !std::filesystem::exists(path + "/checkpoints", unreadable))
+      continue;
+    try {
+      auto own = std::make_unique<FolderLock>(path);
+      const Claim claim = claim_of_folder(config, run_folder, number);
+      if (leader_of(std::array{best_claim, claim}) == 0) continue;
+      std::tie(best, best_claim, lock) = std::tuple(number, claim, std::move(own));
+    } catch (const ConfigError&) {
+      continue;  // another process has it
+    }
+  }
+  return best;
+}
+
 std::uint32_t take_folder(const Config& config, const LiveNodeOptions& options,
                           std::optional<NodeFolder>& folder) {
+  std::unique_ptr<FolderLock> lock;
+  if (const auto best = best_folder(config, options.out, lock)) {
+    folder.emplace(options.out, *best, NodeFolder::Metrics::later, std::move(lock));
+    return *best;
+  }
   const std::uint32_t last = is_open(config) ? kSlots : options.id;
   for (std::uint32_t number = options.id;; ++number) {
     try {
@@ -58,6 +85,15 @@ void Process::begin_log(const std::string& name, bool owns_stderr, std::ostream*
     sink->set_pattern("%v");
   }
   control->use_log(*log);
+  folder->on_failure = [this, has_warned = false](const std::string& error) mutable {
+    if (!std::exchange(has_warned, true)) warn(error + "; the run goes on without such files");
+  };
+}
+
+void Process::warn(const std::string& text) {
+  log->warn("{}", text);
+  control->board().add_event(text);
+  if (options.program) options.program->on_long_wait(text);
 }
 
 std::string random_instance() {

@@ -17,6 +17,7 @@ struct Process {
   ~Process();
   // Unless it has one. warnings: gets a copy of each; null: nobody does.
   void begin_log(const std::string& name, bool owns_stderr, std::ostream* warnings);
+  void warn(const std::string& text);  // in the log, in the status, and to the program
 
   Config config;
   LiveNodeOptions options;

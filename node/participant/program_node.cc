@@ -113,6 +113,7 @@ std::string ProgramNode::stats() const {
   if (!now.report.others_wait_in.empty()) json["others_wait_in"] = now.report.others_wait_in;
   if (!now.report.lone_training.empty()) json["lone_training"] = now.report.lone_training;
   if (!now.report.notices.empty()) json["notices"] = now.report.notices;
+  if (now.report.token != 0) json["token_fingerprint"] = std::to_string(now.report.token);
   if (!now.warning.empty()) json["warning"] = now.warning;
   return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }

@@ -3,9 +3,13 @@
 #include <filesystem>
 
 #include "node/config/kept_settings.h"
+#include "node/config/open_job.h"
 #include "node/config/released_settings.h"
+#include "node/discovery/token.h"
 #include "node/experiment/experiment.h"
 #include "node/files/file.h"
+#include "node/files/program_snapshot.h"
+#include "node/transport/curve.h"
 
 namespace starling::participant {
 
@@ -139,6 +143,8 @@ Resumption pin_stored_choices(Config& config, const std::string& run_folder, std
       continue;
     }
     StoredSettings stored = settings_of_file(file, given, resumption, id);
+    // In an open job, this is only the number of a folder.
+    if (is_open(config)) stored[kNodeSetting] = {std::to_string(id)};
     if (const Book then = book_of_checkpoint(stored); book_of(config).follows(then)) {
       move_to_book(stored, settings_to_store(config, resumption.values));
       file.held.view = kModelOnly;
@@ -161,6 +167,24 @@ Resumption pin_stored_choices(Config& config, const std::string& run_folder, std
           file, "it is beyond shared.stop.steps = " + std::to_string(config.shared.stop.steps));
   }
   return resumption;
+}
+
+std::uint64_t token_fingerprint(const Config& config) {
+  return secure_word("the job of " + keys_of_token(config.local.token_file).public_key);
+}
+
+Claim claim_of_folder(Config config, const std::string& run_folder, std::uint32_t id) try {
+  const Resumption found = pin_stored_choices(config, run_folder, id);
+  if (!found.resumes) return {};
+  const auto disk = open_checkpoints(found, config);
+  const Snapshot newest = disk->read(disk->held().back());
+  const std::uint64_t progress = progress_in(newest, 1);
+  const Descent descent = descent_in(newest, token_fingerprint(config));
+  return {.has_model = true,
+          .progress = progress - std::min(progress, descent.inherited),
+          .tie_breakers = {progress}};
+} catch (const std::runtime_error&) {
+  return {};  // if the process takes this folder after all, it gets the error again
 }
 
 std::shared_ptr<Checkpoints> open_checkpoints(const Resumption& resumption, const Config& config) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "node/cluster/leader.h"
 #include "node/config/config.h"
 #include "node/files/checkpoints.h"
 
@@ -28,6 +29,14 @@ struct Resumption {
 // Errors  ConfigError if a checkpoint does not fit: it names the key, and how to start fresh.
 Resumption pin_stored_choices(Config& config, const std::string& run_folder, std::uint32_t id,
                               const std::string& start = {}, bool has_grown = false);
+
+// Names the token of an open job, and reveals nothing of it.
+// Errors  ConfigError without a usable token.
+std::uint64_t token_fingerprint(const Config& config);
+
+// What the newest checkpoint in this folder of an open job is worth. Files of the present token
+// come first. It has no model if no file is sound and fits the configuration.
+Claim claim_of_folder(Config config, const std::string& run_folder, std::uint32_t id);
 
 // The checkpoints of the run; null if it has none. New ones store `config`. A choice that is made
 // after pin_stored_choices() goes into config.values, where `by_default` stays true.

@@ -118,7 +118,10 @@ void judge_suspicions(const SimOutcome& outcome, const FaultPlan& plan, const Co
     return form_of(fault.kind).restarts || fault.kind == Fault::Kind::leave;
   });
   if (on_links.may_lose_nodes(config.local.grace) || plan.misconfigured) return;
-  const bool all_live = on_links.faults.size() == plan.faults.size();
+  // Whether a node may diverge is the matter of the rule "survivors".
+  const auto has_diverged = [](const SimEnding& end) { return end.reason.starts_with("diverged"); };
+  const bool all_live = on_links.faults.size() == plan.faults.size() &&
+                        std::ranges::none_of(outcome.nodes, has_diverged);
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
       const auto report = [&](const std::string& what) {

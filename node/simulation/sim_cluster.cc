@@ -244,12 +244,7 @@ void SimCluster::kill_all(const Fault& f) {
 
 void SimCluster::fill_disk(const Fault& f) {
   disks_[f.node]->set_full(true);
-  events_.at(events_.now() + seconds_of(f.for_s), [this, &f] {
-    disks_[f.node]->set_full(false);
-    const auto& node = nodes_[f.node];
-    if (f.restart_after_s && node && node->ended() && SimDisk::was_full(node->ending().reason))
-      start_after(*f.restart_after_s, f.node);
-  });
+  events_.at(events_.now() + seconds_of(f.for_s), [this, &f] { disks_[f.node]->set_full(false); });
 }
 
 // Requests the next graph in turn, without a change of the mixing settings.

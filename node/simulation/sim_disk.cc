@@ -36,7 +36,7 @@ std::vector<NodeId> SimDisk::earlier_book() const {
 }
 
 void SimDisk::store(const Snapshot& snapshot, std::uint64_t view) {
-  if (full_) throw RunError("cannot write a checkpoint: " + std::string(kFull));
+  if (full_) throw RunError("cannot write a checkpoint: no space left on the simulated device");
   content_.files[snapshot.step] = {snapshot, view, book_};
   content_.agreement = agreement();
 }

@@ -16,11 +16,8 @@ namespace starling::simulation {
 // The checkpoints of a simulated node. They survive the node.
 class SimDisk final : public Checkpoints {
  public:
-  // While the disk is full, a write ends the node with an error.
+  // While the disk is full, each write fails.
   void set_full(bool full) { full_ = full; }
-  static bool was_full(const std::string& reason) {
-    return reason.find(kFull) != std::string::npos;
-  }
 
   // The next start of the node finds its newest checkpoint damaged: cut off, torn (its end is that
   // of an older one), or replaced by a write for another step or node. The node must notice that.
@@ -40,8 +37,6 @@ class SimDisk final : public Checkpoints {
   std::vector<NodeId> earlier_book() const override;
 
  private:
-  static constexpr const char* kFull = "no space left on the simulated device";
-
   struct File {
     Snapshot snapshot;
     std::uint64_t view = 0;

@@ -4,6 +4,7 @@
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -56,6 +57,7 @@ class SimProgram {
     Experiment experiment;
     std::uint64_t seed;
     LinkModel link;
+    std::deque<Pool> pools;  // frames on their way outlive a process, and refer to its buffers
     EventQueue events;
     const Instant began = events.now();
     Trace trace{false};
@@ -102,6 +104,11 @@ class SimProgram {
     if (started_ && !ended()) transport_.kill();
   }
   void freeze(double seconds) { transport_.freeze(world_.events.now() + seconds_of(seconds)); }
+  static Values values_in(std::span<const std::byte> bytes) {
+    const auto* const first = reinterpret_cast<const double*>(bytes.data());
+    return {first, first + bytes.size() / sizeof(double)};
+  }
+
   bool ended() const { return fiber_.done(); }
   NodeId id() const { return id_; }
   std::size_t most_bytes_of_chunks() const { return pool_.allocated_bytes(); }
@@ -120,11 +127,6 @@ class SimProgram {
   Values model_at_answer;  // that the nodes share; with a codec, the program gets a little more
 
  private:
-  static Values values_in(std::span<const std::byte> bytes) {
-    const auto* const first = reinterpret_cast<const double*>(bytes.data());
-    return {first, first + bytes.size() / sizeof(double)};
-  }
-
   void resume() {
     started_ = true;
     fiber_.resume();
@@ -205,7 +207,7 @@ class SimProgram {
   const NodeId id_;
   const std::function<void(SimProgram&, const Values&)> on_answer_;
   Values lent_;
-  Pool pool_;
+  Pool& pool_ = world_.pools.emplace_back();
   Fiber fiber_;
   SimTransport transport_;
   int signal_ = 0;

@@ -23,14 +23,9 @@ bool mentions(const SimEnding& end, std::string_view text) {
   return end.reason.find(text) != std::string::npos;
 }
 
-bool full_disk(const SimEnding& end) {
-  return end.code == exit_code(ExitCode::failed) && SimDisk::was_full(end.reason);
-}
-
 bool gone(const SimEnding& end) {
   return end.code == SimEnding::kKilled || end.code == SimEnding::kGrown ||
-         end.result.status == RunStatus::left || mentions(end, "stopped by a signal") ||
-         full_disk(end);
+         end.result.status == RunStatus::left || mentions(end, "stopped by a signal");
 }
 
 bool parted_forever(const FaultPlan& plan, NodeId a, NodeId b) {
@@ -136,7 +131,6 @@ class Judge {
                  ? exempt("misconfigured: another fault has hidden the difference")
                  : "misconfigured: " + describe(end);
     }
-    if (full_disk(end) && plan_.contains(Fault::Kind::full_disk)) return {};
     if (may_diverge_ && end.code == exit_code(ExitCode::failed) && mentions(end, "diverged"))
       return exempt("ends: L-BFGS has diverged with steps that are late or left out");
     if (!may_lose_) return violation_without_losses(end, i);

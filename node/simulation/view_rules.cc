@@ -147,7 +147,8 @@ std::vector<std::shared_ptr<const PlannedSwitch>> switches_in(const SimView& vie
                                                               const SimEnding& end) {
   std::vector<std::shared_ptr<const PlannedSwitch>> made;
   for (const auto& s : end.result.switches) {
-    if (s.step <= view.step) continue;
+    const double at_s = std::chrono::duration<double>(s.at - EventQueue::kStart).count();
+    if (s.step < view.step || (s.step == view.step && at_s <= end.views.back().at_s)) continue;
     auto planned = std::make_shared<PlannedSwitch>(*s.made);
     planned->at_step = s.step;
     made.push_back(std::move(planned));
@@ -235,7 +236,7 @@ void judge_start(const SimOutcome& outcome, const FaultPlan& plan, const Config&
     using enum Fault::Kind;
     const bool is_silent = fault.kind == power_off || fault.kind == partition ||
                            fault.kind == block_both || fault.kind == block || fault.kind == freeze;
-    const double unnoticed_s = is_silent ? graces_of(config).silent_s : 0;
+    const double unnoticed_s = is_silent ? graces_of(config).silent_s : config.local.grace;
     FaultPlan alone = plan;
     alone.faults = {fault};
     return all_started_s < fault.at_s + unnoticed_s && fault.at_s < first->at_s &&

@@ -18,6 +18,7 @@ import numbers
 import os
 import pathlib
 import shutil
+import signal
 import sys
 import tempfile
 import time
@@ -114,6 +115,7 @@ class Node:
     _has_mixed = False  # in this pass of that loop
     _mix_weight = 1.0  # of the latest mix
     _counts_passes = False
+    _has_finished = False
 
     def __init__(self, config, x, *, id=None, meet=None, out=None, set={}, start="equal",
                  state=None, graph=None, sites=None, listen=None, join=None, token_file=None):
@@ -158,6 +160,7 @@ class Node:
         self._configuration[1].update({f"local.{name}": os.fsdecode(more[name])
                                        for name in ("listen", "join") if more.get(name)})
         self._choose_seed()
+        self._pass_on_advice(at_once=True)
         self._may_be_misplaced = self.calls > 0
 
     def _choose_seed(self) -> None:
@@ -222,11 +225,17 @@ class Node:
         """Waits until all members have called this, and replaces x by their exact mean.
 
         If the others still mix meanwhile, the x of this node is outdated, and it only receives.
+        After `starling stop`, it gives the model on which the nodes have agreed.
+        stats()["last_mean"] names the hosts that the result contains, and the missing ones.
+
+        Errors  Ended; Lost if the job may have gone on without this host. x is unchanged.
         """
         self._require_x()
         vector = _vector(x, self._kind)
         self._start(library.starling_start_finish, vector, vector.address, float(weight))
         self._wait(vector)
+        self._has_finished = True
+        self._pass_on_advice(at_once=True)
 
     def steps(self, total: float) -> Iterator[int]:
         """Yields `progress` until the job has made `total` steps, on all hosts together.
@@ -387,8 +396,7 @@ class Node:
             while (library.starling_end(self._node, _PAUSE) if end
                    else library.starling_close(self._node, leave, _PAUSE)) == _library.BUSY:
                 self._while_waiting()
-            self._advice_due = 0.0
-            self._pass_on_advice()
+            self._pass_on_advice(at_once=True)
             text = library.starling_error(self._node).decode()
             self._release(library.starling_exit_code(self._node))
             if self._exit_code == _library.REFUSED and text not in ("", self._last_error):
@@ -420,12 +428,18 @@ class Node:
             self._exit_code = 1
             self._destroy()
 
+    def _may_be_told_to_leave(self) -> bool:
+        """Python does not tell whether the handler of a spot notice has ended the program."""
+        return not self._has_finished and callable(signal.getsignal(signal.SIGTERM))
+
     def __enter__(self):
         return self
 
     def __exit__(self, kind, error, trace):
         if kind is None or issubclass(kind, Ended):
             self.close()
+        elif isinstance(error, SystemExit) and not error.code and self._may_be_told_to_leave():
+            self.close(leave=True)
         else:
             self._abort()
 
@@ -524,9 +538,9 @@ class Node:
         self.offer_state()
         self._pass_on_advice()
 
-    def _pass_on_advice(self) -> None:
+    def _pass_on_advice(self, at_once: bool = False) -> None:
         """Says each text once. As a warning, it could end a program with -W error."""
-        if time.monotonic() < self._advice_due:
+        if time.monotonic() < self._advice_due and not at_once:
             return
         self._advice_due = time.monotonic() + _ADVICE_EVERY
         before, self._passed_on = self._passed_on, self.stats()
@@ -555,7 +569,7 @@ def _close_at_exit():
     for node in list(_open_nodes):
         if hasattr(sys, "last_type"):
             node._abort()
-        elif node._leaves_at_exit:
+        elif node._leaves_at_exit or node._may_be_told_to_leave():
             Node.close(node, leave=True)
         elif node._in_flight is None and _library.close_at_exit(node._node):
             node._free.detach()

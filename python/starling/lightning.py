@@ -17,6 +17,7 @@ from ._torch.copies import checksum_of
 from ._torch.frameworks import Run, checked_total, moves_by_count
 from ._torch.notices import say
 from ._torch.order import reseed
+from ._torch.place import SavedJob
 from ._torch.training import _advance, _position
 
 # Lightning has two packages, and each accepts only its own callbacks.
@@ -154,6 +155,9 @@ class StarlingCallback(Callback):
             say("the weights are not those that the training had saved at its end, so the job "
                 "continues from them, without the state of Starling")
             saved = None
+        ended = None
+        if saved and "ended" in saved:
+            saved, ended = None, SavedJob(*saved["ended"])
         self._schedules = [(one, one.frequency) for one in trainer.lr_scheduler_configs
                            if module.automatic_optimization and moves_by_count(one.scheduler)]
         with warnings.catch_warnings():
@@ -161,7 +165,7 @@ class StarlingCallback(Callback):
                 warnings.filterwarnings("ignore", "starling: .* misses any epoch")  # see below
             run = Run("Lightning", trainer.world_size, module, trainer.optimizers, self._config,
                       self._options, steps=_steps_of(trainer), saved=lambda _: saved,
-                      total=self._total, limit=_limit_of(trainer), reseed=self._reseed)
+                      total=self._total, limit=_limit_of(trainer), reseed=self._reseed, ended=ended)
         self._run, self.node = run, run.node
         self._missed_batches = 0
         if run.has_moved:
@@ -231,6 +235,8 @@ class StarlingCallback(Callback):
             self.node.close()
             if self._last_state:  # it has the model from before close(), which would hide an edit
                 self._last_state["final_model"] = checksum_of(module)
+            elif state:
+                self._last_state = {"ended": [state["token"], self.node.progress]}
             for keeper in keepers:
                 _save_again(trainer, keeper)
         finally:

@@ -47,8 +47,27 @@ TEST(FailureDetector, AConnectionThatThisNodeReplacesIsNoEvidenceButARefusedCall
   detector.note_replacement();
   EXPECT_FALSE(detector.should_replace_connection(kLastFrame + 3s, {}));
   EXPECT_EQ(detector.judge(kLastFrame + 3s, {}), Verdict::suspect);
-  detector.note_refused_call();
+  detector.note_refused_call(kLastFrame + 3s);
   EXPECT_EQ(detector.judge(kLastFrame + 3s, {}), Verdict::dead);
+}
+
+TEST(FailureDetector, AnEndAfterALongSilenceOrPauseMayBeThatOfANeighborThatHasGoneOn) {
+  FailureDetector killed = in_session(), cut_off = in_session(), frozen = in_session();
+  killed.note_end_of_connection(kLastFrame + 100ms);
+  killed.note_refused_call(kLastFrame + 9s);
+  EXPECT_TRUE(killed.has_ended_in_touch({}));
+
+  cut_off.note_replacement();
+  cut_off.note_refused_call(kLastFrame + 4900ms);
+  EXPECT_TRUE(cut_off.seems_gone());
+  EXPECT_FALSE(cut_off.has_ended_in_touch({}));
+
+  frozen.hear_frame(kLastFrame + 9s);  // it has waited in the kernel
+  frozen.note_end_of_connection(kLastFrame + 9s);
+  frozen.exclude(9s, kLastFrame + 9s);
+  frozen.note_refused_call(kLastFrame + 9100ms);
+  EXPECT_TRUE(frozen.seems_gone());
+  EXPECT_FALSE(frozen.has_ended_in_touch({}));
 }
 
 TEST(FailureDetector, ACallThatEndsAfterItsGreetingIsNoEvidence) {

@@ -327,7 +327,7 @@ TEST(OpenJob, AProgramThatWaitsLongForATransferNamesItsNeighbor) {
   job.size = 100'000;  // 16 s on this link
   job.start_hosts(2);
   job.run(90);
-  EXPECT_TRUE(says(job.processes[1], "this program has waited 10 s for node")) << job.logs();
+  EXPECT_TRUE(says(job.processes[0], "this program has waited 10 s for node 1")) << job.logs();
   job.finish();
 }
 
@@ -438,8 +438,8 @@ TEST(OpenJobAtScale, KeepsItsSpeedWhileOneHostInAHundredIsReplacedEachSecond) {
   }
 }
 
-// A mean that is summed in place would keep the dead host in the parts that were complete.
-TEST(OpenJob, RepeatsTheLastMeanWithTheModelsOfTheSurvivors) {
+// A mean that is summed in place would count some parts twice.
+TEST(OpenJob, TheLastMeanHasAllHostsUpToOneValueAndTheSurvivorsFromThereOn) {
   for (const double death_s : {0.2, 0.4}) {
     LinkModel links = links_of(0.02);
     links.bandwidth = 1e5;
@@ -449,6 +449,10 @@ TEST(OpenJob, RepeatsTheLastMeanWithTheModelsOfTheSurvivors) {
     ASSERT_TRUE(job.run_until([&] { return job.is_whole(); }, 30)) << job.logs();
     job.run(3);
     job.total = 0;
+    job.asks_for_mean = [&](const Process& process) {  // so that the models differ in each value
+      for (double& value : job.processes[process.host].x) value += process.host;
+      return false;
+    };
     std::map<NodeId, std::vector<double>> at_rest;
     while (at_rest.size() < 4 && job.world.seconds() < 60) {
       job.world.events.step();
@@ -463,8 +467,13 @@ TEST(OpenJob, RepeatsTheLastMeanWithTheModelsOfTheSurvivors) {
     ASSERT_TRUE(job.processes[2].last.empty());
     job.processes[2].program->kill();
     const OpenJob::Values last = job.finish();
-    for (std::size_t k = 0; k < 4; ++k)
-      EXPECT_NEAR(last[k], (at_rest.at(0)[k] + at_rest.at(1)[k] + at_rest.at(3)[k]) / 3, 1e-9);
+    const auto of_survivors = [&](std::size_t k) {
+      return at_rest.at(0)[k] + at_rest.at(1)[k] + at_rest.at(3)[k];
+    };
+    std::size_t k = 0;
+    while (k < job.size && std::abs(last[k] - (of_survivors(k) + at_rest.at(2)[k]) / 4) < 1e-9) ++k;
+    EXPECT_LT(k, job.size);
+    for (; k < job.size; ++k) ASSERT_NEAR(last[k], of_survivors(k) / 3, 1e-9) << k;
   }
 }
 

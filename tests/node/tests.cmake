@@ -40,7 +40,8 @@ starling_tests(executor_equality_large_test FOLDER node SOURCES executor_equalit
 target_compile_definitions(executor_equality_large_test PRIVATE STARLING_LARGE_DIMENSION=1000003)
 
 starling_tests(program_tests MODULE embedding FOLDER node LABELS simulation
-  SOURCES failure_detector_test flapping_test founding_test neighbor_calls_test one_job_test
+  SOURCES ending_test failure_detector_test flapping_test founding_test neighbor_calls_test
+    one_job_test
     open_job_test pair_gossip_test pinned_bits_test program_faults_test program_mixing_test
     robust_gossip_test scenario_test step_gossip_test segments_test wait_advice_test
   SWEEPS OpenJobAtScale PairGossipPace

@@ -90,11 +90,12 @@ class Addresses(unittest.TestCase):
         job.until_all_mix(job.hosts)
         job.finish()
 
-    def test_a_second_address_after_a_space_is_refused(self):
+    def test_a_second_address_after_a_space_is_named(self):
         job = Job(self)
-        host = job.start_node(QUADRATIC, "--join", "127.0.0.1:1", "127.0.0.1:2")
+        host = job.start_node(QUADRATIC, "--join", "127.0.0.1:1", "127.0.0.1:2",
+                              "--set", "local.start_limit=0.1")
         job.may_fail.add(host)
-        job.expect_exit([host], 2)
+        job.expect_exit([host], 4)
         self.assertIn("'127.0.0.1:2'; separate the addresses of --join with commas", host.errors())
 
 

@@ -402,11 +402,3 @@ foreach(file IN LISTS scenarios)
   set_tests_properties(simulation.open_${name} PROPERTIES LABELS simulation
     FAIL_REGULAR_EXPRESSION "only safety was checked")
 endforeach()
-
-# Faults of the product that are not fixed yet. After a fix, such a test fails, so the soak
-# cannot go on excusing that rule.
-file(GLOB scenarios CONFIGURE_DEPENDS ${simulation}/open/known/*.scenario)
-foreach(file IN LISTS scenarios)
-  get_filename_component(name ${file} NAME_WE)
-  scenario_breaks(open_known_${name} starling-sim ${file} breaks)
-endforeach()

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <stdexcept>
+#include <tuple>
 #include <vector>
 
 namespace starling::cluster {
@@ -27,6 +28,8 @@ FailureDetector::FailureDetector(const Limits& limits) : limits_(limits) {
 void FailureDetector::begin_session(Instant now) {
   connection_ = Connection::open;
   greeted_at_ = now;
+  gone_.reset();
+  pause_ = Instant(0);
   hear_frame(now);
 }
 
@@ -39,11 +42,23 @@ void FailureDetector::note_end_of_connection(Instant now) {
   const bool was_given_up = last_frame_at_ == greeted_at_;  // nothing has followed the greeting
   connection_ = was_given_up ? Connection::replaced : Connection::ended;
   ended_at_ = now;
+  if (!was_given_up) gone_ = {now, silent_for(now)};
   explain_end();
 }
 
+void FailureDetector::note_replacement() {
+  connection_ = Connection::replaced;
+  gone_.reset();
+}
+
+void FailureDetector::note_refused_call(Instant now) {
+  connection_ = Connection::refused;
+  gone_ = gone_.value_or(Evidence{now, silent_for(now)});
+}
+
 void FailureDetector::exclude(Instant paused, Instant now) {
-  if (paused >= limits_.silence / kPausesPerSilence) woke_at_ = now;
+  if (paused >= limits_.silence / kPausesPerSilence)
+    std::tie(woke_at_, pause_) = std::pair(now, paused);
   since_ = std::min(since_ + paused, now);
   explain_end();
   if (connection_ == Connection::replaced) count_from_waking(now);
@@ -65,6 +80,14 @@ void FailureDetector::explain_end() {
 
 bool FailureDetector::seems_gone() const {
   return connection_ == Connection::ended || connection_ == Connection::refused;
+}
+
+// The count of the neighbor may have begun a little earlier than that of this node.
+bool FailureDetector::has_ended_in_touch(const Needs& needs) const {
+  if (!seems_gone() || !gone_) return seems_gone();
+  const bool follows_pause = woke_at_ && gone_->at < *woke_at_ + limits_.silence;
+  const Instant apart = std::max(gone_->after_silence, follows_pause ? pause_ : Instant(0));
+  return apart < silence_limit(needs) * 3 / 4;
 }
 
 Instant FailureDetector::bounded(Instant limit) const {

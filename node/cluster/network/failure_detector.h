@@ -52,14 +52,16 @@ class FailureDetector {
   // Another sign of life, such as a part of a frame; or a reason to begin counting anew.
   void restart(Instant now) { since_ = now; }
   void note_end_of_connection(Instant now);
-  void note_replacement() { connection_ = Connection::replaced; }  // of a silent one, by this node
-  void note_refused_call() { connection_ = Connection::refused; }
+  void note_replacement();  // of a silent one, by this node
+  void note_refused_call(Instant now);
   void exclude(Instant paused, Instant now);  // this node did not run for so long, until now
 
   // --- decisions
   Verdict judge(Instant now, const Needs& needs) const;
   bool should_replace_connection(Instant now, const Needs& needs) const;
   bool seems_gone() const;  // false: at most frozen or cut off
+  // It was gone before it could have given this node up, so it has not gone on without it.
+  bool has_ended_in_touch(const Needs& needs) const;
   // The time that a call and its answer may take on this edge, twice.
   Instant grace(const Needs& needs) const;
 
@@ -81,6 +83,11 @@ class FailureDetector {
   Instant since_{0};                             // the silence counts from here
   Instant greeted_at_{0}, last_frame_at_{0}, ended_at_{0};
   std::optional<Instant> woke_at_;  // from a pause in which the neighbor may have hung up
+  Instant pause_{0};                // its length
+  struct Evidence {
+    Instant at, after_silence;
+  };
+  std::optional<Evidence> gone_;  // the first one, since the session or its replacement
   std::array<Instant, kGaps> gaps_{};
   std::size_t num_gaps_ = 0;  // so far
 };

@@ -55,7 +55,8 @@ void Sessions::note_closed(ConnectionId connection, const Closure& closure) {
   if (closure.code == Closure::Code::unknown_key && !options.keys_arrive_late)
     n->last_error.text += "; if that book has removed this node, stop it";
   if (n->dialer.attempt() == connection) {
-    if (!n->dialer.is_open() && !n->session && !closure.is_timeout) n->detector.note_refused_call();
+    if (!n->dialer.is_open() && !n->session && !closure.is_timeout)
+      n->detector.note_refused_call(transport.now());
     n->dialer.give_up();
     // This call only served to acknowledge the DONE of the neighbor, which has ended.
     n->over |= n->done.has_value();

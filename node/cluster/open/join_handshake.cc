@@ -29,12 +29,16 @@ constexpr std::uint32_t kMostSlotDoublings = 6;
 // because each of two equal partitions is a little ahead of what the other has just said.
 constexpr std::uint64_t kProgressPerLead = 16;
 
+std::uint64_t progress_beside(const Standing& one, const Standing& rival) {
+  return one.descent.progress_beside(rival.descent, one.progress);
+}
+
 // Both hosts find the same one to be behind.
 bool is_behind(const JoinMessage& own, const JoinMessage& other) {
   const auto claim_of = [](const JoinMessage& one, const JoinMessage& rival) {
     return Claim{
         .has_model = one.standing.has_model,
-        .progress = one.standing.progress,
+        .progress = progress_beside(one.standing, rival.standing),
         .has_ended = one.standing.has_ended,
         .tie_breakers = {one.hosts, one.may_found, one.job, one.instance > rival.instance}};
   };
@@ -77,8 +81,13 @@ std::uint64_t JoinHandshake::draw() {
 
 const Entry& JoinHandshake::enter(const Checkpoints* disk, const std::function<int()>& signal) {
   if (!(has_stood_ && options_.keeps_model)) {
-    const bool has_file = disk && !disk->held().empty();
-    standing_ = {has_file, has_file ? progress_in(disk->read(disk->held().back()), 1) : 0};
+    standing_ = {.descent = {options_.token}};
+    if (disk && !disk->held().empty()) {
+      const Snapshot file = disk->read(disk->held().back());
+      standing_ = {.has_model = true,
+                   .progress = progress_in(file, 1),
+                   .descent = descent_in(file, options_.token)};
+    }
   }
   seeds_.hurry();
   founding_.begin_wait(now());
@@ -95,6 +104,8 @@ const Entry& JoinHandshake::enter(const Checkpoints* disk, const std::function<i
   }
   entry_ = *std::exchange(next_, std::nullopt);
   entry_.own_progress = standing_.progress;
+  if (entry_.founds) entry_.descent = standing_.descent;
+  met_rival_at_.reset();
   return entry_;
 }
 
@@ -150,6 +161,7 @@ void JoinHandshake::end_stay() {
 
 void JoinHandshake::stand(const Standing& standing) {
   standing_ = standing;
+  standing_.descent = entry_.descent;
   waits_since_.reset();
   has_stood_ = true;
   if (state_->slot(entry_.slot).has_model) return;
@@ -160,7 +172,7 @@ void JoinHandshake::stand(const Standing& standing) {
 }
 
 void JoinHandshake::secede(std::uint64_t progress) {
-  standing_ = {true, progress};
+  standing_ = {.has_model = true, .progress = progress, .descent = entry_.descent};
   has_stood_ = true;
   next_.reset();
 }
@@ -280,6 +292,9 @@ std::optional<JoinMessage> JoinHandshake::meet(const JoinMessage& other,
       return std::nullopt;
     }
   }
+  if (roster_ && other.job != 0 && is_behind(own_message(Kind::answer), other) &&
+      !(other.job == entry_.job && state_->slot(other.slot).belongs_to(other.incarnation)))
+    met_rival_at_ = now();
   if (other.kind == Kind::invitation) accept(other, address);
   if (other.kind == Kind::invitation || other.kind == Kind::wait) return std::nullopt;
   return compare(other, address);
@@ -347,15 +362,17 @@ JoinMessage JoinHandshake::invitation_for(const JoinMessage& other, const std::s
 }
 
 void JoinHandshake::accept(const JoinMessage& invitation, const std::string& address) {
-  const std::uint64_t theirs = invitation.standing.progress;
+  const std::uint64_t theirs = progress_beside(invitation.standing, standing_);
   const bool has_overtaken =
-      standing_.has_model && standing_.progress > theirs + theirs / kProgressPerLead;
+      standing_.has_model &&
+      progress_beside(standing_, invitation.standing) > theirs + theirs / kProgressPerLead;
   if (standing_.has_ended || has_overtaken) return;
   next_ = {invitation.job, invitation.offered, false, invitation.slots};
+  next_->descent = invitation.standing.descent;
   if (!address.empty()) next_->inviter = {invitation.slot, address};
   if (has_stood_ && standing_.has_model)
     next_->notice = "this host has met a part of the job that is at progress " +
-                    std::to_string(theirs) +
+                    std::to_string(invitation.standing.progress) +
                     ", and continues with its model; it drops its own, of progress " +
                     std::to_string(standing_.progress);
 }

@@ -26,6 +26,7 @@ struct Entry {
   std::optional<std::pair<NodeId, std::string>> inviter = {};  // if this host has dialed it
   std::uint64_t own_progress = 0;                              // of the model that it brings
   std::string notice = {};                                     // what it gives up, for the user
+  Descent descent = {};                                        // of the model of that job
 };
 
 // How a host joins an open job. Hosts that hold the token compare how far they are.
@@ -53,6 +54,7 @@ class JoinHandshake final : public Transport, TransportEvents {
     Instant start_limit{0}, grace{0};
     // Of a long wait for the model of the job.
     std::function<void(const std::string&)> warn = [](const std::string&) {};
+    std::uint64_t token = 0;  // its fingerprint
   };
   JoinHandshake(Transport& transport, Options options);
 
@@ -61,6 +63,9 @@ class JoinHandshake final : public Transport, TransportEvents {
   //           signal, or if the job has ended.
   const Entry& enter(const Checkpoints* disk, const std::function<int()>& signal);
   const Entry& entry() const { return entry_; }
+  std::uint64_t token() const { return options_.token; }
+  // When this host has last heard of a partition that is ahead, since it has entered.
+  const std::optional<Instant>& met_rival_at() const { return met_rival_at_; }
   // Serves the network of that entry until the result ends, which closes its connections.
   struct Leave {
     void operator()(JoinHandshake* join) const { join->end_stay(); }
@@ -144,6 +149,7 @@ class JoinHandshake final : public Transport, TransportEvents {
   bool has_stood_ = false;
   std::optional<Instant> waits_since_;  // for the model of the job
   Instant named_after_{0};
+  std::optional<Instant> met_rival_at_;
   std::uint32_t num_failed_entries_ = 0;
   std::uint64_t num_draws_ = 0;
   std::string warning_, ending_;

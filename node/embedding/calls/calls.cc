@@ -54,7 +54,7 @@ void Calls::refuse() {
 
 void Calls::answer_with_mean(double weight) {
   model_.history.mark = std::max(model_.history.mark, end_call().mark);
-  answer_ = {last_mean_, weight == 0 ? "all members give the weight 0, so there is no mean" : ""};
+  answer_ = {latest_mean_, weight == 0 ? "all members give the weight 0, so there is no mean" : ""};
 }
 
 // Otherwise the call would pair with a later one of the others, and so would all that follow.
@@ -122,28 +122,37 @@ void Calls::commit(const Exchange::Outcome& outcome) {
   model_.history.last = encode_label({what});
   model_.history.last_weight = outcome.weight;
   const bool has_mean = what.kind == Kind::mean && !what.is_refusal();
-  last_mean_ = has_mean ? std::exchange(next_mean_, {}) : Storage();
+  latest_mean_ = has_mean ? std::exchange(next_mean_, {}) : Storage();
+  if (what.kind == Kind::mix) last_mean.keep_first(0);
+  holds_last_mean_ = what.kind == Kind::finish && asked_for(what);
   if (what.kind == Kind::mean && asked_for(what))
     has_mean ? answer_with_mean(outcome.weight) : refuse();
+}
+
+bool Calls::follows_last_mean() const {
+  const auto last = decode_label(std::as_bytes(std::span(model_.history.last)));
+  return last && last->collective.kind == Kind::finish;
 }
 
 // --- the start of a view
 
 History Calls::history() const {
   History now = model_.history;
-  now.holds_mean = last_mean_.owner ? 1 : 0;
+  now.holds_mean = latest_mean_.owner ? 1 : 0;
+  now.last_mean_values = last_mean.complete();
+  now.has_finished = has_finished_ && follows_last_mean() ? 1 : 0;
   now.waiting = encode_label({wish().value_or(Collective{})});
   return now;
 }
 
 void Calls::catch_up(const History& own, const History& leader, Storage mean) {
   const bool missed_collectives = own.collectives < leader.collectives;
-  if (missed_collectives) last_mean_ = std::move(mean);
+  if (missed_collectives) latest_mean_ = std::move(mean);
   // A node that has begun the last collective, and only lacks its result, was not absent.
   if (leader.collectives > own.collectives + (pending_ ? 1 : 0)) missed_mark_ = leader.mark;
   const Collective last = decode_label(std::as_bytes(std::span(leader.last)))->collective;
+  holds_last_mean_ &= last.kind == Kind::finish;
   answer_missed_call();
-
   Pending* const mix = pending(Kind::mix);
   if (model_.mixes() > own.mixes + (mix ? 1 : 0)) fall_behind();
   if (mix && model_.mixes() > own.mixes)  // with a spoiled model, the result of the mix is gone
@@ -151,10 +160,10 @@ void Calls::catch_up(const History& own, const History& leader, Storage mean) {
   // A mix that names its step is answered only when the model has passed that step.
   if (!missed_collectives || !asked_for(last) || (mix && model_.step())) return;
   if (last.kind == Kind::finish)
-    answer_with_model();
+    holds_last_mean_ = true;
   else if (last.is_refusal())
     refuse();
-  else if (last.kind == Kind::mean && last_mean_.owner)
+  else if (last.kind == Kind::mean && latest_mean_.owner)
     answer_with_mean(leader.last_weight);
 }
 

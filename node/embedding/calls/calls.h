@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "node/embedding/calls/last_mean.h"
 #include "node/embedding/calls/request_slot.h"
 #include "node/embedding/calls/shared_model.h"
 #include "node/embedding/collectives/exchange.h"
@@ -18,8 +19,11 @@ inline std::uint64_t most_mean_values(std::uint64_t dimension) {
 
 // The call in which the program waits, and its answer. Both outlive views.
 //
-// Means are equal in every way of mixing, so this class makes them. A mix and the last mean only
-// wait here, until the Way answers them. Neighbor calls are no collectives (counted_calls.h).
+// Means are equal in every way of mixing, so this class makes them. A mix only waits here, until
+// the Way answers it. Neighbor calls are no collectives (counted_calls.h).
+//
+// A member may complete the last mean, and be cut off before the others do. They would then make
+// another one. So `finish` gets its answer only when all members are known to have the result.
 //
 // Each call must pair with the same call of the other members, also after an absence. So the node
 // answers a call that the others have made meanwhile.
@@ -71,15 +75,24 @@ class Calls {
   Transfer transfer(const Collective& what);      // of one without values of the model
   void commit(const Exchange::Outcome& outcome);  // of any, before the Way commits it
 
+  // --- the last mean
+  LastMean last_mean;
+  bool follows_last_mean() const;  // no other collective has been made since
+  // The model is the result for which the program waits, but other members may still lack it.
+  bool holds_last_mean() const { return holds_last_mean_; }
+
   // --- the start of a view
   History history() const;
-  const Storage& last_mean() const { return last_mean_; }
+  const Storage& latest_mean() const { return latest_mean_; }
   // Answers what the others have completed. The model has caught up already; `own` is its history
   // before that. mean: received from the leader; empty: this node needs none.
   void catch_up(const History& own, const History& leader, Storage mean);
 
  private:
-  Pending end_call() { return *std::exchange(pending_, std::nullopt); }
+  Pending end_call() {
+    holds_last_mean_ = false;
+    return *std::exchange(pending_, std::nullopt);
+  }
   void answer_with_mean(double weight);
   void answer_missed_call();
 
@@ -90,8 +103,8 @@ class Calls {
   std::shared_ptr<const void> lease_ = std::make_shared<char>();
   double weight_ = 1;
   std::uint64_t stale_values_ = 0;
-  bool has_finished_ = false;
-  Storage last_mean_, next_mean_;
+  bool has_finished_ = false, holds_last_mean_ = false;
+  Storage latest_mean_, next_mean_;
   std::uint64_t missed_mark_ = 0;  // the others have made the means up to this one without it
 };
 

@@ -184,6 +184,11 @@ void JobClock::move_to(NodeId slot, std::uint64_t progress) {
   continue_from(progress);
 }
 
+void JobClock::allow_fall() {
+  const std::lock_guard lock(mutex_);
+  shown_ = 0;
+}
+
 std::uint64_t JobClock::take_resumed() {
   const std::lock_guard lock(mutex_);
   shown_ = std::max(shown_, resumed_);

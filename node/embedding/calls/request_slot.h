@@ -81,6 +81,7 @@ class RequestSlot {
     const std::lock_guard lock(transport_mutex_);
     transport_ = transport;
   }
+  bool has_request() const { return read(request_).has_value(); }
   std::optional<Request> take_request() { return take(request_); }
   // For a thread without a transport. Nothing: the program has closed the slot.
   std::optional<Request> await_request() {

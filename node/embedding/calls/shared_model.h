@@ -25,7 +25,10 @@ struct History {
   std::uint64_t made = 0;        // JobNews::made()
   std::uint64_t is_file = 0;     // 1: the model comes from a checkpoint, and has not run since
   LabelWords last{}, waiting{};  // the latest collective, and what the program waits for
-  CallCounts calls = {};         // only in what the members compare
+  // --- only in what the members compare
+  CallCounts calls = {};
+  std::uint64_t last_mean_values = 0;  // LastMean::complete()
+  std::uint64_t has_finished = 0;      // 1: the program has this model as the result of `finish`
 
   // --- only for gossip
   std::uint64_t in_step = 0;       // 1: the run has gossiped in step, so counts of mixes may differ

@@ -59,6 +59,10 @@ struct Collective {
   bool is_refusal() const { return is_strict() && *this == refusal(); }
   // A program at its end waits in a mean of this channel, if it has more than x to agree on.
   static constexpr std::uint32_t kClosingChannel = 255;
+  bool is_of_end() const {
+    return kind == Kind::stop || kind >= Kind::settle ||
+           (kind == Kind::mean && channel == kClosingChannel);
+  }
   // As Laggards::other_call.
   std::uint32_t other_call() const {
     if (kind == Kind::mean) return std::min(channel, Laggards::kInFinish - 2) + 1;
@@ -93,6 +97,7 @@ struct Transfer {
   // Frames may refer to the output, because nothing changes it before the next collective.
   bool lends_output = false;
   Tally tally = {};
+  bool may_resume = false;  // so it needs many segments, even if it is short
 };
 
 }  // namespace starling::embedding

@@ -46,6 +46,10 @@ class Exchange {
   bool finished() const { return finished_; }
   // Whether the output may hold a part of the result.
   bool half_done() const { return tree_ && tree_->has_written(); }
+  // Of an unfinished last mean: how many values, from the first one on, the output has.
+  std::uint64_t complete_values() const {
+    return tree_ && is_a(smallest_, Kind::finish) ? tree_->complete_values() : 0;
+  }
   // Whether it has finished, and the neighbors have all frames.
   bool released() { return outbox_.trim() && finished_; }
   const Link* waiting_for() const;  // null: none

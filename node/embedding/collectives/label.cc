@@ -39,7 +39,8 @@ Places places_of(const message::Segment& m) {
           m.has_slow_links};
 }
 Places places_of(const message::Request& m) {
-  return {Role::request, m.number, m.weight, m.wants_copy, m.ticket};
+  return {Role::request,  m.number, m.weight, m.wants_copy, m.ticket, {}, {},
+          m.chunk_values, 0,        m.is_last};
 }
 Places places_of(const message::Reply& m) { return {Role::reply, m.number, m.factor}; }
 Places places_of(const message::Decline& m) { return {Role::decline, m.number}; }
@@ -49,7 +50,8 @@ decltype(Label::body) message_in(const Places& p) {
     return message::Segment{
         p.role == Role::up, p.real, p.flag, p.votes, p.laggards, {p.earlier, p.steps, p.count},
         p.second_flag};
-  if (p.role == Role::request) return message::Request{p.number, p.real, p.flag, p.count};
+  if (p.role == Role::request)
+    return message::Request{p.number, p.real, p.flag, p.count, p.earlier, p.second_flag};
   if (p.role == Role::reply) return message::Reply{p.number, p.real};
   if (p.role == Role::decline) return message::Decline{p.number};
   return message::Begun{p.role == Role::gossip, p.count, p.laggards};

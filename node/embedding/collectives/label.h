@@ -37,7 +37,9 @@ struct Request {
   std::uint32_t number = 0;
   double weight = 1;  // of the sender
   bool wants_copy = false;
-  std::uint32_t ticket = 0;  // Peers::Status::ticket
+  std::uint32_t ticket = 0;        // Peers::Status::ticket
+  std::uint64_t chunk_values = 0;  // 0: as many as fit into shared.chunk
+  bool is_last = false;            // the transfer ends early, with this chunk
 };
 struct Reply {
   std::uint32_t number = 0;

@@ -11,6 +11,8 @@ namespace {
 constexpr std::size_t kLeastPieceBytes = 32 << 10, kLeastPartBytes = 1 << 10;
 constexpr double kMostLoad = 1.15;  // of the busiest root, beside the average
 constexpr std::size_t kAlignment = 64;
+// A fault costs the segments on their way, which are about twenty. The bytes are whole kNoiseValues.
+constexpr std::size_t kResumedSegments = 128, kResumedUnitBytes = 4 << 10;
 
 std::size_t divided_up(std::size_t value, std::size_t by) { return (value + by - 1) / by; }
 std::size_t rounded_up(std::size_t value, std::size_t unit) {
@@ -49,6 +51,11 @@ Segments::Segments(const Transfer& transfer, std::size_t roots, std::size_t chun
     : pieces_(pieces_of(transfer, roots, chunk_bytes)), parts_{pieces_.length, pieces_.length} {
   if (slow_links && !transfer.gathers && pieces_.count() < roots)
     parts_ = parts_of(pieces_, size_of(transfer.type), roots);
+  if (transfer.may_resume) {
+    const std::size_t unit = kResumedUnitBytes / size_of(transfer.type);
+    const std::size_t length = rounded_up(divided_up(transfer.count, kResumedSegments), unit);
+    if (length < parts_.length) parts_ = {pieces_.length, length};
+  }
   const std::uint32_t last = pieces_.count() - 1;
   count_ = last * parts_.count() + Chunks{pieces_.size(last), parts_.length}.count();
 }

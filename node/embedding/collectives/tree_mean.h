@@ -41,7 +41,9 @@ class TreeMean {
   void advance();
   bool finished() const { return oldest_ == stages_.size(); }
   bool has_written() const { return has_written_; }  // to the output
-  std::optional<std::size_t> waiting_for() const;    // a neighbor
+  // Requires  !finished(), and no gather.
+  std::uint64_t complete_values() const { return weight_ > 0 ? segments_.begin(oldest_) : 0; }
+  std::optional<std::size_t> waiting_for() const;  // a neighbor
 
   // Of all members. Valid when finished.
   double weight() const { return weight_; }

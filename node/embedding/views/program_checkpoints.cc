@@ -38,10 +38,13 @@ std::span<const std::byte> state_in(const Snapshot& snapshot, const std::string&
 
 Snapshot snapshot_of(const ProgramState& program) {
   const SharedModel& model = *program.model;
+  const std::size_t hosts = program.calls->has_finished() ? 0 : program.attendance.present();
+  const std::uint64_t other_hosts = std::max<std::size_t>(hosts, 1) - 1;
   Snapshot snapshot{model.mixes(),
                     {{"model", {}}},
                     {kVersion, model.history.keeps_gossip, 0, program.clock->of_model(),
-                     program.clock->own().steps}};
+                     program.clock->own().steps, program.job.token, program.job.descent.root,
+                     program.job.descent.inherited, other_hosts}};
   std::vector<std::byte>& values = snapshot.states[0].values;
   values.resize(stored_bytes(model));
   if (is_narrow(model.type))
@@ -62,7 +65,7 @@ void restore(ProgramState& program, const Snapshot& snapshot, NodeId nodes) {
   const auto memory = program.way->memory();
   const std::vector<std::uint64_t>& scalars = snapshot.scalars;
   const bool of_algorithm = has_state(snapshot, "x");
-  if (!of_algorithm && !is_current(snapshot) &&
+  if (!of_algorithm && !has_clock(snapshot) &&
       (scalars.size() != (memory ? 3 : 2) ||
        scalars[kVersionAt] != (memory ? kCodedVersion : kPlainVersion)))
     refuse(snapshot, "a newer Starling has written it");
@@ -78,7 +81,8 @@ void restore(ProgramState& program, const Snapshot& snapshot, NodeId nodes) {
   history.has_model = history.is_file = 1;
   history.progress = progress_in(snapshot, nodes);
   program.file = {history.progress,
-                  {0, is_current(snapshot) ? scalars[kOwnSteps] : snapshot.step, snapshot.step}};
+                  {0, has_clock(snapshot) ? scalars[kOwnSteps] : snapshot.step, snapshot.step},
+                  knows_job(snapshot) ? scalars[kOtherHosts] : 0};
   history.mixes = snapshot.step;
   history.collectives = history.model =
       (program.way->has_own_pace() ? history.progress : snapshot.step) + 1;

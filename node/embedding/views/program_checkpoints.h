@@ -20,6 +20,8 @@ namespace starling::embedding {
 //      third scalar    the number of values that it has updated
 //   3  either of them, with five scalars: these three, the progress of the job, and the steps of
 //      this program
+//   4  with four more: in an open job, the fingerprint of its token and its Descent (descent.h);
+//      and the number of other hosts, unless the job had finished
 //
 // In versions 1 and 2, the progress counts as one step of each node per mix.
 // A checkpoint with a state "x" is that of dgd_atc inside the node, which gossips by default.

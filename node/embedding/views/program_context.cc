@@ -55,6 +55,8 @@ bool ProgramContext::may_have_ended(const DoneBody& done) const {
 }
 
 bool ProgramContext::leaves() {
+  if (cluster.options.signal() == 0 && program.handover.has_begun())
+    program.handover.look(program.way->has_handed_over() && !role.awaits_heir(), now());
   const int signal = cluster.options.signal();
   if (member.exit || (signal != SIGKILL && (signal != SIGTERM || program.stop_at)))
     return member.exit.has_value();
@@ -66,6 +68,7 @@ bool ProgramContext::leaves() {
 }
 
 void ProgramContext::look_for_end(const Wish& seen) {
+  look_for_hang(seen);
   if (leaves()) return;
   const bool is_asked = cluster.options.signal() != 0;
   const bool is_late = settings.stop.seconds > 0 && elapsed() > settings.stop.seconds;
@@ -76,6 +79,23 @@ void ProgramContext::look_for_end(const Wish& seen) {
     program.end_at(program.closed && !is_late ? program.model->step().value_or(0) : 0,
                    is_late ? 0 : program.neighbor_calls.count());
   note_stop(seen);
+}
+
+// Programs also meet in the closing channel before their first step.
+void ProgramContext::look_for_hang(const Wish& seen) {
+  if (program.inner || !program.opened || member.exit) return;
+  const bool holds_end = seen && seen->is_of_end() && !program.waits() && !program.closed &&
+                         (seen->kind != Kind::mean || program.clock->news()->made() > 0);
+  const auto why = program.hang.look(holds_end, program.clock->own().steps, now());
+  if (!why) return;
+  if (!role.kind().may_leave()) throw LostError(*why);
+  program.why_left_out = *why;
+  member.exit = Departure{};
+}
+
+bool ProgramContext::is_stopped_by_command() const {
+  return cluster.options.signal() != 0 && !program.closed && !program.inner &&
+         !program.has_mean_of_stop();
 }
 
 void ProgramContext::note_stop(const Wish& seen) {
@@ -155,6 +175,7 @@ void ProgramContext::open_program() {
 void ProgramContext::take_request(Lock& lock) {
   const auto request = program.slot.take_request();
   if (!request) return;
+  program.hang.note_call();
   if (request->call) return program.neighbor_calls.accept(request->call);
   Calls& calls = *program.calls;
   if (request->access) {
@@ -264,6 +285,8 @@ void ProgramContext::report() {
   now.advice = result.advice;
   now.lone_training = program.lone_training;
   now.notices = program.notices;
+  now.last_mean = program.last_mean;
+  now.token = program.job.token;
   now.job_progress = program.clock->progress();
   if (other_call > 0)
     now.others_wait_in =

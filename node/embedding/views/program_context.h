@@ -39,6 +39,8 @@ struct ProgramContext {
   // Notes a signal, the limit of time, or a stop that this node has seen. It may then be done.
   void look_for_end(const Wish& seen);
   void note_stop(const Wish& seen);
+  void look_for_hang(const Wish& seen);
+  bool is_stopped_by_command() const;  // and the members have no common model yet
 
   // Once: takes the start values of an inner program, and the state that a neighbor has given.
   void take_start();

@@ -26,8 +26,20 @@ class ProgramRole {
   virtual void align(std::vector<History>& /*of_all*/) const {}  // before the members compare them
   virtual void record_view(ProgramContext&, const View&) {}      // before it enters the result
   virtual void publish(ProgramContext&) {}                       // how far this node is
+  // --- the end
+  // Whether pairwise mixes wait for shared.membership.min_nodes. Errors: LostError after the limit.
+  virtual bool awaits_hosts(ProgramContext&, std::size_t /*present*/) { return false; }
+  // Whether this node may begin the last mean, and tell its program that this is the model of the
+  // job. Errors: LostError if waiting has not helped.
+  virtual bool may_finish(ProgramContext&) { return true; }
+  virtual bool may_report_success(ProgramContext&) { return true; }
+  virtual LastMeanHosts end_last_mean(ProgramContext& context) = 0;
+  virtual bool awaits_heir() const { return false; }  // only a newcomer could keep the model
+
   // The program has replaced the model by one of this progress. The node may be done afterwards.
   virtual void on_load(std::uint64_t /*progress*/) {}
 };
+
+std::unique_ptr<ProgramRole> make_open_role(Member& member, ProgramState& program);
 
 }  // namespace starling::embedding

@@ -42,6 +42,7 @@ class ProgramRun final : Workload {
   void resume(const Start& start);
   void leave();
   void save(const std::string& failure = {});
+  bool is_alone() const { return program_.attendance.present() == 1; }  // in an open job
   void announce_departure();
   void send_done(RunStatus status, bool abandon);
 
@@ -180,6 +181,11 @@ void ProgramRun::leave() {
   if (Growth* const growth = member_.exit_by<Growth>())
     growth->elapsed = cluster_.transport.now() - context_.started_at;
   const bool departs = member_.exit_by<Departure>();
+  if (const auto lock = cluster_.driver.lock(); departs && role_->awaits_heir()) {
+    context_.notify(
+        "the last member leaves before a newcomer has the model; the run folder has it");
+    context_.report();
+  }
   if (departs) announce_departure();
   if (!member_.exit_by<Move>()) send_done(RunStatus::left, true);
   if (!departs)
@@ -212,20 +218,36 @@ ParticipantResult ProgramRun::run() {
     save(program_.mismatch);
     throw ConfigError(program_.mismatch);
   }
-  save();
+  save(program_.why_left_out);
+  if (!program_.why_left_out.empty()) throw LostError(program_.why_left_out);
   return std::move(context_.result);
 }
 
 void ProgramRun::save(const std::string& failure) {
   const SharedModel& model = *program_.model;
   ParticipantResult& result = context_.result;
+  const bool are_equal =
+      program_.has_mean_of_stop() ||
+      (program_.stopped_after && !program_.way->has_own_models() && !model.history.spoiled);
+  if (are_equal && failure.empty()) program_.model_at_stop = model.values;
   result.steps = result.progress.step = model.mixes();
   result.wall_seconds = context_.elapsed();
   result.has_last_mean = program_.calls->has_finished();
-  const Payload values = program_.way->conclude(result);
+  if (result.has_last_mean || are_equal) result.last_mean = program_.last_mean;
+  Payload values = program_.way->conclude(result);
+  if (const auto* const finish = program_.calls->pending(Kind::finish))
+    values = {finish->values, nullptr};
+  if (are_equal) values = model.values;
   if (program_.inner) program_.inner->conclude(result);
-  // A model file holds float32 or float64.
-  if (program_.opened && !result.views.empty() && size_of(model.type) > 2)
+  // A model file holds float32 or float64. For values of 16 bits, it is only the last resort.
+  const bool is_only_copy = !failure.empty() || (member_.exit_by<Departure>() && is_alone());
+  if (size_of(model.type) == 2 && is_only_copy) {
+    const Storage wide = allocate(model.dimension() * sizeof(float));
+    convert(model.type, values.bytes.data(), model.dimension(), ValueType::float32,
+            wide.bytes.data());
+    values = wide;
+  }
+  if (program_.opened && !result.views.empty() && (size_of(model.type) > 2 || is_only_copy))
     cluster_.save(values.bytes, result, failure);
   context_.write_last_checkpoint(ends_with_all_);
 }
@@ -264,6 +286,8 @@ void ProgramState::prepare(const Config& config, NodeId node, ValueType type, St
                                         : make_exact_way(config, node, *model, *calls);
   in_lockstep = !model->moves_alone();
   clock = JobClock::make(node, in_lockstep);
+  const bool has_own_limit = !config.values.at("local.stall_limit").by_default;
+  hang = HangWatch(has_own_limit ? config.local.stall_limit : HangWatch::kDefaultLimit_s);
   if (codes_changes(config.shared)) advice.rule_out_pairwise();
 }
 
@@ -283,7 +307,15 @@ bool ProgramState::needs_view() const {
 }
 
 ParticipantResult run_program(const LiveCluster& cluster, ProgramState& program) {
-  return ProgramRun(cluster, program).run();
+  ParticipantOptions options = cluster.options;
+  options.signal = [&] {
+    const int signal = cluster.options.signal();
+    if (!program.opened || !program.is_member || signal == 0) return signal;
+    return program.handover.screen(signal, cluster.transport.now());
+  };
+  const LiveCluster screened{options,           cluster.state, cluster.network, cluster.driver,
+                             cluster.transport, cluster.pool,  cluster.report,  cluster.save};
+  return ProgramRun(screened, program).run();
 }
 
 ParticipantResult run_inner_program(const LiveCluster& cluster, const Config& config,

@@ -7,12 +7,16 @@
 #include <string>
 #include <vector>
 
+#include "node/embedding/calls/handover.h"
+#include "node/embedding/calls/hang_watch.h"
 #include "node/embedding/calls/job_clock.h"
 #include "node/embedding/calls/lone_training.h"
 #include "node/embedding/calls/wait_advice.h"
 #include "node/embedding/neighbors/counted_calls.h"
 #include "node/embedding/neighbors/newest_values.h"
+#include "node/embedding/views/attendance.h"
 #include "node/embedding/ways/way.h"
+#include "node/files/descent.h"
 
 namespace starling::embedding {
 
@@ -37,6 +41,11 @@ struct ProgramState {
   }
   // The stop that this node wants. Nothing: no end is due, or its program still makes calls.
   Wish stop() const;
+  // In pairwise gossip, the nodes have made a last mean because a command has stopped the run.
+  bool has_mean_of_stop() const {
+    return stopped_after && model->history.collectives > *stopped_after &&
+           calls->follows_last_mean();
+  }
 
   RequestSlot slot;  // also for the program
   // These two are also for the program. It has closed the run; and it waits until the others do.
@@ -52,9 +61,18 @@ struct ProgramState {
   LoneTraining lone;
   std::string lone_training;         // its warning
   std::vector<std::string> notices;  // the latest warnings that the program should pass on
+  Attendance attendance;
+  Handover handover;
+  HangWatch hang;
+  std::optional<LastMeanHosts> last_mean;  // of the latest one
+  struct Job {                             // what a checkpoint says of an open job
+    std::uint64_t token = 0;               // its fingerprint; 0: the cluster is fixed
+    Descent descent = {};
+  } job;
   struct FileStamp {
     std::uint64_t progress = 0;
     HostCounts own;
+    std::uint64_t other_hosts = 0;  // that were still training
   };
   std::optional<FileStamp> file;        // of the checkpoint that this process has read
   Instant notable_wait = kNotableWait;  // NeighborWatch::name_long_wait()
@@ -76,7 +94,11 @@ struct ProgramState {
   std::uint64_t loaded_progress = 0;
   // Some member has asked to end the run, at this Collective::step.
   std::optional<std::uint64_t> stop_at;
-  std::uint64_t stop_calls = UINT64_MAX;  // ... and after this many neighbor calls
+  std::uint64_t stop_calls = UINT64_MAX;       // ... and after this many neighbor calls
+  std::optional<std::uint64_t> stopped_after;  // by a command, after so many collectives
+  // The model that all members have after that. The program reads it after the end; or none.
+  Payload model_at_stop;
+  std::string why_left_out;     // not empty: this node leaves, and fails
   std::string mismatched_call;  // in which the program waited when its node noticed a mismatch
   std::string mismatch;         // not empty: the run fails, because a neighbor call did not match
   std::vector<NodeId> closers;  // who has ended the run; the program reads it after the end

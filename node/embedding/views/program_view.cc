@@ -34,6 +34,7 @@ ProgramView::ProgramView(ProgramContext& context, RunParameters parameters)
 ProgramView::~ProgramView() {
   Lock lock = cluster_.driver.lock();
   const bool is_half_done = !exchanges_.empty() && exchanges_.back()->half_done();
+  if (!exchanges_.empty()) program_.calls->last_mean.extend(exchanges_.back()->complete_values());
   exchanges_.clear();
   program_.way->end_view(is_half_done, lock);
   context_.watch.reset();
@@ -96,6 +97,22 @@ bool ProgramView::begin(Lock& lock) {
   context_.announce_view(lock, context_.view(), *parameters_);
   context_.answer(lock);
   context_.open_program();
+  return confirm_last_mean(lock);
+}
+
+// No member completes the sync before all have the result. Returns false if the view has ended.
+bool ProgramView::confirm_last_mean(Lock& lock) {
+  Calls& calls = *program_.calls;
+  if (!calls.follows_last_mean()) return true;
+  if (!together(lock)({Kind::sync}, {})) return false;
+  if (!calls.holds_last_mean() && !program_.has_mean_of_stop()) return true;
+  while (calls.holds_last_mean() && !context_.role.may_report_success(context_)) {
+    wait(nullptr, kLongestPoll, lock);
+    if (is_over()) return false;
+  }
+  program_.last_mean = context_.role.end_last_mean(context_);
+  if (calls.holds_last_mean()) calls.answer_with_model();
+  context_.answer(lock);
   return true;
 }
 
@@ -117,12 +134,20 @@ bool ProgramView::serve(Lock& lock) {
               Transfer transfer = program_.way->transfer(collective);
               transfer.tally =
                   program_.clock->tally(collective, program_.calls->asked_for(collective), model_);
+              if (collective.kind == Kind::stop && context_.is_stopped_by_command())
+                transfer.weight = 1;  // tells all members
               return transfer;
             }}),
       lock);
   if (!made) return false;
   const Exchange::Outcome& outcome = *made;
   const Kind kind = outcome.collective.kind;
+  if (kind == Kind::stop && outcome.weight > 0) {
+    program_.stopped_after = model_.history.collectives;
+    if (!program_.way->has_own_pace()) return false;
+    program_.way->commit(outcome);  // the last mean follows, and then another stop
+    return true;
+  }
   if (kind == Kind::stop || kind == Kind::goodbye) return false;
   if (kind == Kind::mean || kind == Kind::finish) program_.neighbor_calls.count_mean();
   const std::uint64_t before = model_.mixes();
@@ -136,7 +161,7 @@ bool ProgramView::serve(Lock& lock) {
   if (mixed) context_.result.gossip_steps.algorithm += 2 * std::uint64_t{route_->trees.radius()};
   switch_if_agreed(outcome.votes);
   mixed ? context_.end_mix(lock, outcome.laggards) : context_.answer(lock);
-  return true;
+  return confirm_last_mean(lock);
 }
 
 // Neighbor calls go on beside the collectives.
@@ -146,7 +171,7 @@ void ProgramView::serve_neighbors(const Exchange& exchange, Way::Pause& pause, L
   program_.newest_values.advance();
   calls.receive();
   if (!serves_) return;
-  const Wish wish = program_.calls->wish();
+  const Wish wish = program_.calls->holds_last_mean() ? Wish() : program_.calls->wish();
   const Other other = !wish ? (program_.says_goodbye ? Other::mean : Other::nothing)
                       : wish->kind != Kind::mix ? Other::mean
                       : model_.moves_alone()    ? Other::nothing
@@ -246,6 +271,7 @@ void ProgramView::wait(const Link* missing, Instant most, Lock& lock) {
 void ProgramView::watch_neighbor(const Link* missing) {
   const Instant now = cluster_.transport.now();
   NeighborWatch& watch = context_.watch;
+  show_last_mean(now);
   watch.wait_for(missing, now);
   network_.own.status = {model_.mixes(), watch.peer(), watch.seconds(now), 0};
   // After close(), programs that are behind still make their steps and their neighbor calls.
@@ -253,6 +279,19 @@ void ProgramView::watch_neighbor(const Link* missing) {
     watch.require_progress(now);
   watch.expel_if_stalled(now);
   context_.name_long_wait(now);
+}
+
+// While it moves, no neighbor is to blame for the wait.
+void ProgramView::show_last_mean(Instant now) {
+  const std::uint64_t made = exchanges_.back()->complete_values();
+  const std::uint64_t values = made + program_.calls->last_mean.complete();
+  if (std::exchange(values_of_last_mean_, values) == values || made == 0) return;
+  context_.watch.reset();
+  shown_at_ = shown_at_.value_or(now);
+  if (now - *shown_at_ < kNotableWait) return;
+  shown_at_ = now;
+  cluster_.options.name_wait("the last mean is " +
+                             std::to_string(100 * values / model_.dimension()) + " % complete");
 }
 
 // Where collectives name a step, all members must switch between the same two mixes. So their votes

@@ -47,6 +47,8 @@ class ProgramView {
   void use_graph();
   void use_way();
   bool serve(Lock& lock);
+  bool confirm_last_mean(Lock& lock);
+  void show_last_mean(Instant now);
   void serve_neighbors(const Exchange& exchange, Way::Pause& pause, Lock& lock);
   void name_mismatch(Lock& lock);
   Perform together(Lock& lock);
@@ -66,6 +68,8 @@ class ProgramView {
   std::shared_ptr<const PlannedSwitch> voted_;
   std::uint64_t vote_ = 0, refused_switch_ = 0;
   Instant next_vote_at_{0};
+  std::uint64_t values_of_last_mean_ = 0;  // that are complete
+  std::optional<Instant> shown_at_;        // ... and when the user has last heard of them
   bool has_changed_ = false;
   bool serves_ = false;  // the members have caught up, and their calls match
   std::shared_ptr<const Route> route_;

@@ -97,6 +97,9 @@ class Standings {
       if (!lacks_model(rank)) most = std::max(most, all_[rank].mixes);
     return most;
   }
+  std::uint64_t common_last_mean() const {
+    return std::ranges::min(all_, {}, &History::last_mean_values).last_mean_values;
+  }
   std::uint64_t most_made() const { return std::ranges::max(all_, {}, &History::made).made; }
   History history_of(NodeId rank, const History& own, std::uint64_t view) const {
     History next = leader();
@@ -118,6 +121,7 @@ class Standings {
                    .is_current = !h.outdated,
                    .was_present = !was_absent(h),
                    .progress = h.collectives,
+                   .has_ended = h.has_finished != 0,
                    .tie_breakers = {h.holds_mean, !h.spoiled, h.progress, h.mixes}};
     });
     return static_cast<NodeId>(leader_of(claims));
@@ -139,7 +143,10 @@ bool share_model(const ProgramState& program, const Standings& standings, NodeId
   if (!standings.any(&Standings::lacks_model)) return true;
   const NodeId leader = standings.leader_rank();
   const Storage common = program.way->memory().value_or(Way::Memory{}).common;
-  for (const Storage& own : {program.model->values, common}) {
+  // A late transfer may have moved the model of the leader since its program has got the last mean.
+  const bool gives_result =
+      rank == leader && standings.leader().has_finished && program.way->has_own_pace();
+  for (const Storage& own : {gives_result ? program.model->seen : program.model->values, common}) {
     if (!own.owner) continue;
     // The old model stays until the new one is complete, since the leader may die.
     if (standings.lacks_model(rank))
@@ -151,7 +158,7 @@ bool share_model(const ProgramState& program, const Standings& standings, NodeId
   return true;
 }
 
-// The same for the last mean.
+// The same for the latest mean of other values.
 bool share_mean(const Calls& calls, const Standings& standings, NodeId rank, const Perform& perform,
                 Storage& mean) {
   const Collective last = collective_in(standings.leader().last).value_or(Collective{});
@@ -159,7 +166,21 @@ bool share_mean(const Calls& calls, const Standings& standings, NodeId rank, con
   const std::size_t bytes = last.count * size_of(last.type);
   if (standings.lacks_mean(rank)) mean = allocate(bytes);
   const NodeId leader = standings.leader_rank();
-  return broadcast(leader, rank == leader, calls.last_mean(), mean, bytes, perform);
+  return broadcast(leader, rank == leader, calls.latest_mean(), mean, bytes, perform);
+}
+
+// A member may have its values from an earlier attempt, which the others have since made anew.
+bool share_last_mean(LastMean& mean, const Standings& standings, NodeId members,
+                     const Perform& perform) {
+  std::uint64_t values = std::min(standings.common_last_mean(), mean.complete());
+  if (standings.common_last_mean() > 0) {
+    const std::vector<std::uint64_t> own(members, mean.hash_of_first(values));
+    const auto all = gather(std::as_bytes(std::span(own).first(1)), members, perform);
+    if (!all) return false;
+    if (!std::ranges::equal(all->bytes, std::as_bytes(std::span(own)))) values = 0;
+  }
+  mean.keep_first(values);
+  return true;
 }
 
 void set_clock(ProgramContext& context, const Standings& standings, const History& own,
@@ -225,7 +246,8 @@ std::optional<std::vector<std::uint64_t>> synchronize(ProgramContext& context, N
     std::vector<Storage> state;
     Storage mean;
     if (!share_model(program, standings, rank, perform, state) ||
-        !share_mean(*program.calls, standings, rank, perform, mean))
+        !share_mean(*program.calls, standings, rank, perform, mean) ||
+        !share_last_mean(program.calls->last_mean, standings, view.size(), perform))
       return std::nullopt;
     catch_up(std::move(state), std::move(mean));
   }

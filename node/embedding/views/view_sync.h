@@ -8,7 +8,8 @@ namespace starling::embedding {
 // collective that others have not, and a process that joins has completed none.
 //
 // The members gather their histories. The one that is farthest sends its model to those that have
-// another one, and its last mean to those that still wait for it.
+// another one, and its latest mean to those that still wait for it. Then they agree on how much
+// of an interrupted last mean they keep (last_mean.h).
 //
 // The model with the most progress leads. A checkpoint counts only if it is ahead of every model
 // that has run, and a member that the others have run a view without does not lead them.

@@ -62,7 +62,8 @@ Wish WaitingWay::or_end(Wish wish, const Wish& seen) {
   if (!wish && program.says_goodbye) wish = {Kind::goodbye};
   const bool mixes_no_more = wish ? wish->kind != Kind::mix : program.neighbor_calls.waits();
   const Wish stop = program.stop();
-  return stop && (step >= stop->step || mixes_no_more) ? stop : wish;
+  if (stop && (step >= stop->step || mixes_no_more)) return stop;
+  return is_a(wish, Kind::finish) && !context_->role.may_finish(*context_) ? Wish() : wish;
 }
 
 Wish WaitingWay::without_program(Wish begun, const Wish& seen, Pause& pause) {
@@ -96,9 +97,10 @@ Transfer WaitingWay::own_part(const Collective& what) {
   return {what.type, what.count, model_.part_of(model_.values, what), calls_.weight()};
 }
 
-// With patience, the input of the last mean is not the model that a later mix would continue from.
 void WaitingWay::choose_output(Transfer& transfer, const Collective& what) {
-  if (transfer.weight > 0 && calls_.asked_for(what) && (what.kind == Kind::mix || !is_patient())) {
+  if (what.kind == Kind::finish) {
+    transfer = calls_.last_mean.rest_of(transfer);
+  } else if (transfer.weight > 0 && calls_.asked_for(what)) {
     transfer.output = model_.part_of(model_.values, what);
     writes_model_ = what;
   } else {
@@ -112,6 +114,7 @@ void WaitingWay::forget_output() {
 }
 
 void WaitingWay::commit_output(const Exchange::Outcome& outcome) {
+  if (outcome.collective.kind == Kind::finish) next_model_ = calls_.last_mean.take();
   const bool replaces = next_model_.owner && outcome.weight > 0;
   if (replaces)
     copy_bytes(next_model_.bytes, model_.part_of(model_.values, outcome.collective).bytes);

@@ -14,11 +14,12 @@ namespace starling::embedding {
 // first program that asks for a mix sets the pace, and the others have `patience` times its time. A
 // program that has missed a mix also misses the next ones, until it asks or has missed `bound`.
 //
-// The result of a collective goes straight into the model if the program still has its own values.
+// The result of a mix goes straight into the model if the program still has its own values.
 // If the view ends meanwhile, these replace the half written part. So no joiner, checkpoint or
 // later job gets a model from the middle of a mix. Any other result waits in a buffer.
 //
 // Keeps     with patience one more model, and two while the program waits for the last mean.
+//           The result of that needs a further one.
 class WaitingWay : public Way {
  public:
   void accept(const Request& request) override;

@@ -50,6 +50,9 @@ class Way {
   // is_half_done: the open collective may have written a part of its result.
   virtual void end_view(bool is_half_done, Lock& lock) = 0;
 
+  // This node leaves. Whether the others have all that its program has changed.
+  virtual bool has_handed_over() { return true; }
+
   // --- between views, as in Workload
   virtual void advance_between_views(Lock& lock, bool enough_are_present) = 0;
   virtual bool wants_view() { return true; }

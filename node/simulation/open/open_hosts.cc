@@ -39,6 +39,11 @@ std::string HostProcess::name() const {
   return "host " + std::to_string(host()) + " (started at " + with_digits(started_s, 5) + " s)";
 }
 
+SimProgram::Values HostProcess::result() const {
+  const embedding::Payload& stopped = program->state.model_at_stop;
+  return last.empty() && stopped.owner ? SimProgram::values_in(stopped.bytes) : last;
+}
+
 OpenHosts::OpenHosts(const Scenario& scenario, Observer observer)
     : world(settings_of_open_job(scenario.settings), scenario.seed, links_of_scenario(scenario),
             Scenario::kHosts),
@@ -73,6 +78,8 @@ void OpenHosts::apply(const HostEvent& event) {
   }
   if (!process) return;
   if (event.kind == Kind::freeze) return process->program->freeze(event.for_s);
+  if (event.kind == Kind::stop) return process->program->signal(SIGINT);
+  if (event.kind == Kind::hang) return void(process->hangs = true);
   process->is_told_to_end = true;
   if (event.kind == Kind::leave)
     process->program->signal(SIGTERM);
@@ -130,6 +137,7 @@ void OpenHosts::start(const HostEvent& event) {
   auto& join = process.program->join.emplace(join_options_of(world.config, ""));
   join.address = address_of_host(host);
   join.origin = host;
+  join.token = is_foreign_ ? 2 : 1;
   for (const NodeId other : event.joins) join.seeds.push_back(address_of_host(other));
   join.may_found = event.listens;
   if (event.flaw == HostEvent::Flaw::other_settings) join.shared["shared.seed"] = "another";
@@ -155,11 +163,12 @@ void OpenHosts::react(HostProcess& process, const SimProgram::Values& answer) {
 
 void OpenHosts::ask(HostProcess& process) {
   using Kind = embedding::Collective::Kind;
-  if (!process.lives()) return;
+  if (!process.lives() || process.hangs) return;
   SimProgram::Values x = process.x;
   process.asked = finishes_ ? Kind::finish : Kind::mix;
   if (!finishes_) {
     ++process.steps;
+    foreign_steps += x[ModelRecord::kForeign] > 0 ? 1 : 0;
     add_to_each_copy(x, ModelRecord::kWork);
     add_to_each_copy(x, ModelRecord::kOfHost + process.host());
     if (process.probes_begun < process.most_probes) {

@@ -40,11 +40,13 @@ struct HostProcess {
   std::uint64_t most_probes = 0;          // steps that add to ModelRecord::kProbe
   std::uint64_t probes_begun = 0, probes_made = 0;
   bool is_told_to_end = false;  // by a kill or a signal
+  bool hangs = false;
 
   NodeId host() const { return start.hosts[0]; }
   bool lives() const { return !program->ended(); }
   bool is_right() const { return start.flaw == HostEvent::Flaw::none; }
   std::string name() const;
+  SimProgram::Values result() const;  // of finish, or of a stop; empty: it has none
 };
 
 // The hosts of a scenario, with their disks and programs. Each program steps and mixes until it is
@@ -71,6 +73,7 @@ class OpenHosts {
   std::string logs() const;
 
   SimProgram::World world;
+  std::uint64_t foreign_steps = 0;  // made here, on a model that comes from another job
 
  private:
   struct Machine {

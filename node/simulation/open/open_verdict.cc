@@ -18,10 +18,20 @@ constexpr double kSteady_s = 3;  // hosts that are one job for so long have no j
 constexpr std::uint64_t kProbeSteps = 8;
 constexpr double kModelTolerance = 1e-6;
 constexpr double kTrainedWork = 5;
+constexpr std::uint64_t kLeadOfNews = 2;  // a partition steps on while its hosts move one by one
+
+// Several late replies of pairwise gossip may overshoot, so that the work of the hosts cancels.
+double trace_of_work(const SimProgram::Values& x) {
+  double sum = 0;
+  for (NodeId host = 0; host < Scenario::kHosts; ++host)
+    sum += std::abs(x[ModelRecord::kOfHost + host]);
+  return sum;
+}
 
 class OpenJudge {
  public:
   using Phase = HostEvent::Phase;
+  using Kind = HostEvent::Kind;
   using Values = SimProgram::Values;
 
   explicit OpenJudge(const Scenario& scenario)
@@ -65,15 +75,22 @@ class OpenJudge {
     }
     check_whole(process, x);
     const bool had_own_job = !process.x.empty() && process.x[Record::kForeign] < kModelTolerance;
-    if (x[Record::kForeign] > kModelTolerance && had_own_job && process.x[Record::kWork] > 0)
+    if (x[Record::kForeign] > kModelTolerance && had_own_job && process.x[Record::kWork] > 0 &&
+        kLeadOfNews * hosts_.foreign_steps < process.progress)
       violate("foreign",
               "the checkpoint of another job has replaced the model of " + process.name());
-    if (!process.x.empty() && process.x[Record::kWork] >= kTrainedWork && x[Record::kWork] < 1)
+    if (!process.x.empty() && process.x[Record::kWork] >= kTrainedWork && trace_of_work(x) < 1)
       violate("untrained", process.name() + " has lost its trained model for start values");
     if (process.x.empty()) check_newcomer(process, x);
     for (const HostProcess& other : hosts_.processes)
       if (other.program->entries.empty()) work_at_entry_[{&other, &process}] = x[Record::kWork];
-    if (progress < process.progress)
+    const bool changes_job =
+        !process.x.empty() &&
+        std::abs(x[Record::kForeign] - process.x[Record::kForeign]) > kModelTolerance;
+    // The last progress is exact, so it lacks the steps of a partition that has been dropped.
+    const bool has_dropped_steps =
+        process.asked == embedding::Kind::finish && process.program->entries.size() > 1;
+    if (progress < process.progress && !changes_job && !has_dropped_steps)
       violate("falls", "the progress of " + process.name() + " has fallen from " +
                            std::to_string(process.progress) + " to " + std::to_string(progress));
     if (!has_met_foreign_disk()) check_once(process, x, progress);
@@ -160,8 +177,8 @@ class OpenJudge {
   }
 
   template <class Condition>
-  bool comes_true(Condition condition) {
-    for (const double end_s = hosts_.world.seconds() + kDeadline_s; !condition();)
+  bool comes_true(Condition condition, double more_s = 0) {
+    for (const double end_s = hosts_.world.seconds() + kDeadline_s + more_s; !condition();)
       if (hosts_.world.seconds() > end_s || !wait(kLook_s)) return false;
     return true;
   }
@@ -268,25 +285,46 @@ class OpenJudge {
     };
     const bool is_hit = in_finish([](const HostEvent&) { return true; });
     const bool may_split = in_finish([](const HostEvent& event) { return event.for_s > 0; });
+    const bool hangs = in_finish([](const HostEvent& event) { return event.kind == Kind::hang; });
     hosts_.finish();
     schedule(Phase::finish);
-    if (!comes_true([&] { return std::ranges::none_of(members_, &HostProcess::lives); })) {
+    if (!comes_true([&] { return std::ranges::none_of(members_, &HostProcess::lives); },
+                    hangs ? embedding::HangWatch::kDefaultLimit_s : 0)) {
       if (!is_stuck_) violate("finish", "some processes have not ended");
       return;
     }
-    const HostProcess* first = nullptr;
+    std::vector<const HostProcess*> successful;
     for (const HostProcess* process : members_) {
-      if (process->program->end != "stopped" || process->last.empty()) {
-        if (!process->is_told_to_end && !may_split)
-          violate("finish", process->name() + " has ended: " + process->program->end);
-        continue;
-      }
-      if (!first) first = process;
-      if (process->last != first->last)
-        violate(may_split ? "split end" : "one model",
-                first->name() + " and " + process->name() + " succeed with different models");
+      if (process->program->end == "stopped" && !process->result().empty())
+        successful.push_back(process);
+      else if (!process->is_told_to_end && !may_split && !may_fail_at_end(*process))
+        violate("finish", process->name() + " has ended: " + process->program->end);
+    }
+    for (const HostProcess* process : successful) {
+      for (const HostProcess* other : successful)
+        if (process->result() != other->result() &&
+            !(may_split && has_warned_of_split(*process) && has_warned_of_split(*other)))
+          violate(may_split ? "split end" : "one model",
+                  process->name() + " and " + other->name() + " succeed with different models");
       if (!is_hit) check_calm_steps(*process);
     }
+  }
+
+  static bool has_warned_of_split(const HostProcess& process) {
+    return process.program->log.find("may have gone on with another model") != std::string::npos;
+  }
+
+  // A lone host cannot tell a power cut from a partition.
+  bool may_fail_at_end(const HostProcess& process) const {
+    const std::string& end = process.program->end;
+    if (process.hangs) return end.starts_with("this program has made no call");
+    const auto stays = [](const HostProcess* one) { return !one->is_told_to_end && !one->hangs; };
+    const auto is_silent = [](const HostEvent& event) {
+      return event.kind == Kind::power_off || event.kind == Kind::partition ||
+             event.kind == Kind::freeze;
+    };
+    return end.starts_with("this host is alone") && std::ranges::count_if(members_, stays) == 1 &&
+           std::ranges::any_of(scenario_.events, is_silent);
   }
 
   void check_calm_steps(const HostProcess& process) {

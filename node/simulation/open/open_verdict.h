@@ -17,9 +17,10 @@ struct OpenVerdict {
 //
 //   torn        no model is made of parts of different models.
 //   twice       no step counts twice, neither in the progress nor in the model.
-//   falls       the progress that a process sees does not fall.
+//   falls       the progress that a process sees does not fall, unless it has dropped its model.
 //   untrained   an untrained model never replaces a trained one, or stays in a newcomer.
-//   foreign     the checkpoint of another job never replaces a running model.
+//   foreign     the checkpoint of another job never replaces a running model, unless it has
+//               begun a partition that has since made more steps.
 //   second job  a host that a member has answered founds none; others with join= warn.
 //   stranger    a host with another token or other settings never gets the model.
 //
@@ -30,9 +31,10 @@ struct OpenVerdict {
 //   one job     hosts that can reach each other become one job, and all go on stepping.
 //   checkpoint  that job is as far as the checkpoints of its hosts were.
 //   calm        each step from then on is in the last model once, and in the last progress.
-//   finish      all processes end, and succeed unless a fault hits the finish.
+//   finish      all processes end, and succeed unless they hang, or silence has split the job or
+//               left only one host.
 //   one model   all that report success have equal bits.
-//   split end   the same, after a host was frozen or cut off during the finish.
+//   split end   the same after a host was frozen or cut off there, unless both sides have warned.
 //   stuck       virtual time passes.
 //
 // Errors    ConfigError for a wrong setting.

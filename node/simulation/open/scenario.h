@@ -20,7 +20,9 @@ struct HostEvent {
     backup,
     freeze,
     partition,
-    reset
+    reset,
+    stop,  // as `starling stop`
+    hang   // its program makes no further call
   };
   enum class Flaw : std::uint8_t { none, other_token, other_settings };
   enum class Disk : std::uint8_t { kept, blank, old, foreign };  // old: as at the latest backup

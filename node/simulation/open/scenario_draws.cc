@@ -31,7 +31,8 @@ class ScenarioDraw {
     if (with(0.1)) draw_outage();
     if (with(0.2)) draw_stranger();
     draw_harmless_faults();
-    if (with(0.3)) draw_fault_in_finish();
+    for (int faults = 0; faults < 3 && with(0.4); ++faults) draw_fault_in_finish();
+    if (scenario_.events.back().phase != Phase::finish) draw_forced_end();
     std::ranges::stable_sort(scenario_.events, {},
                              [](const HostEvent& e) { return std::pair(e.phase, e.at_s); });
     return std::move(scenario_);
@@ -59,9 +60,9 @@ class ScenarioDraw {
   }
 
   void draw_settings() {
-    const bool waits = with(0.5);
-    if (waits) scenario_.settings.emplace_back("shared.synchrony.mode=bsp");
-    if (!waits && with(0.3)) scenario_.settings.emplace_back("shared.compression.codec=bfloat16");
+    waits_ = with(0.5);
+    if (waits_) scenario_.settings.emplace_back("shared.synchrony.mode=bsp");
+    if (!waits_ && with(0.3)) scenario_.settings.emplace_back("shared.compression.codec=bfloat16");
     if (with(0.7)) scenario_.settings.emplace_back("shared.chunk=512");
     has_disks_ = with(0.5);
     if (has_disks_) scenario_.settings.emplace_back("shared.membership.checkpoint_every=10");
@@ -161,15 +162,26 @@ class ScenarioDraw {
   void draw_fault_in_finish() {
     const double at_s = between(0, 0.3 + 20 * scenario_.delay_s);
     const NodeId host = any_host();
-    const Kind kind = one_of({Kind::kill, Kind::power_off, Kind::freeze, Kind::partition});
+    const Kind kind =
+        one_of({Kind::kill, Kind::power_off, Kind::leave, Kind::freeze, Kind::partition});
     const bool lasts = kind == Kind::freeze || kind == Kind::partition;
-    add(Phase::finish, at_s, kind, {host}, lasts ? between(0.5, kLongestSilence_s) : 0);
+    add(Phase::finish, at_s, kind, kind == Kind::partition ? side() : std::vector{host},
+        lasts ? between(0.5, kLongestSilence_s) : 0);
+  }
+
+  // The limit of a hang takes ten virtual minutes, so it is rare. An exact mean would wait for that
+  // program before the end, where it has no limit.
+  void draw_forced_end() {
+    const bool hangs = !waits_ && with(0.1), stops = with(hangs ? 0.9 : 0.1);
+    if (hangs) add(Phase::finish, 0, Kind::hang, {any_host()});
+    for (NodeId host = 0; stops && host < starts_.size(); ++host)
+      add(Phase::finish, between(0, 0.5), Kind::stop, {host});
   }
 
   RandomStream stream_;
   Scenario scenario_;
   std::vector<HostEvent> starts_;  // by host
-  bool has_disks_ = false;
+  bool waits_ = false, has_disks_ = false;
 };
 
 }  // namespace

@@ -16,8 +16,9 @@ namespace {
 
 // In the order of the enums.
 constexpr std::array<std::string_view, 3> kPhaseWords{"", "calm+", "finish+"};
-constexpr std::array<std::string_view, 8> kEventWords{"start",  "kill",   "power-off", "leave",
-                                                      "backup", "freeze", "partition", "reset"};
+constexpr std::array<std::string_view, 10> kEventWords{"start",  "kill",   "power-off", "leave",
+                                                       "backup", "freeze", "partition", "reset",
+                                                       "stop",   "hang"};
 constexpr std::array<std::string_view, 3> kFlawWords{"", "other-token", "other-settings"};
 constexpr std::array<std::string_view, 4> kDiskWords{"", "blank-disk", "old-disk", "foreign-disk"};
 constexpr double kUsualStep_s = 0.1, kLeastStep_s = 0.001, kMostSeconds = 3600;
@@ -128,12 +129,14 @@ class StatementReader {
     if (!takes("host")) refuse("host after the time");
     event.hosts = hosts();
     if (!takes_one_of(kEventWords, event.kind))
-      refuse("start, kill, power-off, leave, backup, freeze, partition or reset");
+      refuse("start, kill, power-off, leave, backup, freeze, partition, reset, stop or hang");
     if (event.kind != Kind::partition && event.hosts.size() != (event.kind == Kind::reset ? 2 : 1))
       refuse(event.kind == Kind::reset ? "two hosts" : "one host");
     if (event.phase == HostEvent::Phase::calm && event.kind != Kind::reset &&
         event.kind != Kind::freeze)
       refuse("reset or freeze, because the calm phase must lose nobody");
+    if (event.phase != HostEvent::Phase::finish && event.kind >= Kind::stop)
+      refuse("finish+ before the time of stop and hang");
     if (has_duration(event.kind)) event.for_s = number(next("seconds"), 0.0, kMostSeconds);
     if (event.kind == Kind::start) read_start(event);
     return event;

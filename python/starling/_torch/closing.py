@@ -5,12 +5,13 @@ If they do, its model is out of date, and has no weight in the last mean.
 """
 
 import collections
+import contextlib
 import warnings
 from typing import Any
 
 import torch
 
-from .. import Ended, Lost, Node
+from .. import Ended, Lost, Node, Refused
 from .host import Host
 from .packing import fetched, mapped, tensors_in
 from .replica import Replica
@@ -50,12 +51,14 @@ def _end(host: Host, replica: Replica, leave: bool, end: bool, together: bool) -
                 if host.crew:
                     replica.team.require_copies(all_anew=True)
                 host.stream.apply()
+            if leave and not host.crew:
+                _hand_over(host)
             if agrees:
                 _agree(host, replica, last)
             if not (last or leave or end):
                 return 0
         except Ended:  # nobody waits for this process
-            if agrees:
+            if agrees and not _take_model_of_stop(host, replica):
                 warnings.warn("starling: the run was ended before close(), so the processes "
                               "may have different models", stacklevel=3)
         except Lost as error:
@@ -66,6 +69,23 @@ def _end(host: Host, replica: Replica, leave: bool, end: bool, together: bool) -
             host.door.abort()
             raise
     return Node.close(host.node, leave=leave, end=end)
+
+
+def _hand_over(host: Host) -> None:
+    """Gives the node the steps since the last mix. It passes them on before it leaves."""
+    if host.can.is_pairwise and host.first.rhythm.since > 0:
+        with contextlib.suppress(Refused):  # the model is not finite
+            host.node.start(host.stream.read(), weight=host.first.weight, copy=False)
+
+
+def _take_model_of_stop(host: Host, replica: Replica) -> bool:
+    """After `starling stop`. Returns whether all processes have one model."""
+    try:
+        host.node.finish(host.stream.read())
+    except Ended:
+        return False
+    host.stream.write(last=True)
+    return len(host.replicas) == 1 and not replica.side.has_moving_tensors()
 
 
 def _agree(host: Host, replica: Replica, last: bool) -> None:

@@ -13,8 +13,8 @@ from ..torch import FurtherModel, ModelNode, attach
 from .host import Host, open_places
 from .notices import say
 from .order import Order
-from .place import Place
-from .saving import misfit
+from .place import Place, SavedJob
+from .saving import misfit, token_in
 from .training import _SCHEDULERS
 
 Attached = ModelNode | FurtherModel
@@ -42,24 +42,28 @@ class Run:
     total      the progress at which the training ends, or None
     limit      the steps for which the framework has planned; may be infinite
     reseed     as given to the callback
+    ended      what the checkpoint has instead of a state, if it is from the end of a job
     has_moved  the process does not continue its checkpoint, but at node.optimizer_steps
     order      of the data; a process that continues its checkpoint has the same seed again
     """
 
     def __init__(self, framework: str, ranks: int, model: Any, optimizer: Any, config: Any,
                  options: Mapping[str, Any], *, steps: int, saved: Callable[[int | None], Any],
-                 total: float | None, limit: float, reseed: bool | None) -> None:
+                 total: float | None, limit: float, reseed: bool | None,
+                 ended: SavedJob | None = None) -> None:
         place = Place(config, options, slow_links=False)
         if ranks > 1 and place.claim()[0] is None:
             raise Refused(f"{framework} already averages each gradient over {ranks} processes; "
                           "call starling.torch.hide_other_hosts() or hide_launcher() first in the "
                           "program, or pass the number of this host as id")
+        found = saved(None) if place.is_open else None
         options = {"group": torch.distributed.group.WORLD if ranks > 1 else None,
-                   "own_steps": total is not None, **options}
+                   "own_steps": total is not None,
+                   "_saved": ended or SavedJob(token_in(found)), **options}
         node: Any = attach(model, optimizer, config, **options, steps=steps)
         self.node = node
         self._ranks, self._total, self._limit = ranks, total, limit
-        state = _fitting(node, saved(None if place.is_open else node.id) or None, steps)
+        state = _fitting(node, (found if place.is_open else saved(node.id)) or None, steps)
         # The framework may count more steps than the optimizer, if GradScaler has skipped some.
         node.load_state_dict(state and {**state, "steps": steps})
         self.has_moved = node.joined_state is not None or node.optimizer_steps > steps

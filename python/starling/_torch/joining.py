@@ -16,13 +16,16 @@ from .notices import name_unequal_every
 from .packing import Source, pack, source_of
 from .replica import Replica
 from .resume import assume_progress, follow_most_steps, level_steps, name_unused_steps
+from .saving import is_foreign
 from .tensors import Role
 
 
 def begin_first(host: Host, start: str | int, steps: int | None) -> None:
     """Right after the node has opened."""
     host.received = host.door.take_joined_state()
-    leads = _lead_if_ahead(host, steps or 0)
+    if host.received:  # also if its own checkpoint is about to replace that state
+        host.first.side.require_same_model(host.received[0]["side"])
+    leads = not is_foreign(host, host.place.saved.token) and _lead_if_ahead(host, steps or 0)
     if host.received:
         host.earlier_mixes, host.is_new = host.received[0]["earlier_mixes"], True
         if host.may_lead and (steps or any(one.state for one in host.first.training.optimizers)):
@@ -50,10 +53,11 @@ def begin_first(host: Host, start: str | int, steps: int | None) -> None:
 
 def _lead_if_ahead(host: Host, steps: int) -> bool:
     """If this process alone has made more steps than the job, the job continues from its model."""
-    if not (host.may_lead and host.first.weight and steps > host.node.progress):
+    progress = max(steps, host.place.saved.final_progress)
+    if not (host.may_lead and host.first.weight and progress > host.node.progress):
         return False
-    host.received, host.door.has_joined, host.loaded_progress = [], False, steps
-    host.door.resume(steps, steps)
+    host.received, host.door.has_joined, host.loaded_progress = [], False, progress
+    host.door.resume(progress, steps)
     host.door.import_kept(host.stream.read(), None)
     return True
 

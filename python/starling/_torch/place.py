@@ -20,6 +20,13 @@ class Usual(NamedTuple):
     keys: Mapping[str, object] = {}
 
 
+class SavedJob(NamedTuple):
+    """What a callback knows of the checkpoint whose steps it gives to attach()."""
+
+    token: str | None = None  # its fingerprint
+    final_progress: int = 0  # if that job has ended, and has saved no further state
+
+
 _SLOW_AND_WAITING = Usual(4, 2, True, {"shared.compression.codec": "sparse",
                                        "shared.compression.keep": 0.05,
                                        "shared.compression.bits": 1})
@@ -66,6 +73,7 @@ class Place:
     def __init__(self, config: Any, options: Mapping[str, Any], slow_links: bool) -> None:
         self.options: dict[str, Any] = {"id": None, "meet": None, **options}
         self.options["set"] = dict(options.get("set") or {})
+        self.saved: SavedJob = self.options.pop("_saved", SavedJob())
         self._given = _read(config) | self.options["set"]
         self._name = str(self._given.get("shared.name", "starling"))
         self.keywords = {name: self.options.get(name) for name in _PLACE_KEYWORDS}

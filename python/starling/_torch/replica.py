@@ -34,7 +34,7 @@ class Abilities:
         self.outer = keys["shared.outer.kind"] != "none"
         self.momentum = keys["shared.outer.kind"] in ("momentum", "nesterov") and float(
             keys["shared.outer.momentum"])
-        pairwise = keys["shared.synchrony.mode"] == "pairwise"
+        self.is_pairwise = pairwise = keys["shared.synchrony.mode"] == "pairwise"
         # The codecs of pairwise gossip keep nothing that the program must know of.
         self.slices = pairwise and keys["shared.compression.codec"] != "none"
         codec = "none" if pairwise else keys["shared.compression.codec"]

@@ -25,7 +25,7 @@ from .host import Host
 from .notices import say
 from .packing import Source, source_of, unpack
 from .replica import Replica
-from .saving import misfit, progress_of, restore
+from .saving import is_foreign, misfit, progress_of, restore, token_in
 from .side import CHUNK
 from .tensors import bytes_of, reshard
 
@@ -119,7 +119,9 @@ def assume_progress(host: Host, steps: int) -> None:
     if host.can.waits:
         progress = max(counts) * len(counts)
     else:
-        progress, host.assumed_progress = 0, 0 if host.may_lead else sum(counts)
+        progress = 0
+        host.assumed_progress = 0 if host.may_lead else \
+            max(sum(counts), host.place.saved.final_progress)
     host.door.resume(progress, host.first.training.steps)
 
 
@@ -157,7 +159,8 @@ def load(host: Host, replica: Replica, state: Mapping[str, Any] | None) -> None:
     host.stream.receive()
     is_fresh = not replica.training.has_stepped
     has_model_of_job = host.door.has_joined or host.node.step > 0 and not host.can.means
-    leads = host.may_lead and _progress_in(host, state) > host.node.progress
+    leads = host.may_lead and _progress_in(host, state) > host.node.progress \
+        and not is_foreign(host, token_in(state))
     has_joined = is_fresh and has_model_of_job and not leads
     if has_joined:
         if replica is host.first:

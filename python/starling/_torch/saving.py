@@ -4,6 +4,7 @@ node.state_dict() returns plain values and tensors. Format 2 has these keys:
 
     format, steps   2, and the steps of the optimizer
     progress        of the job; format 1 lacks it, and counts as `steps` of each node
+    token           in an open job, its fingerprint; otherwise None, or missing
     rhythm          every, fragments, the number of the next mix, and the steps since the last one
     layout          a checksum of the shapes of all tensors, and of which ones are trained
     method          the codec and the outer optimizer
@@ -40,7 +41,8 @@ def saved(host: Host, replica: Replica) -> dict[str, Any]:
     rhythm, can, is_first = replica.rhythm, host.can, replica is host.first
     keeps = is_first and can.in_place and not can.plain
     return {"format": FORMAT, "steps": replica.training.steps, "progress": host.node.progress,
-            "method": can.method, "layout": _layout_of(host, replica),
+            "token": host.node.stats().get("token_fingerprint"), "method": can.method,
+            "layout": _layout_of(host, replica),
             "rhythm": [rhythm.every, rhythm.fragments, rhythm.mix, rhythm.since],
             "side": replica.side.saved() if can.means else None,
             "stream": host.stream.saved() if is_first else None,
@@ -49,6 +51,15 @@ def saved(host: Host, replica: Replica) -> dict[str, Any]:
 
 def progress_of(host: Host, state: Mapping[str, Any]) -> int:
     return int(state.get("progress", state["steps"] * host.node.size))
+
+
+def token_in(state: Any) -> str | None:
+    return state.get("token") if isinstance(state, Mapping) else None
+
+
+def is_foreign(host: Host, token: str | None) -> bool:
+    """Whether this process has joined a running job, and its checkpoint names another token."""
+    return host.door.has_joined and token not in (None, host.node.stats().get("token_fingerprint"))
 
 
 def misfit(host: Host, replica: Replica, state: Any) -> str:

@@ -118,6 +118,10 @@ class Side:
                 return False
         return slot.digest() != self._digests[k]
 
+    def has_moving_tensors(self) -> bool:
+        """Whether some tensor that is no counter may differ between the processes."""
+        return bool(self._moving) or any(map(self._has_moved, self._resting))
+
     def _start_moving(self, indices: Iterable[int]) -> None:
         moving = {*self._moving, *indices}
         self._moving = sorted(moving)
@@ -219,8 +223,8 @@ class Side:
         return {"layout": self._layout, "digests": digests, "moving": self._moving,
                 "values": {k: self._slots[k].values() for k in sent}}
 
-    def load(self, state: dict[str, Any]) -> None:
-        """Errors: Refused if this process has another model."""
+    def require_same_model(self, state: dict[str, Any]) -> None:
+        """state: that of a member. Errors: Refused."""
         if state["layout"] != self._layout:
             raise Refused("this process has another model than the others: shapes, types, shards "
                           "or requires_grad differ; attach the model as it was at the start")
@@ -230,6 +234,10 @@ class Side:
         if wrong:
             raise Refused(f"{self._names(wrong)}: this process has other values than the others; "
                           "use the same seed and the same files")
+
+    def load(self, state: dict[str, Any]) -> None:
+        """Errors: Refused if this process has another model."""
+        self.require_same_model(state)
         self._replaced = list(state["values"])
         self.restore(state)
 

@@ -28,7 +28,7 @@ class ExactWay : public WaitingWay {
     if (!wish && context_->program.neighbor_calls.waits() && view.wants_vote(exchange.smallest()))
       wish = Collective{Kind::vote};
     if (!wish) return pause;
-    if (is_patient() || wish->kind == Kind::vote) exchange.announce_wish();
+    if (is_patient() || wish->kind == Kind::vote || wish->is_of_end()) exchange.announce_wish();
     view.propose(exchange, *wish, view.vote(model_.mixes() + 1, can_gossip()));
     return pause;
   }
@@ -60,10 +60,7 @@ class ExactWay : public WaitingWay {
     if (what.is_refusal()) return asked ? calls_.refuse() : void();
     model_.name_after(outcome.view);
     commit_output(outcome);
-    if (what.kind == Kind::mix)
-      end_mix(outcome, asked);
-    else if (asked)
-      calls_.answer_with_model();
+    if (what.kind == Kind::mix) end_mix(outcome, asked);
   }
 
   virtual void end_mix(const Exchange::Outcome& outcome, bool asked) {

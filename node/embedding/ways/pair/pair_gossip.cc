@@ -17,6 +17,9 @@ constexpr std::size_t kBusyVectors = 2, kLeastBusyBytes = 16 << 10;
 // A larger factor would throw the model far beyond those of its neighbors.
 constexpr double kLargestCorrection = 4;
 constexpr Instant kPauseAfterDeclines = 10ms;
+// A chunk that would be slow is cut short, but its headers stay a small part of it.
+constexpr double kSlowChunk_s = 1, kShortChunk_s = 0.25;
+constexpr std::uint64_t kLeastChunkBytes = 4 << 10;
 constexpr const char* kWrongShape = "it sends a chunk of the wrong shape";
 constexpr const char* kNotFinite = "it sends values that are not finite";
 
@@ -33,15 +36,26 @@ PairGossip::PairGossip(const Options& options, const Framing& framing, Peers& pe
                 ? make_whole_transfers()
                 : make_slices(options.dimension, codec_->block(), noise_of({options.self}))) {}
 
-Chunks PairGossip::chunks_of(const Collective& part, const PairCodec& codec) const {
-  const std::size_t blocks = framing_.chunk_bytes / size_of(options_.type) / codec.block();
+Chunks PairGossip::chunks_of(const Collective& part, const PairCodec& codec,
+                             std::uint64_t values) const {
+  const std::uint64_t most = framing_.chunk_bytes / size_of(options_.type);
+  const std::size_t blocks = (values > 0 ? std::min(values, most) : most) / codec.block();
   return {part.count, std::max<std::size_t>(blocks, 1) * codec.block()};
 }
 
+// A new neighbor probably shares the line of the latest one.
+std::uint64_t PairGossip::chunk_values_for(std::size_t j, const Collective& part) const {
+  const double value_s = pairs_[j].value_s.value_or(latest_value_s_);
+  const std::uint64_t whole =
+      std::min<std::uint64_t>(chunks_of(part, *codec_, 0).length, part.count);
+  if (copies_ || value_s * static_cast<double>(whole) <= kSlowChunk_s) return 0;
+  return std::max(static_cast<std::uint64_t>(kShortChunk_s / value_s),
+                  whole * kLeastChunkBytes / codec_->request_bytes(whole));
+}
+
 PairGossip::Chunk PairGossip::chunk_of(const FineValues& y, const Collective& part,
-                                       const PairCodec& codec, std::uint32_t chunk, NodeId asker,
-                                       NodeId server, std::uint32_t number) const {
-  const Chunks chunks = chunks_of(part, codec);
+                                       const Chunks& chunks, std::uint32_t chunk, NodeId asker,
+                                       NodeId server, std::uint32_t number) {
   const std::uint64_t begin = part.begin + chunks.begin(chunk);
   return {{begin, noise_of({asker, server, number, begin})}, y.part(begin, chunks.size(chunk))};
 }
@@ -123,7 +137,8 @@ bool PairGossip::is_busy(std::size_t bytes) const {
     if (const auto& service = pairs_[j].service) {
       const PairCodec& codec = codec_for(service->is_copy);
       const Collective& part = service->part;
-      owed += codec.reply_bytes(part.count - chunks_of(part, codec).begin(service->served));
+      owed += codec.reply_bytes(
+          part.count - chunks_of(part, codec, service->chunk_values).begin(service->served));
     }
   }
   return owed >= std::max(kBusyVectors * bytes, kLeastBusyBytes);
@@ -139,7 +154,7 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
   const Collective& part = frame.label.collective;
   Pair& pair = pairs_[j];
   PairCodec& codec = codec_for(request.wants_copy);
-  const Chunks chunks = chunks_of(part, codec);
+  const Chunks chunks = chunks_of(part, codec, request.chunk_values);
   require_of(frame,
              part.begin % codec.block() == 0 && frame.chunk < chunks.count() &&
                  frame.values.bytes.size() == codec.request_bytes(chunks.size(frame.chunk)),
@@ -153,13 +168,14 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
     // A copy changes nothing here. Over a long link, every request for one would cross.
     const bool declines = (crosses && !request.wants_copy) || copies_ || !from.is_member ||
                           is_busy(codec.reply_bytes(part.count));
-    pair.service = {part, request.number, request.wants_copy};
+    pair.service = {part, request.number, request.wants_copy, request.chunk_values};
     if (declines) decline(j);
   }
   if (!pair.service || pair.service->part != part || pair.service->number != request.number)
     return;  // a declined request
   require_of(frame,
-             frame.chunk == pair.service->served && request.wants_copy == pair.service->is_copy,
+             frame.chunk == pair.service->served && request.wants_copy == pair.service->is_copy &&
+                 request.chunk_values == pair.service->chunk_values,
              "it sends chunks in the wrong order");
 
   if (!request.wants_copy) weight_ = weight_.value_or(request.weight == 1 ? 1 : 0);
@@ -167,14 +183,14 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
   const double theirs = request.wants_copy ? 0 : request.weight, both = weight + theirs;
   const auto share_of = [both](double one) { return both > 0 ? one / both : 0.5; };
   const Chunk own =
-      chunk_of(y, part, codec, frame.chunk, peers_.status(j).id, options_.self, request.number);
+      chunk_of(y, part, chunks, frame.chunk, peers_.status(j).id, options_.self, request.number);
   const Storage d = room_for(codec.reply_bytes(own.y.size()));
   require_of(frame,
              codec.serve(own.place, frame.values.bytes.data(), 2 * share_of(theirs), own.y,
                          d.bytes.data()),
              kNotFinite);
   peers_.send(j, {part, message::Reply{request.number, 2 * share_of(weight)}}, frame.chunk, d);
-  if (++pair.service->served < chunks.count()) return;
+  if (++pair.service->served < chunks.count() && !request.is_last) return;
   pair.service.reset();
   ++counts_.served;
   mixes_without_transfer_ = 0;
@@ -189,14 +205,18 @@ void PairGossip::take_reply(const Arrival& frame, const message::Reply& reply, c
              "it replies to a chunk that it was not asked for");
   const std::size_t j = frame.neighbor;
   PairCodec& codec = codec_for(copies_);
-  const Chunk own = chunk_of(y, request.part, codec, frame.chunk, options_.self,
+  const Chunks chunks = chunks_of(request.part, codec, request.chunk_values);
+  const Chunk own = chunk_of(y, request.part, chunks, frame.chunk, options_.self,
                              peers_.status(j).id, pair.requests);
   require_of(frame, frame.values.bytes.size() == codec.reply_bytes(own.y.size()), kWrongShape);
   if (copies_) own.y.clear();  // another neighbor may have answered this chunk, too
   require_of(frame, codec.take(own.place, frame.values.bytes.data(), -reply.factor, own.y),
              kNotFinite);
   counts_.values += own.y.size();
-  if (++request.answered < chunks_of(request.part, codec).count()) return;
+  const std::chrono::duration<double> busy = now - request.since - peers_.round_trip(j);
+  pair.value_s = latest_value_s_ =
+      busy.count() / static_cast<double>(chunks.begin(frame.chunk) + own.y.size());
+  if (++request.answered < request.end) return;
   // One slow neighbor must not make every later reply look punctual.
   const Instant took = now - request.since, usual = usual_time_.value_or(took);
   usual_time_ = (3 * usual + std::min(took, 2 * usual + 1ms)) / 4;
@@ -278,7 +298,8 @@ bool PairGossip::ask(Instant now) {
   const std::optional<Collective> part = plan().take(j, punctual);
   if (!part) return false;
   ++pairs_[j].requests;
-  pairs_[j].request = {*part, now};
+  const std::uint64_t values = chunk_values_for(j, *part);
+  pairs_[j].request = {*part, now, values, chunks_of(*part, codec_for(copies_), values).count()};
   return true;
 }
 
@@ -290,12 +311,13 @@ void PairGossip::send_chunks(std::size_t j, const FineValues& y) {
   const Peers::Status peer = peers_.status(j);
   const std::uint32_t ahead = pair.declined ? 1 : peer.window;
   PairCodec& codec = codec_for(copies_);
-  const std::uint32_t end =
-      std::min(request.answered + ahead, chunks_of(request.part, codec).count());
-  const message::Request asks{pair.requests, weight_.value_or(1), copies_, peer.ticket.value_or(0)};
-  for (; request.sent < end; ++request.sent) {
+  const Chunks chunks = chunks_of(request.part, codec, request.chunk_values);
+  message::Request asks{pair.requests, weight_.value_or(1), copies_, peer.ticket.value_or(0),
+                        request.chunk_values};
+  for (; request.sent < std::min(request.answered + ahead, request.end); ++request.sent) {
+    asks.is_last = request.sent + 1 == request.end && request.end < chunks.count();
     const Chunk own =
-        chunk_of(y, request.part, codec, request.sent, options_.self, peer.id, pair.requests);
+        chunk_of(y, request.part, chunks, request.sent, options_.self, peer.id, pair.requests);
     const Storage values = room_for(codec.request_bytes(own.y.size()));
     if (copies_)  // the difference from zeros is the model itself
       std::ranges::fill(values.bytes, std::byte{0});
@@ -309,7 +331,15 @@ bool PairGossip::settle() {
   plan().clear();
   latest_part_.reset();
   asks_again_at_ = Instant(0);
+  for (Pair& pair : pairs_)
+    if (pair.request) pair.request->end = std::min(pair.request->end, pair.request->sent + 1);
   return !most_overdue();
+}
+
+bool PairGossip::is_idle() const {
+  for (std::size_t j = 0; j < pairs_.size(); ++j)
+    if (is_active(j) && (pairs_[j].request || pairs_[j].service || plan().has_wish())) return false;
+  return true;
 }
 
 void PairGossip::forget_requests() {

@@ -27,6 +27,9 @@ namespace starling::embedding {
 // So no delay changes the sum of m y, and neither does the rounding of d. A reply is lost only with
 // one of its two processes. A TransferPlan chooses the values, and a PairCodec how they travel.
 //
+// Bytes that a link has taken cannot be called back, and the end of a job must wait for them. So on
+// a slow link the chunks are short, and a transfer may end after any of them.
+//
 // If two nodes served each other at once, they would swap their models. So the lower id declines a
 // request that crosses its own, and no node asks a neighbor that it serves.
 //
@@ -69,8 +72,10 @@ class PairGossip {
   // While this is set, this node serves requests, but makes none.
   void pause(bool pauses) { pauses_ = pauses; }
   bool is_paused() const { return pauses_; }
-  // Begins no further transfer. Returns whether no reply is due from a member.
+  // Begins no further transfer, and cuts the open ones short. Returns whether no reply is due from
+  // a member.
   bool settle();
+  bool is_idle() const;  // no transfer with an active member is wanted or open
   // y gets replaced, so the replies that are still due must not change it. This also ends a copy.
   void forget_requests();
 
@@ -81,20 +86,24 @@ class PairGossip {
   struct Request {  // of this node
     Collective part;
     Instant since{0};
-    std::uint32_t sent = 0, answered = 0;  // chunks
+    std::uint64_t chunk_values = 0;  // as in message::Request
+    std::uint32_t end = 0;           // in chunks, as are the next two
+    std::uint32_t sent = 0, answered = 0;
   };
   struct Service {  // for the neighbor
     Collective part;
     std::uint32_t number = 0;  // of its request
     bool is_copy = false;
+    std::uint64_t chunk_values = 0;
     std::uint32_t served = 0;  // chunks
   };
   struct Pair {  // what is open between this node and a peer
     std::optional<Request> request;
     std::optional<Service> service;
-    std::uint32_t requests = 0;  // so far, which is the number of the latest one
-    bool declined = false;       // the latest request
-    bool tried = false;          // for the transfer that is wanted next
+    std::uint32_t requests = 0;     // so far, which is the number of the latest one
+    bool declined = false;          // the latest request
+    bool tried = false;             // for the transfer that is wanted next
+    std::optional<double> value_s;  // the time per value, there and back, in the latest transfer
   };
   struct Chunk {
     PairCodec::Place place;
@@ -103,10 +112,11 @@ class PairGossip {
 
   // A copy of the model travels as it is.
   PairCodec& codec_for(bool copy) const { return copy ? *plain_ : *codec_; }
-  Chunks chunks_of(const Collective& part, const PairCodec& codec) const;
+  Chunks chunks_of(const Collective& part, const PairCodec& codec, std::uint64_t values) const;
+  std::uint64_t chunk_values_for(std::size_t j, const Collective& part) const;
   // asker, number: of the request.
-  Chunk chunk_of(const FineValues& y, const Collective& part, const PairCodec& codec,
-                 std::uint32_t chunk, NodeId asker, NodeId server, std::uint32_t number) const;
+  static Chunk chunk_of(const FineValues& y, const Collective& part, const Chunks& chunks,
+                        std::uint32_t chunk, NodeId asker, NodeId server, std::uint32_t number);
   TransferPlan& plan() const { return copies_ ? *whole_ : *plan_; }
   Storage room_for(std::size_t bytes) const;
   bool is_member(std::size_t j) const { return peers_.status(j).is_member; }
@@ -139,6 +149,7 @@ class PairGossip {
   std::uint64_t mixes_ = 0, mixes_without_transfer_ = 0;
   std::optional<double> weight_;
   std::optional<Instant> usual_time_;  // of a transfer
+  double latest_value_s_ = 0;
   Instant asks_again_at_{0};
   TransferCounts counts_;
 };

@@ -88,27 +88,8 @@ class OpenPairWay final : public PairWay {
       model_.history.mark = std::max(model_.history.mark, host.counts.mark);
   }
 
-  // A view of an open job never lacks nodes, so that means and the end do not wait for them.
-  bool awaits_hosts() override {
-    const ParticipantOptions& options = context_->cluster.options;
-    const std::size_t least = options.settings.membership.min_nodes;
-    if (members_.size() >= least) {
-      too_few_since_.reset();
-      return false;
-    }
-    const std::string text = "the job has " + std::to_string(members_.size()) + " of " +
-                             std::to_string(least) + " hosts (shared.membership.min_nodes)";
-    if (!too_few_since_) {
-      too_few_since_ = context_->now();
-      context_->notify(text + ", so this program waits");
-      context_->report();
-    }
-    if (context_->now() - *too_few_since_ > std::chrono::duration<double>(options.hold_limit_s))
-      throw LostError(text + ", and local.hold_limit has passed");
-    return true;
-  }
-
-  std::optional<Instant> too_few_since_;
+  // A view of an open job never lacks nodes, so that means do not wait for them.
+  bool awaits_hosts() override { return context_->role.awaits_hosts(*context_, members_.size()); }
 };
 
 }  // namespace

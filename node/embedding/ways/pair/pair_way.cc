@@ -52,15 +52,24 @@ void PairWay::advance_between_views(Lock& lock, bool enough_are_present) {
   serve_program(lock, enough_are_present);
 }
 
+bool PairWay::must_keep_model() const {
+  return rests_ || calls_.holds_last_mean() || context_->program.has_mean_of_stop();
+}
+
+bool PairWay::has_handed_over() {
+  return !gossip_ || must_keep_model() ||
+         (!context_->program.slot.has_request() && gossip_->is_idle());
+}
+
 // Advances the transfers, and answers a mix.
 void PairWay::serve_program(Lock& lock, bool may_mix) {
   ProgramState& program = context_->program;
-  if (!program.opened || !program.is_member || rests_) return;
+  if (!program.opened || !program.is_member || must_keep_model()) return;
   if (may_mix) context_->take_request(lock);
   if (context_->member.exit) return;
   gossip().advance(y(), context_->now());
   guard_->watch(members_, y(), context_->now());
-  if (!calls_.pending(Kind::mix) || program.stop_at) return;
+  if (!calls_.pending(Kind::mix) || program.stop_at || program.handover.has_begun()) return;
   // Each program has its own steps, so the run ends when all have made them.
   if (model_.mixes() >= context_->settings.stop.steps) program.says_goodbye = true;
   if (program.says_goodbye || gossip().holds_program() || awaits_hosts()) return;
@@ -138,6 +147,7 @@ Wish PairWay::choose(ProgramView& view, const Wish& seen) {
   if (context_->member.exit) return std::nullopt;
   program.must_finish |= is_a(seen, Kind::settle);
   context_->other_call = seen.value_or(Collective{}).other_call();
+  if (is_stopped_) return end_of_gossip();
   if (gossip().is_paused()) return gossip().most_overdue() ? Wish() : Collective{Kind::vote};
   // A process that joins after the last mean must not make the others wait for a second one.
   if (program.says_goodbye && calls_.has_finished() && !program.stop_at)
@@ -146,10 +156,15 @@ Wish PairWay::choose(ProgramView& view, const Wish& seen) {
   if (view.wants_vote(seen)) return Collective{Kind::vote};
   const Wish wish = calls_.wish();
   if (is_a(wish, Kind::mean)) return wish;
-  const bool finishes = is_a(wish, Kind::finish);
-  if (!(finishes || program.says_goodbye) || !gossip().settle()) return std::nullopt;
-  if (!finishes) return Collective{Kind::goodbye};
-  return rests_ ? wish : Collective{Kind::settle};
+  if (is_a(wish, Kind::finish))
+    return rests_ || context_->role.may_finish(*context_) ? end_of_gossip() : std::nullopt;
+  return program.says_goodbye && gossip().settle() ? Wish(Collective{Kind::goodbye}) : std::nullopt;
+}
+
+Wish PairWay::end_of_gossip() {
+  if (!gossip().settle()) return std::nullopt;
+  if (!rests_) return Collective{Kind::settle};
+  return Collective{Kind::finish, 0, 0, model_.dimension(), model_.type};
 }
 
 bool PairWay::allows(const Collective& what) const {
@@ -159,11 +174,12 @@ bool PairWay::allows(const Collective& what) const {
 
 Transfer PairWay::transfer(const Collective& what) {
   if (what.kind != Kind::finish) return calls_.transfer(what);
-  last_mean_ = allocate(model_.values.bytes.size());
-  return {what.type, what.count, model_.values, calls_.weight(), last_mean_};
+  return calls_.last_mean.rest_of({what.type, what.count, model_.values, calls_.weight()});
 }
 
 void PairWay::commit(const Exchange::Outcome& outcome) {
+  is_stopped_ = outcome.collective.kind == Kind::stop ||
+                (is_stopped_ && outcome.collective.kind == Kind::settle);
   context_->program.makes_last_mean = rests_ = outcome.collective.kind == Kind::settle;
   const SwitchVotes& votes = outcome.votes;
   gossip().pause(!gossip().is_paused() && votes.least != 0 && votes.least == votes.most);
@@ -172,10 +188,9 @@ void PairWay::commit(const Exchange::Outcome& outcome) {
     y().round(noise_of({context_->cluster.options.self, model_.mixes()}));
   }
   if (outcome.collective.kind != Kind::finish) return;
-  const Storage mean = std::exchange(last_mean_, {});
+  const Storage mean = calls_.last_mean.take();
   if (outcome.weight > 0) copy_bytes(mean.bytes, model_.values.bytes);
   model_.name_after(outcome.view);
-  if (calls_.asked_for(outcome.collective)) calls_.answer_with_model();
 }
 
 // --- clusters and views
@@ -204,8 +219,7 @@ void PairWay::use_peers(const View& view, const RunParameters& parameters) {
 }
 
 void PairWay::end_view(bool, Lock&) {
-  last_mean_ = {};
-  context_->program.makes_last_mean = rests_ = false;
+  context_->program.makes_last_mean = rests_ = is_stopped_ = false;
   if (gossip_) gossip_->pause(false);
 }
 
@@ -248,6 +262,7 @@ void PairWay::continue_early(Lock& lock) {
   on_early_copy();
   context_->become_member();
   context_->announce_view(lock, view, parameters);
+  context_->report();
   context_->open_program();
 }
 

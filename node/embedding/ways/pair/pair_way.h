@@ -15,7 +15,7 @@ namespace starling::embedding {
 // first, all nodes pause their requests, and each gives the second when it has its replies.
 //
 // Keeps     two copies of the model, and for values of 16 bits their rest (fine_values.h). The last
-//           mean needs a third, because a view may end in its middle.
+//           mean needs a third (last_mean.h).
 class PairWay : public Way {
  public:
   PairWay(const Config& config, SharedModel& model, Calls& calls, JumpGuard::Rule on_jump);
@@ -29,6 +29,7 @@ class PairWay : public Way {
   void leave() override;
   void use(const ProgramView& view) override;
   void end_view(bool, Lock&) override;
+  bool has_handed_over() override;
   void advance_between_views(Lock& lock, bool enough_are_present) override;
 
   bool has_own_models() const override { return true; }
@@ -62,11 +63,13 @@ class PairWay : public Way {
  private:
   PairGossip& gossip();
   FineValues y();
+  bool must_keep_model() const;
   void look_for_stop();
   void advise_codec();
   void scale_received(double factor);
   void serve_program(Lock& lock, bool may_mix);
   Wish choose(ProgramView& view, const Wish& seen);
+  Wish end_of_gossip();  // the next collective toward the last mean
   void use_peers(const View& view, const RunParameters& parameters);
   void continue_early(Lock& lock);
   void give_up_early_start();
@@ -74,13 +77,13 @@ class PairWay : public Way {
   const std::string codec_;
   const bool has_default_bound_;
   const JumpGuard::Rule on_jump_;
-  Storage last_mean_;                 // until it is complete
   Storage rest_;                      // of y()
   std::uint64_t seen_version_ = 0;    // of the cluster state
   std::unique_ptr<ViewPeers> peers_;  // these two last as long as the cluster
   std::optional<PairGossip> gossip_;
   bool knows_weight_ = false;  // the program has given one
   bool rests_ = false;         // during the last mean
+  bool is_stopped_ = false;    // by a command, so the last mean needs no program
 };
 
 }  // namespace starling::embedding

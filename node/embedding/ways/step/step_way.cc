@@ -131,7 +131,6 @@ void StepWay::commit_model(const Exchange::Outcome& outcome, bool asked) {
     return answer_mix(outcome.weight, asked);
   }
   model_.name_after(outcome.view);
-  if (asked) calls_.answer_with_model();
 }
 
 // --- views

@@ -1,0 +1,213 @@
+// A program in an open job.
+
+#include <algorithm>
+#include <utility>
+
+#include "node/cli/error.h"
+#include "node/cluster/open/open_job.h"
+#include "node/embedding/views/program_context.h"
+#include "node/embedding/views/program_role.h"
+#include "node/files/program_snapshot.h"
+
+namespace starling::embedding {
+
+namespace {
+
+// A host that is cut off gives the others this time to come back, before its `finish` fails.
+constexpr Instant kTimeToReunite = std::chrono::seconds(20);
+// Each newcomer costs a view. While hosts die at the end, their replacements must not add to that.
+constexpr Instant kClosedAfterLoss = std::chrono::seconds(5);
+
+// A program goes on when its host moves to another partition. It keeps its own counts, and gets the
+// model of that partition like a process that joins.
+class OpenRole final : public ProgramRole {
+ public:
+  OpenRole(Member& member, ProgramState& program) : member_(member), program_(program) {}
+
+  ClusterKind& kind() override { return job_; }
+  std::optional<NodeId> slot() const override { return member_.self; }
+  bool believes_any_stop() const override { return true; }
+
+  void enter(ProgramContext& context) override {
+    const Entry& entry = join_.entry();
+    History& history = program_.model->history;
+    program_.is_member = false;
+    program_.file.reset();
+    program_.neighbor_calls.leave_job();
+    program_.newest_values.leave_job();
+    program_.clock->move_to(entry.slot, entry.founds && program_.opened ? entry.own_progress : 0);
+    program_.attendance.leave_partition(context.now());
+    program_.calls->last_mean.keep_first(0);
+    if (entry.descent.root != program_.job.descent.root) program_.clock->allow_fall();
+    program_.job = {join_.token(), entry.descent};
+    if (!entry.notice.empty()) context.notify(entry.notice);
+    set_foreign_checkpoints_aside(context);
+    if (!program_.opened) {
+      program_.joined_state.reset();
+      history = {.has_model = 1};
+      return;
+    }
+    // Where mixes wait, the old model stays until the view has brought the new one.
+    const bool has_own_pace = program_.way->has_own_pace();
+    member_.local = {true, history.mixes, {}, {}};
+    history = {.has_model = entry.founds || !has_own_pace ? 1u : 0u,
+               .mixes = entry.founds || has_own_pace ? history.mixes : 0};
+  }
+
+  void begin_view(ProgramContext&, const Start&, const View*) override {
+    const bool has_moved = !join_.entry().founds && !program_.is_member;
+    program_.is_outdated |= has_moved && !program_.way->has_own_pace();
+  }
+
+  // A host may gossip for long before its first view. It has a current model, and has missed no
+  // call, so it gets the history of the others. Only they can have a result to give.
+  void align(std::vector<History>& of_all) const override {
+    if (!program_.way->has_own_pace()) return;
+    const History elder = std::ranges::max(of_all, {}, [](const History& one) {
+      return std::pair(one.begun.number, one.collectives);
+    });
+    for (History& one : of_all) {
+      if (one.begun.number > 0 || elder.begun.number == 0 || one.is_file) continue;
+      one.collectives = elder.collectives;
+      one.model = elder.model;
+      one.begun = elder.begun;
+      one.holds_mean = 0;
+      one.spoiled = 1;
+    }
+  }
+
+  // The members change all the time, so the result keeps only the first view and the latest one.
+  void record_view(ProgramContext& context, const View& next) override {
+    auto& views = context.result.views;
+    if (views.empty()) return;
+    if (next.size() == 1 && member_.settings.membership.min_nodes <= 1 &&
+        views.back().members.size() > 1)
+      context.notify(
+          "this host has lost all others, and goes on alone; if they are only cut off, it joins "
+          "them again when it reaches one");
+    if (views.size() > 1) views.pop_back();
+  }
+
+  void publish(ProgramContext& context) override {
+    if (!program_.is_member) return;
+    if (const std::string text = join_.take_warning(); !text.empty()) context.notify(text);
+    follow_hosts();
+    const Calls& calls = *program_.calls;
+    const auto& loss = program_.attendance.loss_at_end();
+    const bool is_ending = program_.makes_last_mean || calls.last_mean.complete() > 0 ||
+                           calls.holds_last_mean() ||
+                           (loss && member_.now() - *loss < kClosedAfterLoss);
+    const std::size_t present = program_.attendance.present();
+    const bool needs_hosts = present == 1 || present < member_.settings.membership.min_nodes;
+    join_.stand({true, program_.clock->progress(),
+                 calls.has_finished() || program_.stop_at.has_value(),
+                 program_.makes_last_mean || (is_ending && !needs_hosts), program_.needs_view()});
+  }
+
+  bool awaits_hosts(ProgramContext& context, std::size_t present) override {
+    const std::size_t least = member_.settings.membership.min_nodes;
+    if (present >= least) {
+      too_few_since_.reset();
+      return false;
+    }
+    const std::string text = "the job has " + std::to_string(present) + " of " +
+                             std::to_string(least) + " hosts (shared.membership.min_nodes)";
+    if (!too_few_since_) {
+      too_few_since_ = member_.now();
+      context.notify(text + ", so this program waits");
+      context.report();
+    }
+    if (member_.seconds_since(*too_few_since_) > member_.options.hold_limit_s)
+      throw LostError(text + ", and local.hold_limit has passed");
+    return true;
+  }
+
+  // An algorithm that is stopped reports no success, so it waits for nobody.
+  bool may_finish(ProgramContext& context) override {
+    return member_.stops ||
+           (may_report_success(context) && !awaits_hosts(context, member_.view.size()));
+  }
+
+  bool may_report_success(ProgramContext& context) override {
+    follow_hosts();
+    if (program_.attendance.view_id() != member_.view.id) return false;  // the next view decides
+    const auto since = std::max(program_.attendance.cut_off_at(), join_.met_rival_at());
+    if (!since || member_.view.size() > 1 || member_.stops) return true;
+    const std::string lost = describe_missing_hosts(program_.attendance.hosts().missing);
+    const std::string text =
+        "this host is alone, and cannot know whether the job has gone on without it: " +
+        (lost.empty() ? "it has met a part that was ahead" : "it has lost " + lost);
+    const double waited_s = member_.seconds_since(*since);
+    if (std::chrono::duration<double>(waited_s) > kTimeToReunite ||
+        waited_s > member_.options.hold_limit_s)
+      throw LostError(text + "; x keeps its values, and the run folder has them");
+    if (!std::exchange(has_named_doubt_, true)) {
+      context.notify(text + "; it waits up to " + in_whole_seconds(kTimeToReunite) + " for them");
+      context.report();
+    }
+    return false;
+  }
+
+  LastMeanHosts end_last_mean(ProgramContext& context) override {
+    follow_hosts();
+    LastMeanHosts hosts = program_.attendance.hosts();
+    const auto may_live = [](const LastMeanHosts::Host& host) { return host.why != "ended"; };
+    if (!hosts.missing.empty())
+      context.notify("the last mean lacks " + describe_missing_hosts(hosts.missing) +
+                     (std::ranges::any_of(hosts.missing, may_live)
+                          ? "; a host that has not ended may have gone on with another model"
+                          : ""));
+    else if (hosts.present.size() == 1 && program_.file && program_.file->other_hosts > 0)
+      context.notify(
+          "this host has finished alone, from a checkpoint of a job with further hosts; if those "
+          "have finished, they have another model");
+    return hosts;
+  }
+
+  bool awaits_heir() const override {
+    const ClusterState& state = member_.state;
+    return program_.attendance.present() == 1 &&
+           std::ranges::any_of(state.listed(), [&](NodeId i) { return !state.slot(i).has_model; });
+  }
+
+  // Gossip would only average this model with the others. So they must come to this host instead.
+  void on_load(std::uint64_t progress) override {
+    JobNews& news = *program_.clock->news();
+    if (member_.state.listed().size() <= 1)
+      return news.raise_earlier(progress - std::min(progress, news.made()));
+    join_.secede(progress);
+    member_.exit = Move{};
+  }
+
+ private:
+  void follow_hosts() {
+    const Wish wish = program_.calls->wish();
+    program_.attendance.follow(member_.state, member_.self, wish && wish->is_of_end(),
+                               member_.now());
+  }
+
+  // They must neither lead a view, nor be overwritten.
+  void set_foreign_checkpoints_aside(ProgramContext& context) const {
+    Checkpoints* const disk = member_.options.checkpoints.get();
+    if (!disk || disk->held().empty() || join_.entry().founds) return;
+    const Descent stored = descent_in(disk->read(disk->held().back()), join_.token());
+    if (stored.root != join_.entry().descent.root)
+      context.notify(disk->set_aside_after(0) +
+                     " comes from a job with another token, so this host does not use it");
+  }
+
+  Member& member_;
+  ProgramState& program_;
+  JoinHandshake& join_ = *member_.options.join;
+  OpenJob job_{member_, join_};
+  std::optional<Instant> too_few_since_;
+  bool has_named_doubt_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<ProgramRole> make_open_role(Member& member, ProgramState& program) {
+  return std::make_unique<OpenRole>(member, program);
+}
+
+}  // namespace starling::embedding
