@@ -66,7 +66,8 @@ struct LocalSettings {
         "once")
         .from(0, 1e9);
     key("stall_limit", stall_limit,
-        "seconds to wait for a neighbor that is alive but sends no vector; 0: no limit")
+        "seconds to wait for a neighbor that is alive but sends no vector; 0: no limit. A program "
+        "has none by default, except 600 s while others wait at their end")
         .from(0, 1e9);
     key("on_jump", on_jump,
         "in pairwise gossip: a change that makes x 100 times larger; auto: drop in an open job or "

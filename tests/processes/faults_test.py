@@ -180,14 +180,12 @@ class Faults(unittest.TestCase):
 
     def out_of_space(self, cluster: Cluster, node: int, cause: str) -> None:
         codes = cluster.wait(60)
-        expected = {i: 4 for i in range(cluster.size)} | {node: 1}
-        self.assertEqual(codes, expected, cluster.messages())
+        self.assertEqual([codes[i] for i in range(cluster.size) if i != node],
+                         [0] * (cluster.size - 1), cluster.messages())
         path = re.escape(str(cluster.node_folder(node)))
-        self.assertRegex(cluster.nodes[node].errors(), rf"{path}/\S+: .*{cause}")
-        for other in self.others(cluster, node):
-            self.assertRegex(other.errors(), rf"lost node {node} at step \d+: .*{cause}")
+        self.assertRegex(cluster.nodes[node].errors(), rf"{path}/\S+: .*{cause}; the run goes on")
 
-    def test_a_full_disk_on_one_node_ends_the_run_and_the_error_has_the_path(self):
+    def test_a_full_disk_on_one_node_ends_no_run_and_the_warning_has_the_path(self):
         cluster = Cluster(self, heart(5))
         folder = cluster.node_folder(2)
         folder.mkdir(parents=True)
@@ -203,7 +201,7 @@ class Faults(unittest.TestCase):
         cluster.start()
         self.out_of_space(cluster, 2, "No space left on device")
 
-    def test_a_file_size_limit_on_one_node_ends_the_run_and_the_error_has_the_path(self):
+    def test_a_file_size_limit_on_one_node_ends_no_run_and_the_warning_has_the_path(self):
         def limit():
             resource.setrlimit(resource.RLIMIT_FSIZE, (12_000, 12_000))
 

@@ -251,6 +251,18 @@ class Models(ThreeSites):
 class Mistakes(ThreeSites):
     limits = {"local.min_level_rows": 4, "local.min_rows": 20}
 
+    def test_a_late_offer_of_a_refused_call_does_not_meet_the_next_call(self):
+        links, Call = self.sites[1]._links, starling._site.calls.Call
+        refused, verdict = Call(links, "sum"), {"code": 2, "text": "the sites differ"}
+        links._store(0, {"name": "a", "facts": {}, "round": ["a", refused.name, "c"],
+                         "verdict": verdict}, b"", refused.name)
+        with self.assertRaises(starling.Refused):
+            refused._offer_of(0)
+        links._store(2, {"name": "c", "facts": {}}, b"", refused.name)
+        self.assertIsNone(Call(links, "sum")._offer_of(2))
+        links._store(2, {"name": "c", "verdict": verdict}, b"", "")
+        self.assertEqual(self.results(lambda site: site.sum(1)), [3] * 3)
+
     def expect_no_value_left(self, action):
         sent = self.sent_during(action)
         self.assertTrue(sent)

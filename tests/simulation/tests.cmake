@@ -157,6 +157,11 @@ endfunction()
 set(short_steps --speeds constant --compute-time 885ms)
 set(long_steps --speeds constant --compute-time 2s --set shared.stop.steps=42)
 set(plain_pairwise --set shared.synchrony.mode=pairwise --set shared.membership.checkpoint_every=3)
+simulation_order(guest_of_its_own_view 7 620001930..620001939 CONFIG plain
+  SET --set shared.topology.kind=grid --set shared.membership.checkpoint_every=0)
+simulation_order(newton_lands_on_a_bound 4 610000200..610000209
+  CONFIG plain SET --set shared.topology.kind=path --set shared.algorithm.kind=newton
+  --set shared.objective.upper=0.05)
 simulation_order(rows_after_faults 4 1..5 CONFIG balance)
 simulation_order(session_of_an_old_view 3 1..10 BUG session_taken_for_resumed credit
   SET ${one_limit} --compute-time 10ms)

@@ -99,8 +99,8 @@ Membership::State Membership::step_outside(Attempt& attempt) {
   return State::fetching;
 }
 
-// A donor may have begun the view that this node has prepared. It then waits for this node, and never
-// reaches the end of a step, at which it would give its model.
+// A donor may have begun the view that this node has prepared. It then waits for this node, and
+// never reaches the end of a step, at which it would give its model.
 Membership::State Membership::step_fetching(const Attempt& attempt) const {
   const auto is_member = [&](NodeId i) { return attempt.view.holds(i); };
   const bool is_awaited = attempt.is_fetching && member_.has_prepared(member_.self, attempt.view) &&

@@ -67,10 +67,14 @@ void Heartbeats::judge(Neighbor& n) {
 
 // The heartbeats of six hosts alone can fill 256 kbit/s. The peer sees the same queues, and allows
 // at least three of these gaps. If it does not, the longest gap is still below half of its limit.
+// A short queue drops packets instead of delaying them, and its room goes to the smallest ones. So
+// heartbeats also slow down after late acknowledgments, or they would starve the data.
 Instant Heartbeats::gap_of(const Neighbor& n) const {
+  constexpr int kGapsPerAllowance = 16;
   const Instant longest = sessions_.options.detector_limits().silence / 3;
   const Instant gap = LinkGauge::kRoundTripsPerGrace / 3 * n.gauge.time_in_queues();
-  return std::max(sessions_.options.beat, std::min(gap, longest));
+  const Instant of_line = grace_for_line_ / kGapsPerAllowance;
+  return std::max(sessions_.options.beat, std::min(std::max(gap, of_line), longest));
 }
 
 // The counter `motion` grows while any node receives vectors, computes for the next view, or is

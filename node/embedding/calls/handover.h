@@ -9,7 +9,7 @@
 namespace starling::embedding {
 
 // A member that is told to leave first gives away what only it has: its latest steps, or the only
-// model of the job. Meanwhile it must serve the others as ever, so its node does not see the signal.
+// model of the job. Meanwhile it must serve the others as ever, so the signal is hidden.
 class Handover {
  public:
   int screen(int signal, Instant now) {

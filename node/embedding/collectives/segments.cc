@@ -11,7 +11,7 @@ namespace {
 constexpr std::size_t kLeastPieceBytes = 32 << 10, kLeastPartBytes = 1 << 10;
 constexpr double kMostLoad = 1.15;  // of the busiest root, beside the average
 constexpr std::size_t kAlignment = 64;
-// A fault costs the segments on their way, which are about twenty. The bytes are whole kNoiseValues.
+// Short segments complete early. The unit is a multiple of kNoiseValues of 16 bits.
 constexpr std::size_t kResumedSegments = 128, kResumedUnitBytes = 4 << 10;
 
 std::size_t divided_up(std::size_t value, std::size_t by) { return (value + by - 1) / by; }

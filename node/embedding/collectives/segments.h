@@ -8,14 +8,8 @@
 // link. So there are two cuts:
 //
 //   pieces     follow from the vector, the number of members and shared.chunk. They fix the bits.
-//   segments   are what travels: whole pieces, or equal parts of them if the links are slow, or if the
-//              mean may have to continue in another view.
-
-#include <cstddef>
-#include <cstdint>
-
-#include "consensus/mixing/mixing.h"
-#include "node/embedding/collectives/collective.h"
+//   segments   are what travels: whole pieces, or equal parts of them if the links are slow, or if
+//              the mean may have to continue in another view.
 
 namespace starling::embedding {
 

@@ -12,6 +12,8 @@ namespace {
 
 // One way. Beside it, the processor time for more frames does not count.
 constexpr Instant kSlowDelay = std::chrono::milliseconds(1);
+// A fault costs a last mean the segments that are on their way.
+constexpr std::size_t kShareAtRisk = 8, kLeastAtRisk = 8;
 
 bool are_mostly_slow(const std::vector<Link*>& links) {
   const auto slow =
@@ -69,7 +71,9 @@ Storage TreeMean::output_of(std::uint32_t segment) const {
 void TreeMean::advance() {
   std::size_t credit = 1;
   for (const Link* link : route_.links) credit += link->window();
-  const std::size_t ahead = credit * std::max<NodeId>(route_.trees.diameter(), 2) / 2;
+  std::size_t ahead = credit * std::max<NodeId>(route_.trees.diameter(), 2) / 2;
+  if (transfer_.may_resume)
+    ahead = std::min(ahead, std::max(kLeastAtRisk, stages_.size() / kShareAtRisk));
   while (next_ < stages_.size() && next_ < oldest_ + ahead) {
     const std::uint32_t segment = next_++;
     if (place_of(segment).children.empty()) pass_up(segment);

@@ -16,17 +16,9 @@ namespace {
 constexpr double kDeadline_s = 300, kLook_s = 0.25;
 constexpr double kSteady_s = 3;  // hosts that are one job for so long have no join on its way
 constexpr std::uint64_t kProbeSteps = 8;
-constexpr double kModelTolerance = 1e-6;
+constexpr double kModelTolerance = 1e-6, kRoundingOfCodec = 1.0 / 256;  // bfloat16
 constexpr double kTrainedWork = 5;
 constexpr std::uint64_t kLeadOfNews = 2;  // a partition steps on while its hosts move one by one
-
-// Several late replies of pairwise gossip may overshoot, so that the work of the hosts cancels.
-double trace_of_work(const SimProgram::Values& x) {
-  double sum = 0;
-  for (NodeId host = 0; host < Scenario::kHosts; ++host)
-    sum += std::abs(x[ModelRecord::kOfHost + host]);
-  return sum;
-}
 
 class OpenJudge {
  public:
@@ -42,6 +34,7 @@ class OpenJudge {
     const std::string codec = "shared.compression.codec", &name = config.values.at(codec).text;
     if (name != "none" && !(is_pairwise_ && (name == "bfloat16" || name == "float32")))
       throw ConfigError(shown(config, codec) + "simulated programs cannot check its results");
+    if (name != "none") rounding_ = kRoundingOfCodec;
     if (config.shared.outer.kind != "none")
       throw ConfigError(shown(config, "shared.outer.kind") +
                         "simulated programs cannot check its results");
@@ -79,7 +72,7 @@ class OpenJudge {
         kLeadOfNews * hosts_.foreign_steps < process.progress)
       violate("foreign",
               "the checkpoint of another job has replaced the model of " + process.name());
-    if (!process.x.empty() && process.x[Record::kWork] >= kTrainedWork && trace_of_work(x) < 1)
+    if (!process.x.empty() && process.x[Record::kWork] >= kTrainedWork && x[Record::kWork] < 1)
       violate("untrained", process.name() + " has lost its trained model for start values");
     if (process.x.empty()) check_newcomer(process, x);
     for (const HostProcess& other : hosts_.processes)
@@ -125,7 +118,8 @@ class OpenJudge {
     std::uint64_t all = 0;
     for (NodeId host = 0; host < Scenario::kHosts; ++host) {
       all += steps_of(host);
-      if (x[ModelRecord::kOfHost + host] > static_cast<double>(steps_of(host)) + kModelTolerance)
+      if (x[ModelRecord::kOfHost + host] >
+          (1 + rounding_) * static_cast<double>(steps_of(host)) + kModelTolerance)
         violate("twice", "the model of " + process.name() + " has more steps of host " +
                              std::to_string(host) + " than that has made");
     }
@@ -208,9 +202,12 @@ class OpenJudge {
       return other.is_right() && other.lives() && !other.program->entries.empty() &&
              (!other.x.empty() || other.program->entries.back().founds);
     };
+    // A member that calls this host counts, too.
+    const bool has_met_member =
+        hosts_.world.counter.has_been_answered(process.host()) ||
+        process.program->end.find("a member has answered, but") != std::string::npos;
     return process.is_right() && process.start.listens && !process.is_told_to_end &&
-           process.x.empty() && hosts_.world.counter.has_been_answered(process.host()) &&
-           std::ranges::none_of(hosts_.processes, is_in_job);
+           process.x.empty() && has_met_member && std::ranges::none_of(hosts_.processes, is_in_job);
   }
 
   bool nobody_has_failed() {
@@ -345,6 +342,7 @@ class OpenJudge {
   OpenVerdict verdict_;
   OpenHosts hosts_;
   const bool is_pairwise_;
+  double rounding_ = 0;  // relative, of a transfer
   bool is_stuck_ = false;
   // By newcomer and member.
   std::map<std::pair<const HostProcess*, const HostProcess*>, double> work_at_entry_;

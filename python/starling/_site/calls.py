@@ -75,6 +75,8 @@ class Links:
         self.others: list[int] = [site for site in self.about["members"] if site != self.id]
         self.offers: dict[int, list[Offer]] = {site: [] for site in self.others}
         self.losses: dict[int, str] = {}  # that no call has reported yet
+        # The offers of the latest round that has failed before this site had seen all of them.
+        self.spent: list[str] = []
         # The sites whose loss would be news, and whether each has made an offer.
         self._watched = dict.fromkeys(self.others, False)
 
@@ -236,10 +238,11 @@ class Call:
         for offer in offers:
             if self.name in (offer.round or ()):
                 if offer.verdict:
+                    self.links.spent = offer.round or []
                     raise self._error_in(offer.verdict)
                 return offer
         is_open = offers and not (offers[-1].round or offers[-1].is_taken or offers[-1].verdict)
-        return offers[-1] if is_open else None
+        return offers[-1] if is_open and offers[-1].name not in self.links.spent else None
 
     def _await_offers(self, own: Mapping[str, Any], error: Exception | None) -> None:
         links, began = self.links, time.monotonic()

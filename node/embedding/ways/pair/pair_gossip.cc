@@ -19,6 +19,7 @@ constexpr double kLargestCorrection = 4;
 constexpr Instant kPauseAfterDeclines = 10ms;
 // A chunk that would be slow is cut short, but its headers stay a small part of it.
 constexpr double kSlowChunk_s = 1, kShortChunk_s = 0.25;
+constexpr std::uint32_t kShortChunksAhead = 2;
 constexpr std::uint64_t kLeastChunkBytes = 4 << 10;
 constexpr const char* kWrongShape = "it sends a chunk of the wrong shape";
 constexpr const char* kNotFinite = "it sends values that are not finite";
@@ -115,6 +116,7 @@ void PairGossip::take(const Arrival& frame, const FineValues& y, Instant now) {
              kWrongShape);
   if (options_.bound_counts_chunks && !declined && is_member(frame.neighbor))
     mixes_without_transfer_ = 0;
+  pairs_[frame.neighbor].heard_at = now;
   if (request) return serve(frame, *request, y);
   Pair& pair = pairs_[frame.neighbor];
   const std::uint32_t number = reply ? reply->number : declined->number;
@@ -266,6 +268,19 @@ std::optional<Instant> PairGossip::idle_time(Instant now) const {
   return asks_again_at_ - now;
 }
 
+// Requests to suspects do not count as open. But if this node is the one that is cut off, all their
+// replies come at once, and overshoot. So a further one goes only to a neighbor heard since.
+Instant PairGossip::trusts_only_after() const {
+  std::size_t open = 0;
+  Instant latest{0};
+  for (std::size_t j = 0; j < pairs_.size(); ++j) {
+    if (!awaits_member(j)) continue;
+    ++open;
+    latest = std::max(latest, pairs_[j].request->since);
+  }
+  return open > plan().at_once() ? latest : Instant(0);
+}
+
 // Returns whether it has made a request. If all neighbors decline, the next mix tries again. A
 // program that is held makes none.
 bool PairGossip::ask(Instant now) {
@@ -283,9 +298,11 @@ bool PairGossip::ask(Instant now) {
     return false;
   if (!plan().has_wish() && latest_part_ && holds_program()) plan().want(*latest_part_);
   if (!plan().has_wish()) return false;
+  const Instant heard_after = trusts_only_after();
   std::vector<std::size_t> free;
   for (std::size_t j = 0; j < pairs_.size(); ++j) {
     if (pairs_[j].request || pairs_[j].service || pairs_[j].tried) continue;
+    if (pairs_[j].heard_at < heard_after) continue;
     if (is_active(j) && peers_.status(j).is_connected) free.push_back(j);
   }
   if (free.empty() && punctual.empty()) {
@@ -309,7 +326,9 @@ void PairGossip::send_chunks(std::size_t j, const FineValues& y) {
   if (!pair.request) return;
   Request& request = *pair.request;
   const Peers::Status peer = peers_.status(j);
-  const std::uint32_t ahead = pair.declined ? 1 : peer.window;
+  const std::uint32_t ahead = pair.declined              ? 1
+                              : request.chunk_values > 0 ? std::min(kShortChunksAhead, peer.window)
+                                                         : peer.window;
   PairCodec& codec = codec_for(copies_);
   const Chunks chunks = chunks_of(request.part, codec, request.chunk_values);
   message::Request asks{pair.requests, weight_.value_or(1), copies_, peer.ticket.value_or(0),

@@ -103,6 +103,7 @@ class PairGossip {
     std::uint32_t requests = 0;     // so far, which is the number of the latest one
     bool declined = false;          // the latest request
     bool tried = false;             // for the transfer that is wanted next
+    Instant heard_at{0};            // its latest frame
     std::optional<double> value_s;  // the time per value, there and back, in the latest transfer
   };
   struct Chunk {
@@ -135,6 +136,7 @@ class PairGossip {
   void decline(std::size_t j);
   void take_reply(const Arrival& frame, const message::Reply& reply, const FineValues& y,
                   Instant now);
+  Instant trusts_only_after() const;
   bool ask(Instant now);
   void send_chunks(std::size_t j, const FineValues& y);
 

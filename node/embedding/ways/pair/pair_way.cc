@@ -67,6 +67,8 @@ void PairWay::serve_program(Lock& lock, bool may_mix) {
   if (!program.opened || !program.is_member || must_keep_model()) return;
   if (may_mix) context_->take_request(lock);
   if (context_->member.exit) return;
+  // The view for the end must not wait behind transfers that nobody needs any more.
+  if (const Wish wish = calls_.wish(); wish && wish->is_of_end()) gossip().settle();
   gossip().advance(y(), context_->now());
   guard_->watch(members_, y(), context_->now());
   if (!calls_.pending(Kind::mix) || program.stop_at || program.handover.has_begun()) return;
