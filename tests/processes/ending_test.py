@@ -77,12 +77,13 @@ class Results(unittest.TestCase):
                 job = EndingJob(self, {"shared.synchrony.mode": mode})
                 hosts = job.gather(3)
                 job.until_all_mix(hosts)
-                if mode == "pairwise":
-                    (hosts[2].disk / "hang").touch()
+                (hosts[2].disk / "hang").touch()
                 stopped = run("starling", "stop", hosts[0].disk / "run")
                 self.assertEqual(stopped.returncode, 0, stopped.stderr)
-                (hosts[2].disk / "hang").unlink(missing_ok=True)
-                self.assertGreater(min(job.end_with_one_model(hosts)["entries"][:3]), 0)
+                (hosts[2].disk / "hang").unlink()
+                last = job.end_with_one_model(hosts)
+                self.assertGreater(min(last["entries"][:3]), 0)
+                self.assertEqual(len(last["last_mean"]["hosts"]), 3)
 
 
 class Exits(unittest.TestCase):
@@ -119,7 +120,7 @@ class Checkpoints(unittest.TestCase):
         newcomer = job.add(disk=old.disk)
         job.until(newcomer.progress, "the join")
         self.assertEqual(newcomer.progress()["entries"], [0] * 8)
-        self.assertIn(".unused comes from a job with another token", newcomer.errors())
+        self.assertRegex(newcomer.errors(), r"comes from a job with another token.*\.unused")
         end([running, newcomer], 0)
 
         founder = job.add(disk=copy)

@@ -179,11 +179,15 @@ class Faults(unittest.TestCase):
     # --- disk full ----------------------------------------------------------------------------
 
     def out_of_space(self, cluster: Cluster, node: int, cause: str) -> None:
-        codes = cluster.wait(60)
-        self.assertEqual([codes[i] for i in range(cluster.size) if i != node],
-                         [0] * (cluster.size - 1), cluster.messages())
         path = re.escape(str(cluster.node_folder(node)))
-        self.assertRegex(cluster.nodes[node].errors(), rf"{path}/\S+: .*{cause}; the run goes on")
+        warning = rf"{path}/\S+: .*{cause}; the run goes on"
+        until(lambda: re.search(warning, cluster.nodes[node].errors()), 60, "the warning",
+              cluster.messages)
+        cluster.reach(cluster.nodes[node].step() + 200)
+        cluster.nodes[0].signal(signal.SIGINT)
+        codes = cluster.wait(60)
+        del codes[node]  # its model may not fit
+        self.assertEqual(set(codes.values()), {0}, cluster.messages())
 
     def test_a_full_disk_on_one_node_ends_no_run_and_the_warning_has_the_path(self):
         cluster = Cluster(self, heart(5))

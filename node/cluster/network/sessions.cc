@@ -51,7 +51,8 @@ void Sessions::note_closed(ConnectionId connection, const Closure& closure) {
   Neighbor* const n = at(connection);
   if (!n) return;
   by_connection_.erase(connection);
-  n->last_error = {closure.text};
+  // That a node which has ended refuses calls is no news, and would hide its reason.
+  if (!n->last_error.text.starts_with("it has ended: ")) n->last_error = {closure.text};
   if (closure.code == Closure::Code::unknown_key && !options.keys_arrive_late)
     n->last_error.text += "; if that book has removed this node, stop it";
   if (n->dialer.attempt() == connection) {

@@ -80,8 +80,9 @@ class OpenRole final : public ProgramRole {
   void record_view(ProgramContext& context, const View& next) override {
     auto& views = context.result.views;
     if (views.empty()) return;
-    if (next.size() == 1 && member_.settings.membership.min_nodes <= 1 &&
-        views.back().members.size() > 1)
+    follow_hosts();
+    if (next.size() == 1 && !program_.attendance.hosts().missing.empty() &&
+        member_.settings.membership.min_nodes <= 1 && views.back().members.size() > 1)
       context.notify(
           "this host has lost all others, and goes on alone; if they are only cut off, it joins "
           "them again when it reaches one");
@@ -192,8 +193,10 @@ class OpenRole final : public ProgramRole {
     if (!disk || disk->held().empty() || join_.entry().founds) return;
     const Descent stored = descent_in(disk->read(disk->held().back()), join_.token());
     if (stored.root != join_.entry().descent.root)
-      context.notify(disk->set_aside_after(0) +
-                     " comes from a job with another token, so this host does not use it");
+      context.notify(
+          "the checkpoint of this host comes from a job with another token, so it is not used; it "
+          "is now " +
+          disk->set_aside_after(0));
   }
 
   Member& member_;

@@ -42,7 +42,6 @@ class ProgramRun final : Workload {
   void resume(const Start& start);
   void leave();
   void save(const std::string& failure = {});
-  bool is_alone() const { return program_.attendance.present() == 1; }  // in an open job
   void announce_departure();
   void send_done(RunStatus status, bool abandon);
 
@@ -239,15 +238,16 @@ void ProgramRun::save(const std::string& failure) {
     values = {finish->values, nullptr};
   if (are_equal) values = model.values;
   if (program_.inner) program_.inner->conclude(result);
-  // A model file holds float32 or float64. For values of 16 bits, it is only the last resort.
-  const bool is_only_copy = !failure.empty() || (member_.exit_by<Departure>() && is_alone());
-  if (size_of(model.type) == 2 && is_only_copy) {
+  // A model file holds float32 or float64. For values of 16 bits, it is only the last resort:
+  // all hosts of an open job may leave at once.
+  const bool may_be_only_copy = !failure.empty() || (member_.exit_by<Departure>() && role_->slot());
+  if (size_of(model.type) == 2 && may_be_only_copy) {
     const Storage wide = allocate(model.dimension() * sizeof(float));
     convert(model.type, values.bytes.data(), model.dimension(), ValueType::float32,
             wide.bytes.data());
     values = wide;
   }
-  if (program_.opened && !result.views.empty() && (size_of(model.type) > 2 || is_only_copy))
+  if (program_.opened && !result.views.empty() && (size_of(model.type) > 2 || may_be_only_copy))
     cluster_.save(values.bytes, result, failure);
   context_.write_last_checkpoint(ends_with_all_);
 }

@@ -144,7 +144,11 @@ bool ProgramView::serve(Lock& lock) {
   const Kind kind = outcome.collective.kind;
   if (kind == Kind::stop && outcome.weight > 0) {
     program_.stopped_after = model_.history.collectives;
-    if (!program_.way->has_own_pace()) return false;
+    if (!program_.way->has_own_pace()) {
+      program_.last_mean = context_.role.end_last_mean(context_);
+      context_.report();
+      return false;
+    }
     program_.way->commit(outcome);  // the last mean follows, and then another stop
     return true;
   }
@@ -272,6 +276,8 @@ void ProgramView::watch_neighbor(const Link* missing) {
   const Instant now = cluster_.transport.now();
   NeighborWatch& watch = context_.watch;
   show_last_mean(now);
+  // In a collective, this node cannot propose the end. The node that it waits for may.
+  if (context_.is_stopped_by_command()) context_.member.sign_stop();
   watch.wait_for(missing, now);
   network_.own.status = {model_.mixes(), watch.peer(), watch.seconds(now), 0};
   // After close(), programs that are behind still make their steps and their neighbor calls.

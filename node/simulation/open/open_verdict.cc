@@ -205,7 +205,7 @@ class OpenJudge {
     // A member that calls this host counts, too.
     const bool has_met_member =
         hosts_.world.counter.has_been_answered(process.host()) ||
-        process.program->end.find("a member has answered, but") != std::string::npos;
+        process.program->log.find("a member has answered, but") != std::string::npos;
     return process.is_right() && process.start.listens && !process.is_told_to_end &&
            process.x.empty() && has_met_member && std::ranges::none_of(hosts_.processes, is_in_job);
   }
