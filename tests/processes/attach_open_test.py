@@ -18,7 +18,7 @@ import gpu_host  # noqa: E402 (in the Python that has torch)
 import starling.torch  # noqa: E402
 import torch  # noqa: E402
 from harness import ROOT, run, until  # noqa: E402
-from torch_jobs import Job, network, train, values  # noqa: E402
+from torch_jobs import Job, network, refusal, train, values  # noqa: E402
 
 gpu_host.install()
 
@@ -241,6 +241,88 @@ class OpenJob(Job):
         _, (final, _, (_, optimizer_steps)) = self.finish([first, second])
         self.assert_close(final, values(network()), 1e-6)
         self.assertGreater(optimizer_steps, 20)
+
+    def test_a_file_of_another_token_changes_nothing(self):
+        def foreign():
+            model, optimizer = trained(5)
+            optimizer.param_groups[0]["lr"] = 0
+            with mock.patch.dict(os.environ, STARLING_TOKEN=run("starling", "token").stdout), \
+                    starling.torch.attach(model, optimizer, out="earlier",
+                                          listen="127.0.0.1:" + self.free_port()) as node:
+                state = node.state_dict() | {"progress": FAR}
+            with self.attach("second", model, optimizer) as node:
+                node.load_state_dict(state)
+                tell("second")
+                train_until(model, optimizer, lambda: os.path.exists("enough"))
+            return values(model), node.progress
+
+        first = self.start(self.blank_first)
+        self.heard("first")
+        second = self.start(foreign)
+        self.heard("second")
+        _, (final, progress) = self.finish([first, second])
+        self.assert_close(final, values(network()), 1e-6)
+        self.assertLess(progress, FAR)
+
+    def test_other_frozen_parameters_are_refused_in_spite_of_more_steps(self):
+        def with_base(name, value, steps):
+            model = torch.nn.Linear(2, 2)
+            torch.nn.init.constant_(model.weight.requires_grad_(False), value)
+            optimizer = torch.optim.SGD([model.bias], lr=0)
+            with self.attach(name, model, optimizer, start=0, steps=steps) as node:
+                tell(name)
+                until(lambda: node.offer_state() or os.path.exists("enough"), 60, "the end")
+            return model.weight.unique().tolist()
+
+        first = self.start(with_base, "first", 1, 0)
+        self.heard("first")
+        self.assertIn("other values", self.start(refusal, with_base, "second", 3, FAR)())
+        (self.folder / "enough").touch()
+        self.assertEqual(first(), [1])
+
+    def test_a_stop_leaves_one_model_in_both_ways(self):
+        def until_stop(name, keys):
+            model = torch.nn.Linear(2, 2)
+            optimizer = torch.optim.SGD(model.parameters(), lr=0.01)
+            with self.assertRaises(starling.Ended), \
+                    self.attach(name, model, optimizer, keys, start=0, every=3) as node:
+                while True:
+                    model.bias.grad = torch.full((2,), float(len(name)))
+                    optimizer.step()
+                    if node.size == 2 and node.optimizer_steps > 20:
+                        tell(name, os.getpid())
+                    time.sleep(0.005)
+            return values(model),
+
+        for keys in {}, EXACT:
+            with self.subTest(keys):
+                self.setUp()
+                hosts = [self.start(until_stop, name, keys) for name in ("first", "second")]
+                self.heard("second")
+                run("starling", "stop", self.folder / f"disk-first-{self.heard('first')}")
+                self.finish(hosts)
+
+    def test_a_host_that_leaves_hands_over_its_steps_since_the_last_mix(self):
+        def member(name):
+            model = torch.nn.Linear(1, 1)
+            torch.nn.init.zeros_(model.bias)
+            optimizer = torch.optim.SGD(model.parameters(), lr=1)
+            with self.attach(name, model, optimizer, start=0, every=100) as node:
+                if name == "first":
+                    tell(name)
+                    until(lambda: node.offer_state() or os.path.exists("enough"), 60, "the end")
+                else:
+                    for _ in range(8):
+                        model.bias.grad = torch.ones(1)
+                        optimizer.step()
+                    node.close(leave=True)
+            return model.bias.item()
+
+        first = self.start(member, "first")
+        self.heard("first")
+        self.start(member, "second")()
+        (self.folder / "enough").touch()
+        self.assertEqual(first(), -4)  # the mean of the two hosts
 
 
 if __name__ == "__main__":

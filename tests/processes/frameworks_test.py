@@ -756,6 +756,43 @@ class LightningClock(Clock, Job):
         for seen in self.run_all(2, lambda me: work(me, 30, resume=13)):
             self.assertEqual((seen.steps, seen.progress, len(seen.rates)), (15, 30, 2))
 
+    def test_a_finished_job_of_pairwise_gossip_does_not_train_again(self):
+        from lightning.pytorch.callbacks import ModelCheckpoint
+
+        def work(me, **more):
+            options = {"total": 30, **place(me, 2, {"shared.synchrony.mode": "pairwise"})}
+            return self.watch(me, 40, options, lambda *_: time.sleep(0.02), **more,
+                              callbacks=[ModelCheckpoint(f"last-{me}", save_last=True)])
+
+        before = self.run_all(2, work)
+        for me in range(2):
+            (self.folder / f"saved-{me}").mkdir()
+            (self.folder / f"last-{me}/last.ckpt").rename(self.folder / f"saved-{me}/checkpoint-1")
+        for seen in self.run_all(2, lambda me: work(me, resume=1)):
+            self.assertEqual((seen.rates, seen.progress), ([], before[0].progress))
+            self.assert_one_model([seen.model, before[0].model])
+
+    def test_a_finished_open_job_does_not_train_again(self):
+        from lightning.pytorch.callbacks import ModelCheckpoint
+        self.assertEqual(run("starling", "token", "--out", self.folder / "token").returncode, 0)
+        address = f"127.0.0.1:{free_port()}"
+
+        def work(me, **more):
+            def meet(node, model):
+                if not model.seen.rows and not more:
+                    wait_for(node, lambda: node.size == 2)
+
+            options = {"total": 30, "token_file": "token", "join" if me else "listen": address}
+            return self.watch(me, 40, options, meet, **more,
+                              callbacks=[ModelCheckpoint(f"last-{me}", save_last=True)])
+
+        before, _ = self.run_all(2, work)
+        (self.folder / "saved-0").mkdir()
+        (self.folder / "last-0/last.ckpt").rename(self.folder / "saved-0/checkpoint-1")
+        seen = self.start(lambda: work(0, resume=1))()
+        self.assertEqual((seen.rates, seen.progress), ([], before.progress))
+        self.assert_one_model([seen.model, before.model])
+
 
 if __name__ == "__main__":
     unittest.main()

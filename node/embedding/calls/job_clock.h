@@ -38,8 +38,8 @@ class JobClock {
   // The host enters an open job, and counts for it from become_member() on. progress: of the
   // model with which it founds the job; else 0.
   void move_to(NodeId slot, std::uint64_t progress);
-  void
-  allow_fall();  // that job has another descent, so what the program has read means nothing there
+  // That job has another descent, so what the program has read means nothing there.
+  void allow_fall();
   // There, the progress of resume() belongs to a model that only this host has. So it counts for
   // the others only with the next step, unless this call takes it before. 0: there is none.
   std::uint64_t take_resumed();

@@ -11,6 +11,12 @@
 //   segments   are what travels: whole pieces, or equal parts of them if the links are slow, or if
 //              the mean may have to continue in another view.
 
+#include <cstddef>
+#include <cstdint>
+
+#include "consensus/mixing/mixing.h"
+#include "node/embedding/collectives/collective.h"
+
 namespace starling::embedding {
 
 class Segments {
