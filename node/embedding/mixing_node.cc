@@ -236,6 +236,7 @@ MixingNode::Status MixingNode::close(bool leave, std::chrono::milliseconds limit
 
 MixingNode::Status MixingNode::end(std::chrono::milliseconds limit) {
   if (!std::exchange(closing_, true)) {
+    program_.ends_at_once = true;
     signal_ = SIGINT;
     program_.slot.wake_node();
   }

@@ -155,9 +155,8 @@ class StarlingCallback(Callback):
             say("the weights are not those that the training had saved at its end, so the job "
                 "continues from them, without the state of Starling")
             saved = None
-        ended = None
-        if saved and "ended" in saved:
-            saved, ended = None, SavedJob(*saved["ended"])
+        ended = SavedJob(*saved["ended"]) if saved and "ended" in saved else None
+        saved = None if ended else saved
         self._schedules = [(one, one.frequency) for one in trainer.lr_scheduler_configs
                            if module.automatic_optimization and moves_by_count(one.scheduler)]
         with warnings.catch_warnings():
@@ -236,7 +235,7 @@ class StarlingCallback(Callback):
             if self._last_state:  # it has the model from before close(), which would hide an edit
                 self._last_state["final_model"] = checksum_of(module)
             elif state:
-                self._last_state = {"ended": [state["token"], self.node.progress]}
+                self._last_state = {"ended": [state.get("token"), self.node.progress]}
             for keeper in keepers:
                 _save_again(trainer, keeper)
         finally:

@@ -68,12 +68,12 @@ void Heartbeats::judge(Neighbor& n) {
 // The heartbeats of six hosts alone can fill 256 kbit/s. The peer sees the same queues, and allows
 // at least three of these gaps. If it does not, the longest gap is still below half of its limit.
 // A short queue drops packets instead of delaying them, and its room goes to the smallest ones. So
-// heartbeats also slow down after late acknowledgments, or they would starve the data.
+// heartbeats also slow down after late acknowledgments, if there are slow frames that they starve.
 Instant Heartbeats::gap_of(const Neighbor& n) const {
   constexpr int kGapsPerAllowance = 16;
   const Instant longest = sessions_.options.detector_limits().silence / 3;
   const Instant gap = LinkGauge::kRoundTripsPerGrace / 3 * n.gauge.time_in_queues();
-  const Instant of_line = grace_for_line_ / kGapsPerAllowance;
+  const Instant of_line = std::min(grace_for_line_ / kGapsPerAllowance, grace_for_speed_);
   return std::max(sessions_.options.beat, std::min(std::max(gap, of_line), longest));
 }
 

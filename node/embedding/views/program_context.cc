@@ -94,8 +94,8 @@ void ProgramContext::look_for_hang(const Wish& seen) {
 }
 
 bool ProgramContext::is_stopped_by_command() const {
-  return cluster.options.signal() != 0 && !program.closed && !program.inner &&
-         !program.has_mean_of_stop();
+  return cluster.options.signal() != 0 && !program.closed && !program.ends_at_once &&
+         !program.inner && !program.has_mean_of_stop();
 }
 
 void ProgramContext::note_stop(const Wish& seen) {

@@ -50,7 +50,8 @@ struct ProgramState {
   RequestSlot slot;  // also for the program
   // These two are also for the program. It has closed the run; and it waits until the others do.
   std::atomic<bool> closed{false}, says_goodbye{false};
-  bool in_lockstep = true;  // all programs make the same mixes
+  std::atomic<bool> ends_at_once{false};  // by its own call, and so without a common model
+  bool in_lockstep = true;                // all programs make the same mixes
   std::optional<SharedModel> model;
   std::optional<Calls> calls;
   CountedCalls neighbor_calls;

@@ -10,6 +10,21 @@ namespace starling::embedding {
 constexpr Instant kLeastPatience = std::chrono::milliseconds(20);
 constexpr Instant kTimeForWish = std::chrono::seconds(3);
 
+namespace {
+
+// The last mean has begun in the model, so that it needs memory of its own only after a fault.
+void copy_complete_values(const SharedModel& model, LastMean& mean) {
+  const std::uint64_t values = mean.complete();
+  mean.keep_first(0);
+  if (values == 0) return;
+  const Storage whole = mean.rest_of({model.type, model.dimension()}).output;
+  const std::size_t bytes = values * size_of(model.type);
+  copy_bytes(model.values.part(0, bytes).bytes, whole.part(0, bytes).bytes);
+  mean.extend(values);
+}
+
+}  // namespace
+
 WaitingWay::WaitingWay(const Config& config, SharedModel& model, Calls& calls) : Way(model, calls) {
   const SynchronySettings& synchrony = config.shared.synchrony;
   const std::string& mode = config.values.at("shared.synchrony.mode").text;
@@ -110,9 +125,11 @@ Transfer WaitingWay::own_part(const Collective& what) {
 }
 
 void WaitingWay::choose_output(Transfer& transfer, const Collective& what) {
-  if (what.kind == Kind::finish) {
+  const bool can_restore = transfer.weight > 0 && calls_.asked_for(what);
+  transfer.may_resume = what.kind == Kind::finish;
+  if (transfer.may_resume && (!can_restore || is_patient() || calls_.last_mean.complete() > 0)) {
     transfer = calls_.last_mean.rest_of(transfer);
-  } else if (transfer.weight > 0 && calls_.asked_for(what)) {
+  } else if (can_restore) {
     transfer.output = model_.part_of(model_.values, what);
     writes_model_ = what;
   } else {
@@ -139,6 +156,7 @@ void WaitingWay::end_view(bool is_half_done, Lock& lock) {
   was_uneven_ = false;
   if (is_half_done && writes_model_ && calls_.asked_for(*writes_model_)) {
     const Unlocked unlocked(context_->cluster.driver, lock);
+    if (writes_model_->kind == Kind::finish) copy_complete_values(model_, calls_.last_mean);
     model_.values = copy_of(model_.values.bytes);
     copy_bytes(calls_.pending(writes_model_->kind)->input.bytes,
                model_.part_of(model_.values, *writes_model_).bytes);

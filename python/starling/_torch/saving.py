@@ -4,7 +4,7 @@ node.state_dict() returns plain values and tensors. Format 2 has these keys:
 
     format, steps   2, and the steps of the optimizer
     progress        of the job; format 1 lacks it, and counts as `steps` of each node
-    token           in an open job, its fingerprint; otherwise None, or missing
+    token           only in an open job: its fingerprint; version 0.4.0 has not saved it
     rhythm          every, fragments, the number of the next mix, and the steps since the last one
     layout          a checksum of the shapes of all tensors, and of which ones are trained
     method          the codec and the outer optimizer
@@ -40,9 +40,10 @@ def saved(host: Host, replica: Replica) -> dict[str, Any]:
     host.stream.receive()
     rhythm, can, is_first = replica.rhythm, host.can, replica is host.first
     keeps = is_first and can.in_place and not can.plain
+    token = host.node.stats().get("token_fingerprint")
     return {"format": FORMAT, "steps": replica.training.steps, "progress": host.node.progress,
-            "token": host.node.stats().get("token_fingerprint"), "method": can.method,
-            "layout": _layout_of(host, replica),
+            **({"token": token} if token else {}),
+            "method": can.method, "layout": _layout_of(host, replica),
             "rhythm": [rhythm.every, rhythm.fragments, rhythm.mix, rhythm.since],
             "side": replica.side.saved() if can.means else None,
             "stream": host.stream.saved() if is_first else None,
