@@ -72,7 +72,9 @@ class Job:
 
     def until(self, condition, what):
         def logs():
-            return "".join(f"host {host.id}: {host.errors()}\n" for host in self.hosts)
+            files = sorted(self.folder.glob("disk-*/run/node-*/log.txt"))
+            return "".join([*(f"host {host.id}: {host.errors()}\n" for host in self.hosts),
+                            *(f"{file}:\n{file.read_text('utf-8')[-4000:]}\n" for file in files)])
 
         def is_true():
             for host in set(self.hosts) - self.may_fail:
