@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Six hosts of an open job share 256 kbit/s, with default settings. None counts as dead, and
-their last mean needs little more than the time of its bytes.
+they end with one model. The time of their last mean is printed, and not judged.
 
 This checks that the figures of the kernel reach the failure detector. The rules themselves are
 tested in virtual time, in tests/node/redial_test.cc.
