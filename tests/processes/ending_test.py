@@ -12,7 +12,7 @@ import subprocess
 import sys
 import unittest
 
-from harness import end, run, skip
+from harness import end, label, run, skip
 from open_job_test import Job, new_token
 
 PROGRAM = pathlib.Path(__file__).resolve().with_name("ending_host.py")
@@ -59,6 +59,7 @@ class Results(unittest.TestCase):
         self.assertEqual(summary["missing_nodes"], [hosts["missing"][0]["id"]])
         self.assertIn("the last mean lacks node", survivors[0].errors())
 
+    @label("timing")  # only the default limit for silence makes the sleeper dead
     def test_a_host_that_has_slept_through_the_end_saves_its_values_and_fails(self):
         job = EndingJob(self, {"local.hold_limit": 1})
         *others, sleeper = job.gather(3)

@@ -119,7 +119,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(open_job open_job_test.py PARTS slow)
   set_property(TEST processes.open_job.slow PROPERTY RUN_SERIAL TRUE)  # it compares rates
   starling_process_test(joining joining_test.py)
-  starling_process_test(ending ending_test.py)
+  starling_process_test(ending ending_test.py PARTS timing)
   starling_process_test(random_ends random_ends_test.py SLOW TIMING)
   starling_process_test(operation operation_test.py)
   starling_process_test(random_faults random_faults_test.py SLOW TIMING)
