@@ -21,7 +21,7 @@ void LaterBook::poll(bool others_have_it) {
 // Other nodes that leave finish their round. Those that follow a book do not, so nobody may wait
 // for its end.
 void LaterBook::tend_view() {
-  if (std::exchange(version_, state_.version()) == version_) return;
+  if (std::exchange(version_, state_.version()) == state_.version()) return;
   const View& view = member_.view;
   for (NodeId rank = 0; rank < view.size(); ++rank) {
     const NodeId i = view.members[rank];

@@ -84,7 +84,7 @@ Membership::State Membership::step_outside(Attempt& attempt) {
   models_.offer_best(kind_.gives_model());
   models_.send_parts();
   kind_.connect(view);
-  if (std::exchange(generation_, state_.generation()) != generation_)
+  if (std::exchange(generation_, state_.generation()) != state_.generation())
     view = state_.view(member_.self);
   members_leave_ &= view.id == member_.started_id;
   const bool is_wanted = kind_.wants_view(attempt.lock, view);
@@ -161,7 +161,7 @@ Membership::State Membership::step_running(const MayHaveEnded& may_have_ended) {
   models_.send_parts();
   kind_.tend_view();
   bool changed = member_.is_broken;
-  if (std::exchange(generation_, state_.generation()) != generation_)
+  if (std::exchange(generation_, state_.generation()) != state_.generation())
     changed |= state_.view_with_leavers(member_.self, member_.started_counters).id != view.id;
   // After a switch, a member that has seen another change prepares the view that runs here.
   if (view.id != member_.started_id)

@@ -262,7 +262,7 @@ void ProgramView::wait(const Link* missing, Instant most, Lock& lock) {
   // Membership lets a node that leaves finish its agreement round. Here it has none.
   const ClusterState& state = cluster_.state;
   has_changed_ = membership.changed(may_have_ended) ||
-                 (std::exchange(generation_, state.generation()) != generation_ &&
+                 (std::exchange(generation_, state.generation()) != state.generation() &&
                   state.view(cluster_.options.self).id != context_.view().id);
   if (is_over()) return;
   watch_neighbor(missing);

@@ -137,7 +137,7 @@ void PairWay::look_for_stop() {
   const ClusterState& state = context_->cluster.state;
   if (const int signal = context_->cluster.options.signal(); signal != 0 && signal != SIGTERM)
     context_->look_for_end(std::nullopt);
-  if (std::exchange(seen_version_, state.version()) == seen_version_) return;
+  if (std::exchange(seen_version_, state.version()) == state.version()) return;
   ProgramState& program = context_->program;
   for (const NodeId i : context_->view().members)
     if (state.wishes(i).stop && !program.runs_algorithm()) program.end_at(0);
