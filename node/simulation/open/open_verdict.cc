@@ -316,9 +316,11 @@ class OpenJudge {
     const std::string& end = process.program->end;
     if (process.hangs) return end.starts_with("this program has made no call");
     const auto stays = [](const HostProcess* one) { return !one->is_told_to_end && !one->hangs; };
-    const auto is_silent = [](const HostEvent& event) {
-      return event.kind == Kind::power_off || event.kind == Kind::partition ||
-             event.kind == Kind::freeze;
+    // A host that has had company since a silence has no doubt left.
+    const auto is_silent = [this](const HostEvent& event) {
+      return (event.phase == Phase::finish || members_.size() == 1) &&
+             (event.kind == Kind::power_off || event.kind == Kind::partition ||
+              event.kind == Kind::freeze);
     };
     return end.starts_with("this host is alone") && std::ranges::count_if(members_, stays) == 1 &&
            std::ranges::any_of(scenario_.events, is_silent);
