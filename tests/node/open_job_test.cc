@@ -289,6 +289,25 @@ TEST_P(OpenJobWays, AfterAnyFaultsOnePartRemainsWhichIsAtLeastAsFarAsEachHostWas
   });
 }
 
+TEST(OpenJob, ANewcomerSendsNoModelAndFetchesOnlyTheChunksThatDiffer) {
+  constexpr std::size_t kChunkValues = 1024, kChunks = 16;
+  for (const std::size_t changed : {std::size_t{1}, std::size_t{5}, kChunks}) {
+    OpenJob job(1, {"shared.chunk=" + std::to_string(kChunkValues * sizeof(double))});
+    job.size = kChunks * kChunkValues;
+    job.step_s = 10;  // so that nobody mixes during the join
+    Process& first = job.start({});
+    ASSERT_TRUE(job.run_until([&] { return first.mixes_since.has_value(); }, 8)) << job.logs();
+    for (std::size_t k = 0; k < changed * kChunkValues; ++k)
+      first.x[k] = 1.0 / static_cast<double>(k + 3);
+    job.run(10.5);
+    const Process& newcomer = job.start({0});
+    ASSERT_TRUE(job.run_until([&] { return newcomer.mixes_since.has_value(); }, 8)) << job.logs();
+    EXPECT_EQ(newcomer.x, first.x);
+    EXPECT_EQ(newcomer.program->transfers.values, changed * kChunkValues);
+    EXPECT_LT(newcomer.program->bytes_sent, kChunkValues * sizeof(double));
+  }
+}
+
 TEST(OpenJob, AMeanIsThatOfTheHostsThatAreThere) {
   for_some_seeds([](std::uint64_t seed, RandomStream&) {
     OpenJob job(seed);

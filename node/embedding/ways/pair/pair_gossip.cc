@@ -1,6 +1,10 @@
 #include "node/embedding/ways/pair/pair_gossip.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
+#include <array>
+#include <bit>
 #include <utility>
 
 namespace starling::embedding {
@@ -23,6 +27,12 @@ constexpr std::uint32_t kShortChunksAhead = 2;
 constexpr std::uint64_t kLeastChunkBytes = 4 << 10;
 constexpr const char* kWrongShape = "it sends a chunk of the wrong shape";
 constexpr const char* kNotFinite = "it sends values that are not finite";
+
+using Digest = std::array<std::byte, sizeof(XXH128_hash_t)>;
+
+Digest digest_of(const FineValues& chunk) {
+  return std::bit_cast<Digest>(XXH3_128bits(chunk.bytes().data(), chunk.bytes().size()));
+}
 
 }  // namespace
 
@@ -67,7 +77,6 @@ Storage PairGossip::room_for(std::size_t bytes) const {
 }
 
 void PairGossip::copy_model(const FineValues& y) {
-  y.clear();  // so that the copy is not even rounded
   copies_ = true;
   latest_part_ = {Kind::mix, 0, 0, y.size(), options_.type};
 }
@@ -157,10 +166,12 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
   Pair& pair = pairs_[j];
   PairCodec& codec = codec_for(request.wants_copy);
   const Chunks chunks = chunks_of(part, codec, request.chunk_values);
-  require_of(frame,
-             part.begin % codec.block() == 0 && frame.chunk < chunks.count() &&
-                 frame.values.bytes.size() == codec.request_bytes(chunks.size(frame.chunk)),
-             kWrongShape);
+  require_of(
+      frame,
+      part.begin % codec.block() == 0 && frame.chunk < chunks.count() &&
+          frame.values.bytes.size() ==
+              (request.wants_copy ? sizeof(Digest) : codec.request_bytes(chunks.size(frame.chunk))),
+      kWrongShape);
   if (frame.chunk == 0) {
     pair.service.reset();
     peers_.welcome(j, request.ticket);
@@ -186,11 +197,15 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
   const auto share_of = [both](double one) { return both > 0 ? one / both : 0.5; };
   const Chunk own =
       chunk_of(y, part, chunks, frame.chunk, peers_.status(j).id, options_.self, request.number);
-  const Storage d = room_for(codec.reply_bytes(own.y.size()));
-  require_of(frame,
-             codec.serve(own.place, frame.values.bytes.data(), 2 * share_of(theirs), own.y,
-                         d.bytes.data()),
-             kNotFinite);
+  Storage d;
+  if (!request.wants_copy || !std::ranges::equal(frame.values.bytes, digest_of(own.y))) {
+    d = room_for(codec.reply_bytes(own.y.size()));
+    // The difference from zeros is the model itself.
+    if (request.wants_copy) std::ranges::fill(d.bytes, std::byte{0});
+    const std::byte* const asked = request.wants_copy ? d.bytes.data() : frame.values.bytes.data();
+    require_of(frame, codec.serve(own.place, asked, 2 * share_of(theirs), own.y, d.bytes.data()),
+               kNotFinite);
+  }
   peers_.send(j, {part, message::Reply{request.number, 2 * share_of(weight)}}, frame.chunk, d);
   if (++pair.service->served < chunks.count() && !request.is_last) return;
   pair.service.reset();
@@ -210,18 +225,20 @@ void PairGossip::take_reply(const Arrival& frame, const message::Reply& reply, c
   const Chunks chunks = chunks_of(request.part, codec, request.chunk_values);
   const Chunk own = chunk_of(y, request.part, chunks, frame.chunk, options_.self,
                              peers_.status(j).id, pair.requests);
-  require_of(frame, frame.values.bytes.size() == codec.reply_bytes(own.y.size()), kWrongShape);
-  if (copies_) own.y.clear();  // another neighbor may have answered this chunk, too
-  require_of(frame, codec.take(own.place, frame.values.bytes.data(), -reply.factor, own.y),
-             kNotFinite);
-  counts_.values += own.y.size();
-  const std::chrono::duration<double> busy = now - request.since - peers_.round_trip(j);
-  pair.value_s = latest_value_s_ =
-      busy.count() / static_cast<double>(chunks.begin(frame.chunk) + own.y.size());
+  if (!copies_ || !frame.values.bytes.empty()) {
+    require_of(frame, frame.values.bytes.size() == codec.reply_bytes(own.y.size()), kWrongShape);
+    if (copies_) own.y.clear();
+    require_of(frame, codec.take(own.place, frame.values.bytes.data(), -reply.factor, own.y),
+               kNotFinite);
+    counts_.values += own.y.size();
+    request.carried += own.y.size();
+    const std::chrono::duration<double> busy = now - request.since - peers_.round_trip(j);
+    pair.value_s = latest_value_s_ = busy.count() / static_cast<double>(request.carried);
+  }
   if (++request.answered < request.end) return;
   // One slow neighbor must not make every later reply look punctual.
   const Instant took = now - request.since, usual = usual_time_.value_or(took);
-  usual_time_ = (3 * usual + std::min(took, 2 * usual + 1ms)) / 4;
+  if (request.carried > 0) usual_time_ = (3 * usual + std::min(took, 2 * usual + 1ms)) / 4;
   plan().measure(j, request.part, took, peers_.round_trip(j));
   pair.request.reset();
   for (Pair& any : pairs_) any.tried = false;
@@ -337,9 +354,9 @@ void PairGossip::send_chunks(std::size_t j, const FineValues& y) {
     asks.is_last = request.sent + 1 == request.end && request.end < chunks.count();
     const Chunk own =
         chunk_of(y, request.part, chunks, request.sent, options_.self, peer.id, pair.requests);
-    const Storage values = room_for(codec.request_bytes(own.y.size()));
-    if (copies_)  // the difference from zeros is the model itself
-      std::ranges::fill(values.bytes, std::byte{0});
+    const Storage values = room_for(copies_ ? sizeof(Digest) : codec.request_bytes(own.y.size()));
+    if (copies_)
+      copy_bytes(digest_of(own.y), values.bytes);
     else
       codec.ask(own.place, own.y, values.bytes.data());
     peers_.send(j, {request.part, asks}, request.sent, values);

@@ -27,6 +27,9 @@ namespace starling::embedding {
 // So no delay changes the sum of m y, and neither does the rounding of d. A reply is lost only with
 // one of its two processes. A TransferPlan chooses the values, and a PairCodec how they travel.
 //
+// A newcomer copies a model instead. Its request has only a digest of each chunk, and the reply is
+// empty where the server has the same values, as after both have loaded one file.
+//
 // Bytes that a link has taken cannot be called back, and the end of a job must wait for them. So on
 // a slow link the chunks are short, and a transfer may end after any of them.
 //
@@ -51,6 +54,7 @@ class PairGossip {
   // advance() begins with this.
   void watch_peers();
   // The next transfer copies all of y from a neighbor. Until then, this node declines requests.
+  // Requires  that the rest of y is zero.
   void copy_model(const FineValues& y);
   bool copies_model() const { return copies_; }
   // The program names its weight only with its first mix. Until then, this node guesses: 1 if its
@@ -89,6 +93,7 @@ class PairGossip {
     std::uint64_t chunk_values = 0;  // as in message::Request
     std::uint32_t end = 0;           // in chunks, as are the next two
     std::uint32_t sent = 0, answered = 0;
+    std::uint64_t carried = 0;  // values in the replies so far
   };
   struct Service {  // for the neighbor
     Collective part;
