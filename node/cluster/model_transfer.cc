@@ -1,6 +1,7 @@
 #include "node/cluster/model_transfer.h"
 
 #include <algorithm>
+#include <new>
 #include <utility>
 
 namespace starling::cluster {
@@ -12,7 +13,7 @@ constexpr Instant kRequestAgain = std::chrono::seconds(2);
 constexpr Instant kNextDonor = std::chrono::seconds(5);
 constexpr Instant kTrainerConnects = std::chrono::seconds(1);
 constexpr std::uint64_t kMaxModelBytes = std::uint64_t{1} << 40;
-constexpr std::uint64_t kMostReserved = 1 << 28;            // on the word of a donor alone
+constexpr std::uint64_t kMostReserved = 1 << 24;            // on the word of a donor alone
 constexpr std::uint64_t kFirstParts = 8, kMostParts = 512;  // in flight
 
 void ask(Sessions& sessions, NodeId peer, std::uint64_t offset) {
@@ -28,6 +29,13 @@ bool has_room(const Neighbor& n, std::size_t part_bytes) {
   const std::uint64_t arrived = *n.parts_acknowledged;
   const std::uint64_t window = std::min(kFirstParts + arrived / part_bytes, kMostParts);
   return n.parts_end - arrived < window * part_bytes;
+}
+
+// A vector that doubles would copy gigabytes at once, and no heartbeat leaves meanwhile.
+void reserve_all(std::vector<std::byte>& model, std::uint64_t total) try {
+  model.reserve(total);
+} catch (const std::bad_alloc&) {
+  return;  // the total may be a lie, so only bytes that arrive may end this node
 }
 }  // namespace
 
@@ -52,8 +60,10 @@ void ModelDonor::add_request(const NetworkUpdate::Ask& request, Instant now) {
   requests_.push_back(request);
 }
 
+// A guest asks again and again until the last part has arrived.
 void ModelDonor::drop_unused_copy(Instant now) {
-  if (now - used_at_ > kUnusedCopy) model_ = std::vector<std::byte>();
+  if (now - used_at_ > (unfinished_.empty() ? kGuestIsGone : kUnusedCopy))
+    model_ = std::vector<std::byte>();
 }
 
 void ModelDonor::keep(std::vector<std::byte> model, std::uint64_t step, Instant now) {
@@ -137,6 +147,7 @@ void ModelFetch::receive(const NetworkUpdate::Part& part, Network& network, Inst
   if (part.offset != model_.size()) return;
   if (part.step != step_ || network.find(part.from)->instance != donor_instance_)
     return begin(part.from, network, now);
+  if (model_.capacity() - model_.size() < part.bytes.size()) reserve_all(model_, part.total);
   model_.insert(model_.end(), part.bytes.begin(), part.bytes.end());
   requested_at_ = now;
   complete_ = model_.size() == part.total;

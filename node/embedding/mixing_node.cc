@@ -8,6 +8,7 @@
 #include "node/config/in_place.h"
 #include "node/config/open_job.h"
 #include "node/embedding/calls/call_mismatch.h"
+#include "node/embedding/views/program_context.h"
 #include "node/embedding/views/program_run.h"
 #include "topology/text.h"
 
@@ -256,7 +257,7 @@ bool MixingNode::offer_state(std::span<const std::byte> part, std::size_t offset
   if (offset != offered_.size() || offset > total || part.size() > total - offset) return false;
   offered_.reserve(total + sizeof(std::uint64_t));  // for its hash
   offered_.insert(offered_.end(), part.begin(), part.end());
-  if (offered_.size() == total) program_.slot.offer_state(std::exchange(offered_, {}));
+  if (offered_.size() == total) program_.slot.offer_state(sealed(std::exchange(offered_, {})));
   return true;
 }
 

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <array>
 #include <bit>
+#include <cstdlib>
 #include <cstring>
+#include <new>
 
 #include "consensus/kernels/vectorized.h"
 
@@ -37,9 +39,10 @@ struct Unit {
 
 Storage FineValues::make_rest(ValueType type, std::size_t count) {
   if (size_of(type) > 2) return {};
-  Storage rest = allocate(count);
-  std::ranges::fill(rest.bytes, std::byte{0});
-  return rest;
+  // The system gives zeros page by page, so even the largest model causes no pause here.
+  const std::shared_ptr<void> zeros(std::calloc(count + 1, 1), &std::free);
+  if (!zeros) throw std::bad_alloc();
+  return {{static_cast<std::byte*>(zeros.get()), count}, zeros};
 }
 
 FineValues FineValues::part(std::size_t begin, std::size_t count) const {

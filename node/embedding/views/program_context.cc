@@ -168,8 +168,10 @@ void ProgramContext::announce_view(Lock& lock, const View& view, const RunParame
                                  nullptr, model.history.progress, role.slot()});
 }
 
-void ProgramContext::open_program() {
-  if (!std::exchange(program.opened, true)) program.slot.answer({program.calls->whole_model(), {}});
+void ProgramContext::open_program(Lock& lock) {
+  if (std::exchange(program.opened, true)) return;
+  const Unlocked unlocked(cluster.driver, lock);
+  program.slot.answer({program.calls->whole_model(), {}});
 }
 
 void ProgramContext::take_request(Lock& lock) {

@@ -43,12 +43,13 @@ struct ProgramContext {
   bool is_stopped_by_command() const;  // and the members have no common model yet
 
   // Once: takes the start values of an inner program, and the state that a neighbor has given.
+  // Both this and read_newest_checkpoint() may take long, so call them without the lock.
   void take_start();
   // Once, when the model has caught up: a process that returns continues the counts of its id.
   void become_member();
   void read_newest_checkpoint();  // if there is one
   void announce_view(Lock& lock, const View& view, const RunParameters& parameters);
-  void open_program();            // gives it its first model, unless it has one
+  void open_program(Lock& lock);  // gives it its first model, unless it has one
   void take_request(Lock& lock);  // the node may be done afterwards
   Laggards own_laggards() const;  // the work of this program, and the slowest link of this node
   // This node has made a mix: counts it, answers the program, and writes a checkpoint if it is due.

@@ -104,8 +104,7 @@ std::optional<std::vector<std::byte>> ProgramRun::copy_for_guests(std::span<cons
   if (!program_.opened && !local_.model.empty()) return local_.model;
   if (!program_.opened && program_.joined_state) return sealed(*program_.joined_state);
   if (!program_.opened || !program_.gives_state) return sealed({});
-  auto state = program_.slot.take_state();
-  return state ? std::optional(sealed(std::move(*state))) : std::nullopt;
+  return program_.slot.take_state();  // MixingNode has sealed it
 }
 
 std::optional<Start> ProgramRun::agree() {

@@ -96,7 +96,7 @@ bool ProgramView::begin(Lock& lock) {
   use_way();
   context_.announce_view(lock, context_.view(), *parameters_);
   context_.answer(lock);
-  context_.open_program();
+  context_.open_program(lock);
   return confirm_last_mean(lock);
 }
 

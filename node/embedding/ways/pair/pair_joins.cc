@@ -21,8 +21,8 @@ class FixedPairWay final : public PairWay {
     connect<ViewPeers>();
     if (!guard_) renew_guard();
   }
-  void use_members(Lock&, const View& view, RunParameters&& known) override {
-    if (!context_->program.opened) begin_early(view, std::move(known));
+  void use_members(Lock& lock, const View& view, RunParameters&& known) override {
+    if (!context_->program.opened) begin_early(lock, view, std::move(known));
   }
 
  private:
@@ -78,7 +78,7 @@ class OpenPairWay final : public PairWay {
       members_ = view.members;
       early_.emplace(view, std::move(known));
     } else if (view.size() > 1) {
-      begin_early(view, std::move(known));
+      begin_early(lock, view, std::move(known));
     }
   }
 

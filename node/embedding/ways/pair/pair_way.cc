@@ -242,8 +242,9 @@ void PairWay::describe(ParticipantReport& report) {
 }
 
 // Transfers need no view, so a process that joins does not wait for a late one.
-void PairWay::begin_early(const View& view, RunParameters parameters) {
+void PairWay::begin_early(Lock& lock, const View& view, RunParameters parameters) {
   if (!context_->program.opened) {
+    const Unlocked unlocked(context_->cluster.driver, lock);
     context_->take_start();
     context_->read_newest_checkpoint();  // for the counts of this program
     model_.history = {};
@@ -265,7 +266,7 @@ void PairWay::continue_early(Lock& lock) {
   context_->become_member();
   context_->announce_view(lock, view, parameters);
   context_->report();
-  context_->open_program();
+  context_->open_program(lock);
 }
 
 void PairWay::give_up_early_start() {  // the view has begun after all

@@ -51,7 +51,7 @@ class PairWay : public Way {
                                      context_->framing().hashes, cluster.network, cluster.state);
   }
   void renew_guard();
-  void begin_early(const View& view, RunParameters parameters);
+  void begin_early(Lock& lock, const View& view, RunParameters parameters);
   const Link* holder();
   virtual void on_early_copy() = 0;  // before the program gets that model
   virtual bool awaits_hosts() { return false; }
