@@ -145,7 +145,12 @@ void save_model(std::span<const Real> x, const Config& config, const Experiment&
   // A run that converges leaves no checkpoint, and a program saves its model at every departure.
   const bool continues =
       result.views.front().step > 0 && (has_resumed || config.shared.objective.kind == "program");
-  if (const auto kept = replace_model(folder.path(), fresh, continues))
+  // Its owner has not asked for this folder, and may not know that it fills the disk.
+  const bool is_default_of_program =
+      config.shared.objective.kind == "program" &&
+      std::filesystem::path(folder.path()).parent_path() == "runs/" + config.shared.name;
+  const auto keeps = is_default_of_program ? EarlierModels::one : EarlierModels::all;
+  if (const auto kept = replace_model(folder.path(), fresh, continues, keeps))
     log.log(failure || result.status != RunStatus::converged ? spdlog::level::warn
                                                              : spdlog::level::info,
             "the model of an earlier run is now {}", *kept);
@@ -331,7 +336,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
   NodeFolder& folder = *process.folder;
   spdlog::logger& log = *process.log;
   for (const std::string& text : config.warnings) log.debug("{}", text);
-  for (const std::string& text : resumption.warnings) log.warn("{}", text);
+  for (const std::string& text : resumption.warnings) process.warn(text);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
   folder.try_to([&] { write_file_atomically(folder.file("config.toml"), print_config(config)); });
 

@@ -4,7 +4,10 @@
 These tests check the wiring. tests/node/ending_test.cc has the orders of faults, in virtual time.
 """
 
+import array
+import contextlib
 import json
+import os
 import pathlib
 import shutil
 import signal
@@ -12,7 +15,8 @@ import subprocess
 import sys
 import unittest
 
-from harness import end, label, run, skip
+from built_package import load
+from harness import end, label, run, scratch, skip
 from open_job_test import Job, new_token
 
 PROGRAM = pathlib.Path(__file__).resolve().with_name("ending_host.py")
@@ -143,6 +147,19 @@ class Checkpoints(unittest.TestCase):
         job.until(again.progress, "the restart")
         self.assertGreaterEqual(again.progress()["start"], goal)
 
+    def test_a_program_hears_that_its_checkpoints_are_damaged(self):
+        job = EndingJob(self, CHECKPOINTS)
+        old = job.add()
+        job.reach(old, 20)
+        end([old], 0)
+        for file in old.disk.glob("run/node-0/checkpoints/step-*.safetensors"):
+            file.write_bytes(file.read_bytes()[:300])
+        (job.folder / "hang").touch()
+        again = job.add(disk=old.disk)
+        job.until(again.progress, "the restart")
+        self.assertEqual(again.progress()["start"], 0)
+        self.assertRegex(again.errors(), r"checkpoint .*step-\d+\.safetensors refused")
+
     def test_a_full_disk_keeps_the_older_checkpoint_and_ends_nobody(self):
         job = EndingJob(self, CHECKPOINTS, size=1000)
         folder = job.folder / "small/run"
@@ -172,6 +189,48 @@ class Checkpoints(unittest.TestCase):
         job.end_with_one_model([host])
         for line in (folder / "node-0/metrics.jsonl").read_text("utf-8").splitlines():
             json.loads(line)
+
+
+class DefaultFolderOfAProgram(unittest.TestCase):
+    def setUp(self):
+        self.starling, = load()
+        self.enterContext(contextlib.chdir(scratch(self)))
+
+    def train(self, value: float, mixes: int = 1, **options) -> pathlib.Path:
+        x = array.array("d", [0])
+        keys = {"shared.topology.nodes": 1, "shared.name": "job"}
+        with self.starling.Node(None, x, id=0, meet=scratch(self), set=keys, **options) as node:
+            x[0] = value
+            for _ in range(mixes):
+                node.mix(x)
+        return pathlib.Path(options.get("out", "runs/job"), "node-0")
+
+    @staticmethod
+    def values_in(folder: pathlib.Path) -> list[float]:
+        files = folder.glob("*.safetensors")
+        return sorted(array.array("d", file.read_bytes()[-8:])[0] for file in files
+                      if "model" in file.name)
+
+    def test_it_keeps_one_earlier_model_and_a_chosen_folder_keeps_all(self):
+        for value in 1, 2, 3, 4:
+            default, chosen = self.train(value), self.train(value, out="chosen")
+        self.assertEqual(self.values_in(default), [3, 4])
+        self.assertEqual(self.values_in(chosen), [1, 2, 3, 4])
+
+    def test_an_unfinished_model_does_not_push_out_one_with_more_steps(self):
+        self.train(1, mixes=9)
+        model = self.train(2, mixes=5) / "model.safetensors"
+        data, before = model.read_bytes(), model.stat()
+        model.write_bytes(data.replace(b'"missing":"refuse"', b'"unfinished":"die"'))
+        os.utime(model, ns=(before.st_atime_ns, before.st_mtime_ns))
+        self.assertEqual(self.values_in(self.train(3)), [1, 3])
+
+    def test_a_model_that_another_has_put_there_stays(self):
+        folder = self.train(1)
+        (self.train(2, out="chosen") / "model.safetensors").replace(folder / "model.safetensors")
+        for value in 3, 4, 5:
+            self.train(value)
+        self.assertEqual(self.values_in(folder), [2, 4, 5])
 
 
 if __name__ == "__main__":
