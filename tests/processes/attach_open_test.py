@@ -18,6 +18,7 @@ import gpu_host  # noqa: E402 (in the Python that has torch)
 import starling.torch  # noqa: E402
 import torch  # noqa: E402
 from harness import ROOT, run, until  # noqa: E402
+from starling._torch.tensors import Slot  # noqa: E402
 from torch_jobs import Job, network, refusal, train, values  # noqa: E402
 
 gpu_host.install()
@@ -323,6 +324,54 @@ class OpenJob(Job):
         self.start(member, "second")()
         (self.folder / "enough").touch()
         self.assertEqual(first(), -4)  # the mean of the two hosts
+
+    def test_a_host_that_leaves_hands_over_the_parts_that_were_not_due(self):
+        def member(name):
+            model = torch.nn.Linear(1, 1)
+            for parameter in model.parameters():
+                torch.nn.init.zeros_(parameter)
+                parameter.grad = torch.ones_like(parameter)
+            optimizer = torch.optim.SGD(model.parameters(), lr=1)
+            with self.attach(name, model, optimizer, start=0, every=2, fragments=2) as node:
+                if name == "first":
+                    tell(name)
+                    until(lambda: node.offer_state() or os.path.exists("enough"), 60, "the end")
+                else:
+                    optimizer.step()  # its mix has only the weight
+                    node.close(leave=True)
+            return model.weight.item(), model.bias.item()
+
+        first = self.start(member, "first")
+        self.heard("first")
+        self.start(member, "second")()
+        (self.folder / "enough").touch()
+        self.assertEqual(first(), (-0.5, -0.5))
+
+    def test_a_member_reads_its_frozen_base_for_a_newcomer_only_after_a_change(self):
+        def member(name, change):
+            model = torch.nn.Linear(500, 500)
+            base = torch.nn.init.ones_(model.weight.requires_grad_(False))
+            optimizer = torch.optim.SGD([model.bias], lr=0)
+            with self.attach(name, model, optimizer, start=0) as node, \
+                    mock.patch.object(Slot, "digest", autospec=True,
+                                      side_effect=Slot.digest) as digest:
+                if name == "first":
+                    change(base)
+                    tell(name)
+                    until(lambda: node.offer_state() or os.path.exists("enough"), 60, "the end")
+                node.close(leave=True)
+            return base.sum().item(), digest.called
+
+        for change, total in ((lambda base: None, 250_000),
+                              (lambda base: base[3, 7].add_(1), 250_001),
+                              (lambda base: base.data.mul_(2), 500_000)):
+            with self.subTest(total):
+                self.setUp()
+                first = self.start(member, "first", change)
+                self.heard("first")
+                self.assertEqual(self.start(member, "second", None)()[0], total)
+                (self.folder / "enough").touch()
+                self.assertEqual(first(), (total, total != 250_000))
 
 
 if __name__ == "__main__":

@@ -2,11 +2,13 @@
 """starling.torch.attach: what a mix computes, which tensors travel, and what that costs."""
 
 import collections
+import gc
 import pathlib
 import re
 import time
 import unittest
 import warnings
+import weakref
 
 import torch_environment
 
@@ -412,6 +414,17 @@ class Tensors(Job):
 
 
 class Packing(unittest.TestCase):
+    def test_a_state_ends_with_its_last_reference(self):
+        gc.disable()
+        self.addCleanup(gc.enable)
+        moment = packing.Distant(torch.Size([2]), torch.float32, lambda: torch.ones(2))
+        data = packing.pack({"moments": [moment]})
+        source = packing.Source([data], len(data))
+        self.assertEqual(packing.unpack(source)["moments"][0].tolist(), [1, 1])
+        references = weakref.ref(moment), weakref.ref(source)
+        del moment, source
+        self.assertEqual([reference() for reference in references], [None, None])
+
     def test_state_returns_as_it_was_but_functions_stay_at_home(self):
         tensors = [torch.tensor(2**62 + 1), torch.tensor([1.5, 2]).bfloat16(), torch.zeros(0, 3),
                    torch.tensor([[1j, 2], [3, 4]]).t(), torch.tensor([True])]

@@ -72,8 +72,8 @@ def _end(host: Host, replica: Replica, leave: bool, end: bool, together: bool) -
 
 
 def _hand_over(host: Host) -> None:
-    """Gives the node the steps since the last mix. It passes them on before it leaves."""
-    if host.can.is_pairwise and host.first.rhythm.since > 0:
+    """Gives the node the steps that no mix has carried. It passes them on before it leaves."""
+    if host.can.is_pairwise and (host.first.rhythm.since > 0 or host.stream.is_in_parts):
         with contextlib.suppress(Refused):  # the model is not finite
             host.node.start(host.stream.read(), weight=host.first.weight, copy=False)
 

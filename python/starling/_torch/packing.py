@@ -76,31 +76,62 @@ def _size_of(shape: Iterable[int], dtype: torch.dtype) -> int:
     return math.prod(shape) * torch.empty(0, dtype=dtype, device="cpu").element_size()
 
 
+# These two are no inner functions: one that calls itself would keep all tensors alive in a cycle.
+def _encode(value: Any, tensors: list[torch.Tensor | Distant]) -> Any:
+    """Appends the tensors of the value."""
+    if isinstance(value, (torch.Tensor, Distant)):
+        values: Any = value if isinstance(value, Distant) else local(value)
+        tensors.append(values)
+        kind = "shard" if not isinstance(value, Distant) and is_sharded(value) else \
+            "sparse" if getattr(values, "is_sparse", False) else "tensor"
+        return [kind, str(values.dtype).removeprefix("torch."), list(values.shape)]
+    if isinstance(value, dict):
+        kind = "counter" if isinstance(value, collections.Counter) else "dict"
+        return [kind, [[_encode(key, tensors), _encode(item, tensors)]
+                       for key, item in value.items()]]
+    for kind, sequence in _SEQUENCES.items():
+        if isinstance(value, sequence):
+            return [kind, [_encode(item, tensors) for item in value]]
+    if type(value).__module__ == "numpy" and value.shape == ():
+        value = value.item()
+    return value if isinstance(value, (type(None), bool, int, float, str)) else ["foreign"]
+
+
+def _decode(value: Any, source: Source) -> Any:
+    if not isinstance(value, list):
+        return value
+    kind, *content = value
+    if kind == "tensor":
+        return _read_tensor(source, *content)
+    if kind == "sparse":
+        return _read_tensor(source, *content).to_sparse()
+    if kind == "shard":
+        return Shard(_read_tensor(source, *content))
+    if kind in ("dict", "counter"):
+        items = {_decode(key, source): _decode(item, source) for key, item in content[0]}
+        return items if kind == "dict" else collections.Counter(items)
+    if kind == "foreign":
+        return Foreign()
+    return _SEQUENCES[kind](_decode(item, source) for item in content[0])
+
+
+def _read_tensor(source: Source, name: str, shape: list[int]) -> torch.Tensor:
+    dtype = vars(torch)[name]
+    if min(shape, default=0) < 0:
+        raise ValueError("a tensor has a negative size")
+    source.require(_size_of(shape, dtype))
+    tensor = torch.empty(shape, dtype=dtype, device="cpu")
+    source.fill(bytes_of(tensor).numpy())
+    return tensor
+
+
 def source_of(state: Any) -> Source:
     """The bytes of the state. Its tensors must not change until they have been read."""
-    tensors: list[torch.Tensor | Distant] = []
-
     def block_of(tensor: torch.Tensor) -> Any:
         return bytes_of(tensor.to_dense() if tensor.is_sparse else tensor).numpy()
 
-    def encode(value: Any) -> Any:
-        if isinstance(value, (torch.Tensor, Distant)):
-            values: Any = value if isinstance(value, Distant) else local(value)
-            tensors.append(values)
-            kind = "shard" if not isinstance(value, Distant) and is_sharded(value) else \
-                "sparse" if getattr(values, "is_sparse", False) else "tensor"
-            return [kind, str(values.dtype).removeprefix("torch."), list(values.shape)]
-        if isinstance(value, dict):
-            kind = "counter" if isinstance(value, collections.Counter) else "dict"
-            return [kind, [[encode(key), encode(item)] for key, item in value.items()]]
-        for kind, sequence in _SEQUENCES.items():
-            if isinstance(value, sequence):
-                return [kind, [encode(item) for item in value]]
-        if type(value).__module__ == "numpy" and value.shape == ():
-            value = value.item()
-        return value if isinstance(value, (type(None), bool, int, float, str)) else ["foreign"]
-
-    text = json.dumps(encode(state)).encode()
+    tensors: list[torch.Tensor | Distant] = []
+    text = json.dumps(_encode(state, tensors)).encode()
     head = len(text).to_bytes(_LENGTH_BYTES, "little") + text
     return Source(itertools.chain([head], (block_of(fetched(one)) for one in tensors)),
                   len(head) + sum(_size_of(one.shape, one.dtype) for one in tensors))
@@ -115,34 +146,9 @@ def pack(state: Any) -> bytes:
 def unpack(data: bytes | Source) -> Any:
     """Errors: Refused if these are not the bytes of a state."""
     source = data if isinstance(data, Source) else Source([data], len(data))
-
-    def read_tensor(name: str, shape: list[int]) -> torch.Tensor:
-        dtype = vars(torch)[name]
-        if min(shape, default=0) < 0:
-            raise ValueError("a tensor has a negative size")
-        source.require(_size_of(shape, dtype))
-        tensor = torch.empty(shape, dtype=dtype, device="cpu")
-        source.fill(bytes_of(tensor).numpy())
-        return tensor
-
-    def decode(value: Any) -> Any:
-        if not isinstance(value, list):
-            return value
-        kind, *content = value
-        if kind == "tensor":
-            return read_tensor(*content)
-        if kind == "sparse":
-            return read_tensor(*content).to_sparse()
-        if kind == "shard":
-            return Shard(read_tensor(*content))
-        if kind in ("dict", "counter"):
-            items = {decode(key): decode(item) for key, item in content[0]}
-            return items if kind == "dict" else collections.Counter(items)
-        return Foreign() if kind == "foreign" else _SEQUENCES[kind](map(decode, content[0]))
-
     try:
         length = int.from_bytes(source.fill(bytearray(_LENGTH_BYTES)), "little")
-        return decode(json.loads(source.fill(bytearray(source.require(length)))))
+        return _decode(json.loads(source.fill(bytearray(source.require(length)))), source)
     except Refused:  # by the source
         raise
     except (ValueError, TypeError, LookupError, RecursionError) as error:

@@ -12,6 +12,7 @@ import torch
 
 from .. import Refused
 from .device import Lane, Watch
+from .digests import KnownDigest
 from .tensors import HALF, Flat, Role, Slot, bytes_of, listed, write_unbiased
 
 CHUNK = 1 << 22  # values in one mean; this bounds the memory
@@ -38,7 +39,8 @@ class Side:
         self._lane, self._watch = Lane(), Watch({})
         layout += repr([(slot.role is Role.DISCRETE or slot.real_type) for slot in slots])
         self._layout = zlib.crc32(layout.encode())
-        self._digests = [slot.digest() for slot in slots]
+        self._known = [KnownDigest(slot) for slot in slots]
+        self._digests = [known.now() for known in self._known]
         self._versions = [slot.source()._version for slot in slots]
         self._moving = self._with(Role.TRAINED, Role.STATISTIC)
         self._resting = self._with(Role.FROZEN, Role.BUFFER)
@@ -104,7 +106,7 @@ class Side:
             self._copy(unequal, me == start)
         self._replaced = unequal
         for k in unequal:
-            self._digests[k] = self._slots[k].digest()
+            self._digests[k] = self._known[k].anew()
 
     def _has_moved(self, k: int) -> bool:
         slot = self._slots[k]
@@ -217,7 +219,7 @@ class Side:
 
     def state(self) -> dict[str, Any]:
         """For a joining process: what its program cannot have built, and checksums of the rest."""
-        digests = [slot.digest() for slot in self._slots]
+        digests = [known.now() for known in self._known]
         changed = {k for k, digest in enumerate(digests) if digest != self._digests[k]}
         sent = sorted(changed.union(self._moving, self._replaced))
         return {"layout": self._layout, "digests": digests, "moving": self._moving,
@@ -265,7 +267,7 @@ class Side:
         for k, values in state["values"].items():
             if values.shape == self._slots[k].shape:
                 self._slots[k].assign(values)
-                self._digests[k] = self._slots[k].digest()
+                self._digests[k] = self._known[k].anew()
         self._start_moving(state["moving"])
         self._start_watching()
 

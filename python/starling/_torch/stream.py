@@ -43,6 +43,11 @@ class Stream:
         self._slices, self._fragments = slices, 2
 
     @property
+    def is_in_parts(self) -> bool:
+        """Whether a mix leaves out some values."""
+        return self._fragments > 1
+
+    @property
     def vector(self) -> torch.Tensor:
         """What read() fills, and write() takes."""
         self._is_used_whole = True
