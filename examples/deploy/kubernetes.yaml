@@ -49,10 +49,9 @@ spec:
             - -c
             # A used budget (3) and `starling stop` (130) are ends, too. The shell passes SIGTERM on.
             - |
-              trap 'kill -TERM $node; wait $node; exit $?' TERM
+              trap 'kill -TERM $!; wait $!; exit $?' TERM
               starling-node "$@" &
-              node=$!
-              wait $node
+              wait $!
               code=$?
               case $code in 3 | 130) exit 0 ;; *) exit $code ;; esac
             - node
