@@ -114,6 +114,9 @@ simulation_seeds(programs_lattice mixed 1..20 CONFIG programs
   SET ${pairwise_programs} --set shared.compression.codec=lattice)
 set(few_steps --set shared.stop.steps=8 --set shared.stop.gradient_norm=0)
 simulation_seeds(long_gradients slow 1..10 NODES 3..5 SET ${few_steps})
+simulation_seeds(donor_dies_late ${simulation}/donor_dies_late.faults 1..2
+  NODES 4..4 SET ${few_steps} --compute-time 120s --set shared.topology.degree=1
+  --set shared.membership.on_death=wait --set local.hold_limit=600)
 set(long_run --set shared.stop.steps=120 --set shared.stop.gradient_norm=0
   --set shared.topology.degree=1)
 foreach(story latecomers backups flaps hangs fetches)

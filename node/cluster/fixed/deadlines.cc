@@ -93,11 +93,13 @@ void Deadlines::check_requests_to_stop(const View& view) {
 
 void Deadlines::check_start_limit(const View& view) {
   const double waited = member_.waited_s(), limit = options_.start_limit_s;
+  // A donor answers between two steps, however long these take. If it dies, at least half of the
+  // limit remains for its return.
+  const double stall = options_.stall_limit_s;
+  if (waited > limit / 2 && !ModelFetch::donors(member_.network).empty() &&
+      (stall == 0 || member_.seconds_since(member_.wait.began_at) <= stall))
+    return void(member_.wait.since = member_.now());
   if (waited <= limit) return;
-  // A donor answers between two steps, however long these take.
-  if (!ModelFetch::donors(member_.network).empty() &&
-      (options_.stall_limit_s == 0 || waited <= options_.stall_limit_s))
-    return;
   const bool large = !quorum_.needs_all_nodes() && quorum_.is_large_enough(view);
   const bool smaller = options_.settings.membership.min_nodes > 0 ||
                        !member_.local.snapshots.empty() || state_.start_overdue();
