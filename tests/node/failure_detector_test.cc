@@ -70,6 +70,22 @@ TEST(FailureDetector, AnEndAfterALongSilenceOrPauseMayBeThatOfANeighborThatHasGo
   EXPECT_FALSE(frozen.has_ended_in_touch({}));
 }
 
+// Neither the pause nor the silence alone is long enough for that.
+TEST(FailureDetector, APauseAndASilenceAddUpAndAnOldFrameDoesNotUndoThem) {
+  for (const bool has_old_frame : {false, true}) {
+    FailureDetector detector = in_session();
+    detector.exclude(2700ms, kLastFrame + 2700ms);
+    if (has_old_frame) detector.hear_frame(kLastFrame + 5500ms);
+    detector.note_end_of_connection(kLastFrame + 5500ms);
+    detector.note_refused_call(kLastFrame + 5600ms);
+    EXPECT_FALSE(detector.has_ended_in_touch({})) << has_old_frame;
+  }
+  FailureDetector killed_later = in_session();
+  for (Instant at = 4s; at <= 10s; at += 200ms) killed_later.hear_frame(kLastFrame + at);
+  killed_later.note_end_of_connection(kLastFrame + 10s);
+  EXPECT_TRUE(killed_later.has_ended_in_touch({}));
+}
+
 TEST(FailureDetector, ACallThatEndsAfterItsGreetingIsNoEvidence) {
   FailureDetector detector(FailureDetector::Limits{});
   detector.begin_session(kLastFrame);

@@ -27,13 +27,17 @@ FailureDetector::FailureDetector(const Limits& limits) : limits_(limits) {
 
 void FailureDetector::begin_session(Instant now) {
   connection_ = Connection::open;
-  greeted_at_ = now;
+  greeted_at_ = last_frame_at_ = now;
   gone_.reset();
   pause_ = Instant(0);
   hear_frame(now);
 }
 
+// A frame that ends a long gap may have waited in a queue while the neighbor gave this node up. So
+// the gap counts like a pause, whichever end has caused it.
 void FailureDetector::hear_frame(Instant now) {
+  if (now - last_frame_at_ >= limits_.silence / 2)
+    std::tie(woke_at_, pause_) = std::pair(now, now - last_frame_at_);
   if (since_ > Instant(0)) gaps_[num_gaps_++ % kGaps] = now - since_;
   since_ = last_frame_at_ = now;
 }
@@ -57,8 +61,10 @@ void FailureDetector::note_refused_call(Instant now) {
 }
 
 void FailureDetector::exclude(Instant paused, Instant now) {
-  if (paused >= limits_.silence / kPausesPerSilence)
-    std::tie(woke_at_, pause_) = std::pair(now, paused);
+  if (paused >= limits_.silence / kPausesPerSilence) {
+    const bool ends_gap = woke_at_ && *woke_at_ > now - paused;  // hear_frame() has come first
+    std::tie(woke_at_, pause_) = std::pair(now, ends_gap ? std::max(pause_, paused) : paused);
+  }
   since_ = std::min(since_ + paused, now);
   explain_end();
   if (connection_ == Connection::replaced) count_from_waking(now);
@@ -86,7 +92,8 @@ bool FailureDetector::seems_gone() const {
 bool FailureDetector::has_ended_in_touch(const Needs& needs) const {
   if (!seems_gone() || !gone_) return seems_gone();
   const bool follows_pause = woke_at_ && gone_->at < *woke_at_ + limits_.silence;
-  const Instant apart = std::max(gone_->after_silence, follows_pause ? pause_ : Instant(0));
+  const Instant apart =
+      follows_pause ? std::max(pause_, gone_->at - last_frame_at_) : gone_->after_silence;
   return apart < silence_limit(needs) * 3 / 4;
 }
 

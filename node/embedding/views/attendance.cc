@@ -49,8 +49,8 @@ void Attendance::follow(const ClusterState& state, NodeId self, bool at_end, Ins
   for (auto& [key, one] : absent) {
     const Evidence seen = evidence_on(one.host.id, one.neighbors, state, view_);
     if (seen.has_left && !at_end) continue;
-    // One neighbor that has seen the process end is enough.
-    const bool is_silent = seen.is_silent && !seen.has_ended && !seen.has_left;
+    // A process that one neighbor has seen end may have finished while another heard nothing.
+    const bool is_silent = seen.is_silent && !seen.has_left;
     if (is_silent && present_.size() == 1) cut_off_at_ = now;
     if (at_end) loss_at_end_ = now;
     miss(std::move(one), is_silent                         ? "silent"
