@@ -43,7 +43,7 @@ spec:
       # The node is an init container: Kubernetes starts it again until it exits with 0.
       initContainers:
         - name: node
-          image: registry.example/starling:0.4.0
+          image: registry.example/starling:0.5.0
           command: [starling-node]
           args: [--config, /etc/starling/run.toml, --out, /run/starling,
                  --listen, ":7000", --join, "starling-open:7000"]
@@ -62,7 +62,7 @@ spec:
             - {name: results, mountPath: /run/starling}
       containers:
         - name: results
-          image: registry.example/starling:0.4.0
+          image: registry.example/starling:0.5.0
           command: [sleep, infinity]
           securityContext: *restricted
           volumeMounts:

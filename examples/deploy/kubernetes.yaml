@@ -1,6 +1,6 @@
 # Four nodes, one per pod. Build the image with Containerfile. Replace registry.example by a
 # registry that your cluster can read, here and below. Then:
-#   podman push starling registry.example/starling:0.4.0
+#   podman push starling registry.example/starling:0.5.0
 #   starling keygen --nodes 4 --output keys
 #   kubectl create configmap starling --from-file=run.toml --from-file=keys/public_keys.toml
 #   kubectl create secret generic starling --from-file=keys
@@ -36,7 +36,7 @@ spec:
       # The node is an init container: Kubernetes starts it again until it exits with 0.
       initContainers:
         - name: node
-          image: registry.example/starling:0.4.0
+          image: registry.example/starling:0.5.0
           env:
             - name: STARLING_ID
               valueFrom:
@@ -70,7 +70,7 @@ spec:
             - {name: results, mountPath: /run/starling}
       containers:
         - name: results
-          image: registry.example/starling:0.4.0
+          image: registry.example/starling:0.5.0
           command: [sleep, infinity]
           securityContext: *restricted
           volumeMounts:
