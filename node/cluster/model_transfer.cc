@@ -1,7 +1,11 @@
 #include "node/cluster/model_transfer.h"
 
+#include <sys/mman.h>
+
 #include <algorithm>
 #include <new>
+#include <system_error>
+#include <thread>
 #include <utility>
 
 namespace starling::cluster {
@@ -37,6 +41,20 @@ void reserve_all(std::vector<std::byte>& model, std::uint64_t total) try {
 } catch (const std::bad_alloc&) {
   return;  // the total may be a lie, so only bytes that arrive may end this node
 }
+
+// To give gigabytes back takes the system seconds, too. So another thread does it, and in pieces,
+// because no thread can map memory during one call.
+void discard(std::vector<std::byte> model) try {
+  constexpr std::size_t kPiece = 1 << 24;
+  if (model.size() < 2 * kPiece) return;
+  std::thread([bytes = std::move(model)]() mutable {
+    const std::size_t first = -reinterpret_cast<std::uintptr_t>(bytes.data()) % kPiece;
+    for (std::size_t at = first; at + kPiece <= bytes.size(); at += kPiece)
+      madvise(&bytes[at], kPiece, MADV_DONTNEED);
+  }).detach();
+} catch (const std::system_error&) {
+  return;  // there is no thread, so this one has freed it
+}
 }  // namespace
 
 void ModelDonor::on_ask(Sessions& sessions, Neighbor& from, std::uint64_t offset) {
@@ -63,11 +81,11 @@ void ModelDonor::add_request(const NetworkUpdate::Ask& request, Instant now) {
 // A guest asks again and again until the last part has arrived.
 void ModelDonor::drop_unused_copy(Instant now) {
   if (now - used_at_ > (unfinished_.empty() ? kGuestIsGone : kUnusedCopy))
-    model_ = std::vector<std::byte>();
+    discard(std::exchange(model_, {}));
 }
 
 void ModelDonor::keep(std::vector<std::byte> model, std::uint64_t step, Instant now) {
-  model_ = std::move(model);
+  discard(std::exchange(model_, std::move(model)));
   step_ = step;
   used_at_ = now;
   needs_copy_ = false;

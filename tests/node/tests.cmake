@@ -14,7 +14,7 @@ starling_tests(experiment_tests MODULE experiment FOLDER node LABELS unit
 
 starling_tests(cluster_tests MODULE cluster FOLDER node LABELS unit
   SOURCES cluster_state_test keys_test leader_test link_test meeting_test reason_test
-    redial_test seed_addresses_test start_rule_test token_test wire_test
+    model_transfer_test redial_test seed_addresses_test start_rule_test token_test wire_test
   LIBRARIES starling::cluster)
 starling_tests(membership_tests MODULE cluster FOLDER node LABELS simulation
   SOURCES membership_test network_driver_test network_edge_test real_links_test soak_case_test
