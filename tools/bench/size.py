@@ -10,6 +10,7 @@ pass    the steps in which each value is averaged once, as node.stats() gives th
 heard   the steps until a change of one host has reached each tensor of the other
 line    the share of its rate that a host sends
 join    the time of attach() over the time that the line needs for the bytes received
+donor   the longest optimizer.step() of the first host during that join, in seconds
 copies  further memory in sizes of the model: steady, and the peaks of the join and of close()
 
 Writes  a Markdown table to stdout.
@@ -78,7 +79,7 @@ def cells(hosts: Hosts) -> list[str]:
     join = newcomer["join_seconds"] * BYTES_PER_S / newcomer["join_bytes"] if sent else 0
     return [worst("share", ".1%"), worst("steps_per_pass", ".1f"), ", ".join(sorted(limits)),
             str(hosts[0].get("heard_after") or ""), f"{sent / BYTES_PER_S:.0%}" if sent else "",
-            f"{join:.2f}" if sent else "",
+            f"{join:.2f}" if sent else "", worst("donor_seconds", ".1f"),
             *(worst(key, ".1f") for key in ("copies", "join_copies", "close_copies")),
             worst("suspects", "d")]
 
@@ -99,7 +100,7 @@ def run(words: list[str]) -> int:
         raise RunError("a slow line needs root; choose other --cases")
     if no_torch():
         raise RunError(f"{no_torch()}; tools/install-deps --benchmarks installs it")
-    head = ["two hosts", "time", "pass", "limit", "heard", "line", "join", "copies",
+    head = ["two hosts", "time", "pass", "limit", "heard", "line", "join", "donor", "copies",
             "copies in the join", "copies in `close()`", "suspects"]
     print(f"{header()}\n\n| {' | '.join(head)} |\n|---|" + "---:|" * (len(head) - 1))
     for name in given.cases:

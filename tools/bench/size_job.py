@@ -24,6 +24,7 @@ NAME = "distilbert/distilgpt2"
 WIDTH, WORDS, PLACES, BLOCKS = 768, 50257, 1024, 6
 WARM_UP = 10  # steps
 DDP_STEPS = 2
+DONOR_KEEPS_S = 12  # its copy of the state, which belongs to the join
 Figures = dict[str, Any]
 
 
@@ -150,10 +151,16 @@ def with_starling(me: int, model: Model, given: argparse.Namespace, both: Any) -
         both.wait()
     while not me and not (node.size == 2 and both.n_waiting):
         time.sleep(given.step)
+        began = time.perf_counter()
         optimizer.step()
+        found["donor_seconds"] = max(found.get("donor_seconds", 0), time.perf_counter() - began)
     both.wait()
+    joined = time.perf_counter()
     found |= {"join_copies": peak()} | train(me, model, optimizer, given)
     found |= {key: node.stats().get(key) for key in ("steps_per_pass", "pass_limited_by")}
+    while time.perf_counter() - joined < DONOR_KEEPS_S:
+        time.sleep(given.step)
+        optimizer.step()
     found["copies"] = (memory("RssAnon") - usual - state_bytes()) / size
     both.wait()
     forget_peak()
