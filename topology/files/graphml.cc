@@ -71,7 +71,11 @@ class GraphmlParser {
     }
   }
 
+  // New versions of Expat deprecate this call, and old ones lack its successor.
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wdeprecated-declarations"
   std::size_t line() const { return XML_GetCurrentLineNumber(xml_.get()); }
+#pragma GCC diagnostic pop
   [[noreturn]] void fail(const std::string& what) const { refuse_line(line(), what); }
 
   // The attributes of an element, which expat lists as name, value, ..., null.

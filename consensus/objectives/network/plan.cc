@@ -46,10 +46,11 @@ const Activation kActivations[] = {{"relu", values<relu>, times_slopes<relu_slop
 
 }  // namespace
 
-const Activation& find_activation(const std::string& name) {
+const Activation& find_activation(std::string_view name) {
   for (const Activation& entry : kActivations)
     if (entry.name == name) return entry;
-  throw ObjectiveError("objective.activation = " + name + ": must be relu, gelu or tanh");
+  throw ObjectiveError("objective.activation = " + std::string(name) +
+                       ": must be relu, gelu or tanh");
 }
 
 std::vector<std::uint64_t> parse_units(const std::string& hidden) {

@@ -18,7 +18,7 @@ struct Activation {
   double gain;  // the initial weights before it have variance gain / inputs
 };
 // Errors    ObjectiveError with the names that exist.
-const Activation& find_activation(const std::string& name);
+const Activation& find_activation(std::string_view name);
 
 // The numbers of units in text such as "256,128"; none if it is empty.
 // Errors    ObjectiveError.
