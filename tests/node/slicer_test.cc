@@ -196,6 +196,16 @@ TEST(SlicedProgram, TakesAllOfAModelThatReplacesItsOwnAtOnce) {
   EXPECT_EQ(slicer.next(1000, {0, 100, false}, Instant(2)).count, 100);
 }
 
+TEST(SlicedProgram, DoesSoEvenBeforeItsFirstSliceUnlessAWholeMixHasBroughtIt) {
+  for (const bool mixes_whole : {false, true}) {
+    Slicer slicer;
+    slicer.note_new_model();
+    EXPECT_FALSE(slicer.awaits_whole());  // the program may never use slices
+    EXPECT_EQ(slicer.accept(mixes_whole), Slicer::Change::recent);
+    EXPECT_EQ(slicer.next(1000, {0, 100, false}, Instant(0)).count, mixes_whole ? 100 : 1000);
+  }
+}
+
 TEST(SlicedProgram, LosesNoStepThroughAStop) {
   for (const NodeId hosts : {1, 3}) {
     SlicedJob job(hosts);

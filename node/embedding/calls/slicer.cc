@@ -82,7 +82,7 @@ void Slicer::ask_for_whole() {
 
 bool Slicer::awaits_whole() const {
   const std::lock_guard lock(mutex_);
-  return wants_whole_;
+  return is_used_ && wants_whole_;
 }
 
 bool Slicer::lacks_steps() const {
@@ -95,10 +95,10 @@ bool Slicer::rests() const {
   return owed_ == Change::of_rest;
 }
 
-// Slice by slice, the program would train for a whole pass on halves of two models.
+// Slice by slice, the program would train for a whole pass on halves of two models. That also holds
+// for one that has yet to ask for its first slice.
 void Slicer::note_new_model() {
   const std::lock_guard lock(mutex_);
-  if (!is_used_) return;
   owed_ = Change::outdated;
   wants_whole_ = true;
 }
@@ -107,7 +107,8 @@ Slicer::Change Slicer::accept(bool is_whole) {
   const std::lock_guard lock(mutex_);
   has_whole_ = is_whole;
   wants_whole_ &= !is_whole;
-  return is_whole ? std::exchange(owed_, Change::recent) : owed_;
+  const Change change = is_whole ? std::exchange(owed_, Change::recent) : owed_;
+  return is_used_ ? change : Change::recent;
 }
 
 }  // namespace starling::embedding

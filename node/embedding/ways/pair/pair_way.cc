@@ -298,7 +298,7 @@ void PairWay::catch_up(History next, std::vector<Storage> state) {
   if (!state.empty()) {
     gossip().forget_requests();
     rest_ = {};
-    context_->program.slicer.note_new_model();
+    if (context_->program.opened) context_->program.slicer.note_new_model();
   }
   if (context_->program.opened) next.mixes = model_.mixes();
   Way::catch_up(next, std::move(state));
@@ -344,7 +344,7 @@ void PairWay::continue_early(Lock& lock) {
   // The next view finds that this node was absent, and replaces its model.
   model_.history = {.has_model = 1, .mixes = context_->local.step};
   on_early_copy();
-  context_->program.slicer.note_new_model();
+  if (context_->program.opened) context_->program.slicer.note_new_model();
   context_->become_member();
   context_->announce_view(lock, view, parameters);
   context_->report();
