@@ -47,11 +47,12 @@ void reserve_all(std::vector<std::byte>& model, std::uint64_t total) try {
 void discard(std::vector<std::byte> model) try {
   constexpr std::size_t kPiece = 1 << 24;
   if (model.size() < 2 * kPiece) return;
-  std::thread([bytes = std::move(model)]() mutable {
+  thread_local std::jthread helper;  // the thread of the node joins it at its end
+  helper = std::jthread([bytes = std::move(model)]() mutable {
     const std::size_t first = -reinterpret_cast<std::uintptr_t>(bytes.data()) % kPiece;
     for (std::size_t at = first; at + kPiece <= bytes.size(); at += kPiece)
       madvise(&bytes[at], kPiece, MADV_DONTNEED);
-  }).detach();
+  });
 } catch (const std::system_error&) {
   return;  // there is no thread, so this one has freed it
 }
