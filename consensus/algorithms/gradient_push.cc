@@ -5,6 +5,19 @@
 
 namespace starling::algorithms {
 
+namespace {
+
+// A step moves x by d / w. A node that does not wait for its neighbors may give away nearly all of
+// its weight w, and below the weight that this returns, the automatic step would be unstable.
+double least_weight_for_step(const RunParameters& a) {
+  constexpr double kLongestStep = 1.5;  // times 1 / L; the rule of this algorithm allows 1
+  const double length = a.step_size * a.local_steps * a.constants.smoothness;
+  const bool follows_rule = a.has_automatic_step && a.optimizer.kind == "sgd" && length <= 1;
+  return follows_rule ? length / kLongestStep : 0;
+}
+
+}  // namespace
+
 // Stochastic gradient push (SGP): dgd_atc on a directed graph, where push-sum keeps the mean.
 //
 //   d_t = what E local gradient steps add to x_t
@@ -17,7 +30,7 @@ namespace starling::algorithms {
 // Keeps      x, z: 2d + 1 per node.
 // Requires   a strongly connected graph, C with a positive diagonal; C may change.
 // Source     [AssranEtAl2019], Algorithm 1; without common steps [AssranRabbat2021].
-//            Departure: none.
+//            Departure: an automatic d_t shrinks with a w_t that is too small for it.
 template <class Real>
 Program gradient_push(Context<Real>& self) {
   auto& x = self.state("x");
@@ -29,7 +42,9 @@ Program gradient_push(Context<Real>& self) {
   }
   while (co_await self.next_step()) {
     const auto moved = co_await local_steps(self, x);
-    z.head(d) += moved - x;
+    const auto least = static_cast<Real>(least_weight_for_step(self.parameters()));
+    const Real share = z[d] < least ? z[d] / least : Real(1);
+    z.head(d) += share * (moved - x);
     z = co_await self.mix(z);
     x = z.head(d) / z[d];
   }

@@ -80,9 +80,13 @@ void judge_healing(const SimOutcome& outcome, const FaultPlan& plan, double due_
   while (settled != first && settled[-1].members == settled->members &&
          settled[-1].paces != settled->paces)
     --settled;
-  if (settled->at_s > due_s)
+  double begun_s = settled->at_s;  // on its last member
+  for (const SimEnding* end : all_starts(outcome))
+    for (const SimView& view : end->views)
+      if (view.id != 0 && view.id == settled->id) begun_s = std::max(begun_s, view.at_s);
+  if (begun_s > due_s)
     verdict.violations.push_back("progress: the last fault ended" + at(plan.last_s()) +
-                                 ", and the last view began" + at(settled->at_s));
+                                 ", and the last view began" + at(begun_s));
   if (last->until_s < due_s || std::ranges::any_of(plan.faults, &Fault::lasts_forever)) return;
   for (const SimEnding& end : outcome.nodes)
     if (end.at_s > due_s && !std::ranges::binary_search(last->members, end.node))

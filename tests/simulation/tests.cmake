@@ -184,6 +184,18 @@ simulation_seeds(wait_for_a_reply "at 9.7 node 1 hung-disk 45" 1..3 NODES 3..3 C
   --set shared.topology.kind=path --set shared.synchrony.bound=2)
 simulation_seeds(unstable_without_an_edge "at 0.4 edge 0-2 half-open 10000" 1..3 NODES 3..3
   CONFIG plain SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=1 --compute-time 10ms)
+# Without waiting, a node can give away nearly all of its weight.
+simulation_seeds(pushes_with_little_weight delays 1..15 NODES 6..6 CONFIG sums
+  SET --set shared.objective.kind=least_squares --set shared.objective.l2=0.5
+  --set shared.topology.kind=complete --set shared.synchrony.mode=async --set shared.stop.steps=72
+  --set shared.algorithm.kind=gradient_push --set shared.stop.gradient_norm=0
+  --set shared.membership.checkpoint_every=0)
+set(own_rows ${CMAKE_CURRENT_BINARY_DIR}/own_rows)
+foreach(id RANGE 4)
+  configure_file(${PROJECT_SOURCE_DIR}/data/heart_scale.libsvm ${own_rows}/${id}.libsvm COPYONLY)
+endforeach()
+simulation_order(late_wait_for_rows 5 1..4 CONFIG own_rows
+  SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 500ms)
 
 # starling-sim-with-bugs contains all bugs of mutate.py. It compiles changed copies of the files
 # with bugs. The linker prefers their symbols to those of the libraries.

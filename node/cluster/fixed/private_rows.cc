@@ -90,7 +90,8 @@ bool PrivateRows::holds_view(const View& view, std::span<const Prepared> records
   std::ranges::set_intersection(members_of_sums(), member_.missing_in(view),
                                 std::back_inserter(lost));
   const double limit = limit_s(view);
-  if (lost.empty() || member_.idle_seconds(member_.wait.since) >= limit) return false;
+  // Not idle_seconds(): the vectors of a member whose wait has just ended would renew this one.
+  if (lost.empty() || member_.waited_s() >= limit) return false;
   if (std::exchange(reported_lost_, lost) != lost)
     options_.warn("waiting for " + list_of(lost) + " (at most " + in_words(limit) +
                   ", local.hold_limit), because the next sum would reveal what is missing");
