@@ -99,12 +99,23 @@ class Language(unittest.TestCase):
         self.assertEqual((done.returncode, done.stdout), (2, ""))
 
 
-class Size(unittest.TestCase):
-    def test_the_row_has_the_time_the_pass_and_the_memory(self):
+class WithTorch(unittest.TestCase):
+    def setUp(self):
         python = os.environ.get("STARLING_BENCH_TORCH_PYTHON", "/usr/bin/python3")
         if subprocess.run([python, "-c", "import torch"], capture_output=True,
                           check=False).returncode:
             raise unittest.SkipTest("no torch")
+
+    @unittest.skipIf(os.geteuid() != 0, "the headline needs root")
+    def test_the_headline_can_start_the_job_of_another_benchmark(self):
+        with tempfile.NamedTemporaryFile() as text:
+            text.write(20 * pathlib.Path(__file__).read_bytes())
+            text.flush()
+            done = bench("headline", "--quick", "--rows", "language", "--text", text.name)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertRegex(done.stdout, r"a small transformer .* its bytes")
+
+    def test_the_row_of_size_has_the_time_the_pass_and_the_memory(self):
         done = bench("size", "--cases", "loopback", "--steps", "2")
         self.assertEqual(done.returncode, 0, done.stderr)
         row = dict(zip(*rows(done.stdout), strict=True))

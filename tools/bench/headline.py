@@ -76,7 +76,8 @@ def death_row(given: Namespace) -> str:
 
 def language_row(given: Namespace) -> str:
     job = Namespace(bin=given.bin, text=given.text, steps=given.size.steps, width=48, rate=0.01,
-                    processes=PROCESSES, hosts=None, results=None, deadline=600)
+                    processes=PROCESSES, hosts=None, results=None, deadline=600, unlike=False,
+                    paces=None)
     ours, ddp = (language.train(language.WAYS[way], SEED, job) for way in ("slow", "ddp"))
     return table.slow_links(PROCESSES, (ours["bytes"], ddp["bytes"]), (ours["loss"], ddp["loss"]))
 
