@@ -90,8 +90,14 @@ bool PrivateRows::holds_view(const View& view, std::span<const Prepared> records
   std::ranges::set_intersection(members_of_sums(), member_.missing_in(view),
                                 std::back_inserter(lost));
   const double limit = limit_s(view);
-  // Not idle_seconds(): the vectors of a member whose wait has just ended would renew this one.
-  if (lost.empty() || member_.waited_s() >= limit) return false;
+  if (lost.empty()) return false;
+  // Work for this view is no part of the wait. But later vectors come from a member whose wait has
+  // just ended, and must not renew this one.
+  if (reported_lost_.empty()) {
+    const std::chrono::duration<double> idle(member_.idle_seconds(member_.wait.since));
+    member_.wait.since = member_.now() - std::chrono::duration_cast<Instant>(idle);
+  }
+  if (member_.waited_s() >= limit) return false;
   if (std::exchange(reported_lost_, lost) != lost)
     options_.warn("waiting for " + list_of(lost) + " (at most " + in_words(limit) +
                   ", local.hold_limit), because the next sum would reveal what is missing");
