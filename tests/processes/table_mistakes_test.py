@@ -140,7 +140,7 @@ class Columns(Study):
 
     def test_levels_that_look_alike(self):
         table = patients("smoker score")
-        for pair in (["ex smoker", "ex-smoker."], ["caf\u00e9", "cafe\u0301"], ["no", "\uff4eo"]):
+        for pair in (["ex smoker", "ex-smoker."], ["ros\u00e9", "rose\u0301"], ["no", "\uff4eo"]):
             self.assertIn("write them alike", self.fit(table.assign(smoker=pair * 60)))
         self.assertEqual(self.fit(table.assign(smoker=["A", "A-", "A+"] * 40)), "")
 

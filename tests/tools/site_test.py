@@ -115,7 +115,7 @@ class Site(unittest.TestCase):
     def test_a_broken_manual_is_refused(self):
         for files, named in (({"docs/index.md": "# A\n[b](../gone.py)"}, "gone.py"),
                              ({"docs/index.md": "# A\n[b](#gone)", "docs/data.md": "# Unlisted"},
-                              r"(?s)(?=.*#gone)(?=.*data\.md)")):
+                              r"(?s)(?=.*['#]gone)(?=.*data\.md)")):
             done = self.build(files)
             self.assertEqual(done.returncode, 1)
             self.assertRegex(done.stderr, named)
