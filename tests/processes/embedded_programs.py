@@ -10,12 +10,15 @@ import os
 import pathlib
 import sys
 import time
+import warnings
 
 import numpy as np
 import starling
 
 DATA = pathlib.Path(__file__).resolve().parents[2] / "data"
 PROGRAM, ME, FOLDER = sys.argv[1], int(sys.argv[2]), pathlib.Path(sys.argv[3])
+# Some of them fork beside their node on purpose, of which Python warns from 3.12 on.
+warnings.filterwarnings("ignore", "This process .* is multi-threaded", DeprecationWarning)
 
 
 def tell(**figures):
