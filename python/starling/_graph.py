@@ -241,7 +241,8 @@ class Graph:
         import networkx
 
         self._require_static("to_networkx()")
-        labels, graph = self._labels, networkx.DiGraph()
+        labels = self._labels
+        graph: Any = networkx.DiGraph()
         graph.add_nodes_from(labels)
         graph.add_weighted_edges_from((labels[j], labels[i], weight)
                                       for i, row in enumerate(self._rows(0))

@@ -111,7 +111,8 @@ class Packages(unittest.TestCase):
         licenses = self.unpacked / "share/doc/starling/licenses"
         for package, word in (("libzmq5", "LGPL"), ("libsodium23", "ISC"),
                               ("libssl3", "Apache"), ("libeigen3-dev", "MPL")):
-            self.assertIn(word, (licenses / f"{package}.txt").read_text("utf-8"))
+            file, = licenses.glob(f"{package}*.txt")  # Debian 13 has libssl3t64
+            self.assertIn(word, file.read_text("utf-8"))
         self.assertTrue((licenses / "common-licenses/LGPL-3").is_file())
 
     def test_a_node_needs_python_and_libraries_only(self):
