@@ -264,7 +264,7 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
     if (const auto text =
             watch_.name_long_wait("this node", node_.transport_.now(), totals_.notable_wait))
       options.name_wait(*text);
-    name_early_end();
+    name_pause();
     if (excludes_broken_member()) return false;
     if (const Link* missing = executor_.needs_frame_of())
       node_.membership_.expect_frame(missing->peer(), may_have_ended);
@@ -279,13 +279,18 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
   return false;
 }
 
-// Slower nodes still answer, so no single wait is long.
+// A node with steps of its own stands still after the last one, and while the target is tested. Its
+// neighbors still answer then, so no single wait is long.
 template <class Real>
-void Participant::ViewRun<Real>::name_early_end() {
-  if (settings_.synchrony.parcels() && node_.step_ + 1 >= settings_.stop.steps &&
-      !executor_.computing() && node_.transport_.now() - totals_.last_step > kNotableWait &&
-      !std::exchange(has_named_early_end_, true))
-    node_.options_.log("this node has made all its steps, and waits for slower ones");
+void Participant::ViewRun<Real>::name_pause() {
+  if (!settings_.synchrony.parcels() || executor_.computing() || named_pause_ == node_.step_ ||
+      node_.transport_.now() - totals_.last_step <= kNotableWait)
+    return;
+  const bool is_last = node_.step_ + 1 >= settings_.stop.steps;
+  if (!is_last && (watch_.peer() || runner_.ended() || settings_.stop.gradient_norm == 0)) return;
+  named_pause_ = node_.step_;
+  node_.options_.log(is_last ? "this node has made all its steps, and waits for slower ones"
+                             : "the nodes pause to test shared.stop.gradient_norm on one model");
 }
 
 template <class Real>

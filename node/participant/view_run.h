@@ -39,7 +39,7 @@ class Participant::ViewRun {
   void report_progress(const std::function<void(const ParticipantReport&)>& report);
   bool finished();
   bool this_node_leaves() const;
-  void name_early_end();
+  void name_pause();
   bool excludes_broken_member();
   std::span<const std::byte> model_bytes();
   void publish_pace();
@@ -57,7 +57,8 @@ class Participant::ViewRun {
   std::optional<RowPace> row_pace_;  // only if rows move by speed
   NeighborWatch watch_{node_.options_, node_.network_};
   Instant reported_at_{0};
-  bool has_named_early_end_ = false, is_halted_ = false;
+  std::optional<std::uint64_t> named_pause_;  // its step
+  bool is_halted_ = false;
   std::uint64_t reported_step_ = UINT64_MAX, control_bytes_ = 0;
   CostShares data_bytes_;
 };
