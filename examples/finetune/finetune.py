@@ -64,7 +64,7 @@ class Duties(transformers.TrainerCallback):
         loss = parts["metrics"]["eval_loss"]
         print(f"progress {job.node.progress}, {job.node.size} hosts: loss {loss:.3f}", flush=True)
         if loss > self.best - given.gain:
-            print(f"stops early; the best loss was {self.best:.3f}", flush=True)
+            print(f"stops early; the best earlier loss was {self.best:.3f}", flush=True)
             job.node.stop()
         self.best = min(self.best, loss)
         job.node.report(best=self.best)

@@ -73,7 +73,7 @@ class Finetune(unittest.TestCase):
         self.assertIn("has left", self.log("second"))
         losses = [float(loss) for name in ("first", "second")
                   for loss in re.findall(r"hosts: loss (\S+)", self.log(name))]
-        best = float(self.said("newcomer", r"stops early; the best loss was (\S+)")[1])
+        best = float(self.said("newcomer", r"stops early; the best earlier loss was (\S+)")[1])
         self.assertIn(best, losses)
         self.assertLess(best, losses[0])
         self.assertEqual([file.parts[-3] for file in self.folder.glob("*/adapter/*.safetensors")],

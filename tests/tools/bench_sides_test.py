@@ -151,13 +151,14 @@ class Headline(unittest.TestCase):
             16, (training(10), training(30)), (training(100), training(110)),
             (training(50), training(30))))
         self.assertEqual(better, "in no figure")
-        self.assertIn("gossip down 3.0 times (10 s to 30 s), and the all-reduce 1.1 times", worse)
+        self.assertIn("gossip takes 3.0 times as long (10 s to 30 s), and the all-reduce 1.1 times",
+                      worse)
 
     def test_an_all_reduce_at_its_limit_gives_a_bound_and_its_calm_run_gives_the_steps(self):
         better, worse = verdict(headline_table.troubles(
             16, (training(10), training(15, 1400)), (training(25), training(150, 300, False)),
             (training(50, 6000), training(30, 1500))))
-        self.assertIn("the all-reduce over 6.0 times (25 s to over 150 s)", better)
+        self.assertIn("the all-reduce over 6.0 times as long (25 s to over 150 s)", better)
         self.assertEqual(worse, "1.4 times its steps for the same loss; "
                                 "4.0 times its steps with very different data")
 

@@ -50,13 +50,14 @@ def real_size(shares: Pair, steps_per_pass: float) -> str:
     """shares: of the time. DDP averages each value in each step."""
     return row("distilgpt2 on 2 hosts over loopback, with steps of 0.5 s", "PyTorch DDP", [
         Finding(shares[0] / shares[1],
-                f"it takes {100 * shares[0]:.0f} % of the time, and DDP {100 * shares[1]:.0f} %"),
+                f"mixing takes {100 * shares[0]:.0f} % of the time, and "
+                f"{100 * shares[1]:.0f} % with DDP"),
         Finding(steps_per_pass, f"it averages each value once in {steps_per_pass:.0f} steps")])
 
 
 def slowdown(calm: Training, troubled: Training) -> str:
     over = "" if troubled.reached else "over "
-    return (f"{over}{troubled.seconds / calm.seconds:.1f} times "
+    return (f"{over}{troubled.seconds / calm.seconds:.1f} times as long "
             f"({calm.seconds:.0f} s to {over}{troubled.seconds:.0f} s)")
 
 
@@ -73,7 +74,7 @@ def troubles(hosts: int, gossip: tuple[Training, Training], exact: tuple[Trainin
     ours, theirs = (troubled.seconds / calm.seconds for calm, troubled in (gossip, exact))
     # A lower bound of our cost proves no win.
     findings = [Finding(ours / theirs if gossip[1].reached else max(ours / theirs, 1),
-                        f"the troubles slow gossip down {slowdown(*gossip)}, and the all-reduce "
+                        f"with these hosts, gossip takes {slowdown(*gossip)}, and the all-reduce "
                         f"{slowdown(*exact)}")]
     for (own, other), case in (((gossip[1], exact[0]), "for the same loss"),
                                (uneven, "with very different data")):
