@@ -37,7 +37,7 @@ void StatusBoard::begin_cluster(const Config& config, NodeId id) {
   status_.removed = book_of(config).removed;
   status_.names.resize(status_.nodes);
   for (const NodeAddress& node : config.nodes) status_.names[node.id] = node.name;
-  status_.members = {id};
+  status_.members.assign(1, id);
 }
 
 double StatusBoard::seconds() const {

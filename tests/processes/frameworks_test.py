@@ -618,6 +618,7 @@ class Clock:
                     (self.folder / "begun").touch()
                     wait_for(node, lambda: node.progress >= 20 and node.size == 2)
                     (self.folder / "followed").touch()
+                    wait_for(node, (self.folder / "noted").exists)  # or this host ends the job
 
             return self.watch(0, 30, {"listen": address, **common}, pace)
 
@@ -625,6 +626,7 @@ class Clock:
             def note(node, model):
                 if not model.seen.rows:
                     model.seen.start = node.optimizer_steps, values(model.network)
+                    (self.folder / "noted").touch()
                     wait_for(node, (self.folder / "followed").exists)
 
             return self.watch(1, 30, {"join": address, **common}, note, resume=20)

@@ -147,7 +147,7 @@ class ScenarioDraw {
     const auto host = static_cast<NodeId>(kMostRightHosts + stream_.below(2));
     HostEvent& event = add(Phase::trouble, between(0, kTrouble_s), Kind::start, {host}, 0.1);
     event.listens = with(0.5);
-    event.joins = {any_host()};
+    event.joins.assign(1, any_host());
     event.flaw = one_of({HostEvent::Flaw::other_token, HostEvent::Flaw::other_settings});
   }
 
