@@ -5,6 +5,7 @@ Also the table of `starling-bench headline`, from made-up figures.
 Argument: the folder of the built programs.
 """
 
+import glob
 import math
 import os
 import pathlib
@@ -12,6 +13,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+from unittest import mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DATA = ROOT / "data"
@@ -114,6 +116,16 @@ class WithTorch(unittest.TestCase):
             done = bench("headline", "--quick", "--rows", "language", "--text", text.name)
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertRegex(done.stdout, r"a small transformer .* its bytes")
+
+    def test_the_headline_does_not_compare_with_the_reference_blas(self):
+        folders = glob.glob("/usr/lib/*/blas") + glob.glob("/usr/lib/*/lapack")
+        if len(folders) != 2:
+            self.skipTest("there is no reference BLAS")
+        with mock.patch.dict(os.environ, LD_LIBRARY_PATH=":".join(folders)):
+            done = bench("headline", "--quick", "--rows", "fit")
+        self.assertEqual(done.returncode, 1, done.stderr)
+        self.assertIn("no tuned BLAS", done.stderr)
+        self.assertNotIn("logistic regression", done.stdout)
 
     def test_the_row_of_size_has_the_time_the_pass_and_the_memory(self):
         done = bench("size", "--cases", "loopback", "--steps", "2")

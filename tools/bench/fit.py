@@ -107,6 +107,12 @@ def scikit_learn(rows: Any, labels: Any, solver: str, tolerance: float) -> tuple
     return seconds, loss + L2 / 2 * (model.coef_**2).sum()
 
 
+def tuned_blas() -> list[str]:
+    """The libraries that scikit-learn has loaded. The slow reference BLAS is not among them."""
+    return [f"{pool['internal_api']} {pool.get('architecture')}"
+            for pool in threadpoolctl.threadpool_info() if pool["user_api"] == "blas"]
+
+
 def time_solver(rows: Any, labels: Any, solver: str, optimum: float) -> tuple[float, float]:
     """Seconds and objective at the first tolerance that is enough, or at the last one tried."""
     # The tolerance of these two applies to the sum of the losses, not to their mean.
@@ -154,9 +160,7 @@ def run(words: list[str]) -> int:
         help=f"of scikit-learn (default: {DENSE_SOLVERS}; for --sparse: {SPARSE_SOLVERS})")
     given = parser.parse_args(words)
     warnings.simplefilter("ignore")
-    blas = [f"{pool['internal_api']} {pool.get('architecture')}"
-            for pool in threadpoolctl.threadpool_info() if pool["user_api"] == "blas"]
-    print(f"{header()}; BLAS: {', '.join(blas) or 'unknown'}\n")
+    print(f"{header()}; BLAS: {', '.join(tuned_blas()) or 'unknown'}\n")
     print("| rows | scikit-learn | `auto` | same accuracy | ratio | default target | ratio |"
           " peak of a node, MB |\n|---|---|---|---|---:|---|---:|---:|")
     right = True

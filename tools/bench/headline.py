@@ -103,6 +103,9 @@ def mean_row(given: Namespace) -> str:
 
 
 def fit_row(given: Namespace) -> str:
+    if not fit.tuned_blas():
+        raise RunError("scikit-learn has no tuned BLAS, which would flatter Starling; "
+                       "tools/install-deps --benchmarks installs OpenBLAS")
     seconds = {}
     for correlation, case in (0.9, "with correlated columns"), (0, "with independent columns"):
         rows, labels = fit.random_table(given.size.rows, correlation)
