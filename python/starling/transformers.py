@@ -49,6 +49,8 @@ class _Losses:
                                   types.SimpleNamespace(_total_loss_scalar=0.0))  # another loop
         self._trainer._globalstep_last_logged = self._first = first
         self._added = 0.0
+        if hasattr(self._trainer, "_initial_global_step"):  # a newer Trainer counts from there
+            self._trainer._initial_global_step, self._first = first, 0
 
     def fill(self, steps: int) -> None:
         """For `train_loss`, the steps of other hosts get the mean loss of this one."""

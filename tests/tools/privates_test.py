@@ -17,7 +17,7 @@ FOREIGN |= {"_restarting", "_batches_that_stepped", "_data_fetcher", "_combined_
             "_logger_connector", "_monitor_candidates", "_last_global_step_saved",
             "_save_checkpoint", "_save_none_monitor_checkpoint", "_save_last_checkpoint"}
 # Nor has Trainer for its sums of losses, which a join would falsify.
-FOREIGN |= {"_globalstep_last_logged", "_total_loss_scalar", "_tr_loss"}
+FOREIGN |= {"_globalstep_last_logged", "_initial_global_step", "_total_loss_scalar", "_tr_loss"}
 
 
 def intrusions(text):
