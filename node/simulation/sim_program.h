@@ -94,6 +94,11 @@ class SimProgram {
     signal_ = number;
     state.slot.wake_node();
   }
+  // As from another thread: the node sees it only after it has looked so many more times.
+  void signal_after(int looks, int number) {
+    blind_looks_ = looks;
+    signal(number);
+  }
   void close() {  // as MixingNode::close()
     state.closed = true;
     state.says_goodbye = !state.in_lockstep;
@@ -156,7 +161,7 @@ class SimProgram {
     options.self = self;
     options.join = open;
     options.checkpoints = disk;
-    options.signal = [this] { return signal_; };
+    options.signal = [this] { return blind_looks_ > 0 && blind_looks_-- ? 0 : signal_; };
     options.log = options.warn = [this](const std::string& text) { note(text); };
     if (logs_links) options.audit = options.log;
     ClusterState known = open ? ClusterState::of_open_job(self, open->entry().slots)
@@ -210,7 +215,7 @@ class SimProgram {
   Pool& pool_ = world_.pools.emplace_back();
   Fiber fiber_;
   SimTransport transport_;
-  int signal_ = 0;
+  int signal_ = 0, blind_looks_ = 0;
   bool started_ = false, silent_ = false;
 };
 

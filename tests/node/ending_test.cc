@@ -81,6 +81,18 @@ TEST(Ending, AHostThatIsCutOffAtAnyMomentHasTheModelOfTheOthersOrFails) {
   }
 }
 
+TEST(Ending, AHostThatEndsBetweenAnyTwoLooksAtItsSignalStopsNoOther) {
+  for (const std::string& way : kWaysOfMixing)
+    for (const int signal : {SIGKILL, SIGTERM})
+      for (int looks = 0; looks < 12; ++looks) {
+        OpenJob job(1, {way});
+        gather(job, 3);
+        job.processes[2].program->signal_after(looks, signal);
+        job.run(5);
+        EXPECT_EQ(job.living().size(), 2u) << way << ", signal " << signal << ", look " << looks;
+      }
+}
+
 TEST(Ending, TwoHostsOutlastACutAndEndWithOneModel) {
   for (const std::string& way : kWaysOfMixing) {
     OpenJob job(1, {way});

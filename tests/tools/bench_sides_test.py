@@ -17,10 +17,9 @@ from unittest import mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DATA = ROOT / "data"
-sys.path[:0] = [str(ROOT / "tools"), str(ROOT / "tools/bench"), str(ROOT / "tests/runner")]
+sys.path[:0] = [str(ROOT / "tools"), str(ROOT / "tools/bench")]
 
 import headline_table  # noqa: E402 (after the path)
-from cases import label  # noqa: E402
 from launcher.project import RunError  # noqa: E402
 from troubles import Training  # noqa: E402
 
@@ -128,7 +127,6 @@ class WithTorch(unittest.TestCase):
         self.assertIn("no tuned BLAS", done.stderr)
         self.assertNotIn("logistic regression", done.stdout)
 
-    @label("timing")  # the buffers of a link grow with its delay
     def test_the_row_of_size_has_the_time_the_pass_and_the_memory(self):
         done = bench("size", "--cases", "loopback", "--steps", "2")
         self.assertEqual(done.returncode, 0, done.stderr)

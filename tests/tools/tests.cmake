@@ -35,12 +35,8 @@ if(TARGET starling-bench AND NOT STARLING_SANITIZE)
     COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target starling-bench)
   set_tests_properties(tools.build_benchmarks PROPERTIES LABELS "tools;slow" TIMEOUT 3600
     FIXTURES_SETUP benchmarks)
-  foreach(name bench_exchange_test bench_kernel_test bench_spectra_test)
+  foreach(name bench_exchange_test bench_kernel_test bench_spectra_test bench_sides_test)
     starling_script_test(${name} LABELS tools slow ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(tools.${name} PROPERTIES FIXTURES_REQUIRED benchmarks)
   endforeach()
-  starling_script_test(bench_sides_test LABELS tools slow PARTS timing
-    ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
-  set_tests_properties(tools.bench_sides_test tools.bench_sides_test.timing
-    PROPERTIES FIXTURES_REQUIRED benchmarks)
 endif()

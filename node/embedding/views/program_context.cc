@@ -49,8 +49,9 @@ bool ProgramContext::leaves() {
 
 void ProgramContext::look_for_end(const Wish& seen) {
   look_for_hang(seen);
-  if (leaves()) return;
+  // Another thread sets the signal. One that came after leaves() would look like a stop for all.
   const bool is_asked = cluster.options.signal() != 0;
+  if (leaves()) return;
   const bool is_late = settings.stop.seconds > 0 && elapsed() > settings.stop.seconds;
   if (is_asked) member.sign_stop();
   if (program.runs_algorithm())
@@ -74,8 +75,11 @@ void ProgramContext::look_for_hang(const Wish& seen) {
 }
 
 bool ProgramContext::is_stopped_by_command() const {
-  return cluster.options.signal() != 0 && !program.closed && !program.ends_at_once &&
-         !program.inner && !program.has_mean_of_stop();
+  const int signal = cluster.options.signal();
+  const bool departs =
+      signal == SIGKILL || (signal == SIGTERM && !program.stop_at && role.kind().may_leave());
+  return signal != 0 && !departs && !program.closed && !program.ends_at_once && !program.inner &&
+         !program.has_mean_of_stop();
 }
 
 void ProgramContext::note_stop(const Wish& seen) {
