@@ -17,10 +17,11 @@ from unittest import mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DATA = ROOT / "data"
-sys.path[:0] = [str(ROOT / "tools"), str(ROOT / "tools/bench")]
+sys.path[:0] = [str(ROOT / "tools"), str(ROOT / "tools/bench"), str(ROOT / "tests/processes")]
 
 import headline_table  # noqa: E402 (after the path)
 from launcher.project import RunError  # noqa: E402
+from torch_environment import torch_python  # noqa: E402
 from troubles import Training  # noqa: E402
 
 
@@ -128,7 +129,8 @@ class WithTorch(unittest.TestCase):
         self.assertNotIn("logistic regression", done.stdout)
 
     def test_the_row_of_size_has_the_time_the_pass_and_the_memory(self):
-        done = bench("size", "--cases", "loopback", "--steps", "2")
+        with mock.patch.dict(os.environ, STARLING_BENCH_TORCH_PYTHON=str(torch_python())):
+            done = bench("size", "--cases", "loopback", "--steps", "2")
         self.assertEqual(done.returncode, 0, done.stderr)
         row = dict(zip(*rows(done.stdout), strict=True))
         self.assertTrue(0 < float(row["time"].rstrip("%")) < 100, row)
