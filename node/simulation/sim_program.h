@@ -161,7 +161,11 @@ class SimProgram {
     options.self = self;
     options.join = open;
     options.checkpoints = disk;
-    options.signal = [this] { return blind_looks_ > 0 && blind_looks_-- ? 0 : signal_; };
+    options.signal = [this] {
+      if (blind_looks_ == 0) return signal_;
+      --blind_looks_;
+      return 0;
+    };
     options.log = options.warn = [this](const std::string& text) { note(text); };
     if (logs_links) options.audit = options.log;
     ClusterState known = open ? ClusterState::of_open_job(self, open->entry().slots)
