@@ -118,6 +118,16 @@ class SmallProject(unittest.TestCase):
     def test_a_missing_annotation_fails(self):
         self.expect_finding("tools/other.py", "def same(x):\n    return x\n", "no-untyped-def")
 
+    def test_the_types_of_a_library_that_only_some_machines_have_are_not_read(self):
+        installed = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        for name, code in (("numpy", 1), ("torch", 0), ("mpi4py", 0), ("transformers", 0)):
+            (installed / name).mkdir()
+            (installed / name / "py.typed").touch()
+            (installed / name / "__init__.pyi").write_text("count: str\n", "utf-8")
+            self.plant("tools/new.py", f"import {name}\n\ncount: int = {name}.count\n")
+            self.expect(code, "assignment" if code else "passed",
+                        "env", f"PYTHONPATH={installed}", "tools/lint", "tools/new.py")
+
     def test_a_source_that_has_passed_is_checked_again_if_its_header_changes(self):
         self.expect(0, "passed", ".ci/run")
         self.plant("node/old.h", "using Number = int;\n")
