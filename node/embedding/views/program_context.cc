@@ -34,16 +34,17 @@ bool ProgramContext::may_have_ended(const DoneBody& done) const {
          (program.stop_at || program.says_goodbye || role.believes_any_stop());
 }
 
+bool ProgramContext::departs_at(int signal) const {
+  return signal == SIGKILL || (signal == SIGTERM && !program.stop_at && role.kind().may_leave());
+}
+
 bool ProgramContext::leaves() {
   if (cluster.options.signal() == 0 && program.handover.has_begun())
     program.handover.look(program.way->has_handed_over() && !role.awaits_heir(), now());
-  const int signal = cluster.options.signal();
-  if (member.exit || (signal != SIGKILL && (signal != SIGTERM || program.stop_at)))
-    return member.exit.has_value();
-  if (role.kind().may_leave())
+  if (!member.exit && departs_at(cluster.options.signal())) {
+    if (!role.kind().may_leave()) throw LostError("this node has ended at once");
     member.exit = Departure{};
-  else if (signal == SIGKILL)
-    throw LostError("this node has ended at once");
+  }
   return member.exit.has_value();
 }
 
@@ -76,10 +77,8 @@ void ProgramContext::look_for_hang(const Wish& seen) {
 
 bool ProgramContext::is_stopped_by_command() const {
   const int signal = cluster.options.signal();
-  const bool departs =
-      signal == SIGKILL || (signal == SIGTERM && !program.stop_at && role.kind().may_leave());
-  return signal != 0 && !departs && !program.closed && !program.ends_at_once && !program.inner &&
-         !program.has_mean_of_stop();
+  return signal != 0 && !departs_at(signal) && !program.closed && !program.ends_at_once &&
+         !program.inner && !program.has_mean_of_stop();
 }
 
 void ProgramContext::note_stop(const Wish& seen) {

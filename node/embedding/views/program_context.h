@@ -31,6 +31,7 @@ struct ProgramContext {
   Instant now() const { return cluster.driver.now(); }
   double elapsed() const;
   bool may_have_ended(const DoneBody& done) const;
+  bool departs_at(int signal) const;  // alone; any other signal stops all members
   // Whether this node is done. A signal makes it depart.
   // Errors    LostError if the node must end at once, and the others need it.
   bool leaves();
