@@ -189,7 +189,8 @@ class Faults(unittest.TestCase):
         self.assertIsNone(cluster.nodes[node].poll(), cluster.messages())
         cluster.nodes[0].signal(signal.SIGINT)
         codes = cluster.wait(60)
-        del codes[node]  # its model may not fit
+        has_model = (cluster.node_folder(node) / "model.safetensors").exists()
+        self.assertEqual(codes.pop(node), 0 if has_model else 1, cluster.messages())
         self.assertEqual(set(codes.values()), {0}, cluster.messages())
 
     def test_a_full_disk_on_one_node_ends_no_run_and_the_warning_has_the_path(self):
