@@ -190,6 +190,11 @@ simulation_seeds(pushes_with_little_weight delays 1..15 NODES 6..6 CONFIG sums
   --set shared.topology.kind=complete --set shared.synchrony.mode=async --set shared.stop.steps=72
   --set shared.algorithm.kind=gradient_push --set shared.stop.gradient_norm=0
   --set shared.membership.checkpoint_every=0)
+# The test of the target takes 40 s on these distant links.
+simulation_seeds(async_nodes_pause distant 761611371..761611371 NODES 6..6 CONFIG plain
+  SET --set shared.topology.kind=star --set shared.synchrony.mode=async --set shared.stop.steps=54
+  --set shared.stop.gradient_norm=1e-2 --set shared.membership.checkpoint_every=0
+  --set local.link_window=256)
 starling_script(simulation.pauses simulation/pauses_test.py LABELS simulation)
 set(own_rows ${CMAKE_CURRENT_BINARY_DIR}/own_rows)
 foreach(id RANGE 4)
