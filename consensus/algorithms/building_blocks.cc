@@ -104,6 +104,15 @@ PushGains gains_of(const RunParameters& a) {
   return push_gains(*a.schedule, static_cast<std::uint64_t>(a.mix.steps()));
 }
 
+// The weights of a schedule are known in advance, and the automatic step size allows for them.
+double share_of_step(const RunParameters& a, double weight) {
+  constexpr double kLongestStep = 1.5;  // times 1 / L; the rules allow at most 1
+  const double length = a.step_size * a.local_steps * a.constants.smoothness;
+  const bool follows_rule = a.has_automatic_step && a.optimizer.kind == "sgd" && length <= 1;
+  const bool is_too_long = follows_rule && !a.schedule && length > kLongestStep * weight;
+  return is_too_long ? kLongestStep * weight / length : 1;
+}
+
 // min(1, 5 (1 - high)) / L is stable while low >= -1/3. Below that, the sharp limit
 // (1 - low^2) / (|low| L) takes over.
 double tracking_step_size(const RunParameters& a) {

@@ -52,5 +52,8 @@ double tracking_step_size(const RunParameters& parameters);
 double push_step_size(const RunParameters& parameters);
 // By how much the weights of push-sum magnify a step; 1 unless the graph is directed.
 PushGains gains_of(const RunParameters& parameters);
+// Push-sum divides a step by the weight of the node. One that does not wait for its neighbors may
+// give away nearly all of that weight, and then takes only this share of an automatic step.
+double share_of_step(const RunParameters& parameters, double weight);
 
 }  // namespace starling::algorithms

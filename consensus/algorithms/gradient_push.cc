@@ -5,19 +5,6 @@
 
 namespace starling::algorithms {
 
-namespace {
-
-// A step moves x by d / w. A node that does not wait for its neighbors may give away nearly all of
-// its weight w, and below the weight that this returns, the automatic step would be unstable.
-double least_weight_for_step(const RunParameters& a) {
-  constexpr double kLongestStep = 1.5;  // times 1 / L; the rule of this algorithm allows 1
-  const double length = a.step_size * a.local_steps * a.constants.smoothness;
-  const bool follows_rule = a.has_automatic_step && a.optimizer.kind == "sgd" && length <= 1;
-  return follows_rule ? length / kLongestStep : 0;
-}
-
-}  // namespace
-
 // Stochastic gradient push (SGP): dgd_atc on a directed graph, where push-sum keeps the mean.
 //
 //   d_t = what E local gradient steps add to x_t
@@ -42,9 +29,7 @@ Program gradient_push(Context<Real>& self) {
   }
   while (co_await self.next_step()) {
     const auto moved = co_await local_steps(self, x);
-    const auto least = static_cast<Real>(least_weight_for_step(self.parameters()));
-    const Real share = z[d] < least ? z[d] / least : Real(1);
-    z.head(d) += share * (moved - x);
+    z.head(d) += static_cast<Real>(share_of_step(self.parameters(), z[d])) * (moved - x);
     z = co_await self.mix(z);
     x = z.head(d) / z[d];
   }

@@ -14,7 +14,8 @@ namespace starling::algorithms {
 // Keeps      x, z, y, g: 4d + 1 per node.
 // Requires   a strongly connected graph, and C with columns that sum to one and a positive
 //            diagonal; C may change.
-// Source     [NedicOlshevskyShi2017]. Departure: none.
+// Source     [NedicOlshevskyShi2017]. Departure: an automatic eta shrinks with a v_t that is too
+//            small for it. The limit stays the optimum, where y = 0.
 template <class Real>
 Program push_diging(Context<Real>& self) {
   auto& x = self.state("x");
@@ -29,7 +30,7 @@ Program push_diging(Context<Real>& self) {
     z[d] = 1;
   }
   while (co_await self.next_step()) {
-    z.head(d) -= self.step_size() * y;
+    z.head(d) -= static_cast<Real>(share_of_step(self.parameters(), z[d])) * self.step_size() * y;
     auto mixing_z = self.mix(z);
     auto mixing_y = self.mix(y);
     z = co_await mixing_z;

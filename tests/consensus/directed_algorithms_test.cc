@@ -270,5 +270,36 @@ TEST(Lockstep, MixesByTheDirectedMatrixItself) {
   }
 }
 
+// One-way links leave some nodes a small weight for good. A shorter step of these nodes would move
+// the limit of gradient_push.
+TEST(Lockstep, TakesTheWholeAutomaticStepWithASmallWeight) {
+  int num_small = 0;
+  for (const DigraphSample& sample : digraph_samples()) {
+    const DirectedMatrix c = columns_of(sample.graph());
+    const NodeId nodes = c.graph.nodes();
+    if (nodes < 3) continue;
+    for (const char* algorithm : {"push_diging", "gradient_push"}) {
+      Scenario<double> scenario(settings_of("gradient_tracking"), c.graph.links(), kQuadratic);
+      Settings settings = settings_of(algorithm, 0, "none", 0);
+      settings.topology.nodes = nodes;
+      settings.stop.steps = 20;
+      const Mixing mixing = make_mixing(
+          settings, c.graph.links(), std::make_shared<StaticSchedule>(c), std::vector(nodes, 1.0));
+      const std::vector records(nodes, propose(settings, mixing, Constants{1, .01, 1, .01}));
+      RunParameters parameters = agree(settings, mixing, records);
+      ASSERT_TRUE(parameters.has_automatic_step);
+      Lockstep<double> automatic(settings, parameters, scenario.pointers);
+      automatic.run();
+      parameters.has_automatic_step = false;
+      Lockstep<double> given(settings, parameters, scenario.pointers);
+      given.run();
+      EXPECT_EQ(state_of(automatic, nodes), state_of(given, nodes)) << sample.text() << algorithm;
+      const double least_weight = nodes * std::ranges::min(directed_spectrum(c).perron);
+      num_small += parameters.step_size > 2 * least_weight;
+    }
+  }
+  EXPECT_GT(num_small, 0);
+}
+
 }  // namespace
 }  // namespace starling::tests::directed_algorithms_test

@@ -185,6 +185,10 @@ simulation_seeds(wait_for_a_reply "at 9.7 node 1 hung-disk 45" 1..3 NODES 3..3 C
 simulation_seeds(unstable_without_an_edge "at 0.4 edge 0-2 half-open 10000" 1..3 NODES 3..3
   CONFIG plain SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=1 --compute-time 10ms)
 # Without waiting, a node can give away nearly all of its weight.
+simulation_seeds(tracks_with_little_weight delays 1..10 NODES 16..16 CONFIG plain
+  SET --set shared.topology.kind=complete --set shared.synchrony.mode=async --set shared.stop.steps=65
+  --set shared.algorithm.kind=push_diging --set shared.membership.checkpoint_every=0
+  --set shared.precision=float32 --set shared.chunk=64 --set local.link_window=256)
 simulation_seeds(pushes_with_little_weight delays 1..15 NODES 6..6 CONFIG sums
   SET --set shared.objective.kind=least_squares --set shared.objective.l2=0.5
   --set shared.topology.kind=complete --set shared.synchrony.mode=async --set shared.stop.steps=72
