@@ -153,6 +153,7 @@ class ClusterState {
   const Graph& graph() const { return graph_; }
   // The edges that make views: of the current graph, and repair edges.
   const Graph& required() const { return required_; }
+  const Graph& current() const { return current_; }  // without repair edges
   const std::vector<Edge>& edges() const { return edges_; }
   std::size_t edge_index(NodeId i, NodeId j) const;  // requires graph().adjacent(i, j)
   const EdgeState& edge(std::size_t index) const { return edge_states_[index]; }

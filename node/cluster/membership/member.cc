@@ -68,7 +68,12 @@ Mixing Member::mixing_in(const View& some, bool is_whole, MixingNeed need,
   const bool keeps_weights = need == MixingNeed::weights && is_whole && !rounds;
   if (need != MixingNeed::spectrum && !keeps_weights) used.topology.weights = "metropolis";
   Mixing mixing = make_mixing(used, some.graph, std::move(rounds), samples);
-  mixing.follows_loss = !is_whole;
+  // Repair edges stay when all configured edges are back. A schedule does not use them.
+  const auto is_added = [&](const Edge& edge) {
+    return !state.current().adjacent(some.members[edge.u], some.members[edge.v]);
+  };
+  mixing.follows_loss =
+      !is_whole || (!schedule && std::ranges::any_of(some.graph.edge_list(), is_added));
   return mixing;
 }
 
