@@ -187,6 +187,8 @@ simulation_seeds(unstable_without_an_edge "at 0.4 edge 0-2 half-open 10000" 1..3
 simulation_seeds(unstable_with_a_repair_edge "at 2 edge 0-3 half-open 8" 1..3 NODES 8..8
   CONFIG plain SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=2
   --set shared.topology.kind=star --compute-time 200ms)
+simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain
+  SET --set shared.algorithm.kind=dgd_cta --set shared.topology.kind=complete --compute-time 50ms)
 # Without waiting, a node can give away nearly all of its weight.
 simulation_seeds(tracks_with_little_weight delays 1..10 NODES 16..16 CONFIG plain
   SET --set shared.topology.kind=complete --set shared.synchrony.mode=async --set shared.stop.steps=65

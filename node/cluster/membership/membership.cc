@@ -199,6 +199,9 @@ void Membership::take_update() {
   const NetworkUpdate update = network_.take_update();
   for (const std::string& text : update.notes) member_.options.log(text);
   for (const std::string& text : update.audit) member_.options.audit(text);
+  // Nobody could answer this node while it did not run, so that time is no part of its wait.
+  for (Instant* const began : {&member_.wait.since, &member_.wait.asked_at})
+    *began = std::min(*began + update.paused, member_.now());
   member_.publish_wishes();
   kind_.poll(update);
   if (!member_.exit) models_.take(update);

@@ -32,11 +32,13 @@ void Network::poll(Instant timeout) {
   // because this node has only just begun to read their frames.
   const Instant paused = transport.now() - polled_at - wait;
   polled_at = transport.now();
-  if (paused > kPaused)
+  if (paused > kPaused) {
+    update.paused += paused;
     for (Neighbor& n : *this) {
       n.detector.exclude(paused, polled_at);
       n.gauge.end_frame();
     }
+  }
   if (!started_) return;
   // The waiting frames have been read by now, so a slow observer finds no false silence.
   heartbeats.measure_links();
