@@ -61,11 +61,12 @@ class GrowthJudge {
   }
 
   // Requires  that no node may be declared dead. due_s: by then, every new node has joined.
-  void judge_completion(double due_s) const {
+  void judge_completion(double due_s, const SimReference& first, const SimReference& later) const {
     double last_step_s = 0;
     for (const SimEnding& end : outcome_.nodes) {
       if (removes() ? end.node == join_.node : end.node >= join_.node) continue;
-      if (end.code != exit_code(ExitCode::done) && end.code != exit_code(ExitCode::budget))
+      if (end.code != exit_code(ExitCode::done) && end.code != exit_code(ExitCode::budget) &&
+          end.code != (end.has_later_book ? later : first).code)
         report(end, "exited with code " + std::to_string(end.code) + ": " + end.reason);
       if (!end.views.empty()) last_step_s = std::max(last_step_s, end.views.back().until_s);
     }
@@ -128,7 +129,7 @@ SimOutcome stage_of(const SimOutcome& outcome, const Fault& change, bool later) 
 }
 
 void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
-                  SimVerdict& verdict) {
+                  const SimReference& first, const SimReference& later, SimVerdict& verdict) {
   const GrowthJudge judge(outcome, *plan.change_of_book(), verdict);
   judge.judge_models(config.shared.synchrony.parcels() || config.shared.synchrony.pairwise());
   FaultPlan others = plan;
@@ -140,7 +141,8 @@ void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config
   const double notice_s =
       kNotice_s + config.local.grace * static_cast<double>(outcome.nodes.size());
   if (config.shared.membership.min_nodes == 0) judge.judge_order(all_are_present, notice_s);
-  if (all_are_present && outcome.stuck.empty()) judge.judge_completion(plan.last_s() + notice_s);
+  if (all_are_present && outcome.stuck.empty())
+    judge.judge_completion(plan.last_s() + notice_s, first, later);
 }
 
 }  // namespace starling::simulation

@@ -113,9 +113,10 @@ SimOutcome stage_of(const SimOutcome& outcome, const Fault& change, bool later);
 //
 //   growth         members continue from their step and their x. Unless a node may be declared
 //                  dead, none follows the book before all have it, all follow and finish, and each
-//                  new node joins, if the run lasts long enough.
+//                  new node joins, if the run lasts long enough. A node may fail only as the
+//                  reference of its cluster does.
 void judge_growth(const SimOutcome& outcome, const FaultPlan& plan, const Config& config,
-                  SimVerdict& verdict);
+                  const SimReference& first, const SimReference& later, SimVerdict& verdict);
 
 // The longest time from the end of the last fault to the last view.
 double seconds_to_heal(const FaultPlan& plan, const Config& config);

@@ -187,6 +187,11 @@ simulation_seeds(unstable_without_an_edge "at 0.4 edge 0-2 half-open 10000" 1..3
 simulation_seeds(unstable_with_a_repair_edge "at 2 edge 0-3 half-open 8" 1..3 NODES 8..8
   CONFIG plain SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=2
   --set shared.topology.kind=star --compute-time 200ms)
+# These mixes are too weak without faults, too. The simulator says so, and blames nothing else.
+simulation_seeds(unstable_while_it_grows "at 0.3 node 7 join 0.3" 1..2 NODES 8..8 CONFIG plain
+  SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=1 --compute-time 50ms)
+set_tests_properties(simulation.unstable_while_it_grows PROPERTIES
+  PASS_REGULAR_EXPRESSION "fails without any fault" FAIL_REGULAR_EXPRESSION "growth: ")
 simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain
   SET --set shared.algorithm.kind=dgd_cta --set shared.topology.kind=complete --compute-time 50ms)
 # Without waiting, a node can give away nearly all of its weight.

@@ -163,14 +163,13 @@ class Seeds {
   SimVerdict judge_run(Setup& setup, const SimOutcome& outcome, const FaultPlan& plan) {
     const Fault* const change = plan.change_of_book();
     if (!change) return judge_in(setup, outcome, plan);
-    SimVerdict verdict =
-        judge_in(change->kind == Fault::Kind::join ? setup_of(change->node) : setup,
-                 stage_of(outcome, *change, false), plan);
+    Setup& first = change->kind == Fault::Kind::join ? setup_of(change->node) : setup;
+    SimVerdict verdict = judge_in(first, stage_of(outcome, *change, false), plan);
     const SimVerdict larger = judge_in(setup, stage_of(outcome, *change, true), plan);
     std::ranges::copy(larger.violations, std::back_inserter(verdict.violations));
     verdict.compared += larger.compared;
     verdict.exemptions.insert(larger.exemptions.begin(), larger.exemptions.end());
-    judge_growth(outcome, plan, setup.cluster->config, verdict);
+    judge_growth(outcome, plan, setup.cluster->config, first.reference, setup.reference, verdict);
     return verdict;
   }
 
