@@ -65,19 +65,19 @@ TEST(FailureDetector, AnEndAfterALongSilenceOrPauseMayBeThatOfANeighborThatHasGo
   FailureDetector killed = in_session(), cut_off = in_session(), frozen = in_session();
   killed.note_end_of_connection(kLastFrame + 100ms);
   killed.note_refused_call(kLastFrame + 9s);
-  EXPECT_TRUE(killed.has_ended_in_touch({}));
+  EXPECT_TRUE(killed.has_ended_in_touch());
 
   cut_off.note_replacement();
   cut_off.note_refused_call(kLastFrame + 4900ms);
   EXPECT_TRUE(cut_off.seems_gone());
-  EXPECT_FALSE(cut_off.has_ended_in_touch({}));
+  EXPECT_FALSE(cut_off.has_ended_in_touch());
 
   frozen.hear_frame(kLastFrame + 9s);  // it has waited in the kernel
   frozen.note_end_of_connection(kLastFrame + 9s);
   frozen.exclude(9s, kLastFrame + 9s);
   frozen.note_refused_call(kLastFrame + 9100ms);
   EXPECT_TRUE(frozen.seems_gone());
-  EXPECT_FALSE(frozen.has_ended_in_touch({}));
+  EXPECT_FALSE(frozen.has_ended_in_touch());
 }
 
 // Neither the pause nor the silence alone is long enough for that.
@@ -88,12 +88,12 @@ TEST(FailureDetector, APauseAndASilenceAddUpAndAnOldFrameDoesNotUndoThem) {
     if (has_old_frame) detector.hear_frame(kLastFrame + 5500ms);
     detector.note_end_of_connection(kLastFrame + 5500ms);
     detector.note_refused_call(kLastFrame + 5600ms);
-    EXPECT_FALSE(detector.has_ended_in_touch({})) << has_old_frame;
+    EXPECT_FALSE(detector.has_ended_in_touch()) << has_old_frame;
   }
   FailureDetector killed_later = in_session();
   for (Instant at = 4s; at <= 10s; at += 200ms) killed_later.hear_frame(kLastFrame + at);
   killed_later.note_end_of_connection(kLastFrame + 10s);
-  EXPECT_TRUE(killed_later.has_ended_in_touch({}));
+  EXPECT_TRUE(killed_later.has_ended_in_touch());
 }
 
 TEST(FailureDetector, OnlyTheAnswerToANewPingEndsTheDoubtAfterAStall) {
@@ -104,7 +104,7 @@ TEST(FailureDetector, OnlyTheAnswerToANewPingEndsTheDoubtAfterAStall) {
     detector.hear_frame(kLastFrame + 4010ms);
     detector.hear_answer(kLastFrame + asked_after);
     detector.note_end_of_connection(kLastFrame + 4600ms);
-    EXPECT_EQ(detector.has_ended_in_touch({}), asked_after == 4s);
+    EXPECT_EQ(detector.has_ended_in_touch(), asked_after == 4s);
   }
 }
 

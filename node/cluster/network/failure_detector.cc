@@ -91,13 +91,14 @@ bool FailureDetector::seems_gone() const {
   return connection_ == Connection::ended || connection_ == Connection::refused;
 }
 
-// The count of the neighbor may have begun a little earlier than that of this node.
-bool FailureDetector::has_ended_in_touch(const Needs& needs) const {
+// The count of the neighbor may have begun a little earlier than that of this node. And the
+// neighbor may not have seen what has prolonged the limit here, so only the configured one is safe.
+bool FailureDetector::has_ended_in_touch() const {
   if (!seems_gone() || !gone_) return seems_gone();
   const bool follows_pause = woke_at_ && gone_->at < *woke_at_ + limits_.silence;
   const Instant apart =
       follows_pause ? std::max(pause_, gone_->at - last_frame_at_) : gone_->after_silence;
-  return apart < silence_limit(needs) * 3 / 4;
+  return apart < limits_.silence * 3 / 4;
 }
 
 Instant FailureDetector::bounded(Instant limit) const {

@@ -63,7 +63,7 @@ class FailureDetector {
   bool wants_answer() const { return pause_ > Instant(0); }  // the latest frames may be old
   bool seems_gone() const;                                   // false: at most frozen or cut off
   // It was gone before it could have given this node up, so it has not gone on without it.
-  bool has_ended_in_touch(const Needs& needs) const;
+  bool has_ended_in_touch() const;
   // The time that a call and its answer may take on this edge, twice.
   Instant grace(const Needs& needs) const;
 

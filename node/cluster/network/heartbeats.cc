@@ -51,7 +51,7 @@ void Heartbeats::judge(Neighbor& n) {
   const Verdict verdict = silent < grace / 2 ? Verdict::alive : verdict_on(n);
   std::vector<std::string>& audit = sessions_.update.audit;
   if (verdict == Verdict::dead) {
-    const bool is_gone = n.detector.has_ended_in_touch(needs_of(n));
+    const bool is_gone = n.detector.has_ended_in_touch();
     if (up)
       audit.push_back("the link to node " + std::to_string(n.id) +
                       " is lost: " + (is_gone ? "closed" : "silent"));
