@@ -451,3 +451,7 @@ foreach(file IN LISTS scenarios)
   set_tests_properties(simulation.open_${name} PROPERTIES LABELS simulation
     FAIL_REGULAR_EXPRESSION "only safety was checked")
 endforeach()
+add_test(NAME simulation.open_lone_hang
+  COMMAND starling-sim --scenario "at 0 host 0 start listen$<SEMICOLON> at finish+0 host 0 hang")
+set_tests_properties(simulation.open_lone_hang PROPERTIES LABELS simulation
+  PASS_REGULAR_EXPRESSION "nobody waits for it")

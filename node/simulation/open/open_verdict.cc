@@ -307,7 +307,13 @@ class OpenJudge {
     schedule(Phase::finish);
     if (!comes_true([&] { return std::ranges::none_of(members_, &HostProcess::lives); },
                     hangs ? embedding::HangWatch::kDefaultLimit_s : 0)) {
-      if (!is_stuck_) violate("finish", "some processes have not ended");
+      const bool is_stopped = in_finish([this](const HostEvent& event) {
+        return event.kind == Kind::stop && event.hosts[0] == members_[0]->host();
+      });
+      if (members_.size() == 1 && members_[0]->hangs && !is_stopped)
+        verdict_.exemption = "the only program hangs, and nobody waits for it";
+      else if (!is_stuck_)
+        violate("finish", "some processes have not ended");
       return;
     }
     std::vector<const HostProcess*> successful;
