@@ -13,6 +13,7 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -287,10 +288,17 @@ void JobNews::merge(NodeId id, const HostCounts& counts) {
   entry.version.counts = ++version_;
 }
 
-// The card of this process replaces that of an earlier one.
+// The card of this process replaces that of an earlier one. Both may have reached the same
+// revision. Their contents then decide, so that one of them reaches all hosts, and its owner.
 void JobNews::merge(NodeId id, Card card) {
+  const auto rank_of = [](const Card& one) {
+    std::map<std::string_view, std::uint64_t> report;  // as words, because NaN has no order
+    for (const auto& [name, value] : one.report) report[name] = word_of(value);
+    return std::tuple(one.revision, std::string_view(one.note), word_of(one.steps_per_s),
+                      one.is_far, std::move(report));
+  };
   Entry& entry = entries_[id];
-  if (card.revision <= entry.card.revision) return;
+  if (rank_of(card) <= rank_of(entry.card)) return;
   entry.version.cards = ++version_;
   if (id == self_) {
     entry.card.revision = card.revision + 1;

@@ -135,6 +135,23 @@ TEST(JobNews, ANoteReachesAThirdHostAndTheLatestOneWins) {
   }
 }
 
+TEST(JobNews, TheNoteOfANewProcessReplacesOneOfEqualRevisionBehindARelay) {
+  for (const auto& [old_note, new_note] : {std::pair("a", "b"), std::pair("b", "a")}) {
+    JobNews before(0), after(0), relay(1), reader(2);
+    ASSERT_EQ(before.set_note(old_note), "");
+    ASSERT_EQ(after.set_note(new_note), "");
+    tell_all(before, reader);
+    for (int round = 0; round < 2; ++round) {
+      tell_all(after, relay);
+      tell_all(relay, reader);
+      tell_all(reader, relay);
+      tell_all(relay, after);
+    }
+    for (const JobNews* host : {&after, &relay, &reader})
+      EXPECT_EQ(host->hosts().at(0).note, new_note);
+  }
+}
+
 TEST(JobNews, ADamagedBodyIsRefusedOrHasOnlySoundEntries) {
   JobNews host(3);
   host.report("loss", 0.5);
