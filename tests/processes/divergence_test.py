@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
 """Real nodes whose objective grows a thousandfold fail, and sound ones with odd rows do not."""
 
+import itertools
+import json
 import unittest
 
 import numpy as np
 
-from harness import Cluster, scratch
+from harness import Cluster, run, scratch
 
 WAYS = {"in step": {"shared.algorithm.kind": "gradient_tracking"},
         "own steps": {"shared.algorithm.kind": "gradient_push", "shared.synchrony.mode": "async"},
@@ -13,24 +15,42 @@ WAYS = {"in step": {"shared.algorithm.kind": "gradient_tracking"},
 
 
 class Growth(unittest.TestCase):
-    def ends(self, rows, settings):
+    def cluster(self, rows, settings):
         data = scratch(self) / "rows.csv"
         np.savetxt(data, rows, "%.8g", ",", header="a,b,c,y", comments="")
-        cluster = Cluster(self, {
+        return Cluster(self, {
             "shared.objective.kind": "least_squares", "shared.objective.data": str(data),
             "shared.objective.partition": "contiguous", "shared.topology.kind": "path",
-            "shared.topology.nodes": 2, **settings}).start()
+            "shared.topology.nodes": 2, **settings})
+
+    def ends(self, rows, settings):
+        cluster = self.cluster(rows, settings).start()
         return list(cluster.wait(120).values()), cluster.messages() + cluster.log(0)
 
-    def test_nodes_with_equal_rows_and_a_long_step_fail_at_any_scale(self):
+    def long_steps(self, step_size):
+        """Yields a name, equal rows for both nodes, and settings."""
         rows = np.random.default_rng(0).normal(size=(200, 4))
-        for name, way in WAYS.items():
-            for scale in (1, 1e-6):
-                with self.subTest(name, scale=scale):
-                    codes, text = self.ends(np.r_[rows, rows] * [1, 1, 1, scale], way | {
-                        "shared.algorithm.step_size": 2.5, "shared.stop.steps": 25})
-                    self.assertNotIn(0, codes, text)
-                    self.assertIn("diverged", text)
+        for (name, way), scale in itertools.product(WAYS.items(), (1, 1e-6)):
+            yield f"{name}, {scale}", np.r_[rows, rows] * [1, 1, 1, scale], way | {
+                "shared.algorithm.step_size": step_size, "shared.stop.steps": 25}
+
+    def test_nodes_with_equal_rows_and_a_long_step_fail_at_any_scale(self):
+        # In step, anything above 2 is unstable here. But nodes that do not wait may converge with
+        # 2.5, since push-sum divides a step by a weight of up to 2. So this step is far longer.
+        for name, rows, settings in self.long_steps(10):
+            with self.subTest(name):
+                codes, text = self.ends(rows, settings)
+                self.assertNotIn(0, codes, text)
+                self.assertIn("diverged", text)
+
+    def test_a_step_just_beyond_the_limit_fails_nodes_of_equal_speed(self):
+        for name, rows, settings in self.long_steps(2.5):
+            with self.subTest(name):
+                done = run("starling-sim", "--config", self.cluster(rows, settings).config_file,
+                           "--executor", "network", "--compute-time", "1ms", "--json")
+                nodes = json.loads(done.stdout)["nodes_detail"]
+                self.assertEqual([node["exit_code"] for node in nodes], [1, 1], done.stderr)
+                self.assertIn("the objective has grown", nodes[0]["reason"])
 
     def test_labels_that_are_mostly_zero_are_no_growth(self):
         rows = np.random.default_rng(0).normal(size=(400, 4))
