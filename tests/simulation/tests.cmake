@@ -195,10 +195,14 @@ set_tests_properties(simulation.unstable_while_it_grows PROPERTIES
 simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain
   SET --set shared.algorithm.kind=dgd_cta --set shared.topology.kind=complete --compute-time 50ms)
 # Without waiting, a node can give away nearly all of its weight.
-simulation_seeds(tracks_with_little_weight delays 1..10 NODES 16..16 CONFIG plain
-  SET --set shared.topology.kind=complete --set shared.synchrony.mode=async --set shared.stop.steps=65
+set(little_weight --set shared.topology.kind=complete --set shared.synchrony.mode=async
   --set shared.algorithm.kind=push_diging --set shared.membership.checkpoint_every=0
   --set shared.precision=float32 --set shared.chunk=64 --set local.link_window=256)
+simulation_seeds(tracks_with_little_weight delays 1..10 NODES 16..16 CONFIG plain
+  SET ${little_weight} --set shared.stop.steps=65)
+# With --json, this is one run, which exits with 3 if it misses its target.
+simulation_seeds(converges_with_little_weight delays 1..1 NODES 16 CONFIG plain
+  SET ${little_weight} --set shared.stop.steps=300 --set shared.stop.gradient_norm=1e-4 --json)
 simulation_seeds(pushes_with_little_weight delays 1..15 NODES 6..6 CONFIG sums
   SET --set shared.objective.kind=least_squares --set shared.objective.l2=0.5
   --set shared.topology.kind=complete --set shared.synchrony.mode=async --set shared.stop.steps=72
