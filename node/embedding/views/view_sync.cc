@@ -119,12 +119,18 @@ class Standings {
   NodeId find_leader() const {
     std::vector<Claim> claims(all_.size());
     std::ranges::transform(all_, claims.begin(), [this](const History& h) {
-      return Claim{.has_model = h.has_model != 0,
-                   .is_current = !h.outdated,
-                   .was_present = !was_absent(h),
-                   .progress = h.collectives,
-                   .has_ended = h.has_finished != 0,
-                   .tie_breakers = {h.holds_mean, !h.spoiled, h.progress, h.mixes}};
+      // With one model for all, equal counts of collectives differ in progress only if the members
+      // were apart. A host that was alone must not lead just because nothing has interrupted it.
+      using TieBreakers = decltype(Claim::tie_breakers);
+      return Claim{
+          .has_model = h.has_model != 0,
+          .is_current = !h.outdated,
+          .was_present = !was_absent(h),
+          .progress = h.collectives,
+          .has_ended = h.has_finished != 0,
+          .tie_breakers = way_.has_own_models()
+                              ? TieBreakers{h.holds_mean, !h.spoiled, h.progress, h.mixes}
+                              : TieBreakers{h.holds_mean, h.progress, !h.spoiled, h.mixes}};
     });
     return static_cast<NodeId>(leader_of(claims));
   }
