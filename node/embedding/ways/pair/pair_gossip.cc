@@ -20,7 +20,7 @@ constexpr Instant kLeastOverdue = 50ms, kFirstOverdue = 1s;
 constexpr std::size_t kBusyVectors = 2, kLeastBusyBytes = 16 << 10;
 // A larger factor would throw the model far beyond those of its neighbors.
 constexpr double kLargestCorrection = 4;
-constexpr Instant kPauseAfterDeclines = 10ms;
+constexpr Instant kPauseAfterDeclines = 10ms, kLongestBacklog = 1s;
 // A chunk that would be slow is cut short, but its headers stay a small part of it.
 constexpr double kSlowChunk_s = 1, kShortChunk_s = 0.25;
 constexpr std::uint32_t kShortChunksAhead = 2;
@@ -109,6 +109,7 @@ void PairGossip::advance(const FineValues& y, Instant now) {
       peers_.expel(j, error.what());
     }
   }
+  await_backlog(now);
   while (!pauses_ && !withholds_ && ask(now)) {
   }
   for (std::size_t j = 0; j < pairs_.size(); ++j) send_chunks(j, y);
@@ -310,11 +311,23 @@ Instant PairGossip::trusts_only_after() const {
   return open > plan().at_once() ? latest : Instant(0);
 }
 
+// A node that was cut off is far from the others, and their requests have piled up. Each one halves
+// that distance. A request that it makes before it has served them gets a reply for the whole
+// distance, which throws the model far beyond theirs.
+void PairGossip::await_backlog(Instant now) {
+  const bool was_alone = std::exchange(is_alone_, !has_active_peer());
+  if (was_alone && !is_alone_ && usual_time_)
+    asks_again_at_ = now + std::min(overdue_after(), kLongestBacklog);
+}
+
+Instant PairGossip::overdue_after() const {
+  return usual_time_ ? std::max(kOverdueFactor * *usual_time_, kLeastOverdue) : kFirstOverdue;
+}
+
 // Returns whether it has made a request. If all neighbors decline, the next mix tries again. A
 // program that is held makes none.
 bool PairGossip::ask(Instant now) {
-  const Instant overdue =
-      usual_time_ ? std::max(kOverdueFactor * *usual_time_, kLeastOverdue) : kFirstOverdue;
+  const Instant overdue = overdue_after();
   std::size_t open = 0;
   std::vector<Collective> punctual;
   for (std::size_t j = 0; j < pairs_.size(); ++j) {

@@ -147,6 +147,8 @@ class PairGossip {
   void take_reply(const Arrival& frame, const message::Reply& reply, const FineValues& y,
                   Instant now);
   Instant trusts_only_after() const;
+  void await_backlog(Instant now);
+  Instant overdue_after() const;
   bool ask(Instant now);
   void send_chunks(std::size_t j, const FineValues& y);
 
@@ -160,6 +162,7 @@ class PairGossip {
   std::vector<Pair> pairs_;  // by the number of the peer
   std::optional<Collective> latest_part_;
   bool copies_ = false, pauses_ = false, withholds_ = false;
+  bool is_alone_ = false;  // no peer was active at the latest advance()
   std::uint64_t mixes_ = 0, mixes_without_transfer_ = 0;
   std::optional<double> weight_;
   std::optional<Instant> usual_time_;  // of a transfer
