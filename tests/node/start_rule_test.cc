@@ -98,6 +98,21 @@ TEST(StartRule, OneMemberMovesNeitherARunningMajorityNorARobustRun) {
   EXPECT_EQ(receivers(rule, 3), std::vector<NodeId>{2});
 }
 
+TEST(StartRule, ACheckpointVouchesForTheOnlyMemberThatHasBegunAfterARestart) {
+  StartRule::Options options = kRestart;
+  options.majority_runs = true;
+  Prepared guest = disk({{900, 1}});  // with the model of a survivor
+  guest.has_model = true;
+  guest.step = 50;
+  const std::vector records{running(900), guest, running(50), running(50)};
+  const StartRule rule(records, options);
+  EXPECT_EQ(rule.step(), 900u);
+  EXPECT_EQ(rule.checkpoint_of(1), (HeldSnapshot{900, 1}));
+  EXPECT_EQ(receivers(rule, 4), (std::vector<NodeId>{2, 3}));
+  const std::vector only_a_disk{running(50), guest, running(50), running(50)};
+  EXPECT_EQ(StartRule(only_a_disk, options).step(), 50u);
+}
+
 TEST(Book, OnlyMovesForward) {
   EXPECT_TRUE((Book{5, {}}).follows({4, {}}));
   EXPECT_TRUE((Book{5, {1, 2}}).follows({5, {2}}));

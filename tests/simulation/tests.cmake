@@ -220,6 +220,10 @@ foreach(id RANGE 4)
 endforeach()
 simulation_order(late_wait_for_rows 5 1..4 CONFIG own_rows
   SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 500ms)
+simulation_order(survivor_wakes_in_a_restart 3 1..30 CONFIG own_rows
+  SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 100ms --set local.grace=2
+  --set shared.algorithm.kind=dgd_atc --set shared.stop.steps=130 --set shared.stop.gradient_norm=0
+  --set shared.membership.checkpoint_every=5)
 
 # starling-sim-with-bugs contains all bugs of mutate.py. It compiles changed copies of the files
 # with bugs. The linker prefers their symbols to those of the libraries.

@@ -17,6 +17,18 @@ bool is_majority(std::span<const NodeId> members, std::span<const NodeId> voters
          (present > 0 && 2 * present == voters.size() && is_member(voters[0]));
 }
 
+namespace {
+
+// Whether the members that have run would be a majority without this one. Of two halves, that with
+// the first member is one.
+bool others_run(std::span<const Prepared> records, NodeId rank, NodeId nodes) {
+  const auto others = static_cast<NodeId>(std::ranges::count_if(records, &Prepared::has_run) -
+                                          (records[rank].has_run ? 1 : 0));
+  return 2 * others > nodes || (2 * others == nodes && rank != 0 && records[0].has_run);
+}
+
+}  // namespace
+
 StartRule::StartRule(std::span<const Prepared> records, const Options& options)
     : records_(records), options_(options), slack_(options.checkpoint_every + options.nodes) {
   std::vector<Claim> claims;
@@ -30,11 +42,18 @@ StartRule::StartRule(std::span<const Prepared> records, const Options& options)
                       .has_run = record.has_run || !record.has_model});
   }
   leader_ = static_cast<NodeId>(leader_of(claims));
+  const std::uint64_t most = steps[leader_];
+  // After a restart, the leader may have begun a view that the others have missed. With a survivor
+  // from long ago, it makes a majority that has run. The checkpoints then show that it is no liar.
+  if (!others_run(records, leader_, options.nodes))
+    for (std::size_t rank = 0; rank < records.size(); ++rank)
+      if (const Prepared& record = records[rank]; !record.has_run && !record.snapshots.empty())
+        steps[rank] = std::max(steps[rank], record.snapshots.back().step);
   std::ranges::sort(steps, std::greater());
   const std::size_t doubted = std::min<std::size_t>(
       options.majority_runs ? (steps.size() > 2 ? 1 : 0) : options.byzantine, steps.size() - 1);
   const std::uint64_t trusted = steps[doubted];
-  step_ = trusted == 0 && !options.majority_runs ? 0 : std::min(steps[0], trusted + steps.size());
+  step_ = trusted == 0 && !options.majority_runs ? 0 : std::min(most, trusted + steps.size());
   oldest_ = step_ - std::min(step_, slack_);
   // A checkpoint waits for the end of an agreement round, so an interval may be longer.
   const std::vector<HeldSnapshot>& best = records[leader_].snapshots;
