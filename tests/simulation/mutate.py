@@ -237,8 +237,8 @@ BUGS = {
     ),
     "slowest_node_sets_the_step": (
         "node/cluster/membership/start_rule.cc",
-        "std::ranges::sort(steps, std::greater());",
-        "std::ranges::sort(steps);",
+        "steps[leader_]",
+        "std::ranges::min(steps)",
     ),
     "parts_of_two_copies_joined": (
         "node/cluster/model_transfer.cc",
