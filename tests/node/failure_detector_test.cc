@@ -96,6 +96,59 @@ TEST(FailureDetector, APauseAndASilenceAddUpAndAnOldFrameDoesNotUndoThem) {
   EXPECT_TRUE(killed_later.has_ended_in_touch());
 }
 
+// The frames that are read after a pause or a gap were all sent before it.
+TEST(FailureDetector, PausesAndGapsAddUpInAnyOrderWithOldFramesBetweenThem) {
+  const auto pause = [](FailureDetector& detector, Instant& now, Instant length) {
+    detector.hear_frame(now += length);
+    detector.exclude(length, now);
+  };
+  for (Instant paused = 200ms; paused < 5s; paused += 200ms) {
+    const Instant gap = 5s - paused;
+    FailureDetector pause_first = in_session(), two_pauses = in_session(), gap_first = in_session();
+    Instant now = kLastFrame;
+    pause(pause_first, now, paused);
+    FailureDetector with_frame = pause_first;
+    with_frame.hear_frame(now + gap);
+    now = kLastFrame;
+    pause(two_pauses, now, paused);
+    pause(two_pauses, now, gap);
+    now = kLastFrame + gap;
+    pause(gap_first, now, paused);
+    for (FailureDetector* detector : {&pause_first, &with_frame, &two_pauses, &gap_first}) {
+      detector->note_end_of_connection(kLastFrame + 5s);
+      detector->note_refused_call(kLastFrame + 5100ms);
+      EXPECT_FALSE(detector->has_ended_in_touch()) << "a pause of " << paused / 1ms << " ms";
+    }
+  }
+}
+
+TEST(FailureDetector, TheGreetingOfAProcessThatWasLostIsNoContactWithoutAnAnswer) {
+  for (const bool answers : {false, true}) {
+    FailureDetector detector = in_session();
+    detector.note_replacement();
+    detector.resume_session(kLastFrame + 6s);
+    if (answers) {
+      detector.hear_frame(kLastFrame + 6050ms);
+      detector.hear_answer(kLastFrame + 6s);
+    }
+    detector.note_end_of_connection(kLastFrame + 6100ms);
+    detector.note_refused_call(kLastFrame + 6200ms);
+    EXPECT_EQ(detector.has_ended_in_touch(), answers);
+  }
+}
+
+TEST(FailureDetector, AnswersKeepAStarvedNodeInTouch) {
+  FailureDetector detector = in_session();
+  Instant now = kLastFrame;
+  for (; now < kLastFrame + 20s; now += 500ms) {
+    detector.hear_frame(now + 500ms);
+    detector.hear_answer(now);
+    detector.exclude(400ms, now + 500ms);
+  }
+  detector.note_end_of_connection(now + 100ms);
+  EXPECT_TRUE(detector.has_ended_in_touch());
+}
+
 TEST(FailureDetector, OnlyTheAnswerToANewPingEndsTheDoubtAfterAStall) {
   for (const Instant asked_after : {Instant(100ms), Instant(4s)}) {
     FailureDetector detector = in_session();

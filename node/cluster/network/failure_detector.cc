@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <stdexcept>
-#include <tuple>
 #include <vector>
 
 namespace starling::cluster {
@@ -29,45 +28,69 @@ FailureDetector::FailureDetector(const Limits& limits) : limits_(limits) {
 void FailureDetector::begin_session(Instant now) {
   connection_ = Connection::open;
   greeted_at_ = last_frame_at_ = now;
-  gone_.reset();
+  gone_at_.reset();
   hear_frame(now);
+}
+
+// That process may have sent its greeting long ago, and have given this node up since.
+void FailureDetector::resume_session(Instant now) {
+  doubt_frames(last_frame_at_, now);
+  begin_session(now);
 }
 
 // A frame that ends a long gap may have waited in a queue while the neighbor gave this node up. So
 // the gap counts like a pause, whichever end has caused it.
 void FailureDetector::hear_frame(Instant now) {
-  if (now - last_frame_at_ >= limits_.silence / 2)
-    std::tie(woke_at_, pause_) = std::pair(now, std::max(pause_, now - last_frame_at_));
+  if (now - last_frame_at_ >= limits_.silence / 2) {
+    woke_at_ = now;
+    doubt_frames(last_frame_at_, now);
+  }
+  // An answer may take very long, but a neighbor that has given up does not send for so long.
+  if (doubted_at_ && now - *doubted_at_ >= limits_.silence) doubted_at_.reset();
   if (since_ > Instant(0)) gaps_[num_gaps_++ % kGaps] = now - since_;
-  since_ = last_frame_at_ = now;
+  last_frame_at_ = now;
+  restart(now);
 }
 
 // No queue can have held the answer to a question that was asked after the pause.
 void FailureDetector::hear_answer(Instant asked_at) {
-  if (woke_at_ && asked_at >= *woke_at_) pause_ = Instant(0);
+  in_touch_at_ = std::max(in_touch_at_, asked_at);
+  if (!doubted_at_ || asked_at < *doubted_at_) return;
+  doubted_at_.reset();
+  in_touch_at_ = last_frame_at_;
+}
+
+void FailureDetector::restart(Instant now) {
+  since_ = now;
+  if (!doubted_at_ && !gone_at_) in_touch_at_ = now;
+}
+
+void FailureDetector::doubt_frames(Instant as_old_as, Instant now) {
+  in_touch_at_ = std::min(in_touch_at_, as_old_as);
+  doubted_at_ = now;
 }
 
 void FailureDetector::note_end_of_connection(Instant now) {
   const bool was_given_up = last_frame_at_ == greeted_at_;  // nothing has followed the greeting
   connection_ = was_given_up ? Connection::replaced : Connection::ended;
   ended_at_ = now;
-  if (!was_given_up) gone_ = {now, silent_for(now)};
+  if (!was_given_up) gone_at_ = now;
   explain_end();
 }
 
 void FailureDetector::note_replacement() {
   connection_ = Connection::replaced;
-  gone_.reset();
+  gone_at_.reset();
 }
 
 void FailureDetector::note_refused_call(Instant now) {
   connection_ = Connection::refused;
-  gone_ = gone_.value_or(Evidence{now, silent_for(now)});
+  gone_at_ = gone_at_.value_or(now);
 }
 
 void FailureDetector::exclude(Instant paused, Instant now) {
-  if (paused >= limits_.silence / kPausesPerSilence)
-    std::tie(woke_at_, pause_) = std::pair(now, std::max(pause_, paused));
+  if (paused >= limits_.silence / kPausesPerSilence) woke_at_ = now;
+  doubt_frames(now - paused, now);
   since_ = std::min(since_ + paused, now);
   explain_end();
   if (connection_ == Connection::replaced) count_from_waking(now);
@@ -93,11 +116,10 @@ bool FailureDetector::seems_gone() const {
 
 // The count of the neighbor may have begun a little earlier than that of this node. And the
 // neighbor may not have seen what has prolonged the limit here, so only the configured one is safe.
+// A long pause counts even after the evidence, because a connection can end while both nodes live.
 bool FailureDetector::has_ended_in_touch() const {
-  if (!seems_gone() || !gone_) return seems_gone();
-  const bool follows_pause = woke_at_ && gone_->at < *woke_at_ + limits_.silence;
-  const Instant apart =
-      follows_pause ? std::max(pause_, gone_->at - last_frame_at_) : gone_->after_silence;
+  if (!seems_gone() || !gone_at_) return seems_gone();
+  const Instant apart = std::max(*gone_at_, woke_at_.value_or(Instant(0))) - in_touch_at_;
   return apart < limits_.silence * 3 / 4;
 }
 

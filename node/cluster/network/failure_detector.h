@@ -29,6 +29,11 @@ namespace starling::cluster {
 // wakes up and finds the connection closed; nor is a call that the neighbor gives up after its
 // greeting. In these cases, only a refused call is.
 //
+// A process that is gone may have died, or it may have given this node up and finished without it.
+// Only a short time between the last contact and the end excludes the second. Frames that follow a
+// pause of this node, a long gap or a lost connection may be old, so they are no contact until a
+// ping is answered. Thus pauses and gaps add up, in any order.
+//
 // Threads   one. It has no clock: each call gives the time.
 class FailureDetector {
  public:
@@ -48,10 +53,11 @@ class FailureDetector {
 
   // --- evidence
   void begin_session(Instant now);
+  void resume_session(Instant now);  // instead, if the process is that of the last session
   void hear_frame(Instant now);
   void hear_answer(Instant asked_at);  // to a ping
   // Another sign of life, such as a part of a frame; or a reason to begin counting anew.
-  void restart(Instant now) { since_ = now; }
+  void restart(Instant now);
   void note_end_of_connection(Instant now);
   void note_replacement();  // of a silent one, by this node
   void note_refused_call(Instant now);
@@ -60,8 +66,8 @@ class FailureDetector {
   // --- decisions
   Verdict judge(Instant now, const Needs& needs) const;
   bool should_replace_connection(Instant now, const Needs& needs) const;
-  bool wants_answer() const { return pause_ > Instant(0); }  // the latest frames may be old
-  bool seems_gone() const;                                   // false: at most frozen or cut off
+  bool wants_answer() const { return doubted_at_.has_value(); }  // the latest frames may be old
+  bool seems_gone() const;                                       // false: at most frozen or cut off
   // It was gone before it could have given this node up, so it has not gone on without it.
   bool has_ended_in_touch() const;
   // The time that a call and its answer may take on this edge, twice.
@@ -74,6 +80,7 @@ class FailureDetector {
   enum class Connection : std::uint8_t { refused, open, ended, replaced };
   static constexpr std::size_t kGaps = 64;
 
+  void doubt_frames(Instant as_old_as, Instant now);
   void explain_end();
   void count_from_waking(Instant woke_at);
   Instant bounded(Instant limit) const;
@@ -84,12 +91,10 @@ class FailureDetector {
   Connection connection_ = Connection::refused;  // before the first session, too
   Instant since_{0};                             // the silence counts from here
   Instant greeted_at_{0}, last_frame_at_{0}, ended_at_{0};
-  std::optional<Instant> woke_at_;  // from a pause or gap in which the neighbor may have hung up
-  Instant pause_{0};                // its length; 0 after a new answer
-  struct Evidence {
-    Instant at, after_silence;
-  };
-  std::optional<Evidence> gone_;  // the first one, since the session or its replacement
+  std::optional<Instant> woke_at_;     // from a pause or gap in which the neighbor may have hung up
+  Instant in_touch_at_{0};             // the last contact
+  std::optional<Instant> doubted_at_;  // the end of the last pause or gap, until a new answer
+  std::optional<Instant> gone_at_;     // the first evidence, since the session or its replacement
   std::array<Instant, kGaps> gaps_{};
   std::size_t num_gaps_ = 0;  // so far
 };

@@ -255,7 +255,8 @@ void Handshake::begin_session(Neighbor& n, ConnectionId connection, const Greeti
   n.session = static_cast<std::uint32_t>(XXH3_64bits(nonces, sizeof nonces)) | 1u;
   const bool restarted = !n.instance.empty() && n.instance != peer.instance;
   const bool has_died = restarted && !n.has_left;
-  if (std::exchange(n.instance, peer.instance) != peer.instance) {
+  const bool is_new_process = std::exchange(n.instance, peer.instance) != peer.instance;
+  if (is_new_process) {
     sessions_.update.audit.push_back("node " + std::to_string(peer.id) +
                                      " has connected: " + transport.describe(connection));
     n.link.forget_process();
@@ -266,7 +267,8 @@ void Handshake::begin_session(Neighbor& n, ConnectionId connection, const Greeti
   // Positions of another view mean nothing here.
   if (!is_guest && peer.view == sessions_.own.expected_view) n.link.resume(peer);
   n.dialer.reset_backoff();
-  n.detector.begin_session(transport.now());
+  is_new_process ? n.detector.begin_session(transport.now())
+                 : n.detector.resume_session(transport.now());
   const EdgeState edge = sessions_.edge_to(n);
   if (counter > edge.counter) {
     sessions_.state.merge_edge(sessions_.edge_index(n),

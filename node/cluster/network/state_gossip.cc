@@ -170,8 +170,8 @@ bool StateGossip::merge_edges(const StateBody& body, NodeId sender, bool& is_abo
     // The other end has begun a session, and this news is faster than its WELCOME. If it has
     // answered our call, it is not gone, however long a queue holds that answer.
     const Instant now = sessions_.transport.now();
-    n->detector.restart(now);
     if (n->dialer.is_open()) n->detector.note_replacement();
+    n->detector.restart(now);
     n->dialer.expect_answer_by(now + heartbeats_.grace_of(*n) / 2);
   }
   return changed;
