@@ -35,6 +35,7 @@ class ScenarioDraw {
     if (scenario_.events.back().phase != Phase::finish) draw_forced_end();
     scenario_.has_slices = !waits_ && with(0.4);
     scenario_.has_notes = with(0.3);
+    if (scenario_.events.back().phase != Phase::finish && with(0.3)) draw_two_stalls_in_finish();
     std::ranges::stable_sort(scenario_.events, {},
                              [](const HostEvent& e) { return std::pair(e.phase, e.at_s); });
     return std::move(scenario_);
@@ -169,6 +170,18 @@ class ScenarioDraw {
     const bool lasts = kind == Kind::freeze || kind == Kind::partition;
     add(Phase::finish, at_s, kind, kind == Kind::partition ? side() : std::vector{host},
         lasts ? between(0.5, kLongestSilence_s) : 0);
+  }
+
+  // Together they just exceed the silence limit, so the others finish while this host comes back.
+  void draw_two_stalls_in_finish() {
+    constexpr double kLeastSum_s = 5, kMostSum_s = 7, kOverlap_s = 0.3;
+    const NodeId host = any_host();
+    const double at_s = between(0, 0.1), first_s = between(0.5, kLongestStall_s);
+    const double end_s = at_s + between(kLeastSum_s, kMostSum_s);
+    add(Phase::finish, at_s, one_of({Kind::freeze, Kind::partition}), {host}, first_s);
+    const double second_at_s = one_of({at_s, at_s + first_s - kOverlap_s / 2});
+    const double begin_s = second_at_s + between(0, kOverlap_s);
+    add(Phase::finish, begin_s, Kind::partition, {host}, rounded(end_s - begin_s));
   }
 
   // The limit of a hang takes ten virtual minutes, so it is rare. An exact mean would wait for that
