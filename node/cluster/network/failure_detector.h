@@ -68,6 +68,8 @@ class FailureDetector {
   bool should_replace_connection(Instant now, const Needs& needs) const;
   bool wants_answer() const { return doubted_at_.has_value(); }  // the latest frames may be old
   bool seems_gone() const;                                       // false: at most frozen or cut off
+  // The connection has ended, but no call was refused since. So the path may have been cut instead.
+  bool has_only_hung_up() const { return connection_ == Connection::ended; }
   // It was gone before it could have given this node up, so it has not gone on without it.
   bool has_ended_in_touch() const;
   // The time that a call and its answer may take on this edge, twice.

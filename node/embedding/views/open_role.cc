@@ -140,14 +140,13 @@ class OpenRole final : public ProgramRole {
       if (member_.now() - *expects_since_ < kTimeToDial) return false;
     }
     const auto since = std::max(program_.attendance.cut_off_at(), join_.met_rival_at());
-    if (!since || member_.view.size() > 1 || member_.stops) return true;
+    if (member_.view.size() > 1 || member_.stops) return true;
+    if (!since) return !awaits_host_that_hung_up(context);
     const std::string lost = describe_missing_hosts(program_.attendance.hosts().missing);
     const std::string text =
         "this host is alone, and cannot know whether the job has gone on without it: " +
         (lost.empty() ? "it has met a part that was ahead" : "it has lost " + lost);
-    const double waited_s = member_.seconds_since(*since);
-    if (std::chrono::duration<double>(waited_s) > kTimeToReunite ||
-        waited_s > member_.options.hold_limit_s)
+    if (!may_reunite(*since))
       throw LostError(text + "; x keeps its values, and the run folder has them");
     if (!std::exchange(has_named_doubt_, true)) {
       context.notify(text + "; it waits up to " + in_whole_seconds(kTimeToReunite) + " for them");
@@ -194,6 +193,28 @@ class OpenRole final : public ProgramRole {
                                member_.now());
   }
 
+  // A router may reset a connection and then drop all packets, and each end sees a death. So both
+  // leave time to meet again. They do not fail after it, since many dead hosts cannot refuse a call.
+  bool awaits_host_that_hung_up(ProgramContext& context) {
+    std::vector<LastMeanHosts::Host> hosts = program_.attendance.hosts().missing;
+    std::erase_if(hosts, [this](const LastMeanHosts::Host& host) {
+      const Neighbor* const n = member_.network.find(host.id);
+      return !n || n->done || n->has_left || !n->detector.has_only_hung_up() ||
+             !may_reunite(n->detector.last_frame_at());
+    });
+    if (!hosts.empty() && !std::exchange(has_named_hang_up_, true)) {
+      context.notify("this host waits up to " + in_whole_seconds(kTimeToReunite) + " for " +
+                     describe_missing_hosts(hosts) + ", since a broken link looks the same");
+      context.report();
+    }
+    return !hosts.empty();
+  }
+
+  bool may_reunite(Instant lost_at) const {
+    return member_.now() - lost_at <= kTimeToReunite &&
+           member_.seconds_since(lost_at) <= member_.options.hold_limit_s;
+  }
+
   // They must neither lead a view, nor be overwritten.
   void set_foreign_checkpoints_aside(ProgramContext& context) const {
     Checkpoints* const disk = member_.options.checkpoints.get();
@@ -211,7 +232,7 @@ class OpenRole final : public ProgramRole {
   JoinHandshake& join_ = *member_.options.join;
   OpenJob job_{member_, join_};
   std::optional<Instant> too_few_since_, expects_since_;
-  bool has_named_doubt_ = false;
+  bool has_named_doubt_ = false, has_named_hang_up_ = false;
 };
 
 }  // namespace
