@@ -192,6 +192,8 @@ simulation_seeds(unstable_while_it_grows "at 0.3 node 7 join 0.3" 1..2 NODES 8..
   SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=1 --compute-time 50ms)
 set_tests_properties(simulation.unstable_while_it_grows PROPERTIES
   PASS_REGULAR_EXPRESSION "fails without any fault" FAIL_REGULAR_EXPRESSION "growth: ")
+simulation_order(cut_off_while_it_grows 6 1..6 CONFIG plain SET --compute-time 885ms
+  --set shared.topology.kind=barbell --set shared.membership.checkpoint_every=0)
 simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain
   SET --set shared.algorithm.kind=dgd_cta --set shared.topology.kind=complete --compute-time 50ms)
 # Without waiting, a node can give away nearly all of its weight.

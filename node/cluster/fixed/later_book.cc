@@ -55,13 +55,13 @@ bool LaterBook::may_follow(bool others_have_it) const {
   return others_have_it || is_majority(willing, voters);
 }
 
-// A member that has followed first is out of reach already, but it is on its way, too.
+// A member that has followed first is out of reach already, but it is on its way, too. One that
+// is cut off needs that time to notice it, and to stop running in the old cluster.
 std::vector<NodeId> LaterBook::followers() const {
   const std::vector<NodeId> staying = staying_members();
   std::vector<NodeId> found = state_.listed();
   std::erase_if(found, [&](NodeId i) {
-    const bool is_ahead = member_.view.holds(i) && state_.wishes(i).admits == options_.admits();
-    return !is_ahead && !std::ranges::binary_search(staying, i);
+    return !member_.view.holds(i) && !std::ranges::binary_search(staying, i);
   });
   for (const NodeId removed : options_.removes()) std::erase(found, removed);
   return found;
