@@ -82,8 +82,9 @@ void judge_waits(const SimEnding& end, const FaultPlan& plan, SimVerdict& verdic
       return (f.kind == Fault::Kind::freeze_all || (of_node && f.node == end.node)) &&
              f.at_s < to_s && f.at_s + f.for_s > from_s;
     };
-    if (to_s - from_s > most_s && std::ranges::none_of(plan.faults, stops_it) &&
-        std::ranges::none_of(end.logged_s, [&](double s) { return from_s < s && s < to_s; }))
+    const std::size_t next_line = end.steps[k].lines;
+    const bool has_said_why = next_line < end.logged_s.size() && end.logged_s[next_line] < to_s;
+    if (to_s - from_s > most_s && std::ranges::none_of(plan.faults, stops_it) && !has_said_why)
       verdict.violations.push_back("waits: " + name_of(end) + " stood still" + when(from_s) +
                                    ", and had not said why" + when(to_s));
   }

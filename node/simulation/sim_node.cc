@@ -201,7 +201,7 @@ void SimNode::mix_in_place(LiveCluster cluster) {
 void SimNode::note(const ParticipantReport& now) {
   if (now.progress.step != step_) {
     moved_at_ = events_.now();
-    ending_.steps.push_back({seconds_since_start(), now.progress.step});
+    ending_.steps.push_back({seconds_since_start(), now.progress.step, ending_.logged_s.size()});
   }
   step_ = now.progress.step;
   waiting_for_ = now.waiting_for;

@@ -98,6 +98,7 @@ struct SimEnding {
   struct Step {
     double at_s = 0;
     std::uint64_t step = 0;
+    std::size_t lines = 0;  // in the log before it; the clock may stand still for many steps
   };
   std::vector<Step> steps;       // each change of its step
   std::vector<double> logged_s;  // the times of all lines in its log file

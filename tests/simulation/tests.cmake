@@ -222,6 +222,9 @@ foreach(id RANGE 4)
 endforeach()
 simulation_order(late_wait_for_rows 5 1..4 CONFIG own_rows
   SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 500ms)
+simulation_order(wait_named_at_once 3 1..6 CONFIG own_rows
+  SET --set "local.data=${own_rows}/{id}.libsvm" --set local.hold_limit=30
+  --set shared.algorithm.kind=acc_gt --set shared.stop.gradient_norm=1e-2)
 simulation_order(survivor_wakes_in_a_restart 3 1..30 CONFIG own_rows
   SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 100ms --set local.grace=2
   --set shared.algorithm.kind=dgd_atc --set shared.stop.steps=130 --set shared.stop.gradient_norm=0
