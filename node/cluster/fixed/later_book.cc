@@ -55,8 +55,8 @@ bool LaterBook::may_follow(bool others_have_it) const {
   return others_have_it || is_majority(willing, voters);
 }
 
-// A member that has followed first is out of reach already, but it is on its way, too. One that
-// is cut off needs that time to notice it, and to stop running in the old cluster.
+// The new cluster waits a moment for these nodes, also for members that are out of reach. They may
+// have followed first, or they are cut off and have not yet noticed it.
 std::vector<NodeId> LaterBook::followers() const {
   const std::vector<NodeId> staying = staying_members();
   std::vector<NodeId> found = state_.listed();

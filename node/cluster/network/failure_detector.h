@@ -32,7 +32,7 @@ namespace starling::cluster {
 // A process that is gone may have died, or it may have given this node up and finished without it.
 // Only a short time between the last contact and the end excludes the second. Frames that follow a
 // pause of this node, a long gap or a lost connection may be old, so they are no contact until a
-// ping is answered. Thus pauses and gaps add up, in any order.
+// ping is answered. Thus these add up, in any order. A gap below half of the limit begins no sum.
 //
 // Threads   one. It has no clock: each call gives the time.
 class FailureDetector {
