@@ -103,6 +103,38 @@ TEST(Ending, TwoHostsOutlastACutAndEndWithOneModel) {
   }
 }
 
+// The slot of the other host is free long before such a cut ends.
+TEST(Ending, TwoHostsOutlastResetsOfTheirConnectionAndOfCallsAndThenACut) {
+  for (const std::string& way : kWaysOfMixing)
+    for (const int resets : {1, 2, 5})
+      for (const double cut_s : {2, 6, 12}) {
+        OpenJob job(1, {way});
+        gather(job, 2);
+        job.cut({0}, {1}, cut_s);
+        for (int k = 0; k < resets; ++k)
+          job.world.after(0.08 * k, [&] { job.world.network.reset(0, 1); });
+        job.finish();
+        EXPECT_TRUE(has_said(job.processes[0], "waits up to 20 s")) << job.logs();
+      }
+}
+
+// How long host 0 needs for its end after the only other host is killed.
+double end_after_a_kill(bool refuses_calls, const std::vector<std::string>& settings = {}) {
+  OpenJob job(1, settings);
+  gather(job, 2);
+  const double killed_s = job.world.seconds();
+  job.processes[1].program->kill();
+  if (!refuses_calls) job.world.network.block(0, 1, job.world.events.now() + seconds_of(1000));
+  job.finish();
+  return job.world.seconds() - killed_s;
+}
+
+TEST(Ending, ALoneHostWaitsOnlyIfNoRefusalsConfirmTheDeath) {
+  EXPECT_LT(end_after_a_kill(true), 2);
+  EXPECT_NEAR(end_after_a_kill(false), 20, 0.5);
+  EXPECT_NEAR(end_after_a_kill(false, {"local.hold_limit=8"}), 8, 0.5);
+}
+
 TEST(Ending, BothSidesOfASplitWarnAndNameTheOther) {
   OpenJob job(1);
   gather(job, 4);

@@ -61,6 +61,22 @@ TEST(FailureDetector, AConnectionThatThisNodeReplacesIsNoEvidenceButARefusedCall
   EXPECT_EQ(detector.judge(kLastFrame + 3s, {}), Verdict::dead);
 }
 
+TEST(FailureDetector, OnlyRefusalsThatGoOnTellADeathFromResets) {
+  EXPECT_FALSE(FailureDetector({}).may_live()) << "it has never had a session";
+  FailureDetector detector = in_session();
+  EXPECT_TRUE(detector.may_live());
+  detector.note_end_of_connection(kLastFrame);
+  for (const Instant at : {0ms, 50ms, 150ms, 275ms, 400ms, 525ms, 650ms}) {
+    detector.note_refused_call(kLastFrame + at);
+    EXPECT_TRUE(detector.may_live()) << at / 1ms;
+  }
+  detector.note_refused_call(kLastFrame + 775ms);
+  EXPECT_FALSE(detector.may_live());
+  detector.resume_session(kLastFrame + 2s);
+  detector.note_end_of_connection(kLastFrame + 2s);
+  EXPECT_TRUE(detector.may_live()) << "those refusals were no death";
+}
+
 TEST(FailureDetector, AnEndAfterALongSilenceOrPauseMayBeThatOfANeighborThatHasGoneOn) {
   FailureDetector killed = in_session(), cut_off = in_session(), frozen = in_session();
   killed.note_end_of_connection(kLastFrame + 100ms);

@@ -11,6 +11,8 @@ namespace {
 constexpr int kDeviationsOfAGap = 8;
 // A neighbor hangs up after half of the limit, and its count began up to one heartbeat earlier.
 constexpr int kPausesPerSilence = 3;
+// So many calls fit into the second half of the grace (dialer.cc), so they do not delay a verdict.
+constexpr std::size_t kRefusalsOfADeath = 3;
 
 Instant median_of(std::vector<Instant>& values) {
   const auto middle = values.begin() + static_cast<std::ptrdiff_t>(values.size() / 2);
@@ -49,6 +51,7 @@ void FailureDetector::hear_frame(Instant now) {
   if (doubted_at_ && now - *doubted_at_ >= limits_.silence) doubted_at_.reset();
   if (since_ > Instant(0)) gaps_[num_gaps_++ % kGaps] = now - since_;
   last_frame_at_ = now;
+  late_refusals_ = 0;
   restart(now);
 }
 
@@ -86,6 +89,7 @@ void FailureDetector::note_replacement() {
 void FailureDetector::note_refused_call(Instant now) {
   connection_ = Connection::refused;
   gone_at_ = gone_at_.value_or(now);
+  if (now - last_frame_at_ >= limits_.grace / 2) ++late_refusals_;
 }
 
 void FailureDetector::exclude(Instant paused, Instant now) {
@@ -112,6 +116,11 @@ void FailureDetector::explain_end() {
 
 bool FailureDetector::seems_gone() const {
   return connection_ == Connection::ended || connection_ == Connection::refused;
+}
+
+bool FailureDetector::may_live() const {
+  const bool has_had_session = num_gaps_ > 0;
+  return has_had_session && late_refusals_ < kRefusalsOfADeath;
 }
 
 // The count of the neighbor may have begun a little earlier than that of this node. And the

@@ -68,8 +68,9 @@ class FailureDetector {
   bool should_replace_connection(Instant now, const Needs& needs) const;
   bool wants_answer() const { return doubted_at_.has_value(); }  // the latest frames may be old
   bool seems_gone() const;                                       // false: at most frozen or cut off
-  // The connection has ended, but no call was refused since. So the path may have been cut instead.
-  bool has_only_hung_up() const { return connection_ == Connection::ended; }
+  // It has had a session, and has not refused several calls since its last frame. An ended
+  // connection may be a cut in the path, and the reset of a call looks like a refusal.
+  bool may_live() const;
   // It was gone before it could have given this node up, so it has not gone on without it.
   bool has_ended_in_touch() const;
   // The time that a call and its answer may take on this edge, twice.
@@ -98,7 +99,8 @@ class FailureDetector {
   std::optional<Instant> doubted_at_;  // the end of the last pause or gap, until a new answer
   std::optional<Instant> gone_at_;     // the first evidence, since the session or its replacement
   std::array<Instant, kGaps> gaps_{};
-  std::size_t num_gaps_ = 0;  // so far
+  std::size_t num_gaps_ = 0;       // so far
+  std::size_t late_refusals_ = 0;  // from half a grace after the last frame on
 };
 
 }  // namespace starling::cluster

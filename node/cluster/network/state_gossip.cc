@@ -171,7 +171,7 @@ bool StateGossip::merge_edges(const StateBody& body, NodeId sender, bool& is_abo
     // answered our call, it is not gone, however long a queue holds that answer.
     const Instant now = sessions_.transport.now();
     if (n->dialer.is_open()) n->detector.note_replacement();
-    n->detector.restart(now);
+    n->detector.restart(now);  // only now, or it would not count as contact
     n->dialer.expect_answer_by(now + heartbeats_.grace_of(*n) / 2);
   }
   return changed;

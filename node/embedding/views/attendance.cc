@@ -72,6 +72,12 @@ void Attendance::leave_partition(Instant now) {
   version_ = generation_ = std::nullopt;
 }
 
+void Attendance::follow_doubts(const ClusterState& state,
+                               const std::function<std::optional<Instant>(NodeId)>& heard_at) {
+  for (Present& one : missing_)
+    if (state.slot(one.host.id).belongs_to(one.incarnation)) one.heard_at = heard_at(one.host.id);
+}
+
 void Attendance::miss(Present one, const char* why) {
   if (missing_.size() == kMostMissing) missing_.pop_front();
   one.host.why = why;
@@ -91,6 +97,13 @@ LastMeanHosts Attendance::hosts() const {
   for (const Present& one : missing_) all.missing.push_back(one.host);
   std::ranges::sort(all.present, {}, &LastMeanHosts::Host::id);
   return all;
+}
+
+std::vector<LastMeanHosts::Host> Attendance::heard_since(Instant moment) const {
+  std::vector<LastMeanHosts::Host> found;
+  for (const Present& one : missing_)
+    if (one.heard_at >= moment) found.push_back(one.host);
+  return found;
 }
 
 std::string describe_missing_hosts(const std::vector<LastMeanHosts::Host>& hosts) {

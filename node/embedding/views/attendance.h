@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -25,6 +26,10 @@ class Attendance {
   // also misses a host that leaves in good order.
   void follow(const ClusterState& state, NodeId self, bool at_end, Instant now);
   void leave_partition(Instant now);  // its hosts may not follow
+  // Call it after follow(). It asks when each missing host was last heard, if that may still live.
+  // The last answer stays, because the network forgets a host when its slot is free.
+  void follow_doubts(const ClusterState& state,
+                     const std::function<std::optional<Instant>(NodeId)>& heard_at);
 
   std::size_t present() const { return present_.size(); }  // with this one
   std::uint64_t view_id() const { return view_.id; }       // that these hosts would have
@@ -35,13 +40,15 @@ class Attendance {
   // dialing. Fewer than the present ones do not count, so that they cannot delay most of a job.
   bool expects_host(const ClusterState& state) const;
   LastMeanHosts hosts() const;
+  std::vector<LastMeanHosts::Host> heard_since(Instant moment) const;  // missing, but may live
 
  private:
   struct Present {
     std::uint32_t origin = 0;
     std::uint64_t incarnation = 0;
     LastMeanHosts::Host host;
-    std::vector<NodeId> neighbors = {};  // whose edges to it were up last
+    std::vector<NodeId> neighbors = {};    // whose edges to it were up last
+    std::optional<Instant> heard_at = {};  // of a missing one that may live
   };
   void miss(Present one, const char* why);
 

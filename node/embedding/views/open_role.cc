@@ -146,10 +146,11 @@ class OpenRole final : public ProgramRole {
     const std::string text =
         "this host is alone, and cannot know whether the job has gone on without it: " +
         (lost.empty() ? "it has met a part that was ahead" : "it has lost " + lost);
-    if (!may_reunite(*since))
+    if (member_.now() - *since > time_to_reunite())
       throw LostError(text + "; x keeps its values, and the run folder has them");
     if (!std::exchange(has_named_doubt_, true)) {
-      context.notify(text + "; it waits up to " + in_whole_seconds(kTimeToReunite) + " for them");
+      context.notify(text + "; it waits up to " + in_whole_seconds(time_to_reunite()) +
+                     " for them");
       context.report();
     }
     return false;
@@ -191,28 +192,28 @@ class OpenRole final : public ProgramRole {
     const Wish wish = program_.calls->wish();
     program_.attendance.follow(member_.state, member_.self, wish && wish->is_of_end(),
                                member_.now());
+    program_.attendance.follow_doubts(member_.state, [this](NodeId id) -> std::optional<Instant> {
+      const Neighbor* const n = member_.network.find(id);
+      if (!n || n->done || n->has_left || !n->detector.may_live()) return std::nullopt;
+      return n->detector.last_frame_at();
+    });
   }
 
   // A router may reset a connection and then drop all packets, and each end sees a death. So both
-  // leave time to meet again. They do not fail after it, since many dead hosts cannot refuse a call.
+  // leave time to meet again. They do not fail after it, since many dead hosts refuse no call.
   bool awaits_host_that_hung_up(ProgramContext& context) {
-    std::vector<LastMeanHosts::Host> hosts = program_.attendance.hosts().missing;
-    std::erase_if(hosts, [this](const LastMeanHosts::Host& host) {
-      const Neighbor* const n = member_.network.find(host.id);
-      return !n || n->done || n->has_left || !n->detector.has_only_hung_up() ||
-             !may_reunite(n->detector.last_frame_at());
-    });
+    const auto hosts = program_.attendance.heard_since(member_.now() - time_to_reunite());
     if (!hosts.empty() && !std::exchange(has_named_hang_up_, true)) {
-      context.notify("this host waits up to " + in_whole_seconds(kTimeToReunite) + " for " +
+      context.notify("this host waits up to " + in_whole_seconds(time_to_reunite()) + " for " +
                      describe_missing_hosts(hosts) + ", since a broken link looks the same");
       context.report();
     }
     return !hosts.empty();
   }
 
-  bool may_reunite(Instant lost_at) const {
-    return member_.now() - lost_at <= kTimeToReunite &&
-           member_.seconds_since(lost_at) <= member_.options.hold_limit_s;
+  Instant time_to_reunite() const {
+    const std::chrono::duration<double> limit(member_.options.hold_limit_s);
+    return limit < kTimeToReunite ? std::chrono::duration_cast<Instant>(limit) : kTimeToReunite;
   }
 
   // They must neither lead a view, nor be overwritten.

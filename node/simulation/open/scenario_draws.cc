@@ -36,6 +36,8 @@ class ScenarioDraw {
     scenario_.has_slices = !waits_ && with(0.4);
     scenario_.has_notes = with(0.3);
     if (scenario_.events.back().phase != Phase::finish && with(0.3)) draw_two_stalls_in_finish();
+    if (scenario_.events.back().phase != Phase::finish && starts_.size() == 2 && with(0.5))
+      draw_resets_and_stall_in_finish();
     std::ranges::stable_sort(scenario_.events, {},
                              [](const HostEvent& e) { return std::pair(e.phase, e.at_s); });
     return std::move(scenario_);
@@ -182,6 +184,19 @@ class ScenarioDraw {
     const double second_at_s = one_of({at_s, at_s + first_s - kOverlap_s / 2});
     const double begin_s = second_at_s + between(0, kOverlap_s);
     add(Phase::finish, begin_s, Kind::partition, {host}, rounded(end_s - begin_s));
+  }
+
+  // Each of two hosts sees what looks like the death of the other. Further resets hit their calls.
+  void draw_resets_and_stall_in_finish() {
+    constexpr double kBetweenCalls_s = 0.08;
+    const double begin_s = between(0, 0.1);
+    double at_s = begin_s;
+    for (auto resets = 1 + stream_.below(4); resets > 0; --resets) {
+      add(Phase::finish, at_s, Kind::reset, {0, 1});
+      at_s += between(0, kBetweenCalls_s);
+    }
+    add(Phase::finish, between(begin_s, at_s), one_of({Kind::freeze, Kind::partition}),
+        {any_host()}, between(0.5, one_of({kLongestStall_s, kLongestSilence_s})));
   }
 
   // The limit of a hang takes ten virtual minutes, so it is rare. An exact mean would wait for that
