@@ -356,8 +356,12 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
   limit_momentum(settings, records, parameters.constants);
   parameters.has_automatic_step = settings.algorithm.step_size == 0;
   parameters.curvature_ratio = curvature_ratio(settings, records, parameters.constants);
-  // With spectrum = "gossip", tune() replaces the mix before the first step.
-  plan_steps(settings, parameters, steps, settings.topology.spectrum != "gossip");
+  // With spectrum = "gossip", tune() replaces the mix and the step size before the first step.
+  // Until then, the interval is only a bound, and may be too wide for any step.
+  const bool is_tuned_later = settings.topology.spectrum == "gossip";
+  plan_steps(settings, parameters, steps, !is_tuned_later);
+  if (is_tuned_later && parameters.step_size <= 0)
+    parameters.step_size = 1 / parameters.constants.smoothness;
   parameters.late_step_factor = late_step_factor(settings, algorithm, parameters.matrix.graph);
   if (!(parameters.step_size > 0) || !std::isfinite(parameters.step_size))
     throw SettingsError(

@@ -72,6 +72,21 @@ TEST(Estimate, ChebyshevNeedsAtMostAFifthMoreRoundsThanWithTheExactInterval) {
     }
 }
 
+// The middle of this path keeps nothing of its value, so Gershgorin's bound for lambda_n is -1.
+TEST(Estimate, GivesAStepSizeWhereTheBoundAllowsNone) {
+  Settings settings = by_gossip(20);
+  settings.algorithm.kind = "gradient_tracking";
+  settings.topology.weights = "fmmc";
+  settings.compression.codec = "bfloat16";
+  Scenario<double> scenario(settings, graph_of("path", 3), kQuadratic);
+  auto executor = scenario.start();
+  executor->run();
+  settings.topology.spectrum = "edges";
+  const double exact =
+      Scenario<double>(settings, graph_of("path", 3), kQuadratic).parameters.step_size;
+  EXPECT_NEAR(executor->context(0).exact_step_size(), exact, exact / 10);
+}
+
 // On many graphs, the estimated interval contains the spectrum of W, and the contraction monitor
 // reports nothing.
 TEST(Estimate, NeverPromisesMoreThanTheMixingGives) {
