@@ -263,9 +263,15 @@ void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool
   if (result.mixing.sums == 0 && result.steps < result.views[0].step + member_.view.size())
     let_neighbors_begin(network_, options_);
   const std::string status(code == 1 ? kFailedTogether : to_string(result.status));
+  const DoneBody done{result.steps, code, status, result.reason};
+  const auto meanwhile = [&] {
+    view.executor().advance();
+    // The neighbors leave a view that has changed, so they would never take its last frames.
+    if (state_.view_with_leavers(member_.self, member_.started_counters).id != member_.view.id)
+      network_.farewell.begin(done, true);
+  };
   send_done_and_wait(
-      network_, options_, {result.steps, code, status, result.reason}, abandon,
-      [this] { return options_.signal() != 0; }, [&view] { view.executor().advance(); });
+      network_, options_, done, abandon, [this] { return options_.signal() != 0; }, meanwhile);
   result.bytes_sent = network_.data_bytes();
   result.control_bytes_sent = network_.control_bytes();
 }

@@ -192,6 +192,16 @@ simulation_seeds(unstable_while_it_grows "at 0.3 node 7 join 0.3" 1..2 NODES 8..
   SET --set shared.algorithm.kind=mudag --set shared.mixing.steps=1 --compute-time 50ms)
 set_tests_properties(simulation.unstable_while_it_grows PROPERTIES
   PASS_REGULAR_EXPRESSION "fails without any fault" FAIL_REGULAR_EXPRESSION "growth: ")
+simulation_order(return_in_the_last_round 6 373590613..373590613 CONFIG plain
+  SET --set shared.topology.kind=grid --set shared.algorithm.kind=mudag --set shared.mixing.steps=1
+  --set shared.stop.steps=41 --set shared.stop.gradient_norm=1e-2 --set shared.chunk=64
+  --set shared.membership.checkpoint_every=0 --set local.link_window=64)
+set_tests_properties(simulation.return_in_the_last_round PROPERTIES
+  PASS_REGULAR_EXPRESSION "fails without any fault" FAIL_REGULAR_EXPRESSION "waits: ")
+simulation_order(checkpoint_a_little_ahead 5 286..290 CONFIG plain
+  SET --set shared.topology.kind=path --set shared.algorithm.kind=exact_diffusion --latency 20ms
+  --set shared.stop.steps=60 --set shared.stop.gradient_norm=0 --set local.start_limit=3
+  --speeds constant --compute-time 1s)
 simulation_order(cut_off_while_it_grows 6 1..6 CONFIG plain SET --compute-time 885ms
   --set shared.topology.kind=barbell --set shared.membership.checkpoint_every=0)
 simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain

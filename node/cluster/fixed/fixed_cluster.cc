@@ -128,7 +128,7 @@ void FixedCluster::begin_view(const View& view, std::span<const Prepared> record
   if (!member_.has_vote && !member_.earns_vote && !member_.has_begun() && step > 0)
     options_.warn("this node has no checkpoint, and " + list_of(member_.missing_in(view)) +
                   " may have a better model than that of step " + std::to_string(step) +
-                  "; it wins if it arrives");
+                  (options_.own_rows ? "" : "; it wins if it arrives"));
   rows_.begin_view(view, step);
   paths_.report_detours(view, !member_.has_begun() && !member_.local.has_model);
   member_.network.flapping.allow_pauses(!quorum_.needs_all_nodes());

@@ -55,6 +55,7 @@ Start StartPlan::begin(Mixing mixing, std::optional<NodeId> leader) const {
   const NodeId self = view.rank(member.self);
   const bool compares_progress = member.workload.has_own_pace();  // inside the view
   const std::uint64_t step = exact ? exact->step : rule.step();
+  const std::optional<HeldSnapshot> own = exact ? exact : rule.checkpoint_of(self);
   bool restarts = false;
   std::vector<NodeRecord> numbers;
   for (NodeId rank = 0; rank < view.size(); ++rank) {
@@ -67,19 +68,21 @@ Start StartPlan::begin(Mixing mixing, std::optional<NodeId> leader) const {
   if (options.checkpoints) {
     // With steps of its own, a node that has run is often ahead of the view.
     const bool arrives = !member.has_begun() && !options.grown;
-    const std::uint64_t near =
-        step + (arrives && is_running ? member.num_ids : rule.last_near_step() - rule.step());
+    const std::uint64_t lead =
+        arrives && is_running ? member.num_ids : rule.last_near_step() - rule.step();
+    // Nobody sends a model to a node that the rule gives a checkpoint, so that file must stay.
+    const std::uint64_t near = std::max(step + lead, own ? own->step : 0);
     const bool fits = checkpoints_fit_the_data(options);
     if (!fits || (!compares_progress && (arrives || !member.has_own_steps())))
       if (const std::string kept = options.checkpoints->set_aside_after(fits ? near : 0);
           !kept.empty())
         options.warn("the run is at step " + std::to_string(step) + ", and does not use " + kept +
-                     ", which stays");
+                     ", which stays" + (fits ? "" : "; this run has scaled the data anew"));
     if (options.own_rows) options.checkpoints->set_agreement(options.own_rows->agreement());
   }
   return {.parameters = execution::agree(member.settings, std::move(mixing), numbers),
           .step = step,
-          .checkpoint = exact ? exact : rule.checkpoint_of(self),
+          .checkpoint = own,
           .exact = exact.has_value(),
           .is_outdated = restarts && rule.must_receive(self),
           .joins_run = is_running,
