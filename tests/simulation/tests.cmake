@@ -202,6 +202,10 @@ simulation_order(checkpoint_a_little_ahead 5 286..290 CONFIG plain
   SET --set shared.topology.kind=path --set shared.algorithm.kind=exact_diffusion --latency 20ms
   --set shared.stop.steps=60 --set shared.stop.gradient_norm=0 --set local.start_limit=3
   --speeds constant --compute-time 1s)
+# The others cannot spare this node, so its signal ends the run.
+simulation_seeds(pairwise_node_cannot_leave "at 0.606 node 1 leave" 1..30 NODES 5..5 CONFIG plain
+  SET --set shared.synchrony.mode=pairwise --set shared.membership.on_death=wait
+  --set shared.stop.steps=51)
 simulation_order(cut_off_while_it_grows 6 1..6 CONFIG plain SET --compute-time 885ms
   --set shared.topology.kind=barbell --set shared.membership.checkpoint_every=0)
 simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain

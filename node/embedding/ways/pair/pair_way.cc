@@ -87,7 +87,9 @@ void PairWay::serve_program(Lock& lock, bool may_mix) {
   guide_slices();
   gossip().advance(y(), context_->now());
   guard_->watch(members_, y(), context_->now());
-  const bool has_last_call = program.handover.has_begun() && !program.slicer.awaits_whole();
+  // An algorithm that cannot leave ends the run instead, and needs this answer to reach `finish`.
+  const bool has_last_call =
+      program.handover.has_begun() && !program.slicer.awaits_whole() && !program.must_finish;
   if (!calls_.pending(Kind::mix) || stops() || has_last_call) return;
   // Each program has its own steps, so the run ends when all have made them.
   if (model_.mixes() >= context_->settings.stop.steps) program.says_goodbye = true;
