@@ -270,8 +270,12 @@ void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool
     if (state_.view_with_leavers(member_.self, member_.started_counters).id != member_.view.id)
       network_.farewell.begin(done, true);
   };
-  send_done_and_wait(
-      network_, options_, done, abandon, [this] { return options_.signal() != 0; }, meanwhile);
+  const auto is_hurried = [this] { return options_.signal() != 0; };
+  send_done_and_wait(network_, options_, done, abandon, is_hurried, meanwhile);
+  if (result.status != RunStatus::left && !is_hurried()) {
+    cluster_.reach_stranded_nodes();
+    send_done_and_wait(network_, options_, done, true, is_hurried);
+  }
   result.bytes_sent = network_.data_bytes();
   result.control_bytes_sent = network_.control_bytes();
 }

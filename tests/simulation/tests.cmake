@@ -206,6 +206,12 @@ simulation_order(checkpoint_a_little_ahead 5 286..290 CONFIG plain
 simulation_seeds(pairwise_node_cannot_leave "at 0.606 node 1 leave" 1..30 NODES 5..5 CONFIG plain
   SET --set shared.synchrony.mode=pairwise --set shared.membership.on_death=wait
   --set shared.stop.steps=51)
+# Node 0 completes the last round, and the only neighbor of node 6 dies in it.
+foreach(fault kill power-off)
+  simulation_seeds(stranded_by_a_${fault} "at 1.13 node 5 ${fault}" 1..3 NODES 7..7 CONFIG plain
+    SET --set shared.topology.kind=path --set shared.stop.steps=30 --set shared.stop.gradient_norm=0
+    --speeds constant --compute-time 100ms --latency 20ms)
+endforeach()
 simulation_order(cut_off_while_it_grows 6 1..6 CONFIG plain SET --compute-time 885ms
   --set shared.topology.kind=barbell --set shared.membership.checkpoint_every=0)
 simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain

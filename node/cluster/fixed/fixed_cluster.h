@@ -39,6 +39,7 @@ class FixedCluster final : public ClusterKind {
   // --- for an algorithm
   const Quorum& quorum() const { return quorum_; }
   bool holds_result() { return rows_.holds_result(); }
+  void reach_stranded_nodes() { paths_.reach_stranded_nodes(); }
   bool is_only_listener() const;  // so the others could not connect without this node
 
  private:

@@ -9,6 +9,8 @@ namespace {
 constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
 // A call goes on when the next one begins, so slow links need no longer pause.
 constexpr double kLongestRepairPause_s = 1;
+constexpr double kGracesForStranded = 2;
+constexpr Instant kPollForStranded = std::chrono::milliseconds(50);
 }  // namespace
 
 // The lowest node of a partition dials the missing nodes in turn. This makes a new path between
@@ -16,17 +18,52 @@ constexpr double kLongestRepairPause_s = 1;
 void Paths::repair(const View& view) {
   if (member_.has_all(view) || view.members[0] != member_.self)
     return network_.rewiring.dial_for_repair(std::nullopt);
-  if (member_.seconds_since(repaired_at_) <
-      std::min(member_.options.grace_s, kLongestRepairPause_s))
-    return;
-  repaired_at_ = member_.now();
+  if (!is_call_due()) return;
   const bool urgent = quorum_.has_leavers() && quorum_.awaits_cut_off_nodes(view);
+  call_next([&](NodeId i) { return !view.holds(i) && !(urgent && quorum_.has_left(i)); });
+}
+
+bool Paths::is_call_due() const {
+  return member_.seconds_since(repaired_at_) >=
+         std::min(member_.options.grace_s, kLongestRepairPause_s);
+}
+
+void Paths::call_next(const std::function<bool(NodeId)>& is_wanted) {
+  repaired_at_ = member_.now();
   for (NodeId tried = 0; tried < member_.num_ids; ++tried) {
     repair_to_ = (repair_to_ + 1) % member_.num_ids;
-    if (!view.holds(repair_to_) && network_.options.listens(repair_to_) &&
-        !(urgent && quorum_.has_left(repair_to_)))
+    if (is_wanted(repair_to_) && network_.options.listens(repair_to_))
       return network_.rewiring.dial_for_repair(repair_to_);
   }
+}
+
+// The members behind a neighbor that is lost without DONE, if no other path leads to them.
+std::set<NodeId> Paths::stranded_nodes() const {
+  const View &last = member_.view, now = state_.view(member_.self);
+  std::set<NodeId> stranded;
+  for (const NodeId next : last.graph.neighbors(member_.rank())) {
+    const Neighbor* const lost = network_.find(last.members[next]);
+    if (!lost || lost->done || now.holds(lost->id)) continue;
+    for (const NodeId behind : last.graph.neighbors(next))
+      if (const NodeId i = last.members[behind];
+          !now.holds(i) && !last.graph.adjacent(member_.rank(), behind) && !quorum_.has_left(i))
+        stranded.insert(i);
+  }
+  return stranded;
+}
+
+// Their own repair calls would come too late. They take a call only once they have noticed the
+// loss themselves, so it is repeated.
+void Paths::reach_stranded_nodes() {
+  const Instant began = member_.now();
+  while (member_.options.signal() == 0 &&
+         member_.seconds_since(began) < kGracesForStranded * member_.options.grace_s) {
+    const std::set<NodeId> stranded = stranded_nodes();
+    if (stranded.empty()) break;
+    if (is_call_due()) call_next([&](NodeId i) { return stranded.contains(i); });
+    network_.poll(kPollForStranded);
+  }
+  network_.rewiring.dial_for_repair(std::nullopt);
 }
 
 // A node cannot tell a late neighbor from one behind a firewall. So it looks for other paths, and
