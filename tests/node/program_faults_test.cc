@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 
+#include "node/simulation/sim_disk.h"
 #include "tests/node/gossip_job.h"
 
 namespace starling::tests::program_faults {
@@ -284,6 +285,55 @@ TEST(ProgramFaults, AMajorityThatReturnsAtOnceContinuesFromTheSurvivor) {
     ASSERT_GE(results.size(), 3u) << seed << programs.back().end;
     for (const double result : results) EXPECT_NEAR(result, 30, 1e-9) << seed;
   }
+}
+
+// Nodes 0 and 1 have begun again with an old and a blank disk, and their means count as
+// collectives. Node 2 brings the best model. Node 1 dies before it has passed that on.
+TEST(ProgramFaults, TheBestCheckpointWinsIfItsFirstViewBreaks) {
+  constexpr std::uint64_t kOld = 10, kJoin = 50, kBest = 100, kMeansPerMix = 3;
+  for_each_seed([&](std::uint64_t seed, RandomStream& draw) {
+    SimProgram::World world({"shared.topology.nodes=3", "shared.topology.kind=path",
+                             "shared.membership.checkpoint_every=10", "local.start_limit=4"},
+                            seed, uneven_links());
+    std::deque<SimProgram> programs;
+    std::vector<std::shared_ptr<simulation::SimDisk>> disks;
+    for (NodeId i = 0; i < 3; ++i) disks.push_back(std::make_shared<simulation::SimDisk>());
+    const auto start = [&](NodeId id) -> SimProgram& {
+      const auto step = [&world, x = Values(), calls = std::uint64_t{0}](
+                            SimProgram& program, const Values& answer) mutable {
+        if (calls % (kMeansPerMix + 1) == 1 || calls == 0) x = answer;
+        if (calls++ % (kMeansPerMix + 1) > 0) return program.ask(Kind::mean, {1});
+        x[0] += 1;
+        world.after(0.1, [&program, x] { program.ask(Kind::mix, x); });
+      };
+      disks[id]->node_starts(draw, *disks[id], {0, 1, 2});
+      SimProgram& program = programs.emplace_back(world, id, Values(3), step);
+      program.disk = disks[id];
+      return program;
+    };
+    const auto run_until = [&](const auto& holds) {
+      while (!holds() && world.seconds() < 300) world.events.step();
+      ASSERT_TRUE(holds()) << programs.back().log;
+    };
+    for (NodeId i = 0; i < 3; ++i) start(i);
+    run_until([&] { return programs[0].step > kOld; });
+    programs[0].kill();
+    run_until([&] { return programs[2].step > kBest; });
+    programs[1].kill();
+    programs[2].kill();
+    run_until([&] { return programs[1].ended() && programs[2].ended(); });
+    disks[1]->replace();
+    SimProgram &old = start(0), &blank = start(1);
+    run_until([&] { return old.step >= kJoin; });
+    SimProgram& best = start(2);
+    const embedding::History& history = best.state.model->history;
+    run_until([&] { return history.is_file == 1; });
+    run_until([&] { return history.is_file == 0; });
+    blank.kill();
+    const std::uint64_t sent = best.bytes_sent;
+    run_until([&] { return best.bytes_sent > sent && old.step == best.step; });
+    EXPECT_GE(old.step, kBest) << old.log << best.log;
+  });
 }
 
 TEST(ProgramFaults, AMemberThatSendsNanIsLeftOut) { run_seeds({.spoils = true}); }

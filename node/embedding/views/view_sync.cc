@@ -51,6 +51,21 @@ void compare_files(std::vector<History>& all) {
   for (History& member : all) member.outdated |= (member.is_file != 0) != file_leads;
 }
 
+// A checkpoint counts only mixes, so an outdated model may have more collectives. If the view ends
+// before all members have caught up, the next one has only this count to tell who is behind.
+void count_files_ahead(std::vector<History>& all) {
+  constexpr std::uint64_t kLead = 2;  // a lead of 1 is a call whose result a member still gets
+  const auto is_current_file = [](const History& one) { return one.is_file && !one.outdated; };
+  std::uint64_t best = 0, needed = 0;
+  for (const History& member : all)
+    if (is_current_file(member))
+      best = std::max(best, member.collectives);
+    else if (member.outdated && !member.is_file)
+      needed = std::max(needed, member.collectives + kLead);
+  for (History& member : all)
+    if (is_current_file(member)) member.collectives += needed - std::min(needed, best);
+}
+
 // Sends the source of the leader to the members that have a target.
 bool broadcast(NodeId leader, bool leads, const Storage& source, const Storage& target,
                std::size_t bytes, const Perform& perform) {
@@ -258,6 +273,7 @@ std::optional<std::vector<std::uint64_t>> synchronize(ProgramContext& context, L
   if (!program.neighbor_calls.catch_up(counts, view, rank, gather_all, program.opened))
     return std::nullopt;
   compare_files(histories);
+  count_files_ahead(histories);
   context.role.align(histories);
   const std::uint64_t collectives = histories[rank].collectives;
   const Standings standings(std::move(histories), *program.way);
