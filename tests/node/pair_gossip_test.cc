@@ -158,6 +158,41 @@ TEST(PairGossip, AfterALongAbsenceANodeOnlyReceives) {
   EXPECT_GT(job.newest(3).results.back()[0], 280);
 }
 
+void cut_off(GossipJob& job, NodeId node, double at_s, double for_s) {
+  job.world.after(at_s, [&job, node, for_s] {
+    const Instant until = job.world.events.now() + simulation::seconds_of(for_s);
+    for (NodeId other = 0; other < job.nodes(); ++other) {
+      job.world.network.block(node, other, until);
+      job.world.network.block(other, node, until);
+    }
+  });
+}
+
+// All count their steps alike, and make 35 while the requests of and to node 0 wait.
+TEST(PairGossip, RequestsFromBeforeAPartitionThrowNoModelBack) {
+  for_each_seed([](std::uint64_t seed, RandomStream& draw) {
+    GossipJob job(pairwise(4, {"shared.topology.kind=complete"}), seed, links_of(0.001));
+    job.continues = [&](const Process&) { return job.world.seconds() < 8; };
+    job.work_s = [](const Process&) { return 0.1; };
+    job.change = [](Process& p) { p.x[0] += 1; };
+    cut_off(job, 0, 2 + draw.uniform(), 3.5);
+    job.run();
+    job.expect_one_model();
+    for (const Process& process : job.processes)
+      for (std::size_t mix = 1; mix < process.results.size(); ++mix)
+        ASSERT_GT(process.results[mix][0], process.results[mix - 1][0] - 3) << process.id;
+  });
+}
+
+TEST(PairGossip, ModelsMixAlthoughASilencePrecedesEachRequest) {
+  GossipJob job(pairwise(2), 1, links_of(0.001));
+  job.work_s = [](const Process& p) { return 4 + 0.01 * p.id; };
+  for (int step = 0; step < 10; ++step) cut_off(job, 0, 4 * step + 1, 2.5);
+  job.run();
+  job.expect_one_model();
+  for (const Process& process : job.processes) EXPECT_NEAR(process.results.back()[0], 0.5, 1e-9);
+}
+
 TEST(PairGossip, AProgramWaitsForATransferAfterBoundMixes) {
   for (const int bound : {5, 30}) {
     GossipJob job(pairwise(2, {"shared.synchrony.bound=" + std::to_string(bound)}), 1,

@@ -95,8 +95,11 @@ void PairGossip::watch_peers() {
     pairs_[j] = {};
   }
   pairs_.resize(peers_.count());
-  for (std::size_t j = 0; j < pairs_.size(); ++j)
-    if (pairs_[j].service && !is_member(j)) decline(j);
+  for (std::size_t j = 0; j < pairs_.size(); ++j) {
+    const Peers::Status peer = peers_.status(j);
+    pairs_[j].was_silent |= peer.is_suspect;
+    if (pairs_[j].service && !peer.is_member) decline(j);
+  }
 }
 
 void PairGossip::advance(const FineValues& y, Instant now) {
@@ -184,9 +187,12 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
     const Peers::Status from = peers_.status(j);
     const bool crosses =
         pair.request && overlap(pair.request->part, part) && options_.self < from.id;
+    // A request that has waited out a silence would pull this model back to that time. On a link
+    // that stalls during every request, each second one must pass.
+    pair.was_stale = std::exchange(pair.was_silent, false) && !pair.was_stale;
     // A copy changes nothing here. Over a long link, every request for one would cross.
-    const bool declines = (crosses && !request.wants_copy) || copies_ || withholds_ ||
-                          !from.is_member || is_busy(codec.reply_bytes(part.count));
+    const bool declines = ((crosses || pair.was_stale) && !request.wants_copy) || copies_ ||
+                          withholds_ || !from.is_member || is_busy(codec.reply_bytes(part.count));
     pair.service = {part, request.number, request.wants_copy, request.chunk_values};
     if (declines) decline(j);
   }

@@ -113,6 +113,8 @@ class PairGossip {
     std::uint32_t requests = 0;     // so far, which is the number of the latest one
     bool declined = false;          // the latest request
     bool tried = false;             // for the transfer that is wanted next
+    bool was_silent = false;        // it has been suspect since its latest request
+    bool was_stale = false;         // that request has ended a silence
     Instant heard_at{0};            // its latest frame
     std::optional<double> value_s;  // the time per value, there and back, in the latest transfer
   };
