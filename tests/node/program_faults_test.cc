@@ -259,6 +259,14 @@ TEST(ProgramFaults, HalfOfThoseWhoStayContinueOnlyWithTheLowestOfThem) {
   }
 }
 
+// With this seed, a node leaves just after its neighbors, and then all others but one. If that node
+// counted as dead, the last one would have no majority.
+TEST(ProgramFaults, ANodeThatLeavesAfterItsNeighborsTellsTheOthers) {
+  Plan plan{.settings = {"shared.synchrony.mode=pairwise"}, .exact = false, .weights = false};
+  plan.cuts = plan.leaves = true;
+  Job(plan, 27).check();
+}
+
 // The three that return could be a majority, but only the fourth has a model.
 TEST(ProgramFaults, AMajorityThatReturnsAtOnceContinuesFromTheSurvivor) {
   for (std::uint64_t seed = 1; seed <= 30; ++seed) {

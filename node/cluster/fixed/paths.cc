@@ -1,5 +1,7 @@
 #include "node/cluster/fixed/paths.h"
 
+#include <csignal>
+
 #include "node/cluster/model_transfer.h"
 
 namespace starling::cluster {
@@ -9,7 +11,7 @@ namespace {
 constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
 // A call goes on when the next one begins, so slow links need no longer pause.
 constexpr double kLongestRepairPause_s = 1;
-constexpr double kGracesForStranded = 2;
+constexpr Instant kTimeForStranded = std::chrono::seconds(3);  // it delays the exit
 constexpr Instant kPollForStranded = std::chrono::milliseconds(50);
 }  // namespace
 
@@ -52,13 +54,23 @@ std::set<NodeId> Paths::stranded_nodes() const {
   return stranded;
 }
 
+// Neighbors that leave just before this node pass on no news. The members that stay would then
+// take it for dead, and count it in their majority.
+std::set<NodeId> Paths::uninformed_nodes() const {
+  const View now = state_.view(member_.self);
+  std::set<NodeId> staying;
+  for (const NodeId i : member_.view.members)
+    if (i != member_.self && !quorum_.has_left(i)) staying.insert(i);
+  const auto is_reached = [&](NodeId i) { return now.holds(i); };
+  return std::ranges::any_of(staying, is_reached) ? std::set<NodeId>() : staying;
+}
+
 // Their own repair calls would come too late. They take a call only once they have noticed the
 // loss themselves, so it is repeated.
 void Paths::reach_stranded_nodes() {
   const Instant began = member_.now();
-  while (member_.options.signal() == 0 &&
-         member_.seconds_since(began) < kGracesForStranded * member_.options.grace_s) {
-    const std::set<NodeId> stranded = stranded_nodes();
+  while (member_.options.signal() != SIGKILL && member_.now() - began < kTimeForStranded) {
+    const std::set<NodeId> stranded = member_.leaves ? uninformed_nodes() : stranded_nodes();
     if (stranded.empty()) break;
     if (is_call_due()) call_next([&](NodeId i) { return stranded.contains(i); });
     network_.poll(kPollForStranded);

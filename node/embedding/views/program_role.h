@@ -35,6 +35,7 @@ class ProgramRole {
   virtual bool may_report_success(ProgramContext&) { return true; }
   virtual LastMeanHosts end_last_mean(ProgramContext& context) = 0;
   virtual bool awaits_heir() const { return false; }  // only a newcomer could keep the model
+  virtual void spread_departure() {}                  // to members that no neighbor can tell
 
   // The program has replaced the model by one of this progress. The node may be done afterwards.
   virtual void on_load(std::uint64_t /*progress*/) {}

@@ -263,6 +263,7 @@ void ProgramRun::announce_departure() {
   member_.publish_wishes();
   for (const Instant begin = cluster_.transport.now(); cluster_.transport.now() < begin + kMoment;)
     cluster_.network.poll(kMoment / 4);
+  role_->spread_departure();
 }
 
 void ProgramRun::send_done(RunStatus status, bool abandon) {
