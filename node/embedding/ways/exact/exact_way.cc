@@ -24,13 +24,24 @@ class ExactWay : public WaitingWay {
     context_->take_request(lock);
     Wish wish = or_end(calls_.wish(), exchange.smallest());
     if (context_->member.exit) return pause;
+    // A call that a change of view has cut short may have spoiled the models of other members. A
+    // stop must leave them one model, so that call comes first.
+    if (is_a(wish, Kind::stop) && context_->is_stopped_by_command() && begun_ &&
+        begun_ == calls_.wish())
+      wish = begun_;
     if (!wish && is_patient()) wish = without_program({}, exchange.smallest(), pause);
     if (!wish && context_->program.neighbor_calls.waits() && view.wants_vote(exchange.smallest()))
       wish = Collective{Kind::vote};
     if (!wish) return pause;
     if (is_patient() || wish->kind == Kind::vote || wish->is_of_end()) exchange.announce_wish();
+    if (wish->is_of_model()) begun_ = wish;
     view.propose(exchange, *wish, view.vote(model_.mixes() + 1, can_gossip()));
     return pause;
+  }
+
+  void commit(const Exchange::Outcome& outcome) override {
+    begun_.reset();
+    WaitingWay::commit(outcome);
   }
 
   Transfer transfer(const Collective& what) override {
@@ -67,6 +78,9 @@ class ExactWay : public WaitingWay {
     ++model_.history.mixes;
     answer_mix(outcome.weight, asked);
   }
+
+ private:
+  Wish begun_;  // the call that this node has proposed since the latest collective
 };
 
 // With a codec or an outer optimizer.
