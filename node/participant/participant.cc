@@ -273,7 +273,7 @@ void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool
   const auto is_hurried = [this] { return options_.signal() != 0; };
   send_done_and_wait(network_, options_, done, abandon, is_hurried, meanwhile);
   if (result.status != RunStatus::left && !is_hurried()) {
-    cluster_.reach_stranded_nodes();
+    cluster_.spread_end();
     send_done_and_wait(network_, options_, done, true, is_hurried);
   }
   result.bytes_sent = network_.data_bytes();

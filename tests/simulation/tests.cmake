@@ -208,7 +208,7 @@ simulation_seeds(pairwise_node_cannot_leave "at 0.606 node 1 leave" 1..30 NODES 
   --set shared.stop.steps=51)
 # Node 0 completes the last round, and the only neighbor of node 6 dies in it.
 foreach(fault kill power-off)
-  simulation_seeds(stranded_by_a_${fault} "at 1.13 node 5 ${fault}" 1..3 NODES 7..7 CONFIG plain
+  simulation_seeds(cut_off_by_a_${fault} "at 1.13 node 5 ${fault}" 1..3 NODES 7..7 CONFIG plain
     SET --set shared.topology.kind=path --set shared.stop.steps=30 --set shared.stop.gradient_norm=0
     --speeds constant --compute-time 100ms --latency 20ms)
 endforeach()

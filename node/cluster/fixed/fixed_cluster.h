@@ -39,8 +39,11 @@ class FixedCluster final : public ClusterKind {
   // --- for an algorithm
   const Quorum& quorum() const { return quorum_; }
   bool holds_result() { return rows_.holds_result(); }
-  void reach_stranded_nodes() { paths_.reach_stranded_nodes(); }
+  void spread_end() { paths_.spread_end(); }
   bool is_only_listener() const;  // so the others could not connect without this node
+
+  // --- for a program
+  void spread_departure() { paths_.spread_departure(); }
 
  private:
   bool awaits_model(const View& view, std::span<const Prepared> records);

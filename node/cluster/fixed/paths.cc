@@ -2,6 +2,7 @@
 
 #include <csignal>
 
+#include "node/cluster/membership/waits.h"
 #include "node/cluster/model_transfer.h"
 
 namespace starling::cluster {
@@ -11,8 +12,8 @@ namespace {
 constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
 // A call goes on when the next one begins, so slow links need no longer pause.
 constexpr double kLongestRepairPause_s = 1;
-constexpr Instant kTimeForStranded = std::chrono::seconds(3);  // it delays the exit
-constexpr Instant kPollForStranded = std::chrono::milliseconds(50);
+constexpr Instant kTimeForLastCalls = std::chrono::seconds(3);  // it delays the exit
+constexpr Instant kPollForLastCalls = std::chrono::milliseconds(50);
 }  // namespace
 
 // The lowest node of a partition dials the missing nodes in turn. This makes a new path between
@@ -40,18 +41,18 @@ void Paths::call_next(const std::function<bool(NodeId)>& is_wanted) {
 }
 
 // The members behind a neighbor that is lost without DONE, if no other path leads to them.
-std::set<NodeId> Paths::stranded_nodes() const {
+std::set<NodeId> Paths::cut_off_nodes() const {
   const View &last = member_.view, now = state_.view(member_.self);
-  std::set<NodeId> stranded;
+  std::set<NodeId> cut_off;
   for (const NodeId next : last.graph.neighbors(member_.rank())) {
     const Neighbor* const lost = network_.find(last.members[next]);
     if (!lost || lost->done || now.holds(lost->id)) continue;
     for (const NodeId behind : last.graph.neighbors(next))
       if (const NodeId i = last.members[behind];
           !now.holds(i) && !last.graph.adjacent(member_.rank(), behind) && !quorum_.has_left(i))
-        stranded.insert(i);
+        cut_off.insert(i);
   }
-  return stranded;
+  return cut_off;
 }
 
 // Neighbors that leave just before this node pass on no news. The members that stay would then
@@ -65,17 +66,24 @@ std::set<NodeId> Paths::uninformed_nodes() const {
   return std::ranges::any_of(staying, is_reached) ? std::set<NodeId>() : staying;
 }
 
+void Paths::spread_end() { call_before_exit(&Paths::cut_off_nodes, "the run has ended"); }
+void Paths::spread_departure() { call_before_exit(&Paths::uninformed_nodes, "this node leaves"); }
+
 // Their own repair calls would come too late. They take a call only once they have noticed the
 // loss themselves, so it is repeated.
-void Paths::reach_stranded_nodes() {
+void Paths::call_before_exit(std::set<NodeId> (Paths::*wanted)() const, const char* news) {
   const Instant began = member_.now();
-  while (member_.options.signal() != SIGKILL && member_.now() - began < kTimeForStranded) {
-    const std::set<NodeId> stranded = member_.leaves ? uninformed_nodes() : stranded_nodes();
-    if (stranded.empty()) break;
-    if (is_call_due()) call_next([&](NodeId i) { return stranded.contains(i); });
-    network_.poll(kPollForStranded);
+  std::set<NodeId> nodes = (this->*wanted)();
+  while (!nodes.empty() && member_.options.signal() != SIGKILL &&
+         member_.now() - began < kTimeForLastCalls) {
+    if (is_call_due()) call_next([&](NodeId i) { return nodes.contains(i); });
+    network_.poll(kPollForLastCalls);
+    nodes = (this->*wanted)();
   }
   network_.rewiring.dial_for_repair(std::nullopt);
+  if (!nodes.empty())
+    member_.options.log("could not tell " + list_of({nodes.begin(), nodes.end()}) + " that " +
+                        news);
 }
 
 // A node cannot tell a late neighbor from one behind a firewall. So it looks for other paths, and

@@ -19,13 +19,15 @@ class Paths {
   bool has_first_graph(const View& view) const;
   void report_detours(const View& view, bool edges_are_overdue);
   void tend_view();
-  // Connects to the members that no neighbor can tell of the end, or that this node leaves.
-  void reach_stranded_nodes();
+  // Both connect to the members that no neighbor can tell, and may take a few seconds.
+  void spread_end();
+  void spread_departure();
 
  private:
   bool is_call_due() const;
   void call_next(const std::function<bool(NodeId)>& is_wanted);
-  std::set<NodeId> stranded_nodes() const;
+  void call_before_exit(std::set<NodeId> (Paths::*wanted)() const, const char* news);
+  std::set<NodeId> cut_off_nodes() const;
   std::set<NodeId> uninformed_nodes() const;
   bool cannot_connect(const Edge& edge) const {
     return !network_.options.listens(edge.u) && !network_.options.listens(edge.v);

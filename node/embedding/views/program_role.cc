@@ -16,7 +16,7 @@ class FixedRole final : public ProgramRole {
 
   ClusterKind& kind() override { return cluster_; }
   bool may_switch() const override { return member_.has_all(member_.view); }
-  void spread_departure() override { cluster_.reach_stranded_nodes(); }
+  void spread_departure() override { cluster_.spread_departure(); }
 
   void begin_view(ProgramContext& context, const Start& start, const View* before) override {
     if (!start.has_runner) use_disk(context);
