@@ -253,7 +253,8 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
     if (signal != 0 && !leaves) node_.member_.sign_stop();
     if (switching_) switching_->poll(lock, node_.transport_.now());
     if (row_pace_) publish_pace();
-    data_bytes_ = node_.network_.data_bytes();
+    const CostShares before = std::exchange(data_bytes_, node_.network_.data_bytes());
+    if (data_bytes_.algorithm != before.algorithm) name_long_step();
     control_bytes_ = node_.network_.control_bytes();
     if (executor_.advance()) {
       watch_.reset();
@@ -283,14 +284,29 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
 // neighbors still answer then, so no single wait is long.
 template <class Real>
 void Participant::ViewRun<Real>::name_pause() {
-  if (!settings_.synchrony.parcels() || executor_.computing() || named_pause_ == node_.step_ ||
+  if (!settings_.synchrony.parcels() || executor_.computing() || named_step_ == node_.step_ ||
       node_.transport_.now() - totals_.last_step <= kNotableWait)
     return;
   const bool is_last = node_.step_ + 1 >= settings_.stop.steps;
   if (!is_last && (watch_.peer() || runner_.ended() || settings_.stop.gradient_norm == 0)) return;
-  named_pause_ = node_.step_;
+  named_step_ = node_.step_;
   node_.options_.log(is_last ? "this node has made all its steps, and waits for slower ones"
                              : "the nodes pause to test shared.stop.gradient_norm on one model");
+}
+
+// A step of many mixes may take minutes although no single wait is long. In the first step of a
+// view, that looks like a hang. Call this only when a vector has just been sent, so that it cannot
+// explain a real one away.
+template <class Real>
+void Participant::ViewRun<Real>::name_long_step() {
+  if (settings_.synchrony.parcels() || node_.step_ != totals_.result.views.back().step ||
+      named_step_ == node_.step_)
+    return;
+  const std::chrono::duration<double> computed(executor_.gradient_use().seconds);
+  if (node_.transport_.now() - began_at_ - computed <= kNotableWait) return;
+  named_step_ = node_.step_;
+  node_.options_.log("step " + std::to_string(node_.step_) +
+                     " takes long, but the nodes are still exchanging its vectors");
 }
 
 template <class Real>

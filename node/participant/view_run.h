@@ -40,6 +40,7 @@ class Participant::ViewRun {
   bool finished();
   bool this_node_leaves() const;
   void name_pause();
+  void name_long_step();
   bool excludes_broken_member();
   std::span<const std::byte> model_bytes();
   void publish_pace();
@@ -56,8 +57,9 @@ class Participant::ViewRun {
   Runner<Real> runner_;
   std::optional<RowPace> row_pace_;  // only if rows move by speed
   NeighborWatch watch_{node_.options_, node_.network_};
+  const Instant began_at_ = node_.transport_.now();
   Instant reported_at_{0};
-  std::optional<std::uint64_t> named_pause_;  // its step
+  std::optional<std::uint64_t> named_step_;  // the last one whose length the log explains
   bool is_halted_ = false;
   std::uint64_t reported_step_ = UINT64_MAX, control_bytes_ = 0;
   CostShares data_bytes_;

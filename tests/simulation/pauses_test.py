@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""An asynchronous node that stands still for long says why, although all its neighbors answer."""
+"""A node that stands still for long says why, although all its neighbors answer."""
 
 import os
 import pathlib
@@ -18,18 +18,23 @@ IS_AHEAD = "this node has made all its steps, and waits for slower ones"
 os.environ.pop("STARLING_LOCAL_SILENCE_LIMIT", None)  # in virtual time, load makes nobody silent
 
 
+def logs(nodes, settings, *options, faults="none", code=0):
+    """Of each node. The code is 1 if a node stays dead, or the run breaks a rule."""
+    with tempfile.TemporaryDirectory() as out:
+        done = subprocess.run(
+            [SIM, "--config", CONFIG, "--executor", "network", "--nodes", str(nodes), "--out", out,
+             "--faults", faults, "--seeds", "1..1", *options,
+             *(word for setting in settings for word in ("--set", f"shared.{setting}"))],
+            text=True, capture_output=True, check=False)
+        assert done.returncode == code, done.stdout + done.stderr
+        return [pathlib.Path(out, f"node-{node}/log.txt").read_text("utf-8")
+                for node in range(nodes)]
+
+
 class Pauses(unittest.TestCase):
     def reasons(self, *options):
-        """Of each node, in a run that breaks no rule of the simulator."""
-        out = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        done = subprocess.run(
-            [SIM, "--config", CONFIG, "--executor", "network", "--nodes", str(NODES), "--out", out,
-             "--faults", "none", "--seeds", "1..1", *options,
-             *(word for setting in SETTINGS for word in ("--set", f"shared.{setting}"))],
-            text=True, capture_output=True, check=False)
-        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
-        logs = [(out / f"node-{node}/log.txt").read_text("utf-8") for node in range(NODES)]
-        return [set(re.findall(f"{TESTS_TARGET}|{IS_AHEAD}", log)) for log in logs]
+        return [set(re.findall(f"{TESTS_TARGET}|{IS_AHEAD}", log))
+                for log in logs(NODES, SETTINGS, *options)]
 
     def test_distant_nodes_name_the_test_of_the_target(self):
         self.assertEqual(self.reasons("--latency", "1s", "--set", "shared.stop.gradient_norm=1"),
@@ -41,6 +46,40 @@ class Pauses(unittest.TestCase):
 
     def test_close_and_equal_nodes_name_no_pause(self):
         self.assertEqual(self.reasons("--set", "shared.stop.gradient_norm=1"), [set()] * NODES)
+
+
+class LongSteps(unittest.TestCase):
+    def counts(self, *options, faults="none"):
+        settings = "topology.kind=path", "algorithm.kind=newton", "stop.steps=2"
+        found = logs(NODES, settings, *options, faults=faults)
+        return [log.count(" takes long, ") for log in found]
+
+    def test_a_first_step_of_many_slow_mixes_is_named_once(self):
+        self.assertEqual(self.counts("--latency", "1.5s"), [1] * NODES)
+
+    def test_a_long_gradient_is_no_long_exchange(self):
+        self.assertEqual(self.counts("--compute-time", "15s", "--speeds", "constant"), [0] * NODES)
+
+    def test_the_time_before_the_view_does_not_count(self):
+        self.assertEqual(self.counts(faults="at 0 node 5 kill restart 30"), [0] * NODES)
+
+
+class LastCalls(unittest.TestCase):
+    """Node 5 dies in the last round, and was the only neighbor of node 6."""
+
+    def logs(self, faults):
+        return logs(7, ("topology.kind=path", "stop.steps=30", "stop.gradient_norm=0"), "--speeds",
+                    "constant", "--compute-time", "100ms", "--latency", "20ms", faults=faults,
+                    code=1)
+
+    def test_the_node_that_is_cut_off_learns_of_the_end(self):
+        found = self.logs("at 1.13 node 5 kill")
+        self.assertIn("node 4 has ended the run", found[6])
+        self.assertNotIn("could not tell", "".join(found))
+
+    def test_calls_without_an_answer_explain_the_late_exit(self):
+        found = self.logs("at 1.13 node 5 kill; at 1.13 node 6 kill")
+        self.assertIn("could not tell node 6 that the run has ended", found[4])
 
 
 if __name__ == "__main__":
