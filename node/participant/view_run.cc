@@ -295,8 +295,7 @@ void Participant::ViewRun<Real>::name_pause() {
 }
 
 // A step of many mixes may take minutes although no single wait is long. In the first step of a
-// view, that looks like a hang. Call this only when a vector has just been sent, so that it cannot
-// explain a real one away.
+// view, that looks like a hang. The line is true only if a vector has just been sent.
 template <class Real>
 void Participant::ViewRun<Real>::name_long_step() {
   if (settings_.synchrony.parcels() || node_.step_ != totals_.result.views.back().step ||

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A node that stands still for long says why, although all its neighbors answer."""
+"""A node explains a delay in which no single wait is long: a pause, a step, or its exit."""
 
 import os
 import pathlib
@@ -49,10 +49,9 @@ class Pauses(unittest.TestCase):
 
 
 class LongSteps(unittest.TestCase):
-    def counts(self, *options, faults="none"):
+    def counts(self, *options):
         settings = "topology.kind=path", "algorithm.kind=newton", "stop.steps=2"
-        found = logs(NODES, settings, *options, faults=faults)
-        return [log.count(" takes long, ") for log in found]
+        return [log.count(" takes long, ") for log in logs(NODES, settings, *options)]
 
     def test_a_first_step_of_many_slow_mixes_is_named_once(self):
         self.assertEqual(self.counts("--latency", "1.5s"), [1] * NODES)
@@ -61,24 +60,28 @@ class LongSteps(unittest.TestCase):
         self.assertEqual(self.counts("--compute-time", "15s", "--speeds", "constant"), [0] * NODES)
 
     def test_the_time_before_the_view_does_not_count(self):
-        self.assertEqual(self.counts(faults="at 0 node 5 kill restart 30"), [0] * NODES)
+        settings = "algorithm.kind=gradient_tracking", "membership.on_death=wait"
+        found = logs(NODES, settings, "--compute-time", "100ms",
+                     faults="at 2 node 5 kill restart 30")
+        self.assertIn("from step ", found[0])
+        self.assertNotIn(" takes long, ", "".join(found))
 
 
 class LastCalls(unittest.TestCase):
     """Node 5 dies in the last round, and was the only neighbor of node 6."""
 
-    def logs(self, faults):
+    def logs_after(self, faults):
         return logs(7, ("topology.kind=path", "stop.steps=30", "stop.gradient_norm=0"), "--speeds",
                     "constant", "--compute-time", "100ms", "--latency", "20ms", faults=faults,
                     code=1)
 
     def test_the_node_that_is_cut_off_learns_of_the_end(self):
-        found = self.logs("at 1.13 node 5 kill")
+        found = self.logs_after("at 1.13 node 5 kill")
         self.assertIn("node 4 has ended the run", found[6])
         self.assertNotIn("could not tell", "".join(found))
 
     def test_calls_without_an_answer_explain_the_late_exit(self):
-        found = self.logs("at 1.13 node 5 kill; at 1.13 node 6 kill")
+        found = self.logs_after("at 1.13 node 5 kill; at 1.13 node 6 kill")
         self.assertIn("could not tell node 6 that the run has ended", found[4])
 
 

@@ -212,6 +212,9 @@ foreach(fault kill power-off)
     SET --set shared.topology.kind=path --set shared.stop.steps=30 --set shared.stop.gradient_norm=0
     --speeds constant --compute-time 100ms --latency 20ms)
 endforeach()
+simulation_order(cut_off_and_dead 7 1..3 CONFIG plain
+  SET --set shared.topology.kind=path --set shared.stop.steps=30
+  --set shared.stop.gradient_norm=0 --speeds constant --compute-time 100ms --latency 20ms)
 simulation_order(cut_off_while_it_grows 6 1..6 CONFIG plain SET --compute-time 885ms
   --set shared.topology.kind=barbell --set shared.membership.checkpoint_every=0)
 simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain
