@@ -35,7 +35,8 @@ struct LocalSettings {
   template <class Keys>
   void list_keys(Keys& key) {
     constexpr double kDay = 86400;
-    key("device", device, "where gradients are computed: cpu, cuda or cuda:N");
+    key("device", device,
+        "where gradients are computed: cpu, cuda, cuda:N, or cuda:auto for the GPUs in turn");
     key("tensor_cores", tensor_cores, "on a GPU: faster matrix products with less precision")
         .one_of("none tf32 bf16");
     key("cpus", cpus, "the CPUs that this process may use: any, a list such as 0-3,8, or numa:N");
@@ -205,11 +206,11 @@ std::map<std::string, std::string> shared_values(const Config& config);
 
 // The settings after a switch of the graph. The text is a configuration that has only
 // [shared.topology] and [shared.mixing]. Missing keys get their defaults; a missing number of nodes
-// stays as it is.
+// stays as it is. An automatic algorithm that cannot run on the next graph gives way to another.
 //
 // Errors  ConfigError: not a configuration, another key, another number of nodes, or a robust rule
 //         before or after the switch.
-Settings switched_settings(const Settings& now, const std::string& text);
+Settings switched_settings(const Settings& configured, const std::string& text);
 
 // --config, --set, --print-config, --keys and --check, for programs that run an experiment.
 std::vector<CliOption> config_options();
