@@ -33,6 +33,10 @@ NodeRecord propose(const Settings& settings, const Mixing& mixing, const Constan
 // Errors    SettingsError naming the key: an unknown algorithm or mixer, or no stable step.
 RunParameters agree(const Settings& settings, Mixing mixing, std::span<const NodeRecord> records);
 
+// Whether an algorithm may keep its states across a switch: it is the same algorithm, and each node
+// has the same weight in the mean. Otherwise it must start again from x.
+bool keeps_invariants(const RunParameters& before, const RunParameters& after);
+
 // Mix plan and step size for another interval, as agree() derives them.
 Tuning tune(const Settings& settings, const RunParameters& parameters, const Spectrum& interval);
 

@@ -159,6 +159,8 @@ class Runner {
   Task<bool> evaluate_result();
   Task<bool> handle_mismatch();
   void start_program();
+  void restart_program();
+  bool mixes_keep_the_mean() const;
   void tune(const Spectrum& interval);
   int reach() const;
   void restore();
@@ -196,7 +198,7 @@ class Runner {
   ContractionMonitor monitor_;
   // For a robust rule, an attack or parcels. They promise no contraction.
   const bool promises_nothing_;
-  const bool monitors_;  // false then, and if W does not preserve the mean (push-sum)
+  bool monitors_;  // false then, and if W does not preserve the mean (push-sum)
   std::uint32_t entered_streams_ = 0;
   std::vector<Mismatch> mismatches_;
   bool mixing_failed_ = false;

@@ -158,6 +158,7 @@ struct ObjectiveSettings {
 struct TopologySettings {
   std::string kind = "ring";  // empty when `file` is set
   std::string file;
+  std::string file_text;    // its content, if that came with a switch; empty: read the file
   std::uint32_t nodes = 0;  // 0: not given; load_config() then takes the number from the graph
   std::uint64_t degree = 0, rows = 0, columns = 0;  // 0: not given
   double probability = -1, radius = -1;             // below 0: not given

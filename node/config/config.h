@@ -145,8 +145,9 @@ struct ConfigSources {
   std::shared_ptr<const Box> program_box;  // the bounds of its function; null: none
   // By full key: what defaults and "auto" gave when the run began (kept_settings.h).
   std::map<std::string, std::string> kept;
-  bool quiet = false;  // no warnings on stderr
-  std::string sites;   // a file that replaces the address book (site_lines.h); empty: none
+  bool quiet = false;      // no warnings on stderr
+  std::string sites;       // a file that replaces the address book (site_lines.h); empty: none
+  std::string graph_text;  // TopologySettings::file_text
 };
 
 struct Config {
@@ -207,6 +208,7 @@ std::map<std::string, std::string> shared_values(const Config& config);
 // The settings after a switch of the graph. The text is a configuration that has only
 // [shared.topology] and [shared.mixing]. Missing keys get their defaults; a missing number of nodes
 // stays as it is. An automatic algorithm that cannot run on the next graph gives way to another.
+// The content of shared.topology.file may follow, from its line "# starling topology 1" on.
 //
 // Errors  ConfigError: not a configuration, another key, another number of nodes, or a robust rule
 //         before or after the switch.
