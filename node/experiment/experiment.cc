@@ -12,6 +12,7 @@
 #include "consensus/execution/sum_method.h"
 #include "node/cli/cli.h"
 #include "node/config/configured_graph.h"
+#include "node/config/device_name.h"
 #include "node/config/open_job.h"
 #include "node/config/options.h"
 #include "node/data/disclosure.h"
@@ -346,6 +347,11 @@ NoiseSource noise_source(const Experiment& experiment, std::uint64_t seed, std::
   };
 }
 
+std::string device_of(const Config& config, const Experiment& experiment, std::uint32_t node) {
+  if (config.local.device != kDevicesInTurn) return config.local.device;
+  return device_for_turn(experiment.simulated ? node : turn_on_host(config, node));
+}
+
 std::unique_ptr<LocalObjective> objective_over(const Config& config, const Experiment& experiment,
                                                std::uint32_t node,
                                                std::span<const std::uint64_t> rows) {
@@ -365,7 +371,7 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
   }
   request.data = &local->view;
   const std::string local_keys = nlohmann::json{
-      {"device", config.local.device},
+      {"device", device_of(config, experiment, node)},
       {"tensor_cores", config.local.tensor_cores},
       {"threads", config.local.threads},
       {"solver",

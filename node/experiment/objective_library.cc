@@ -61,7 +61,18 @@ const starling_cuda_module& load(const std::string& key) {
   return module;
 }
 
+std::uint32_t count_devices(const std::string& key) {
+  char why[256] = "";
+  const std::uint32_t devices = load(key).devices(why, sizeof why);
+  if (devices == 0) throw ConfigError(key + why);
+  return devices;
+}
+
 }  // namespace
+
+std::string device_for_turn(std::uint32_t turn) {
+  return "cuda:" + std::to_string(turn % count_devices(quoted_key(std::string(kDevicesInTurn))));
+}
 
 const starling_objective_vtable& objective_on_device(const std::string& device,
                                                      const std::string& kind) {
@@ -71,9 +82,7 @@ const starling_objective_vtable& objective_on_device(const std::string& device,
   if (!table)
     throw ConfigError(key + "shared.objective.kind = \"" + kind +
                       "\" has no GPU version; these have one: " + module.kinds);
-  char why[256] = "";
-  const std::uint32_t devices = module.devices(why, sizeof why);
-  if (devices == 0) throw ConfigError(key + why);
+  const std::uint32_t devices = count_devices(key);
   std::uint32_t index = 0;
   parse_device(device, index);
   if (index >= devices)

@@ -15,6 +15,10 @@ namespace starling::experiment {
 const starling_objective_vtable& objective_on_device(const std::string& device,
                                                      const std::string& kind);
 
+// "cuda:N" for the node with this turn on its host. The GPUs begin again when all have a node.
+// Errors  as above.
+std::string device_for_turn(std::uint32_t turn);
+
 // The functions of that library for programs with x on a GPU.
 // Errors  ConfigError if it is missing or too old.
 const starling_cuda_staging_table& cuda_staging();

@@ -276,7 +276,7 @@ TEST(Config, StepsOfSingleRowsExcludeOtherSettings) {
 }
 
 TEST(Config, RefusesAnUnknownDevice) {
-  for (const char* device : {"cpu", "cuda", "cuda:0", "cuda:12"})
+  for (const char* device : {"cpu", "cuda", "cuda:0", "cuda:12", "cuda:auto"})
     EXPECT_EQ(load(kSmall, {std::string("local.device=") + device}).local.device, device);
   for (const char* device : {"rocm", "cuda:", "cuda:-1", "cuda:x", "cuda:1x", "cuda:9999999", ""})
     EXPECT_TRUE(holds(complaint(kSmall, {std::string("local.device=") + device}),

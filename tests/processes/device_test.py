@@ -6,17 +6,37 @@ programs load it like the real one.
 """
 
 import pathlib
+import re
 import shutil
 import subprocess
 import unittest
 from unittest import mock
 
-from harness import ROOT, Cluster, heart, programs, run, scratch, skip
+from harness import ROOT, Cluster, heart, programs, run, scratch, skip, toml
 
 MODULE = "libstarling_cuda.so"
 OTHER_VERSION = """
 #include "cuda/starling_cuda.h"
 static const starling_cuda_module module = {.abi = 99, .kinds = ""};
+const starling_cuda_module* starling_cuda(void) { return &module; }
+"""
+
+
+THREE_DEVICES = """
+#include <stdio.h>
+#include "cuda/starling_cuda.h"
+static uint32_t devices(char* why, size_t size) { return 3; }
+static starling_objective* create(const starling_objective_request* r, char* error, size_t size) {
+  snprintf(error, size, "%s", r->local);
+  return NULL;
+}
+static starling_objective_vtable table = {STARLING_OBJECTIVE_ABI, sizeof table, "", create};
+static const starling_objective_vtable* objective(const char* kind) {
+  table.destroy = (void*)create, table.dimension = (void*)create, table.gradient = (void*)create;
+  table.constants = (void*)create, table.error = (void*)create;
+  return &table;
+}
+static const starling_cuda_module module = {STARLING_OBJECTIVE_ABI, "", objective, devices};
 const starling_cuda_module* starling_cuda(void) { return &module; }
 """
 
@@ -34,6 +54,14 @@ class Device(unittest.TestCase):
         place.mkdir(exist_ok=True)
         shutil.copy2(built, place / MODULE)
         return place / MODULE
+
+    def compile_module(self, source: str) -> None:
+        (self.bin / "m.c").write_text(source, "utf-8")
+        subprocess.run(
+            ["cc", "-shared", "-fPIC", f"-I{ROOT}", "-o", self.bin / MODULE, self.bin / "m.c"],
+            check=True,
+            timeout=60,
+        )
 
     def config(self, **more) -> dict:
         steps = {"shared.stop.steps": 30, "local.device": "cuda"}
@@ -57,13 +85,29 @@ class Device(unittest.TestCase):
     def test_a_file_that_is_not_a_module_is_refused_with_the_loaders_reason(self):
         (self.bin / MODULE).write_text("no library", "utf-8")
         self.refused(rf"{self.bin}/{MODULE}: (invalid ELF header|file too short)")
-        (self.bin / "m.c").write_text(OTHER_VERSION, "utf-8")
-        subprocess.run(
-            ["cc", "-shared", "-fPIC", f"-I{ROOT}", "-o", self.bin / MODULE, self.bin / "m.c"],
-            check=True,
-            timeout=60,
-        )
+        self.compile_module(OTHER_VERSION)
         self.refused("was built for version 99")
+
+    def test_the_nodes_of_each_host_take_its_devices_in_turn(self):
+        """The module has three devices. Its error names the one that it was given."""
+        self.compile_module(THREE_DEVICES)
+        more = {"shared.topology.nodes": 7, "shared.security": "none", "local.device": "cuda:auto"}
+        cluster = Cluster(self, self.config(**more))
+        hosts = ["a", "b", "a", "b", "a", "a", "c"]
+        book = cluster.write_config("book.toml", [f"tcp://{host}.invalid:{7000 + i}"
+                                                  for i, host in enumerate(hosts)])
+        plain = cluster.folder / "plain.toml"
+        plain.write_text(toml(cluster.config), "utf-8")
+
+        def device_of(node: int, *words) -> int:
+            done = run(self.bin / "starling-node", "--id", node, "--out", scratch(self), *words)
+            return int(re.search(r'"device":"cuda:(\d)"', done.stderr)[1])
+
+        self.assertEqual([device_of(i, "--config", book) for i in range(7)], [0, 0, 1, 1, 2, 0, 0])
+        meeting = ("--config", plain, "--meet", scratch(self))
+        self.assertEqual(device_of(4, *meeting), 1)
+        with mock.patch.dict("os.environ", {"SLURM_LOCALID": "2"}):
+            self.assertEqual(device_of(4, *meeting), 2)
 
     def test_the_error_for_an_unknown_device_or_objective_lists_the_available_ones(self):
         module = self.add_fake_module(self.bin)
