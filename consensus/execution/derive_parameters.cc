@@ -214,6 +214,14 @@ Spectrum forced(const Settings& settings, Spectrum found) {
   return found;
 }
 
+bool keeps_invariants(const RunParameters& before, const RunParameters& after) {
+  constexpr double kRounding = 1e-12;
+  const auto is_near = [](double a, double b) { return std::abs(a - b) <= kRounding; };
+  return before.algorithm.kind == after.algorithm.kind &&
+         std::ranges::equal(before.matrix.stationary, after.matrix.stationary, is_near) &&
+         std::ranges::equal(before.objective_scale, after.objective_scale, is_near);
+}
+
 Tuning tune(const Settings& settings, const RunParameters& parameters, const Spectrum& interval) {
   RunParameters tuned = parameters;
   tuned.spectrum = interval;

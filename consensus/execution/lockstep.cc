@@ -15,7 +15,7 @@ namespace starling::execution {
 template <class Real>
 class LockstepExecutor final : public Executor<Real> {
  public:
-  LockstepExecutor(Objective& objective, double scale) : objective_(objective), scale_(scale) {}
+  explicit LockstepExecutor(Objective& objective) : objective_(objective) {}
   void bind(Context<Real>& context) { context_ = &context; }
 
   void start_mix(MixOperation<Real>& operation) override {
@@ -32,7 +32,7 @@ class LockstepExecutor final : public Executor<Real> {
       if (replay_ && operation.may_be_late)
         replay_->answer(operation, context_->step());
       else
-        evaluate(objective_, scale_, operation);
+        evaluate(objective_, scale(), operation);
     } catch (...) {
       operation.error = std::current_exception();
     }
@@ -46,7 +46,7 @@ class LockstepExecutor final : public Executor<Real> {
     parcels_ = parcels;
     if (settings.synchrony.late_gradients())
       replay_.emplace(settings, *events_,
-                      [this](GradientOperation<Real>& job) { evaluate(objective_, scale_, job); });
+                      [this](GradientOperation<Real>& job) { evaluate(objective_, scale(), job); });
   }
   unsigned timed(unsigned value) override { return events_ ? events_->next(Event::round) : value; }
   // Returns whether the mixes of a step have finished.
@@ -68,8 +68,12 @@ class LockstepExecutor final : public Executor<Real> {
   const GradientUse& gradient_use() const { return gradient_use_; }
 
  private:
+  double scale() const {  // a switch may change it
+    const std::vector<double>& scales = context_->parameters().objective_scale;
+    return scales.empty() ? 1 : scales[context_->rank()];
+  }
+
   Objective& objective_;
-  const double scale_;
   Context<Real>* context_ = nullptr;
   GradientUse gradient_use_;
   Queue<MixOperation<Real>*> begun_;        // in program order
@@ -85,8 +89,7 @@ struct Lockstep<Real>::Node {
   Node(const Settings& settings, const RunParameters& parameters, NodeId self, Objective& objective,
        Pool& pool, std::function<void(std::uint64_t)> before_step, const AlgorithmEntry* algorithm,
        std::uint64_t first_step, const std::vector<double>& optimum, SharedDistances& distances)
-      : executor(objective,
-                 parameters.objective_scale.empty() ? 1 : parameters.objective_scale[self]),
+      : executor(objective),
         context(parameters, objective.dimension(),
                 Chunks::of(objective.dimension(), settings.chunk, sizeof(Real)).length, pool,
                 executor),

@@ -50,8 +50,7 @@ Runner<Real>::Runner(const Settings& settings, const RunParameters& parameters, 
       interval_(parameters.spectrum),
       monitor_(settings.seed, parameters.matrix.graph.nodes(), self),
       promises_nothing_(!way_of(settings).contracts),
-      monitors_(!promises_nothing_ && algorithm_ &&
-                algorithm_->needs != GraphNeed::column_stochastic),
+      monitors_(mixes_keep_the_mean()),
       near_(settings.stop.gradient_norm),
       first_step_(first_step),
       step_(first_step),
@@ -214,6 +213,19 @@ void Runner<Real>::start_program() {
   context_.ready().push_back(program_.handle());
 }
 
+template <class Real>
+void Runner<Real>::restart_program() {
+  program_ = Program();
+  watch_ = {};
+  context_.restart();
+  start_program();
+}
+
+template <class Real>
+bool Runner<Real>::mixes_keep_the_mean() const {
+  return !promises_nothing_ && algorithm_ && algorithm_->needs != GraphNeed::column_stochastic;
+}
+
 // Returns whether the run ends. All nodes call this at the same step, with equal values.
 template <class Real>
 Task<bool> Runner<Real>::handle_mismatch() {
@@ -245,10 +257,7 @@ Task<bool> Runner<Real>::handle_mismatch() {
   what += "; the run continues from step " + std::to_string(step_) +
           " on the safe interval [-r, r] with r = " + std::to_string(interval_.lambda_2());
   mismatches_.push_back({step_, what});
-  program_ = Program();
-  watch_ = {};
-  context_.restart();
-  start_program();
+  restart_program();
   co_return false;
 }
 
@@ -399,10 +408,20 @@ void Runner<Real>::make_switch() {
   if (piggyback_.switch_least != entered_switch_->digest ||
       piggyback_.switch_most != piggyback_.switch_least)
     return;
+  const bool continues =
+      algorithm_->uses_sums() || keeps_invariants(*parameters_, entered_switch_->parameters);
   switched_ = std::move(entered_switch_);
   parameters_ = &switched_->parameters;
   step_doubt_ = parameters_->step_doubt;
   context_.adopt(*parameters_);
+  if (!continues) {  // only in lockstep: live nodes begin a new view for such a switch
+    choice_ = parameters_->algorithm;
+    algorithm_ = find_algorithm(choice_.kind);
+    monitors_ = mixes_keep_the_mean();
+    piggyback_.objective = entered_value_ = 0;
+    piggyback_.disagreement = entered_disagreement_ = piggyback_.drift = entered_drift_ = 0;
+    restart_program();
+  }
   next_switch_(true);
 }
 

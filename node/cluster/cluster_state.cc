@@ -94,7 +94,7 @@ void ClusterState::add_edges(const Graph& more) {
       versions.push_back(edge_version_[known]);
     } else {
       const auto stored = unknown_edges_.extract(edge);
-      states.push_back(stored ? stored.mapped() : EdgeState{});
+      states.push_back(stored ? stored.mapped().state : EdgeState{});
       learn(versions.emplace_back());
     }
   }
@@ -139,7 +139,7 @@ std::size_t ClusterState::edge_index(NodeId i, NodeId j) const {
 EdgeState ClusterState::last_known(const Edge& edge) const {
   if (graph_.adjacent(edge.u, edge.v)) return edge_states_[edge_index(edge.u, edge.v)];
   const auto stored = unknown_edges_.find(edge);
-  return stored == unknown_edges_.end() ? EdgeState{} : stored->second;
+  return stored == unknown_edges_.end() ? EdgeState{} : stored->second.state;
 }
 
 bool ClusterState::merge_edge(std::size_t index, const EdgeState& state) {
@@ -149,11 +149,13 @@ bool ClusterState::merge_edge(std::size_t index, const EdgeState& state) {
   return learn(edge_version_[index]);
 }
 
-void ClusterState::store_unknown_edge(const Edge& edge, const EdgeState& state) {
+bool ClusterState::store_unknown_edge(const Edge& edge, const EdgeState& state) {
   constexpr std::size_t kMaxStored = 100'000;
-  if (unknown_edges_.size() >= kMaxStored && !unknown_edges_.contains(edge)) return;
-  EdgeState& stored = unknown_edges_[edge];
-  stored = std::max(stored, state);
+  if (unknown_edges_.size() >= kMaxStored && !unknown_edges_.contains(edge)) return false;
+  UnknownEdge& stored = unknown_edges_[edge];
+  if (state <= stored.state) return false;
+  stored.state = state;
+  return learn(stored.version);
 }
 
 bool ClusterState::merge_samples(NodeId i, std::uint64_t samples) {
@@ -175,10 +177,12 @@ bool ClusterState::merge_wishes(NodeId i, const Wishes& wishes) {
   return learn(node_version_[i]);
 }
 
+bool replaces(const Prepared& record, const std::optional<Prepared>& known) {
+  return !known || std::tie(record.age, record.revision) > std::tie(known->age, known->revision);
+}
+
 bool ClusterState::merge_prepared(NodeId i, const Prepared& prepared) {
-  if (prepared_[i] && std::tie(prepared.age, prepared.revision) <=
-                          std::tie(prepared_[i]->age, prepared_[i]->revision))
-    return false;
+  if (!replaces(prepared, prepared_[i])) return false;
   prepared_[i] = prepared;
   return learn(node_version_[i]);
 }
@@ -200,7 +204,7 @@ bool ClusterState::merge_start_overdue(bool overdue) {
 }
 
 bool ClusterState::merge_next(NodeId i, const Prepared& next) {
-  if (next_[i] && next.age <= next_[i]->age) return false;
+  if (!replaces(next, next_[i])) return false;
   next_[i] = next;
   return learn(node_version_[i]);
 }
@@ -242,8 +246,8 @@ bool ClusterState::merge_statement(NodeId i, std::uint64_t revision, const std::
 std::uint64_t ClusterState::age() const {
   if (is_open()) return version_;  // edges get forgotten, and no process inherits a record
   std::uint64_t sum = repair_.size() + applied_;
-  for (const EdgeState& state : edge_states_) sum += state.counter;
-  for (const auto& [edge, state] : unknown_edges_) sum += state.counter;
+  for (const EdgeState& state : edge_states_) sum += state.counter - 1;
+  for (const auto& [edge, unknown] : unknown_edges_) sum += unknown.state.counter - 1;
   for (const Pace& pace : paces_) sum += pace.revision;
   return sum;
 }

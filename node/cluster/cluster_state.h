@@ -64,7 +64,7 @@ struct EdgeState {
   auto operator<=>(const EdgeState&) const = default;
 };
 
-inline constexpr std::size_t kMaxSnapshots = 64;
+inline constexpr std::size_t kMaxSnapshots = 64, kMaxRefusalBytes = 500;
 
 // What one node contributes to a view. Once the view can begin, it never changes this record.
 struct Prepared {
@@ -83,8 +83,10 @@ struct Prepared {
   bool has_run = has_model;  // false: it has its x only from a neighbor
   // Its snapshots belong to an earlier address book, whose majority is not in this view.
   bool awaits_founders = false;
-  bool has_vote = true;  // on which model is best; not a node that has begun with a blank disk
+  bool has_vote = true;   // on which model is best; not a node that has begun with a blank disk
+  std::string refusal{};  // why this node cannot make the next switch; empty: it can
 };
+bool replaces(const Prepared& record, const std::optional<Prepared>& known);
 
 // A text of one node that every node receives: what it says about its data (own_rows.h). It travels
 // in parts that fit into a frame. A newer revision replaces the text.
@@ -158,6 +160,12 @@ class ClusterState {
   std::size_t edge_index(NodeId i, NodeId j) const;  // requires graph().adjacent(i, j)
   const EdgeState& edge(std::size_t index) const { return edge_states_[index]; }
   EdgeState last_known(const Edge& edge) const;  // also of an edge that add_edges() will add
+  // Of graphs that this process has never prepared. It passes them on for the sake of age().
+  struct UnknownEdge {
+    EdgeState state;
+    std::uint64_t version = 0;
+  };
+  const std::map<Edge, UnknownEdge>& unknown_edges() const { return unknown_edges_; }
   // Adds edges that are down. The index of other edges may change.
   void add_edges(const Graph& more);
   // A repair edge connects parts that lost their path. It stays in every later graph. Returns
@@ -178,7 +186,7 @@ class ClusterState {
   const Pace& pace(NodeId i) const { return paces_[i]; }
   const Wishes& wishes(NodeId i) const { return wishes_[i]; }
   const std::optional<Prepared>& prepared(NodeId i) const { return prepared_[i]; }
-  // The record of node i for the next switch. Here `view` identifies the switch.
+  // The record of node i for the next switch. Here `age` identifies the request.
   const std::optional<Prepared>& next(NodeId i) const { return next_[i]; }
 
   // The statement of node i. That of node nodes() belongs to the whole run.
@@ -206,7 +214,7 @@ class ClusterState {
   // Errors    ConfigError if the text is too long.
   bool merge_statement(NodeId i, std::uint64_t revision, const std::string& text);
   // Stores the state of an edge until add_edges() adds this edge.
-  void store_unknown_edge(const Edge& edge, const EdgeState& state);
+  bool store_unknown_edge(const Edge& edge, const EdgeState& state);
 
   // --- versions: a neighbor that knows everything up to a version needs only later entries
   std::uint64_t version() const { return version_; }
@@ -218,7 +226,8 @@ class ClusterState {
   // Every edge of the current graph is up. Repair edges do not count: nobody dials a broken one.
   bool complete() const;
   // Grows with everything that changes the id of the view. Stored states of unknown edges count,
-  // too, so a restarted node is never younger than its earlier instance.
+  // too, so a restarted node is never younger than its earlier instance. An edge that has never
+  // been up counts nothing, because no node tells of it.
   std::uint64_t age() const;
   // While this number stays the same, so does the view.
   std::uint64_t generation() const { return generation_; }
@@ -242,7 +251,7 @@ class ClusterState {
   std::vector<Edge> edges_;
   std::vector<EdgeState> edge_states_;
   std::set<Edge> repair_;
-  std::map<Edge, EdgeState> unknown_edges_;
+  std::map<Edge, UnknownEdge> unknown_edges_;
   std::vector<std::uint64_t> samples_;
   std::vector<Pace> paces_;
   std::vector<Wishes> wishes_;

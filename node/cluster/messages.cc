@@ -121,6 +121,7 @@ Json prepared_json(const Prepared& p) {
   if (p.awaits_founders) json["early"] = true;
   if (!p.has_vote) json["blank"] = true;
   if (!p.mask_key.empty()) json["mask"] = p.mask_key;
+  if (!p.refusal.empty()) json["refusal"] = p.refusal;
   return json;
 }
 
@@ -142,6 +143,10 @@ Prepared prepared_of(const Json& json) {
     p.mask_key = text_of(json.at("mask"));
     if (!is_curve_key(p.mask_key)) throw Json::type_error::create(302, "not a key", &json);
   }
+  if (json.contains("refusal")) p.refusal = text_of(json.at("refusal"));
+  // The sender replaces a byte that is not UTF-8 by three.
+  if (p.refusal.size() > 3 * kMaxRefusalBytes)
+    throw Json::out_of_range::create(406, "too long", &json);
   if (json.contains("scaling")) {
     p.scaling = whole<std::uint64_t>(json.at("scaling").at(0));
     p.revision = whole<std::uint64_t>(json.at("scaling").at(1));
@@ -549,6 +554,9 @@ std::vector<StateBody> state_since(const ClusterState& state, std::uint64_t know
     if (repair || (state.edge_version(e) > started && state.edge(e) != EdgeState{}))
       with_room().edges.push_back({edge, state.edge(e), repair, {}, {}});
   }
+  for (const auto& [edge, unknown] : state.unknown_edges())
+    if (unknown.version > known && !state.is_open())
+      with_room().edges.push_back({edge, unknown.state, false, {}, {}});
   for (NodeId i = 0; i < state.graph().nodes(); ++i)
     if (state.node_version(i) > known && state.samples(i) > 0 &&
         (state.node_version(i) > started || state.next(i) || state.pace(i).revision > 0 ||

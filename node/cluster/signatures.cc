@@ -2,7 +2,6 @@
 
 #include <xxhash.h>
 
-#include <tuple>
 #include <utility>
 
 namespace starling::cluster {
@@ -142,13 +141,10 @@ std::string Signatures::check(StateBody& body, const ClusterState& known, bool k
     if (n.samples > known.samples(n.id) && !valid(Entry::of_samples(n))) n.samples = 0;
     if (n.pace > known.pace(n.id) && !valid(Entry::of_pace(n))) n.pace = {};
     if (n.wishes > known.wishes(n.id) && !valid(Entry::of_wishes(n))) n.wishes = {};
-    if (const auto& old = known.prepared(n.id);
-        n.prepared && ((old && std::tie(n.prepared->age, n.prepared->revision) <=
-                                   std::tie(old->age, old->revision)) ||
-                       !valid(Entry::of_prepared(n))))
+    if (n.prepared &&
+        !(replaces(*n.prepared, known.prepared(n.id)) && valid(Entry::of_prepared(n))))
       n.prepared.reset();
-    if (const auto& old = known.next(n.id);
-        n.next && ((old && n.next->age <= old->age) || !valid(Entry::of_next(n))))
+    if (n.next && !(replaces(*n.next, known.next(n.id)) && valid(Entry::of_next(n))))
       n.next.reset();
   }
   std::erase_if(body.statements, [&](auto& s) {

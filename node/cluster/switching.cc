@@ -2,22 +2,20 @@
 
 #include <xxhash.h>
 
-#include <cmath>
-#include <filesystem>
+#include <set>
 
 #include "consensus/execution/derive_parameters.h"
 #include "node/cli/error.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
-#include "node/files/file.h"
 
 namespace starling::cluster {
 
 namespace {
 
 constexpr Instant kReadEvery = std::chrono::milliseconds(100);
-constexpr Instant kBetweenRequests = std::chrono::milliseconds(500);  // see kMostRequests
-constexpr std::uint64_t kMaxRequestBytes = 64 * 1024;  // must fit into one control frame
+// Several calls of both ends fit into this time, also if each runs into its limit.
+constexpr std::chrono::seconds kTimeForNewEdges{30};
 
 std::uint64_t key_of(const Proposal& p) {
   const std::uint64_t order[] = {p.sequence, p.origin};
@@ -30,142 +28,178 @@ std::string describe_topology(const TopologySettings& t) {
 
 }  // namespace
 
-std::string request_in(const std::string& file) {
-  std::error_code missing;
-  if (!std::filesystem::exists(file, missing)) return {};
-  return read_text_file(file, "local.switch_file", kMaxRequestBytes);
+void Switching::follow_requests() {
+  if (member_.now() - followed_at_ < kReadEvery) return;
+  followed_at_ = member_.now();
+  requests_.poll(has_voted_ ? &prepared_->request : nullptr);
+  if (!history_ && requests_.open())
+    requests_.wait_for(member_.missing_in(state_.view(member_.self)));
 }
 
-Switching::Switching(Options options, const RunParameters& parameters, ClusterState& state,
-                     Network& network, NetworkDriver& driver, Request& last_request)
-    : options_(std::move(options)),
-      stationary_(parameters.matrix.stationary),
-      objective_scale_(parameters.objective_scale),
-      state_(state),
-      network_(network),
-      driver_(driver),
-      last_request_(last_request),
-      seen_(state.in_force()),
-      current_(state.by_id(parameters.matrix.graph)) {}
-
-void Switching::poll(std::unique_lock<std::mutex>& lock, Instant now) {
-  if (now - polled_at_ < kReadEvery) return;
-  polled_at_ = now;
-  if (options_.request && now >= last_request_.at + kBetweenRequests) read_request();
-  try {
-    has_newer_ = state_.proposal() != seen_;
-    if (has_newer_ && !planned_) prepare(lock);
-    if (prepared_ && !ready_) complete();
-  } catch (const std::runtime_error& error) {
-    prepared_.reset();
-    network_.rewiring.prepare(current_);
-    options_.log(std::string("switch refused: ") + error.what());
-  }
-}
-
-void Switching::read_request() {
-  std::string text;
-  try {
-    text = options_.request();
-    if (text.empty() || text == last_request_.text) return;
-    last_request_ = {text, polled_at_};
-    configured_topology(switched_settings(options_.settings, text).topology, state_.listed());
-  } catch (const std::runtime_error& error) {
-    return options_.log(std::string("switch refused: ") + error.what());
-  }
-  if (text == state_.proposal().text) return;  // another node has read the same file
-  state_.merge_proposal({state_.last_sequence() + 1, options_.self, text});
-  network_.broadcast_state();
-}
-
-void Switching::prepare(std::unique_lock<std::mutex>& lock) {
-  seen_ = state_.proposal();
-  has_newer_ = false;
+void Switching::end_view() {
+  history_ = nullptr;
   prepared_.reset();
-  ready_.reset();
-  Preparation next;
-  next.key = key_of(seen_);
-  next.settings = switched_settings(options_.settings, seen_.text);
-  std::vector<double> samples;
-  const std::vector<NodeId> listed = state_.listed();
-  const NodeId rank = state_.listed_rank(options_.self);
-  for (const NodeId i : listed) samples.push_back(static_cast<double>(state_.samples(i)));
-
-  NodeRecord record;
-  Graph graph;
-  {
-    const Unlocked unlocked(driver_, lock);  // weights and spectrum take a while
-    ConfiguredTopology topology = configured_topology(next.settings.topology, listed);
-    next.files = digest_of_graph_files(next.settings.topology);
-    graph = topology.graph;
-    next.mixing = make_mixing(next.settings, graph, std::move(topology.schedule), samples);
-    require_same_mean(next.mixing);
-    record =
-        rounded(propose(next.settings, next.mixing, options_.constants, rank), options_.rounding);
-  }
-
-  graph = state_.by_id(graph);
-  state_.add_edges(graph);
-  std::vector<Edge> needed = graph.edge_list();
-  for (const Edge& edge : current_.edge_list())
-    if (!graph.adjacent(edge.u, edge.v)) needed.push_back(edge);
-  network_.rewiring.prepare(Graph::from_edges(graph.nodes(), std::move(needed)));
-  const std::uint64_t age = (seen_.sequence << 20) + seen_.origin;
-  state_.merge_next(options_.self, {next.key, age, 0, true, record, {}, next.files});
-  network_.broadcast_state();
-  prepared_ = std::move(next);
-  options_.log("preparing to switch to " + describe_topology(prepared_->settings.topology));
+  has_voted_ = false;
 }
 
-void Switching::require_same_mean(const Mixing& mixing) const {
-  const auto same = [](const std::vector<double>& a, const std::vector<double>& b) {
-    if (a.size() != b.size()) return false;
-    for (std::size_t i = 0; i < a.size(); ++i)
-      if (std::abs(a[i] - b[i]) > 1e-12) return false;
-    return true;
-  };
-  if (same(mixing.matrix.stationary, stationary_) && same(mixing.objective_scale, objective_scale_))
+void Switching::begin_view(const RunParameters& parameters, const Constants& constants,
+                           std::uint64_t step, std::vector<MadeSwitch>& history) {
+  history_ = &history;
+  running_ = parameters;
+  constants_ = constants;
+  const std::optional<std::uint64_t> before = std::exchange(applied_, state_.applied());
+  if (before && before != applied_)
+    report(state_.in_force(), step, nullptr);
+  else if (!before && state_.applied() > 0)
+    member_.options.log("the cluster uses " + describe_topology(member_.settings.topology));
+}
+
+void Switching::poll(Lock& lock) {
+  follow_requests();
+  if (member_.now() - polled_at_ < kReadEvery || member_.is_broken) return;
+  polled_at_ = member_.now();
+  const Proposal* const open = requests_.open();
+  is_outdated_ = prepared_ && prepared_->request != (open ? *open : state_.in_force());
+  if (is_outdated_ && has_voted_) return;
+  if (std::exchange(is_outdated_, false)) prepared_.reset();
+  if (!open) {
+    if (state_.in_force().sequence <= state_.applied()) rewiring_.forget_future_graph();
     return;
-  throw SettingsError(
-      "shared.topology: this switch would change the weights of the nodes in the mean; with "
-      "unequal shards, a static graph weighs samples equally and a changing graph weighs nodes "
-      "equally");
-}
-
-// Makes the plan if all records are here and all edges of the new graph are up. An edge that goes
-// up later would change the view.
-void Switching::complete() {
-  std::vector<NodeRecord> records;
-  for (const NodeId i : state_.listed()) {
-    const auto& next = state_.next(i);
-    if (!next || next->view != prepared_->key) return;
-    if (next->scaling != prepared_->files)
-      throw SettingsError("node " + std::to_string(i) + " has another copy of a graph file");
-    records.push_back(next->record);
   }
-  const Graph graph = state_.by_id(prepared_->mixing.matrix.graph);
-  for (const NodeId j : graph.neighbors(options_.self))
-    if (!network_.in_session(j)) return;
-  for (const Edge& edge : graph.edge_list())
-    if (!state_.edge(state_.edge_index(edge.u, edge.v)).up()) return;
-  auto planned = std::make_shared<PlannedSwitch>();
-  planned->parameters = agree(prepared_->settings, prepared_->mixing, records);
-  planned->digest = prepared_->key | 1;
-  planned->at_step = prepared_->settings.topology.from_step;
-  planned->what = describe_topology(prepared_->settings.topology);
-  ready_ = std::move(planned);
-}
-
-std::shared_ptr<const PlannedSwitch> Switching::next(bool made) {
-  if (made && planned_) {
-    last_made_ = seen_;
-    options_.settings = prepared_->settings;
-    current_ = state_.by_id(planned_->parameters.matrix.graph);
+  try {
+    if (!prepared_) prepare(lock, *open);
+    if (!prepared_->plan) requests_.wait_for(complete());
+  } catch (const std::runtime_error& error) {
     prepared_.reset();
-    ready_.reset();
+    return requests_.refuse(error.what());
   }
-  planned_ = has_newer_ ? nullptr : ready_;
-  return planned_;
+  if (prepared_->plan && prepared_->needs_view) put_in_force();
+}
+
+void Switching::prepare(Lock& lock, const Proposal& request) {
+  Preparation next{request, {}, {}};
+  const std::vector<NodeId> listed = state_.listed();
+  // Without all nodes, these figures only show whether the switch is possible.
+  const std::vector<double> samples =
+      member_.has_all(member_.view) ? member_.samples_of(member_.view) : std::vector<double>();
+  Prepared record{.has_model = true, .record = {}};
+  {
+    const Unlocked unlocked(member_.driver, lock);  // weights and spectrum take a while
+    next.settings = switched_settings(member_.options.settings, next.request.text);
+    ConfiguredTopology topology = configured_topology(next.settings.topology, listed);
+    member_.workload.require_schedule(topology.schedule.get());
+    record.scaling = next.files = digest_of_graph_files(next.settings.topology);
+    next.mixing = make_mixing(next.settings, topology.graph, std::move(topology.schedule), samples);
+    record.record =
+        rounded(propose(next.settings, next.mixing, constants_, state_.listed_rank(member_.self)),
+                member_.options.rounding);
+  }
+  const Graph graph = state_.by_id(next.mixing.matrix.graph);
+  state_.add_edges(graph);
+  rewiring_.prepare(graph);
+  requests_.publish(record);
+  prepared_ = std::move(next);
+  member_.options.log("preparing to switch to " + describe_topology(prepared_->settings.topology));
+}
+
+// Makes the plan, or returns the nodes for which it waits.
+std::vector<NodeId> Switching::complete() {
+  Preparation& next = *prepared_;
+  const View& view = member_.view;
+  std::vector<NodeRecord> records;
+  std::vector<NodeId> awaited;
+  for (const NodeId i : view.members) {
+    const Prepared* const record = requests_.record_of(i);
+    if (!record)
+      awaited.push_back(i);
+    else if (record->scaling != next.files)
+      throw SettingsError("node " + std::to_string(i) + " has another copy of a graph file");
+    else
+      records.push_back(record->record);
+  }
+  if (!awaited.empty()) return awaited;
+  if (needs_all_links(next.mixing.schedule.get()) && !member_.has_all(view))
+    return member_.missing_in(view);
+  if (!next.records_at) next.records_at = member_.now();
+  if (awaited = unconnected_members(); !awaited.empty()) return awaited;
+  auto plan = std::make_shared<PlannedSwitch>();
+  plan->parameters = agree(next.settings, next.mixing, records);
+  plan->digest = key_of(next.request) | 1;
+  plan->at_step = next.settings.topology.from_step;
+  plan->what = describe_topology(next.settings.topology);
+  next.needs_view = !member_.has_all(view) || !keeps_invariants(running_, plan->parameters);
+  next.plan = std::move(plan);
+  return {};
+}
+
+// The ends of the new edges that are not up. An edge that goes up after the switch would change the
+// view.
+std::vector<NodeId> Switching::unconnected_members() const {
+  const NodeId self = member_.self;
+  const Network& network = member_.network;
+  std::set<NodeId> ends;
+  for (const auto [u, v] : state_.by_id(prepared_->mixing.matrix.graph).edge_list()) {
+    const bool is_own = u == self || v == self;
+    if (!member_.view.holds(u) || !member_.view.holds(v) ||
+        (state_.last_known({u, v}).up() && (!is_own || network.in_session(u + v - self))))
+      continue;
+    ends.insert({u, v});
+    if (!is_own || member_.now() - *prepared_->records_at < kTimeForNewEdges) continue;
+    const std::string error = network.last_error(u + v - self).text;
+    throw SettingsError("nodes " + std::to_string(u) + " and " + std::to_string(v) +
+                        " have not connected within " + std::to_string(kTimeForNewEdges.count()) +
+                        " s" + (error.empty() ? "" : " (" + error + ")") +
+                        "; use a graph without this edge");
+  }
+  ends.erase(self);
+  return {ends.begin(), ends.end()};
+}
+
+// The new counter of an edge tells the other members that the view has ended.
+void Switching::put_in_force() {
+  if (member_.view.members[0] != member_.self || member_.step < prepared_->plan->at_step ||
+      !requests_.open())
+    return;
+  state_.merge_in_force(prepared_->request);
+  member_.is_broken = true;
+  rewiring_.renew_view();
+  member_.network.broadcast_state();
+}
+
+std::shared_ptr<const PlannedSwitch> Switching::next() {
+  has_voted_ = prepared_ && prepared_->plan && !prepared_->needs_view && !is_outdated_;
+  return has_voted_ ? prepared_->plan : nullptr;
+}
+
+Proposal Switching::make(std::uint64_t step) {
+  Preparation made = *std::exchange(prepared_, std::nullopt);
+  has_voted_ = is_outdated_ = false;
+  member_.settings = std::move(made.settings);
+  running_ = made.plan->parameters;
+  applied_ = made.request.sequence;
+  report(made.request, step, made.plan);
+  return std::move(made.request);
+}
+
+void Switching::report(const Proposal& request, std::uint64_t step,
+                       std::shared_ptr<const PlannedSwitch> plan) {
+  const TopologySettings& topology = member_.settings.topology;
+  MadeSwitch& made = history_->emplace_back();
+  made.reason = running_.step_doubt;
+  made.step = step;
+  made.what = describe_topology(topology);
+  made.members = member_.view.size();
+  if (topology.spectrum == "edges" &&
+      (plan || member_.workload.mixing_need() == MixingNeed::spectrum))
+    made.spectral_gap = running_.spectrum.gap();
+  made.gossip_steps = running_.mix.steps();
+  made.algorithm = running_.algorithm.kind;
+  made.restarts = !plan;
+  made.contraction = running_.mix.contraction;
+  made.made = std::move(plan);
+  made.at = member_.now();
+  requests_.report_made(request, made);
+  member_.options.log("switched at step " + std::to_string(step) + " to " + made.what);
 }
 
 }  // namespace starling::cluster

@@ -1,84 +1,81 @@
 #pragma once
 
-#include <functional>
-#include <memory>
-#include <mutex>
-#include <optional>
-#include <string>
-
-#include "consensus/program/run_parameters.h"
-#include "node/cluster/network_driver.h"
+#include "node/cluster/switch_requests.h"
 
 namespace starling::cluster {
 
-// Changes the graph or the weights of a running cluster. One node reads a request. All nodes switch
-// at the end of the same agreement round.
+// A switch that this node has made.
+struct MadeSwitch : SwitchReport {
+  double contraction = 0;                     // promised after the switch
+  std::shared_ptr<const PlannedSwitch> made;  // null: it has begun with a new view
+  Instant at{0};
+};
+
+// Changes the graph or the weights of a running cluster.
 //
-//   proposed   The text of the request spreads. A later request replaces it.
-//   prepared   Each node computes the new graph and weights, connects to its new neighbors, and
-//              sends its record, as before a start.
-//   ready      The records of all nodes are here, and all new edges are up. Equal records give
+//   proposed   The text of the request spreads. A later request replaces it (switch_requests.h).
+//   prepared   Each member computes the new graph and weights, connects to its new neighbors, and
+//              sends its record, as before a start. A member that cannot do so refuses for all.
+//   ready      The records of all members are here, and their new edges are up. Equal records give
 //              equal parameters on all nodes.
 //
-// The node that reads an invalid request refuses it. If another node cannot prepare for a request,
-// the switch never becomes ready, and the run continues as it is.
+// Then the members vote, and all switch at the end of the same agreement round. The algorithm
+// continues with all its states.
 //
-// Threads   One. Call poll() with the lock of the driver.
+// These states would be wrong if the weights of the nodes or the algorithm change, and a vote
+// needs all nodes. In those cases, the lowest member puts the request in force and ends the view.
+// The next view has the new graph, and its algorithm starts again from x, as after a death. Nodes
+// that were away adopt the graph when they return (Membership::adopt_switch).
+//
+// Threads   that of the node; with the lock of the driver, except for next().
 class Switching {
  public:
-  struct Options {
-    Settings settings;
-    NodeId self = 0;
-    Constants constants;                   // of this node's objective
-    std::function<std::string()> request;  // ParticipantOptions::switch_request
-    double rounding = 0;                   // ParticipantOptions::rounding
-    std::function<void(const std::string&)> log = [](const std::string&) {};
-  };
-  struct Request {
-    std::string text;
-    Instant at{0};
-  };
-  // parameters: of the start. last_request: outlives the view, so that no request counts twice.
-  Switching(Options options, const RunParameters& parameters, ClusterState& state, Network& network,
-            NetworkDriver& driver, Request& last_request);
+  explicit Switching(Member& member) : member_(member) {}
 
-  // Reads the request and prepares for it. Releases the lock while it computes.
-  void poll(std::unique_lock<std::mutex>& lock, Instant now);
-  // Runner::plan_switches() calls this once per agreement round. made: the last result was used.
-  std::shared_ptr<const PlannedSwitch> next(bool made);
-  // After all switches so far.
-  const Settings& settings() const { return options_.settings; }
-  const Proposal& last_made() const { return last_made_; }
+  // In each state of the membership.
+  void follow_requests();
+  void end_view();
+
+  // constants: of this node's objective. history: receives the switches; it must outlive the view.
+  void begin_view(const RunParameters& parameters, const Constants& constants, std::uint64_t step,
+                  std::vector<MadeSwitch>& history);
+  // Prepares for the open request. Releases the lock while it computes.
+  void poll(Lock& lock);
+  // The vote of this node for the next agreement round; null: it is not ready for a switch.
+  std::shared_ptr<const PlannedSwitch> next();
+  // All members have given that vote. Returns the request behind it.
+  Proposal make(std::uint64_t step);
 
  private:
   struct Preparation {
+    Proposal request;
     Settings settings;
     Mixing mixing;
-    std::uint64_t key = 0;    // identifies the proposal
     std::uint64_t files = 0;  // the digest of this node's copies of those that it names
+    std::optional<Instant> records_at = {};  // when the last one arrived
+    std::shared_ptr<const PlannedSwitch> plan = {};
+    bool needs_view = false;
   };
-  void read_request();
-  void prepare(std::unique_lock<std::mutex>& lock);
-  void complete();
-  void require_same_mean(const Mixing& mixing) const;
+  void prepare(Lock& lock, const Proposal& request);
+  std::vector<NodeId> complete();
+  std::vector<NodeId> unconnected_members() const;
+  void put_in_force();
+  void report(const Proposal& request, std::uint64_t step,
+              std::shared_ptr<const PlannedSwitch> plan);
 
-  Options options_;
-  std::vector<double> stationary_, objective_scale_;  // of the start; no switch changes them
-  ClusterState& state_;
-  Network& network_;
-  NetworkDriver& driver_;
-  Instant polled_at_{0};
-  Request& last_request_;
-  Proposal seen_, last_made_;
+  Member& member_;
+  ClusterState& state_ = member_.state;
+  Rewiring& rewiring_ = member_.network.rewiring;
+  SwitchRequests requests_{member_};
+  Instant followed_at_{0}, polled_at_{0};
+
+  std::vector<MadeSwitch>* history_ = nullptr;  // null: no view runs
+  std::optional<std::uint64_t> applied_;        // ClusterState::applied() in the last view
+  RunParameters running_;
+  Constants constants_;
   std::optional<Preparation> prepared_;
-  std::shared_ptr<const PlannedSwitch> ready_;
-  std::shared_ptr<const PlannedSwitch> planned_;  // the runner has it until the round ends
-  bool has_newer_ = false;                        // a later request waits for this end
-  Graph current_;
+  bool is_outdated_ = false;  // its request has ended, so no further vote is for it
+  bool has_voted_ = false;    // the preparation must stay until the round ends
 };
-
-// The text of local.switch_file, or an empty text if there is no such file.
-// Errors    ConfigError, RunError
-std::string request_in(const std::string& file);
 
 }  // namespace starling::cluster

@@ -214,6 +214,7 @@ Config load_config(const ConfigSources& sources) {
   }
   config.shared.objective.config = objective_json(config, table);
   config.shared.objective.box = sources.program_box;
+  config.shared.topology.file_text = sources.graph_text;
   config.nodes = read_address_book(file.nodes);
   complete_bind(config);
   if (is_open(config)) check_keys_of_open_job(config, !pattern.origin.empty());

@@ -71,7 +71,8 @@ void require_own_weights(const TopologySettings& t, const std::string& what) {
 }
 
 AnyGraphFile read_configured_file(const TopologySettings& t) {
-  return read_any_graph(read_text_file(t.file, kFileKey, kMaxGraphBytes));
+  return read_any_graph(t.file_text.empty() ? read_text_file(t.file, kFileKey, kMaxGraphBytes)
+                                            : t.file_text);
 }
 
 ConfiguredTopology from_file(const TopologySettings& t, std::vector<std::string>& notes,
@@ -192,7 +193,7 @@ Graph graph_by_id(const Graph& by_rank, std::span<const NodeId> listed, NodeId i
 }
 
 std::uint64_t digest_of_graph_files(const TopologySettings& t) {
-  std::string digests = t.file.empty() ? "" : file_digest(t.file, kFileKey);
+  std::string digests = t.file.empty() || !t.file_text.empty() ? "" : file_digest(t.file, kFileKey);
   for (std::string_view names = t.graphs; !names.empty();)
     if (const std::string name(next_word(names, ","));
         !name.empty() && !find_named(graph_kinds(), name))

@@ -59,6 +59,8 @@ struct Run {
     p.isolation = options.isolation;
     p.kill_at = options.kill_at;
     p.signal = [this] { return process.control->signal(); };
+    p.switch_command = [this] { return process.control->take_switch(); };
+    p.on_switch = [this](const SwitchReport& report) { board.report(report); };
     p.audit = writer(spdlog::level::debug);
     p.log = writer(spdlog::level::info);
     p.warn = writer(spdlog::level::warn);

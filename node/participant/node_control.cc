@@ -40,6 +40,11 @@ int NodeControl::signal() {
   return own;
 }
 
+std::string NodeControl::take_switch() {
+  const std::lock_guard lock(mutex_);
+  return std::exchange(switch_, {});
+}
+
 NodeStatus NodeControl::snapshot() const {
   NodeStatus status = board_.snapshot();
   status.stopping = signaled_ || requested_ != 0;
@@ -52,6 +57,13 @@ void NodeControl::take_requests() {
     if (log_)
       log_.load()->info("starling stop asks this node to {}", stop ? "stop the run" : "leave");
     requested_ = stop ? SIGINT : SIGTERM;
+  }
+  // The folder may hang, so the lock is not held while this thread reads there.
+  if (std::unique_lock lock(mutex_); switch_.empty()) {
+    lock.unlock();
+    std::string text = files_.take_switch();
+    lock.lock();
+    switch_ = std::move(text);
   }
   if (files_.take(OperatorRequest::status)) answer();
 }

@@ -4,6 +4,7 @@
 
 #include <atomic>
 #include <functional>
+#include <mutex>
 #include <optional>
 #include <string>
 
@@ -14,7 +15,7 @@
 
 namespace starling::participant {
 
-// What an operator sees of a live node: `starling status`, `starling stop` and local.web.
+// What an operator sees of a live node: `starling status`, `stop`, `switch`, and local.web.
 class NodeControl {
  public:
   // signal    of the process or the program, as ParticipantOptions::signal
@@ -27,6 +28,7 @@ class NodeControl {
   StatusBoard& board() { return board_; }
   // That signal, or else the one that `starling stop` stands for. Only for the thread of the node.
   int signal();
+  std::string take_switch();  // the request of `starling switch`; empty: none
 
  private:
   NodeStatus snapshot() const;
@@ -39,6 +41,8 @@ class NodeControl {
   StatusBoard board_;
   std::atomic<int> requested_{0};
   std::atomic<bool> signaled_{false};
+  std::mutex mutex_;
+  std::string switch_;  // until the node takes it
   std::optional<WebPage> page_;
   std::optional<Regularly> watch_;
 };

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "node/cluster/switching.h"
+#include "node/cluster/switch_requests.h"
 #include "node/config/proxy.h"
 #include "node/config/site_lines.h"
 

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "node/participant/console.h"
+#include "node/status/node_status.h"
 
 namespace starling::participant {
 
@@ -201,9 +202,8 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
   if (!result.warning.empty()) summary["warning"] = result.warning;
   if (!result.advice.empty()) summary["advice"] = result.advice;
   summary["switches"] = Json::array();
-  for (const auto& s : result.switches)
-    summary["switches"].push_back(
-        {{"step", s.step}, {"to", s.what}, {"contraction", s.contraction}});
+  for (const MadeSwitch& made : result.switches)
+    summary["switches"].emplace_back(switch_json(made))["contraction"] = made.contraction;
   summary["views"] = Json::array();
   for (const auto& view : result.views)
     summary["views"].push_back({{"members", view.members}, {"step", view.step}});

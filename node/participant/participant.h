@@ -5,7 +5,6 @@
 #include "consensus/program/gradient_use.h"
 #include "node/cluster/fixed/fixed_cluster.h"
 #include "node/cluster/membership/membership.h"
-#include "node/cluster/switching.h"
 #include "node/participant/last_mean_hosts.h"
 #include "node/participant/step_times.h"
 #include "node/participant/transfer_counts.h"
@@ -40,14 +39,7 @@ struct ParticipantResult {
   CostShares gossip_steps, bytes_sent;
   double wall_seconds = 0;
   StepTimes step_times;  // between the starts of two steps
-  struct Switched {
-    std::uint64_t step = 0;
-    std::string what;
-    double contraction = 0;  // promised after the switch
-    std::shared_ptr<const PlannedSwitch> made;
-    Instant at{0};
-  };
-  std::vector<Switched> switches;
+  std::vector<MadeSwitch> switches;
   struct StartedView {
     std::vector<NodeId> members;
     std::uint64_t step = 0;
@@ -140,7 +132,6 @@ class Participant final : Workload {
   FixedCluster cluster_{member_};
   Membership membership_{member_, cluster_};
   Objective* own_ = nullptr;
-  Switching::Request last_request_;
   std::optional<Snapshot> snapshot_;  // from which the first view continues
   std::uint64_t step_ = 0;
   bool isolated_ = false;  // for a test

@@ -7,7 +7,7 @@
 namespace starling::participant {
 namespace {
 
-constexpr std::size_t kHistoryPoints = 400, kShownEvents = 30;
+constexpr std::size_t kHistoryPoints = 400, kShownEvents = 30, kShownSwitches = 10;
 constexpr double kSpeedWindowSeconds = 2;
 constexpr double kNotableWaitSeconds = 0.2;  // every mix has shorter waits
 
@@ -77,6 +77,14 @@ void StatusBoard::report(const ParticipantReport& report) {
     history_stride_ *= 2;
   }
   history.push_back(status_.figures);
+}
+
+void StatusBoard::report(const SwitchReport& report) {
+  const std::lock_guard lock(mutex_);
+  std::vector<SwitchReport>& switches = status_.switches;
+  std::erase_if(switches, [&](const SwitchReport& old) { return old.request == report.request; });
+  if (switches.size() == kShownSwitches) switches.erase(switches.begin());
+  switches.push_back(report);
 }
 
 void StatusBoard::add_event(const std::string& text) {

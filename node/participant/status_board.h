@@ -19,6 +19,7 @@ class StatusBoard {
   void begin_waiting();
   void begin_view(const ViewStart& start);
   void report(const ParticipantReport& report);
+  void report(const SwitchReport& report);
   void add_event(const std::string& text);
   void set_checkpoint(std::uint64_t step, bool is_new);
   void set_web(const std::string& url);

@@ -67,22 +67,24 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
   const auto resumed = std::exchange(node.snapshot_, std::nullopt);
   if (resumed) runner_.resume(*resumed);
   write_checkpoints();
-  if (node.member_.has_all(node.member_.view)) {
-    switching_.emplace(
-        Switching::Options{settings_, node.options_.self, constants_of(objective_),
-                           node.options_.switch_request, node.options_.rounding, node.options_.log},
-        parameters_, node.state_, node.network_, node.driver_, node.last_request_);
-    runner_.plan_switches([this](bool made) {
-      auto next = switching_->next(made);
-      if (made) on_switched();
-      return next;
-    });
-  }
+  runner_.plan_switches([this](bool made) {
+    if (made) on_switched();
+    return switching_.next();
+  });
   totals.result.views.push_back({node.member_.view.members, first_step});
   node.options_.on_view_start(
       {node.member_.view, parameters_, first_step,
        std::as_bytes(std::span<const Real>(model.data(), bytes / sizeof(Real))), settings_,
        resumed ? &*resumed : nullptr});
+  const Constants constants = constants_of(objective_);
+  const auto lock = node.driver_.lock();
+  switching_.begin_view(parameters_, constants, first_step, totals.result.switches);
+}
+
+// A cluster that starts again has all nodes, and knows of no switch.
+template <class Real>
+bool Participant::ViewRun<Real>::has_configured_graph() const {
+  return node_.member_.has_all(node_.member_.view) && node_.state_.applied() == 0;
 }
 
 // Only in a view of all nodes, because an exact restart needs a checkpoint of all nodes. The steps
@@ -90,8 +92,7 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
 template <class Real>
 void Participant::ViewRun<Real>::write_checkpoints() {
   const std::uint64_t every = settings_.membership.checkpoint_every;
-  if (!node_.options_.checkpoints || every == 0 || !node_.member_.has_all(node_.member_.view))
-    return;
+  if (!node_.options_.checkpoints || every == 0 || !has_configured_graph()) return;
   const std::uint64_t distance =
       parameters_.diameter > 0 ? parameters_.diameter : node_.member_.view.size();
   const auto keep =
@@ -110,8 +111,8 @@ void Participant::ViewRun<Real>::save_model_if_due(std::uint64_t step) {
   Checkpoints* const disk = node_.options_.checkpoints.get();
   const std::uint64_t every = settings_.membership.checkpoint_every;
   if (!disk || every == 0) return;
-  const bool runner_writes = node_.member_.has_all(node_.member_.view) && !runner_.switched() &&
-                             runner_.mismatches().empty() && !settings_.synchrony.parcels();
+  const bool runner_writes =
+      has_configured_graph() && runner_.mismatches().empty() && !settings_.synchrony.parcels();
   const std::uint64_t newest = disk->held().empty() ? 0 : disk->held().back().step;
   if (step / every <= newest / every || (runner_writes && step != totals_.result.views.back().step))
     return;
@@ -176,17 +177,10 @@ void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
 // All members have made this switch. A node that left the view earlier makes it at its next start.
 template <class Real>
 void Participant::ViewRun<Real>::on_switched() {
-  const std::shared_ptr<const PlannedSwitch>& made = runner_.switched();
   const std::uint64_t step = node_.step_ = runner_.progress().step;
   node_.member_.set_step(step);
-  node_.member_.settings = switching_->settings();
-  {
-    const auto lock = node_.driver_.lock();
-    node_.membership_.on_switched(switching_->last_made(), made->parameters);
-  }
-  totals_.result.switches.push_back(
-      {step, made->what, made->parameters.mix.contraction, made, node_.transport_.now()});
-  node_.options_.log("switched at step " + std::to_string(step) + " to " + made->what);
+  const auto lock = node_.driver_.lock();
+  node_.membership_.on_switched(runner_.switched()->parameters, step);
 }
 
 template <class Real>
@@ -251,7 +245,7 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
     if (finished()) break;
     auto lock = node_.driver_.lock();
     if (signal != 0 && !leaves) node_.member_.sign_stop();
-    if (switching_) switching_->poll(lock, node_.transport_.now());
+    switching_.poll(lock);
     if (row_pace_) publish_pace();
     const CostShares before = std::exchange(data_bytes_, node_.network_.data_bytes());
     if (data_bytes_.algorithm != before.algorithm) name_long_step();

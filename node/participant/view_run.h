@@ -1,6 +1,5 @@
 #pragma once
 
-#include "node/cluster/switching.h"
 #include "node/participant/network_executor.h"
 #include "node/participant/participant.h"
 #include "node/participant/row_pace.h"
@@ -31,6 +30,7 @@ class Participant::ViewRun {
   bool may_have_ended(const DoneBody& done);
 
  private:
+  bool has_configured_graph() const;
   void write_checkpoints();
   void save_model_if_due(std::uint64_t step);
   void save_model(std::uint64_t step);
@@ -53,7 +53,7 @@ class Participant::ViewRun {
   RunParameters parameters_;
   NetworkExecutor<Real> executor_;
   Context<Real> context_;
-  std::optional<Switching> switching_;  // only if all nodes are members
+  Switching& switching_ = node_.membership_.switching();
   Runner<Real> runner_;
   std::optional<RowPace> row_pace_;  // only if rows move by speed
   NeighborWatch watch_{node_.options_, node_.network_};

@@ -124,6 +124,8 @@ constexpr FaultRecipe kRecipes[] = {
     told("flaps", "one node dies or freezes again and again", Story::flaps),
     told("hangs", "the disk of one node hangs", Story::hangs),
     told("fetches", "a node freezes while it fetches a model", Story::fetches),
+    told("rewires", "many switches, with deaths and returns between and during them",
+         Story::rewires),
 };
 
 constexpr bool lists_all(std::string_view names) {

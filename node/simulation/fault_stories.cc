@@ -83,6 +83,25 @@ class Teller {
     }
   }
 
+  // Nodes die and return, which leaves repair edges, and others ask for graphs. A switch often has
+  // the time to end, or to show that it hangs. Otherwise the next fault follows at once.
+  void rewires(double run_s) {
+    constexpr double kCalm_s = 22, kMoment_s = 0.3;
+    const auto any_node = [&] { return cast_[draw_.below(cast_.size())]; };
+    std::vector<double> back_s(cast_.size(), 0);
+    for (double at_s = between(2, 4); at_s < run_s - kCalm_s;) {
+      if (const NodeId victim = any_node(); draw_.below(3) > 0 && back_s[victim] < at_s) {
+        const double away_s = graces_.closed_s * between(0.5, 8);
+        kill(victim, at_s, away_s);
+        back_s[victim] = at_s + away_s + kMoment_s;
+        at_s += between(0, 2 * away_s);
+      }
+      add(Fault::Kind::change_graph, any_node(), at_s);
+      const std::uint64_t pause = draw_.below(4);
+      at_s += pause == 0 ? kCalm_s : pause == 1 ? between(0, kMoment_s) : between(0, 6);
+    }
+  }
+
  private:
   double between(double low, double high) { return low + (high - low) * draw_.uniform(); }
   void add(Fault::Kind kind, NodeId node, double at_s, double for_s = 0) {
@@ -109,8 +128,9 @@ void add_story(FaultPlan& plan, Story story, RandomStream draw, std::uint64_t st
                Graces graces) {
   if (story == Story::none) return;
   plan.speeds.kind = Speeds::Kind::constant;
-  plan.speeds.gradient_s = std::min(kRun_s / static_cast<double>(steps + 1), kLongestGradient_s);
-  plan.expected_s += kRun_s;
+  const double run_s = story == Story::rewires ? 2 * kRun_s : kRun_s;
+  plan.speeds.gradient_s = std::min(run_s / static_cast<double>(steps + 1), kLongestGradient_s);
+  plan.expected_s += run_s;
   Teller teller(plan, draw, graces);
   switch (story) {
     case Story::latecomers:
@@ -121,6 +141,8 @@ void add_story(FaultPlan& plan, Story story, RandomStream draw, std::uint64_t st
       return teller.flaps();
     case Story::hangs:
       return teller.hangs();
+    case Story::rewires:
+      return teller.rewires(plan.speeds.gradient_s * static_cast<double>(steps));
     default:
       return teller.fetches();
   }

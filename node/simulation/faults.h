@@ -92,7 +92,7 @@ struct FaultPlan {
 // No faults, and a constant delay of a millisecond.
 FaultPlan plain_plan(NodeId nodes);
 
-enum class Story { none, latecomers, backups, flaps, hangs, fetches };  // fault_stories.h
+enum class Story { none, latecomers, backups, flaps, hangs, fetches, rewires };  // fault_stories.h
 
 // The kinds of faults in a series of seeds, and how many of each. Each seed draws its own plan.
 struct FaultRecipe {
@@ -130,7 +130,8 @@ struct FaultRecipe {
 
 inline constexpr std::string_view kFaultPresets =
     "none, delays, cuts, flips, crashes, outages, switches, mixed, lies, swizzles, broken, "
-    "firewalls, distant, growth, disks, books, slow, latecomers, backups, flaps, hangs, fetches";
+    "firewalls, distant, growth, disks, books, slow, latecomers, backups, flaps, hangs, fetches, "
+    "rewires";
 const FaultRecipe* find_fault_recipe(std::string_view name);
 
 // How many of these nodes may be new ones in a plan of the preset "growth".

@@ -5,6 +5,7 @@
 
 #include "consensus/execution/requirements.h"
 #include "node/simulation/verdict.h"
+#include "node/transport/curve.h"
 
 namespace starling::simulation {
 namespace {
@@ -143,21 +144,22 @@ void judge_transfers(const SimOutcome& outcome, SimVerdict& verdict) {
 // force before another one was made must come first.
 void judge_switches(const SimOutcome& outcome, SimVerdict& verdict) {
   constexpr std::chrono::microseconds kMoment{1};
-  const std::size_t count = outcome.requested_s.size();
+  const std::size_t count = outcome.requests.size();
   if (count == 0) return;
   std::vector<std::set<std::size_t>> later(count + 1);  // by request; 0: the configured graph
   for (const SimEnding* end : all_starts(outcome)) {
     std::map<double, std::size_t> reads;
     for (const SimView& view : end->views) reads[view.at_s] = view.settings->topology.from_step;
     for (const auto& s : end->result.switches)  // it may come in the first moment of its view
-      reads[std::chrono::duration<double>(s.at - EventQueue::kStart + kMoment).count()] =
-          s.made->at_step;
+      if (s.made)
+        reads[std::chrono::duration<double>(s.at - EventQueue::kStart + kMoment).count()] =
+            s.made->at_step;
     std::size_t before = 0;
     for (const auto& [at_s, request] : reads) {
       if (request > count) return;  // the configuration has a from_step of its own
       if (request != before) later[std::exchange(before, request)].insert(request);
       for (std::size_t next = request + 1; next <= count; ++next)
-        if (at_s < outcome.requested_s[next - 1]) later[request].insert(next);
+        if (at_s < outcome.requests[next - 1].at_s) later[request].insert(next);
     }
   }
   for (std::size_t via = 0; via <= count; ++via) {
@@ -166,6 +168,48 @@ void judge_switches(const SimOutcome& outcome, SimVerdict& verdict) {
                                           " was in force both before and after another one");
     for (auto& after : later)
       if (after.contains(via)) after.insert(later[via].begin(), later[via].end());
+  }
+}
+
+// Whether the request has not ended on this node, although one of its views has had the time. The
+// edges of a switch need a few calls. Then it needs two agreement rounds, and those of a random
+// schedule may have dozens of steps.
+bool hangs(std::uint64_t request, double known_s, const SimEnding& end, const FaultPlan& plan) {
+  constexpr double kTimeToPrepare_s = 20;
+  constexpr std::uint64_t kStepsToVote = 100;
+  const auto last_report_by = [&](double time_s) {
+    const SwitchReport* last = nullptr;
+    for (const auto& [at_s, report] : end.switch_reports)
+      if (report.request == request && at_s <= time_s) last = &report;
+    return last;
+  };
+  return std::ranges::any_of(end.views, [&](const SimView& view) {
+    const double due_s = after_calm(plan, std::max(known_s, view.at_s), kTimeToPrepare_s);
+    if (view.until_s <= due_s) return false;
+    const SwitchReport* const prepared = last_report_by(due_s);
+    if (!prepared || !prepared->waits_for.empty()) return true;
+    const auto steps = std::ranges::count_if(end.steps, [&](const SimEnding::Step& step) {
+      return due_s < step.at_s && step.at_s <= view.until_s;
+    });
+    return static_cast<std::uint64_t>(steps) > kStepsToVote &&
+           last_report_by(view.until_s)->state == SwitchReport::State::waiting;
+  });
+}
+
+// A process must end each request that it knows, and the last one that was written for it.
+void judge_ends_of_switches(const SimOutcome& outcome, const FaultPlan& plan, SimVerdict& verdict) {
+  for (const SimEnding* end : all_starts(outcome)) {
+    const GraphRequest* own = nullptr;
+    for (const GraphRequest& request : outcome.requests)
+      if (request.node == end->node && end->started_s < request.at_s) own = &request;
+    std::map<std::uint64_t, double> known_s;  // by SwitchReport::request
+    if (own) known_s[secure_word(own->text)] = own->at_s;
+    for (const auto& [at_s, report] : end->switch_reports)
+      known_s.try_emplace(report.request, at_s);
+    for (const auto& [request, at_s] : known_s)
+      if (hangs(request, at_s, *end, plan))
+        verdict.violations.push_back("switches: the request that " + node_of(*end) + " got" +
+                                     at(at_s) + " has not ended in time");
   }
 }
 
@@ -190,6 +234,7 @@ void judge_deadlines(const SimOutcome& outcome, const FaultPlan& plan, const Con
   judge_deaths(outcome, plan, graces_of(config), verdict);
   judge_signals(outcome, plan, verdict);
   judge_progress(outcome, plan, config, verdict);
+  judge_ends_of_switches(outcome, plan, verdict);
 }
 
 }  // namespace starling::simulation

@@ -21,11 +21,29 @@ void report(SimVerdict& verdict, const SimEnding& end, const std::string& what) 
   verdict.violations.push_back("mixes: node " + std::to_string(end.node) + ": " + what);
 }
 
-void judge_equal_bits(const SimOutcome& outcome, SimVerdict& verdict) {
+// A request for a schedule or a weight rule makes programs gossip in step. Returns the step from
+// which the first such request was in force.
+std::optional<std::uint64_t> switch_to_gossip(const SimOutcome& outcome, const Settings& settings) {
+  std::set<std::uint64_t> steps;
+  const auto note = [&](std::uint64_t request, std::uint64_t step) {
+    if (request == 0 || request > outcome.requests.size()) return;
+    const Settings then = switched_settings(settings, outcome.requests[request - 1].text);
+    if (names_gossip(then) || configured_topology(then.topology).schedule) steps.insert(step);
+  };
+  for (const SimEnding& end : outcome.nodes) {
+    for (const SimView& view : end.views) note(view.settings->topology.from_step, view.step);
+    for (const MadeSwitch& made : end.result.switches)
+      if (made.made) note(made.made->at_step, made.step);
+  }
+  return steps.empty() ? std::nullopt : std::optional(*steps.begin());
+}
+
+void judge_equal_bits(const SimOutcome& outcome, std::uint64_t last_step, SimVerdict& verdict) {
   std::map<std::pair<std::uint64_t, std::uint64_t>, std::uint64_t> hashes;  // by view and step
   for (const SimEnding& end : outcome.nodes)
     for (const auto& [view, step, hash] : end.probe.results)
-      if (end.start == 0 && hashes.try_emplace({view, step}, hash).first->second != hash)
+      if (end.start == 0 && step <= last_step &&
+          hashes.try_emplace({view, step}, hash).first->second != hash)
         return report(verdict, end, "its mean of step " + std::to_string(step) + " differs");
 }
 
@@ -78,10 +96,12 @@ void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& ve
   const bool in_step = !names_pairwise(config) &&
                        (names_gossip(settings) || configured_topology(settings.topology).schedule);
   const bool waits = config.values.at("shared.synchrony.mode").text == "bsp";
-  if (!in_step && waits) judge_equal_bits(outcome, verdict);
+  const std::optional<std::uint64_t> gossips_from = switch_to_gossip(outcome, settings);
+  if (!in_step && waits) judge_equal_bits(outcome, gossips_from.value_or(UINT64_MAX), verdict);
   // For a switch, or for a program that is already in its next call, a mix in step becomes an exact
   // mean. Far nodes may have completed it by gossip.
-  const bool may_move_mean = in_step && (!waits || !outcome.requested_s.empty());
+  const bool may_move_mean = (in_step || (gossips_from && !names_pairwise(config))) &&
+                             (!waits || !outcome.requests.empty());
   for (const auto& entry : finished) {
     const SimEnding& end = *entry.second;
     verdict.excuse_if(may_move_mean, "mixes: a mix in step became an exact mean on some nodes only",

@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "node/participant/live_node.h"
+#include "node/simulation/graph_requests.h"
 
 namespace starling::simulation {
 
@@ -137,7 +138,9 @@ void SimCluster::start(NodeId i) {
   options.on_growth = [this, i] { start_after(kReload_s, i); };
   disks_[i]->node_starts(stream_of(options_.seed, i, starts_[i]), *disks_[(i + 1) % disks_.size()],
                          book_of(stage.config).listed());
-  if (nodes_[i]) graph_requests_[i].clear();
+  // A cluster that starts again would take the switch files of the earlier one as its own.
+  if (nodes_[i] && std::ranges::all_of(nodes_, [](auto& node) { return !node || node->ended(); }))
+    std::ranges::fill(graph_requests_, "");
   if (nodes_[i]) earlier_.push_back(std::move(nodes_[i]));
   nodes_[i] = std::make_unique<SimNode>(std::move(options), stage.config, *stage.experiment,
                                         stage.objectives[i], events_, network_, frame_counter_);
@@ -209,7 +212,7 @@ SimOutcome SimCluster::run() {
   outcome.network = network_.counts();
   outcome.wire = frame_counter_.counts();
   outcome.after_outage = after_outage_;
-  outcome.requested_s = requested_s_;
+  outcome.requests = requests_;
   outcome.deaths = deaths_;
   for (const auto& disk : disks_) outcome.kept_aside.push_back(disk->kept_aside());
   return outcome;
@@ -247,17 +250,9 @@ void SimCluster::fill_disk(const Fault& f) {
   events_.at(events_.now() + seconds_of(f.for_s), [this, &f] { disks_[f.node]->set_full(false); });
 }
 
-// Requests the next graph in turn, without a change of the mixing settings.
 void SimCluster::request_graph(NodeId node) {
-  static constexpr const char* kKinds[] = {"ring", "star", "complete", "path"};
-  const MixingSettings& mixing = all_.config.shared.mixing;
-  const std::string steps = mixing.steps > 0 ? std::to_string(mixing.steps) : "\"auto\"";
-  requested_s_.push_back(seconds());
-  const std::size_t number = requested_s_.size();
-  graph_requests_[node] = "[shared.topology]\nfrom_step = " + std::to_string(number) +
-                          "\nkind = \"" + kKinds[number % std::size(kKinds)] +
-                          "\"\n[shared.mixing]\nacceleration = \"" + mixing.acceleration +
-                          "\"\nsteps = " + steps + "\n";
+  graph_requests_[node] = graph_request(all_.config.shared, options_.seed, requests_.size() + 1);
+  requests_.push_back({seconds(), node, graph_requests_[node]});
 }
 
 SimOutcome::Disks SimCluster::disks_now() const {

@@ -13,6 +13,12 @@
 
 namespace starling::simulation {
 
+struct GraphRequest {
+  double at_s = 0;
+  NodeId node = 0;
+  std::string text;
+};
+
 // The result of a simulated run.
 struct SimOutcome {
   std::vector<SimEnding> nodes;    // the last start of each node
@@ -21,10 +27,10 @@ struct SimOutcome {
   std::uint64_t trace_hash = 0, events = 0;
   SimNetwork::Counts network;
   FrameCounter::Counts wire;
-  std::vector<double> requested_s;  // each request for a graph; its from_step is its number, from 1
-  std::string stuck;                // if some nodes never ended: what each of them was doing
-  std::vector<Fault> deaths;        // that FaultPlan::deaths_per_s has caused
-  std::optional<NodeId> removed;    // by the address book of these endings (stage_of)
+  std::vector<GraphRequest> requests;  // the from_step of each is its number, from 1
+  std::string stuck;                   // if some nodes never ended: what each of them was doing
+  std::vector<Fault> deaths;           // that FaultPlan::deaths_per_s has caused
+  std::optional<NodeId> removed;       // by the address book of these endings (stage_of)
   std::vector<std::set<std::uint64_t>> kept_aside;  // by node: SimDisk::kept_aside()
   // The checkpoints on all disks when the last node was started after kill_all.
   struct Disks {
@@ -111,7 +117,7 @@ class SimCluster {
   std::vector<std::uint32_t> starts_;
   std::vector<std::shared_ptr<SimDisk>> disks_;
   std::vector<std::string> graph_requests_;  // by node: the content of its switch file
-  std::vector<double> requested_s_;
+  std::vector<GraphRequest> requests_;
   std::optional<SimOutcome::Disks> after_outage_;
   EventQueue events_;
   FrameCounter frame_counter_;

@@ -56,6 +56,9 @@ void SimNode::live() {
     participant_setup.log =
         participant_setup.warn = [this](const std::string& text) { write_log(text); };
     participant_setup.audit = [this](auto&) { ending_.logged_s.push_back(seconds_since_start()); };
+    participant_setup.on_switch = [this](const SwitchReport& report) {
+      ending_.switch_reports.emplace_back(seconds_since_start(), report);
+    };
     participant_setup.on_transfer = [this](std::span<const std::byte> model, bool received) {
       (received ? ending_.fetched : ending_.offered).emplace_back(model.begin(), model.end());
     };

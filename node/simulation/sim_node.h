@@ -103,7 +103,8 @@ struct SimEnding {
   std::vector<Step> steps;       // each change of its step
   std::vector<double> logged_s;  // the times of all lines in its log file
   double keeps_out_until_s = 0;  // a node that flaps, as it has announced
-  ProbeRecord probe;             // of a program
+  std::vector<std::pair<double, SwitchReport>> switch_reports;  // with their times
+  ProbeRecord probe;                                            // of a program
   double at_s = 0;
 };
 

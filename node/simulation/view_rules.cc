@@ -148,7 +148,8 @@ std::vector<std::shared_ptr<const PlannedSwitch>> switches_in(const SimView& vie
   std::vector<std::shared_ptr<const PlannedSwitch>> made;
   for (const auto& s : end.result.switches) {
     const double at_s = std::chrono::duration<double>(s.at - EventQueue::kStart).count();
-    if (s.step < view.step || (s.step == view.step && at_s <= end.views.back().at_s)) continue;
+    if (!s.made || s.step < view.step || (s.step == view.step && at_s <= end.views.back().at_s))
+      continue;
     auto planned = std::make_shared<PlannedSwitch>(*s.made);
     planned->at_step = s.step;
     made.push_back(std::move(planned));

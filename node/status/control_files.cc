@@ -15,7 +15,7 @@
 namespace starling::status {
 namespace {
 
-constexpr const char* kAnswerFile = "status.json";
+constexpr const char *kAnswerFile = "status.json", *kSwitchFile = "switch.request";
 constexpr const char* kRequestFiles[] = {"status.request", "stop.request", "leave.request"};
 
 const char* file_of(OperatorRequest request) { return kRequestFiles[static_cast<int>(request)]; }
@@ -51,6 +51,22 @@ bool ControlFiles::take(OperatorRequest request) const {
   return ::unlink(path_of(file_of(request)).c_str()) == 0;
 }
 
+bool ControlFiles::ask_to_switch(const std::string& text) const {
+  const std::string path = path_of(kSwitchFile);
+  if (::access(path.c_str(), F_OK) == 0) return false;
+  write_file_atomically(path, text);
+  return true;
+}
+
+std::string ControlFiles::take_switch() const {
+  const std::string path = path_of(kSwitchFile);
+  std::ifstream file(path, std::ios::binary);
+  if (!file || ::unlink(path.c_str()) != 0) return {};
+  std::string text(kMaxRequestBytes, '\0');
+  text.resize(static_cast<std::size_t>(file.read(text.data(), std::ssize(text)).gcount()));
+  return text;
+}
+
 void ControlFiles::answer(const NodeStatus& status) const {
   nlohmann::ordered_json json = status_json(status);
   json.erase("edges");
@@ -84,6 +100,7 @@ std::optional<nlohmann::ordered_json> ControlFiles::summary() const {
 
 void ControlFiles::clear() const {
   ::unlink(path_of(kAnswerFile).c_str());
+  ::unlink(path_of(kSwitchFile).c_str());
   for (const char* name : kRequestFiles) ::unlink(path_of(name).c_str());
 }
 

@@ -11,10 +11,11 @@ namespace starling::status {
 
 enum class OperatorRequest { status, stop, leave };
 
-// How `starling status` and `starling stop` reach a node: through files in its folder. They need no
-// port, follow the permissions of the folder, and work from any host that shares it.
+// How `starling status`, `stop` and `switch` reach a node: through files in its folder. They need
+// no port, follow the permissions of the folder, and work from any host that shares it.
 //
 //   status.request, stop.request, leave.request   empty; the node removes the file that it takes
+//   switch.request                                the same, with the text of a switch file
 //   status.json                                   the last answer; exists while the node runs
 class ControlFiles {
  public:
@@ -25,6 +26,10 @@ class ControlFiles {
   void ask(OperatorRequest request) const;
   // Removes the request, and returns whether it was there.
   bool take(OperatorRequest request) const;
+  // Returns false while an earlier request is there.
+  // Errors    RunError if the file cannot be written.
+  bool ask_to_switch(const std::string& text) const;
+  std::string take_switch() const;  // empty: there is none
 
   // Adds the field "process", which identifies the caller.
   // Errors    RunError.

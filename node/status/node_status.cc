@@ -54,7 +54,7 @@ Json status_json(const NodeStatus& status) {
     json["steps_per_pass"] = status.steps_per_pass;
     json["pass_limited_by"] = status.pass_limited_by;
   }
-  for (const char* list : {"hosts", "links", "waits", "events", "edges", "history"})
+  for (const char* list : {"hosts", "links", "waits", "switches", "events", "edges", "history"})
     json[list] = Json::array();
   for (const HostStatus& host : status.hosts) {
     Json report = Json::object();
@@ -79,11 +79,32 @@ Json status_json(const NodeStatus& status) {
   for (const NodeWait& wait : status.waits)
     json["waits"].push_back(
         {{"node", wait.node}, {"for", wait.awaited}, {"seconds", wait.seconds}});
+  for (const SwitchReport& report : status.switches)
+    json["switches"].push_back(switch_json(report));
   for (const auto& event : status.events)
     json["events"].push_back({{"seconds", event.seconds}, {"text", event.text}});
   for (const auto& edge : status.edges)
     json["edges"].push_back({edge.ends.u, edge.ends.v, edge.up});
   for (const RunFigures& figures : status.history) json["history"].push_back(figures_json(figures));
+  return json;
+}
+
+Json switch_json(const SwitchReport& report) {
+  using State = SwitchReport::State;
+  constexpr const char* kStates[] = {"waiting", "made", "refused", "replaced"};
+  Json json{{"request", std::to_string(report.request)},
+            {"state", kStates[static_cast<int>(report.state)]}};
+  if (report.state == State::waiting) json["waits_for"] = report.waits_for;
+  if (report.state == State::refused) json["reason"] = report.reason;
+  if (report.state != State::made) return json;
+  json.update({{"step", report.step},
+               {"to", report.what},
+               {"members", report.members},
+               {"spectral_gap", report.spectral_gap ? Json(*report.spectral_gap) : Json()},
+               {"mixing_steps", report.gossip_steps},
+               {"algorithm", report.algorithm},
+               {"restarts", report.restarts}});
+  if (!report.reason.empty()) json["warning"] = report.reason;
   return json;
 }
 

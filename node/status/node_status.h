@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "consensus/execution/switch_report.h"
 #include "topology/graph.h"
 
 namespace starling::status {
@@ -76,6 +77,7 @@ struct NodeStatus {
   std::vector<HostStatus> hosts;          // of such a job, ascending
   double steps_per_pass = 0;              // of pairwise gossip; 0: unknown
   std::string pass_limited_by;
+  std::vector<SwitchReport> switches;  // the latest requests
   std::vector<RunFigures> history;
   std::vector<LogLine> events;  // the latest ones
 
@@ -84,6 +86,7 @@ struct NodeStatus {
 
 // The fields are described in docs/reference/hosts.md.
 nlohmann::ordered_json status_json(const NodeStatus& status);
+nlohmann::ordered_json switch_json(const SwitchReport& report);
 // JSON has only finite numbers, so the others are the texts of Prometheus.
 nlohmann::ordered_json number_json(double value);
 // One line. Bytes that are not UTF-8 are replaced.

@@ -282,6 +282,18 @@ TEST(ClusterState, IsAsOldAfterARestartDuringASwitchAsBefore) {
   EXPECT_EQ(again.age(), prepared.age());
 }
 
+// A node may get the state from another one that has restarted since that graph was in force.
+TEST(ClusterState, IsAsOldAfterTwoRestartsAsTheNodeThatKnowsAnEarlierGraph) {
+  std::vector<ClusterState> chain(3, ClusterState(ring(6)));
+  chain[0].add_edges(Graph::from_edges(6, {{0, 2}, {1, 4}}));  // the second one never goes up
+  chain[0].merge_edge(chain[0].edge_index(0, 2), {4, Cause::none, 0});
+  for (std::size_t k = 1; k < chain.size(); ++k) {
+    for (const StateBody& body : state_since(chain[k - 1], 0, 0))
+      for (const auto& entry : body.edges) chain[k].store_unknown_edge(entry.edge, entry.state);
+    EXPECT_EQ(chain[k].age(), chain[0].age()) << k;
+  }
+}
+
 TEST(Messages, RefuseTruncatedBodiesAndWrongTypes) {
   const std::string text = encode(Greeting{});
   for (std::size_t size = 0; size < text.size(); ++size)

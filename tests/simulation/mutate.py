@@ -165,9 +165,14 @@ BUGS = {
         "std::span<const std::byte>(model_).first(model_.size() - n.parts_end)",
     ),
     "old_request_repeated": (
-        "node/participant/view_run.cc",
-        "write_checkpoints();",
-        "write_checkpoints(); node.last_request_ = {};",
+        "node/cluster/switch_requests.cc",
+        "state_.last_sequence() > 0",
+        "false",
+    ),
+    "repair_edge_of_a_switch_not_dialed": (
+        "node/cluster/network/handshake.cc",
+        "rewiring_.is_wanted(n.id)",
+        "false",
     ),
     "blank_model_enters": (
         "node/cluster/membership/start_rule.cc",

@@ -35,6 +35,7 @@ class CaseDraw {
     if (case_.seed % kSeedsPerCalmRun == 1) case_.preset = "delays";
     if (case_.seed % kSeedsPerLongRun == 0)
       case_.preset = kLongPresets[case_.seed / kSeedsPerLongRun % std::size(kLongPresets)];
+    if (case_.seed % kSeedsPerRewiring == 0) case_.preset = "rewires";
     case_.nodes = static_cast<NodeId>(3 + stream_.below(SoakData::kSites - 2));
     // A member that lies can falsify any mean, and a real program grows with its whole state.
     case_.programs = case_.seed % kSeedsPerProgram == 0 && case_.preset != "lies" && !is_slow() &&
@@ -56,7 +57,7 @@ class CaseDraw {
  private:
   using Values = std::vector<std::string>;
   static constexpr std::uint64_t kSeedsPerProgram = 4, kSeedsPerLongRun = 7, kSeedsPerCalmRun = 50;
-  static constexpr std::uint64_t kSlowSteps = 6;
+  static constexpr std::uint64_t kSeedsPerRewiring = 13, kSlowSteps = 6;
   // These take minutes of virtual time, and take turns.
   static constexpr const char* kLongPresets[] = {"slow",  "latecomers", "backups",
                                                  "flaps", "hangs",      "fetches"};

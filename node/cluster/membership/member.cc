@@ -66,14 +66,19 @@ Mixing Member::mixing_in(const View& some, bool is_whole, MixingNeed need,
     if (!rounds) used.topology.weights = "auto";
   }
   const bool keeps_weights = need == MixingNeed::weights && is_whole && !rounds;
-  if (need != MixingNeed::spectrum && !keeps_weights) used.topology.weights = "metropolis";
-  Mixing mixing = make_mixing(used, some.graph, std::move(rounds), samples);
-  // Repair edges stay when all configured edges are back. A schedule does not use them.
+  if ((need != MixingNeed::spectrum && !keeps_weights) || (has_own_weights() && !is_whole))
+    used.topology.weights = "metropolis";
+  // Repair edges stay when all configured edges are back. A schedule does not use them, and neither
+  // do the user's own weights, or a graph for which the user has asked during the run.
   const auto is_added = [&](const Edge& edge) {
     return !state.current().adjacent(some.members[edge.u], some.members[edge.v]);
   };
-  mixing.follows_loss =
-      !is_whole || (!schedule && std::ranges::any_of(some.graph.edge_list(), is_added));
+  std::vector<Edge> edges = some.graph.edge_list();
+  if (is_whole && (has_own_weights() || state.applied() > 0)) std::erase_if(edges, is_added);
+  const bool follows_loss = !is_whole || (!schedule && std::ranges::any_of(edges, is_added));
+  Mixing mixing = make_mixing(used, Graph::from_edges(some.size(), std::move(edges)),
+                              std::move(rounds), samples);
+  mixing.follows_loss = follows_loss;
   return mixing;
 }
 

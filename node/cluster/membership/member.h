@@ -23,6 +23,8 @@ class Workload {
   virtual bool has_own_models() const { return false; }  // so absence loses what is not mixed yet
   // Steps say nothing about the age of a model, and mixes need no view.
   virtual bool has_own_pace() const { return false; }
+  // Of a switch; null: a static, undirected graph. Errors: SettingsError if it cannot mix on that.
+  virtual void require_schedule(const Schedule*) const {}
   // What a guest receives; nothing: ask again later.
   virtual std::optional<std::vector<std::byte>> copy_for_guests(std::span<const std::byte> x) {
     return std::vector(x.begin(), x.end());
@@ -109,6 +111,7 @@ struct Member {
   }
   bool masks_sums() const;
   bool needs_whole_graph() const;
+  bool has_own_weights() const { return !schedule && settings.topology.weights == "file"; }
   // By rank. Empty if this node does not know all of them yet.
   std::vector<double> samples_of(const View& some) const;
   Mixing mixing_in(const View& some, bool is_whole, MixingNeed need,

@@ -184,6 +184,7 @@ void Membership::begin_wait() {
   member_.wait.is_named = false;
   member_.step = local.step;
   losses_.begin_wait();
+  switching_.end_view();
   kind_.begin_wait();
   state_.merge_samples(member_.self, options.samples);
   // A record of no view: new nodes, too, must know that this one has taken part in the run.
@@ -203,6 +204,7 @@ void Membership::take_update() {
   for (Instant* const began : {&member_.wait.since, &member_.wait.asked_at})
     *began = std::min(*began + update.paused, member_.now());
   member_.publish_wishes();
+  switching_.follow_requests();
   kind_.poll(update);
   if (!member_.exit) models_.take(update);
 }
@@ -214,6 +216,10 @@ Start Membership::begin_view(Attempt& attempt) {
   records_.begin_view(view, attempt.records);
   kind_.begin_view(view, attempt.records, start.step);
   if (!member_.workload.mixes_in_place()) models_are_compared();
+  if (member_.has_own_weights() && !kind_.is_whole(view))
+    member_.options.warn(
+        "the weights of the file need all its nodes and links; until those are back, the members "
+        "use \"metropolis\"");
   losses_.begin_view();
   network_.begin_view(view.id);
   member_.view = view;
@@ -275,7 +281,7 @@ void Membership::adopt_switch() {
   if (made.sequence <= state_.applied() || made == refused_switch_) return;
   ConfiguredTopology topology;
   try {
-    Settings switched = switched_settings(member_.settings, made.text);
+    Settings switched = switched_settings(member_.options.settings, made.text);
     topology = configured_topology(switched.topology, state_.listed());
     const Mixing mixing = make_mixing(switched, topology.graph, topology.schedule, {});
     const NodeRecord record =
@@ -290,9 +296,9 @@ void Membership::adopt_switch() {
   member_.schedule = std::move(topology.schedule);
   const Graph graph = state_.by_id(topology.graph);
   state_.add_edges(graph);
-  network_.rewiring.prepare(graph);
   state_.require(graph);
   state_.apply(made.sequence);
+  network_.rewiring.adopt_current_graph();
 }
 
 // The graph and its sequence number change together, under one lock. Earlier changes of the state
@@ -301,7 +307,8 @@ void Membership::adopt_switch() {
 // switch and prepare the view that exists now; changed() notices that.
 // Without the one lock, some nodes could take a death for a part of the switch, and others for a
 // new view.
-void Membership::on_switched(const Proposal& made, const RunParameters& parameters) {
+void Membership::on_switched(const RunParameters& parameters, std::uint64_t step) {
+  const Proposal made = switching_.make(step);
   const Graph graph = state_.by_id(parameters.matrix.graph);
   for (const Edge& edge : graph.edge_list()) {
     const EdgeState state = state_.last_known(edge);

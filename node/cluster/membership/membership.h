@@ -3,6 +3,7 @@
 #include "node/cluster/membership/losses.h"
 #include "node/cluster/membership/model_sharing.h"
 #include "node/cluster/membership/records.h"
+#include "node/cluster/switching.h"
 
 namespace starling::cluster {
 
@@ -47,8 +48,9 @@ class Membership {
   }
   // The next frame of this neighbor is missing. It never comes after DONE, so this node may end.
   void expect_frame(NodeId neighbor, const MayHaveEnded& may_have_ended);
-  // This node has made the switch together with all others.
-  void on_switched(const Proposal& made, const RunParameters& parameters);
+  Switching& switching() { return switching_; }
+  // All members have voted for the switch with these parameters, and make it before this step.
+  void on_switched(const RunParameters& parameters, std::uint64_t step);
   // Programs compare their models only inside the view, which may end before that. A node with a
   // blank disk must not vote earlier: its model would belong to a running majority, and win.
   void models_are_compared() { member_.has_vote |= member_.earns_vote; }
@@ -84,6 +86,7 @@ class Membership {
   Records records_{member_, kind_};
   ModelSharing models_{member_};
   Losses losses_{member_};
+  Switching switching_{member_};
   std::uint64_t generation_ = 0;  // of the state, when this node last derived a view from it
   bool members_leave_ = false;
   Proposal refused_switch_;  // it claims to be in force, but nobody can make it

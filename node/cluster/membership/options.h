@@ -8,6 +8,7 @@
 #include <variant>
 #include <vector>
 
+#include "consensus/execution/switch_report.h"
 #include "node/cluster/network_driver.h"
 #include "node/experiment/adoption.h"
 #include "node/experiment/own_rows.h"
@@ -72,6 +73,9 @@ struct ParticipantOptions {
   // The current request for another graph or other weights (switching.h); empty: none.
   // Errors    RunError or ConfigError if it is unreadable.
   std::function<std::string()> switch_request;
+  // The same for `starling switch`. It returns each request once.
+  std::function<std::string()> switch_command = [] { return std::string(); };
+  std::function<void(const SwitchReport&)> on_switch = [](const SwitchReport&) {};
   std::function<void(const std::string&)> log = [](const std::string&) {};
   std::function<void(const std::string&)> audit = log;  // for the log file only
   std::function<void(const std::string&)> warn = log;

@@ -21,10 +21,10 @@ Mixing Records::mixing_of(const View& view, bool is_whole, MixingNeed need,
                           std::span<const double> samples) {
   if (need != MixingNeed::weights || !is_whole || member_.schedule)
     return member_.mixing_in(view, is_whole, need, samples);
-  const std::string& rule = member_.settings.topology.weights;
-  if (!whole_mixing_ || whole_mixing_->first != rule ||
+  const std::uint64_t applied = member_.state.applied();
+  if (!whole_mixing_ || whole_mixing_->first != applied ||
       whole_mixing_->second.matrix.graph.edge_list() != view.graph.edge_list())
-    whole_mixing_.emplace(rule, member_.mixing_in(view, is_whole, need, samples));
+    whole_mixing_.emplace(applied, member_.mixing_in(view, is_whole, need, samples));
   return whole_mixing_->second;
 }
 
@@ -88,7 +88,7 @@ bool Records::agrees(NodeId node, const View& view) const {
     return false;
   if (!member_.local.has_model || node == member_.self) return true;
   const NodeRecord& other = prepared.record;
-  const Settings& s = member_.options.settings;
+  const Settings& s = member_.settings;
   const auto convexity = find_algorithm(s.algorithm.kind)->convexity;
   const bool needs_smoothness = s.algorithm.step_size == 0 || s.stop.gradient_norm > 0;
   const bool estimates_spectrum = member_.settings.topology.spectrum == "gossip";

@@ -37,7 +37,7 @@ class Records {
   std::deque<std::uint64_t> prepared_ids_;  // the latest ones
   std::uint64_t num_revisions_ = 0;
   NodeRecord own_;
-  std::optional<std::pair<std::string, Mixing>> whole_mixing_;  // with its rule for the weights
+  std::optional<std::pair<std::uint64_t, Mixing>> whole_mixing_;  // with its switch
   std::optional<MaskKeys> mask_keys_;
   std::unique_ptr<const SumMasks> masks_;
 };

@@ -42,7 +42,9 @@ StartPlan::StartPlan(const Member& node, const ClusterKind& kind, const View& ne
       rule(rule_for(node, all, is_running)) {
   const bool must_be_exact = member.settings.membership.resume == "exact";
   const std::optional<HeldSnapshot> common = rule.common_checkpoint();
-  if (common && kind.is_whole(view) && (must_be_exact || rule.is_recent(common->step)))
+  // The states in a checkpoint belong to the configured graph and algorithm.
+  const bool is_configured = kind.is_whole(view) && member.state.applied() == 0;
+  if (common && is_configured && (must_be_exact || rule.is_recent(common->step)))
     exact = common;
   else if (must_be_exact && rule.step() > 0 && std::ranges::none_of(records, &Prepared::has_model))
     throw LostError("shared.membership.resume = \"exact\": " +

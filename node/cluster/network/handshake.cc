@@ -23,7 +23,7 @@ bool Handshake::may_dial(const Neighbor& n) const {
   const bool ends = sessions_.own.done.has_value();
   if (blocked_.contains(n.id) || !options_.listens(n.id)) return false;
   if (rewiring_.repairs(n.id) || (!ends && roster_.dials(n.id))) return true;
-  if (n.is_repair && !sessions_.edge_to(n).up()) return false;
+  if (n.is_repair && !sessions_.edge_to(n).up() && !rewiring_.is_wanted(n.id)) return false;
   if (n.dialer.we_dial()) return true;
   if (n.retired || n.done || ends) return false;
   // On a full line, only a call shows soon whether the process behind a closed connection is gone.

@@ -41,26 +41,46 @@ bool Rewiring::renew_view() {
 
 // --- switches
 
-void Rewiring::prepare(const Graph& graph) {
+void Rewiring::prepare(const Graph& graph) { use_future_neighbors(graph.neighbors(self_)); }
+
+void Rewiring::forget_future_graph() {
+  if (!future_.empty()) use_future_neighbors({});
+}
+
+// A repair edge outside the current graph carries no streams, either. But views count on it.
+void Rewiring::use_future_neighbors(std::span<const NodeId> neighbors) {
+  future_ = {neighbors.begin(), neighbors.end()};
   for (Neighbor& n : sessions_) {
-    const bool wanted = graph.adjacent(self_, n.id);
-    if (n.retired && wanted) {
+    if (n.retired && future_.contains(n.id)) {
       reactivate(n);
-    } else if (!n.retired && !wanted && !n.link.is_active()) {
+    } else if (!n.retired && !future_.contains(n.id) && !is_required(n.id) && !n.link.is_active()) {
       n.retired = true;
       close(n, "the switch to its graph was replaced");
     }
   }
-  for (const NodeId peer : graph.neighbors(self_))
+  for (const NodeId peer : future_)
     if (!sessions_.find(peer)) sessions_.add(peer).link.deactivate();
 }
 
+void Rewiring::adopt_current_graph() {
+  prepare(state_.current());
+  for (Neighbor& n : sessions_) {
+    if (n.retired || is_required(n.id)) continue;
+    n.retired = true;
+    n.retired_at = UINT32_MAX;
+  }
+}
+
+// An algorithm may compute before its first mix on the new graph. By then, this node may have
+// prepared a further switch, which needs one of the old edges again.
 void Rewiring::use(const Graph& by_listed_rank, std::uint32_t first_stream) {
   const Graph graph = state_.by_id(by_listed_rank);
   for (Neighbor& n : sessions_) {
     if (graph.adjacent(self_, n.id)) {
       n.link.activate(first_stream);
       n.initial_counter = sessions_.edge_to(n).counter;
+    } else if (future_.contains(n.id)) {
+      n.link.deactivate();
     } else if (!n.retired && n.link.is_active()) {
       n.retired = true;
       n.retired_at = first_stream;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <set>
+
 #include "node/cluster/network/heartbeats.h"
 
 namespace starling::cluster {
@@ -21,6 +23,15 @@ class Rewiring {
   // Connects to the neighbors in a future graph and keeps the current ones. Closes connections for
   // an earlier future graph. Requires that the cluster state knows the edges.
   void prepare(const Graph& graph);
+  void forget_future_graph();
+  // Whether the current or the future graph has the edge to this node. Then it is dialed, even if
+  // it has been a repair edge.
+  bool is_wanted(NodeId peer) const {
+    return state_.current().adjacent(self_, peer) || future_.contains(peer);
+  }
+  // The cluster state has got another current graph between two views. The old edges carry that
+  // news, so they close only when the next view begins.
+  void adopt_current_graph();
   // Mixes use this graph from stream `first_stream` on. The edges of the old graph close as soon as
   // neither end needs them. Requires that the graph is current in the cluster state.
   void use(const Graph& by_listed_rank, std::uint32_t first_stream);
@@ -36,6 +47,7 @@ class Rewiring {
 
  private:
   bool is_required(NodeId peer) const { return state_.required().adjacent(self_, peer); }
+  void use_future_neighbors(std::span<const NodeId> neighbors);
   void close(Neighbor& n, const std::string& reason);
   void reactivate(Neighbor& n);
 
@@ -44,6 +56,7 @@ class Rewiring {
   ClusterState& state_ = sessions_.state;
   const NodeId self_ = sessions_.options.self;
   std::optional<NodeId> repair_to_;
+  std::set<NodeId> future_;  // the neighbors in the graph of prepare()
 };
 
 }  // namespace starling::cluster

@@ -159,7 +159,7 @@ bool StateGossip::merge_edges(const StateBody& body, NodeId sender, bool& is_abo
     }
     if (e.is_repair) changed |= rewiring_.merge_repair_edge(e.edge);
     if (!state_.graph().adjacent(u, v)) {  // of a switch that this node does not know yet
-      state_.store_unknown_edge(e.edge, e.state);
+      changed |= state_.store_unknown_edge(e.edge, e.state);
       continue;
     }
     if (!state_.merge_edge(state_.edge_index(u, v), e.state)) continue;

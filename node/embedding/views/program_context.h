@@ -1,6 +1,6 @@
 #pragma once
 
-#include "node/cluster/switching.h"
+#include "node/cluster/membership/membership.h"
 #include "node/embedding/views/program_role.h"
 #include "node/embedding/views/seal.h"
 
@@ -18,7 +18,6 @@ struct ProgramContext {
   ProgramRole& role;
   Settings& settings = member.settings;
   LocalState& local = member.local;
-  Switching::Request last_request = {};
   ParticipantResult result = {};
   Instant started_at{0}, last_mix_at{0}, reported_at{0};
   NeighborWatch watch{cluster.options, cluster.network};

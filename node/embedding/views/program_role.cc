@@ -15,7 +15,6 @@ class FixedRole final : public ProgramRole {
   FixedRole(Member& member, ProgramState& program) : member_(member), program_(program) {}
 
   ClusterKind& kind() override { return cluster_; }
-  bool may_switch() const override { return member_.has_all(member_.view); }
   void spread_departure() override { cluster_.spread_departure(); }
 
   void begin_view(ProgramContext& context, const Start& start, const View* before) override {

@@ -17,7 +17,6 @@ class ProgramRole {
 
   virtual ClusterKind& kind() = 0;
   virtual std::optional<NodeId> slot() const { return std::nullopt; }  // ViewStart::slot
-  virtual bool may_switch() const { return false; }                    // the graph of this view
   virtual bool believes_any_stop() const { return false; }             // of a neighbor
 
   virtual void enter(ProgramContext&) {}  // before the way does

@@ -29,6 +29,12 @@ class ProgramRun final : Workload {
   bool mixes_in_place() const override { return true; }
   bool has_own_models() const override { return program_.way->has_own_models(); }
   bool has_own_pace() const override { return program_.way->has_own_pace(); }
+  void require_schedule(const Schedule* schedule) const override {
+    if (needs_all_links(schedule) || (schedule && !program_.way->can_gossip()))
+      throw SettingsError(
+          "this program needs an undirected graph, and a static one with a codec or an outer "
+          "optimizer");
+  }
   std::optional<std::vector<std::byte>> copy_for_guests(std::span<const std::byte>) override;
   void while_fetching(std::span<const std::byte> so_far) override {
     program_.slot.show_state(so_far);

@@ -19,16 +19,9 @@ constexpr Instant kBetweenVotes = std::chrono::milliseconds(500);
 
 ProgramView::ProgramView(ProgramContext& context, RunParameters parameters)
     : context_(context), parameters_(std::make_shared<const RunParameters>(std::move(parameters))) {
-  const ParticipantOptions& options = cluster_.options;
-  if (context.role.may_switch())
-    switching_.emplace(Switching::Options{context.settings,
-                                          options.self,
-                                          {},
-                                          options.switch_request,
-                                          options.rounding,
-                                          options.log},
-                       *parameters_, cluster_.state, network_, cluster_.driver,
-                       context.last_request);
+  const Constants constants = context.member.workload.constants(context.view());
+  const Lock lock = cluster_.driver.lock();
+  switching_.begin_view(*parameters_, constants, model_.mixes(), context.result.switches);
 }
 
 ProgramView::~ProgramView() {
@@ -268,7 +261,7 @@ void ProgramView::wait(const Link* missing, Instant most, Lock& lock) {
   watch_neighbor(missing);
   const Instant now = cluster_.transport.now();
   if (now - context_.reported_at > kReportEvery) context_.report();
-  if (switching_) switching_->poll(lock, now);
+  switching_.poll(lock);
   network_.poll(most);
 }
 
@@ -302,17 +295,9 @@ void ProgramView::show_last_mean(Instant now) {
 
 // Where collectives name a step, all members must switch between the same two mixes. So their votes
 // are equal only then.
-std::uint64_t ProgramView::vote(std::uint64_t mixes, bool takes_schedule) {
-  voted_ = switching_ ? switching_->next(false) : nullptr;
+std::uint64_t ProgramView::vote(std::uint64_t mixes) {
+  voted_ = switching_.next();
   if (!voted_) return 0;
-  const Schedule* const schedule = voted_->parameters.schedule.get();
-  if (needs_all_links(schedule) || (schedule && !takes_schedule)) {
-    if (std::exchange(refused_switch_, voted_->digest) != voted_->digest)
-      cluster_.options.warn("no switch to " + voted_->what +
-                            ": this program needs an undirected graph, and a static one with a "
-                            "codec or an outer optimizer");
-    return 0;
-  }
   return mixes < voted_->at_step ? 0 : voted_->digest + 2 * model_.step().value_or(0);
 }
 
@@ -327,19 +312,13 @@ void ProgramView::switch_if_agreed(const SwitchVotes& votes) {
   const std::uint64_t own = std::exchange(vote_, 0);
   if (own == 0 || votes.least != own || votes.most != own || model_.mixes() < voted_->at_step)
     return;
-  switching_->next(true);
-  context_.settings = switching_->settings();
-  context_.membership.on_switched(switching_->last_made(), voted_->parameters);
+  context_.membership.on_switched(voted_->parameters, model_.mixes());
   network_.rewiring.use(voted_->parameters.matrix.graph, streams_);
   parameters_ = {voted_, &voted_->parameters};
   use_graph();
   use_way();
   if (program_.inner) program_.inner->use(context_.view(), *parameters_);
-  context_.result.switches.push_back({model_.mixes(), voted_->what,
-                                      context_.result.mixing.contraction_promised, voted_,
-                                      cluster_.transport.now()});
-  cluster_.options.log("switched at step " + std::to_string(model_.mixes()) + " to " +
-                       voted_->what);
+  context_.result.switches.back().contraction = context_.result.mixing.contraction_promised;
 }
 
 }  // namespace starling::embedding

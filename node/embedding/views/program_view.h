@@ -31,7 +31,7 @@ class ProgramView {
   const std::vector<std::uint64_t>& first_mixes() const { return first_mixes_; }  // by rank
   std::uint32_t collectives() const { return streams_; }  // completed in this view
   // Stands for the switch that this node is ready for; 0: none. mixes: after the next collective.
-  std::uint64_t vote(std::uint64_t mixes, bool takes_schedule = true);
+  std::uint64_t vote(std::uint64_t mixes);
   // Whether a collective should be made only for a switch. seen: the wish of other members.
   bool wants_vote(const Wish& seen);
   // decides: if all votes are equal, the switch follows this collective.
@@ -64,9 +64,9 @@ class ProgramView {
   const LiveCluster& cluster_ = context_.cluster;
   Network& network_ = cluster_.network;
   std::shared_ptr<const RunParameters> parameters_;
-  std::optional<Switching> switching_;  // only if all nodes are members
+  Switching& switching_ = context_.membership.switching();
   std::shared_ptr<const PlannedSwitch> voted_;
-  std::uint64_t vote_ = 0, refused_switch_ = 0;
+  std::uint64_t vote_ = 0;
   Instant next_vote_at_{0};
   std::uint64_t values_of_last_mean_ = 0;  // that are complete
   std::optional<Instant> shown_at_;        // ... and when the user has last heard of them

@@ -45,6 +45,7 @@ class Way {
   virtual void leave() {}
   // The way that continues the run; null: this one. Asked whenever graph or members have changed.
   virtual std::unique_ptr<Way> successor(bool /*others_are_in_step*/) { return nullptr; }
+  virtual bool can_gossip() const { return true; }  // itself or by a successor, so on a schedule
   virtual void use(const ProgramView&) {}  // the members have caught up, or have switched the graph
   virtual void interrupt(Lock&) {}         // the view changes, and the node goes on
   // is_half_done: the open collective may have written a part of its result.

@@ -35,7 +35,7 @@ class ExactWay : public WaitingWay {
     if (!wish) return pause;
     if (is_patient() || wish->kind == Kind::vote || wish->is_of_end()) exchange.announce_wish();
     if (wish->is_of_model()) begun_ = wish;
-    view.propose(exchange, *wish, view.vote(model_.mixes() + 1, can_gossip()));
+    view.propose(exchange, *wish, view.vote(model_.mixes() + 1));
     return pause;
   }
 
@@ -59,8 +59,6 @@ class ExactWay : public WaitingWay {
   }
 
  protected:
-  virtual bool can_gossip() const { return true; }
-
   // A codec also changes what travels.
   virtual void complete(Transfer& transfer, const Collective& what) {
     choose_output(transfer, what);
