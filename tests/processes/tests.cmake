@@ -69,6 +69,7 @@ starling_process_test(robust robust_test.py)
 starling_process_test(resume resume_test.py PARTS slow)
 starling_process_test(changing_graphs changing_graphs_test.py PARTS slow)
 starling_process_test(switching switching_test.py PARTS slow)
+starling_process_test(switch_command switch_command_test.py)
 starling_process_test(hostile hostile_test.py)
 if(STARLING_SANITIZE MATCHES "address")
   # Its bound on memory is about what nodes hold, not about what AddressSanitizer keeps of the freed.

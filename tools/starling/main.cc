@@ -35,6 +35,7 @@ constexpr Subcommand kSubcommands[] = {
     {"hub", "starling-node", "--hub", "connect sites that can only dial out"},
     {"status", "starling-control", "status", "show what the nodes of a run are doing"},
     {"stop", "starling-control", "stop", "stop a run, or let one node leave it"},
+    {"switch", "starling-control", "switch", "change the graph of a running cluster"},
     {"check", "starling-node", "--check", "check a configuration and the connections to neighbors"},
     {"keygen", "starling-topology", "keys", "make a key pair for each node"},
     {"token", "starling-topology", "token", "make the secret of a job that hosts join by address"},
@@ -51,7 +52,7 @@ constexpr const char* kHelpUsage =
     "usage: starling help [SUBCOMMAND | keys | manual]\n\n"
     "Lists the subcommands, or the options of one.\n\n"
     "  keys    list the configuration keys\n"
-    "  manual  print where the manual and the examples are\n";
+    "  manual  print where the manual, the examples and the headers are\n";
 constexpr const char* kCompletionUsage =
     "usage: starling completion bash|zsh|fish\n\n"
     "Prints a script that completes subcommands, options and keys.\n\n"
@@ -88,6 +89,7 @@ int print_places_of_the_manual() {
   print("docs/", "doc/starling/docs", "not installed");
   print("examples/", "doc/starling/examples", "not installed");
   print("configs/", "starling/configs", "not installed");
+  print("include/", "../include", "not installed");
   return 0;
 }
 

@@ -1,4 +1,4 @@
-// starling-control: the subcommands status and stop.
+// starling-control: the subcommands status, stop and switch.
 
 #include <algorithm>
 #include <cstdio>
@@ -6,6 +6,7 @@
 #include "node/cli/cli.h"
 #include "tools/status/node_client.h"
 #include "tools/status/status_text.h"
+#include "tools/status/switch.h"
 
 namespace starling::tools {
 namespace {
@@ -74,5 +75,8 @@ int body(const Arguments& arguments) {
 }  // namespace starling::tools
 
 int main(int argc, char** argv) {
-  return starling::cli::run_program(starling::tools::describe(), argc, argv, starling::tools::body);
+  using namespace starling::tools;
+  if (argc > 1 && argv[1] == std::string_view("switch"))
+    return run_program(describe_switch(), argc - 1, argv + 1, switch_graph);
+  return run_program(describe(), argc, argv, body);
 }

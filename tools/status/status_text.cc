@@ -46,6 +46,8 @@ void print_progress(std::ostream& out, const Json& state) {
     if (state.at("phase") == "running" && wait.at("node") == state.at("id"))
       out << "; waits for node " << wait.at("for") << " (" << wait.at("seconds").get<long>()
           << " s)";
+  for (const Json& report : state.value("switches", Json::array()))
+    if (report.at("state") == "waiting") out << "; " << switch_text(report);
   if (const std::string page = text_of(state.at("web")); !page.empty()) out << "; " << page;
 }
 
@@ -87,6 +89,31 @@ void print_details(std::ostream& out, const Json& state) {
 }
 
 }  // namespace
+
+std::string switch_text(const Json& report) {
+  const Json& state = report.at("state");
+  if (state == "refused") return "the switch is refused: " + text_of(report.at("reason"));
+  if (state == "replaced") return "a later request has replaced this switch";
+  std::ostringstream out;
+  if (state == "waiting") {
+    const Json& nodes = report.at("waits_for");
+    out << "a switch waits for "
+        << (nodes.empty()       ? "its step"
+            : nodes.size() == 1 ? "node"
+                                : "nodes");
+    const char* before = " ";
+    for (const Json& node : nodes) out << std::exchange(before, ", ") << node;
+    return out.str();
+  }
+  const Json& gap = report.at("spectral_gap");
+  out << "switched at step " << report.at("step") << " to " << text_of(report.at("to"))
+      << "\nnodes         " << report.at("members") << "\nspectral gap  "
+      << (gap.is_null() ? "not computed" : with_digits(gap, 6)) << "\ngossip steps  "
+      << report.at("mixing_steps") << " per mix\nalgorithm     " << text_of(report.at("algorithm"))
+      << (report.at("restarts") == true ? ", started again from the current models" : "");
+  if (report.contains("warning")) out << "\nwarning: " << text_of(report.at("warning"));
+  return out.str();
+}
 
 std::string status_text(const NodeClient& node, bool details, bool with_hosts) {
   const Json &state = node.state, &phase = state.at("phase");
