@@ -29,6 +29,11 @@ def blocks(language: str, text: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
 
 
+def block_with(command: str) -> str:
+    block, = (block for block in blocks("sh", README) if f"\n{command} " in f"\n{block}")
+    return block
+
+
 def section(title: str) -> str:
     return EXAMPLES.split(f"\n## {title}\n")[1].split("\n## ")[0]
 
@@ -74,9 +79,27 @@ class Readme(unittest.TestCase):
     def test_no_command_is_left_out(self):
         tested = blocks("sh", section(SITES) + section(EXPERIMENTS))
         self.assertEqual(len(tested), 2)
+        tested += [block_with("starling run"), block_with("starling switch")]
         for block in blocks("sh", README + EXAMPLES):
             for line in [] if block in tested else block.splitlines():
                 self.assertTrue(line.startswith(NOT_RUN + FIRST_STEPS), f"no test runs: {line}")
+
+    def test_a_generated_graph_runs_on_localhost(self):
+        printed = rows(self.shell(block_with("starling run")).stdout)
+        self.assertEqual((printed["status"], printed["spectral_gap"]), ("converged", "0.5"))
+
+    def test_one_node_per_host_switches_its_graph(self):
+        """Without its target, the run cannot end before the switch."""
+        node, switch = block_with("starling switch").splitlines()
+        node = node.replace("--id 0", "--id $i").replace("/shared/", "")
+        done = self.shell(f"""
+            export STARLING_LOCAL_BIND='tcp://127.0.0.1:*' STARLING_SHARED_STOP_GRADIENT_NORM=0
+            export STARLING_SHARED_STOP_STEPS=1000000000
+            trap 'kill -9 $(jobs -p)' EXIT
+            for i in $(seq 0 7); do {node} & done
+            until starling status runs/mine > /dev/null; do sleep 0.2; done
+            {switch}""")
+        self.assertRegex(done.stdout, r"^switched at step \d+ to kind = base_graph")
 
     def test_the_first_result_is_that_of_the_quickstart(self):
         """The simulator returns the bits of the cluster, for a fraction of its time."""

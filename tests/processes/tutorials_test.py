@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The tutorials run as printed, in an empty folder, and the tables of the guides are true.
 
-notebook_test.py runs the third tutorial.
+notebook_test.py runs the last tutorial.
 """
 
 import json
@@ -13,6 +13,11 @@ import sys
 import unittest
 
 from harness import ROOT, label, patience, programs, run, scratch
+from sklearn.datasets import load_svmlight_file
+from sklearn.linear_model import LogisticRegression
+from sklearn.metrics import log_loss
+from sklearn.preprocessing import StandardScaler
+from sklearn.svm import LinearSVC
 from torch_environment import torch_python
 
 BLOCK = re.compile(r"([^\n]*)\n\n```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -68,6 +73,21 @@ class Tutorials(unittest.TestCase):
             self.assertTrue(shows(expected, output), f"expected\n{expected}\ngot\n{output}")
         self.assertGreaterEqual(sum(map(bool, printed)), 4)
         return outputs
+
+    def test_gossip_over_a_changing_graph(self):
+        outputs = self.follow("tutorials/gossip.md", environment(sys.executable))
+        logistic, local_steps, svm = map(
+            float, re.findall(r"global objective f\(mean\) +(\S+)", "".join(outputs)))
+        rows, labels = load_svmlight_file(str(self.folder / "breast_cancer.libsvm.gz"))
+        rows, count = StandardScaler().fit_transform(rows.toarray()), len(labels)
+        fit = LogisticRegression(C=1 / (0.01 * count), tol=1e-10).fit(rows, labels)
+        best = log_loss(labels, fit.predict_proba(rows)) + 0.01 / 2 * (fit.coef_ ** 2).sum()
+        self.assertAlmostEqual(logistic, best, delta=1e-9)
+        self.assertAlmostEqual(local_steps, best, delta=1e-9)
+        fit = LinearSVC(C=1 / (0.1 * count), fit_intercept=False, dual=False, tol=1e-10)
+        misses = (1 - labels * fit.fit(rows, labels).decision_function(rows)).clip(0)
+        self.assertAlmostEqual(svm, (misses ** 2).mean() + 0.1 / 2 * (fit.coef_ ** 2).sum(),
+                               delta=1e-9)
 
     def test_a_study_over_two_sites(self):
         self.follow("tutorials/study.md", environment(sys.executable))
