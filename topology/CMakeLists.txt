@@ -11,7 +11,8 @@ add_library(starling_topology STATIC
   diameter.cc digraph.cc generators.cc gossip_time.cc graph.cc mixing_matrix.cc random.cc
   node_names.cc schedule.cc text.cc utf8.cc
   drawing/draw.cc drawing/layout.cc drawing/svg.cc
-  files/adjacency_table.cc files/dense_matrix.cc files/matrix_entries.cc
+  files/adjacency_list.cc files/adjacency_table.cc files/dense_matrix.cc files/framed_table.cc
+  files/matrix_entries.cc
   files/edge_columns.cc files/edge_list.cc files/file_text.cc files/gml.cc files/graph_reader.cc
   files/graphml.cc files/link_list.cc files/matrix_market.cc files/schedule_file.cc files/writers.cc
   graphs/elementary.cc graphs/expanders.cc graphs/parameters.cc graphs/random_degrees.cc

@@ -12,6 +12,35 @@ constexpr std::array<std::uint16_t, 32> kWindows1252 = {
     0x2039, 0x0152, 0x008D, 0x017D, 0x008F, 0x0090, 0x2018, 0x2019, 0x201C, 0x201D, 0x2022,
     0x2013, 0x2014, 0x02DC, 0x2122, 0x0161, 0x203A, 0x0153, 0x009D, 0x017E, 0x0178};
 
+// Pairs of a letter, and the same letter with this accent.
+struct Accent {
+  char16_t mark;
+  std::u16string_view pairs;
+};
+constexpr Accent kAccents[] = {
+    {u'\u0300', u"AÀEÈIÌOÒUÙaàeèiìoòuùЕЀИЍеѐиѝ"},
+    {u'\u0301',
+     u"AÁEÉIÍOÓUÚYÝaáeéiíoóuúyýCĆcćLĹlĺNŃnńRŔrŕSŚsśZŹzźΑΆΕΈΗΉΙΊΟΌΥΎΩΏϊΐαάεέηήιίϋΰοόυύωώГЃКЌгѓкќ"},
+    {u'\u0302', u"AÂEÊIÎOÔUÛaâeêiîoôuûCĈcĉGĜgĝHĤhĥJĴjĵSŜsŝWŴwŵYŶyŷ"},
+    {u'\u0303', u"AÃNÑOÕaãnñoõIĨiĩUŨuũ"},
+    {u'\u0304', u"AĀaāEĒeēIĪiīOŌoōUŪuū"},
+    {u'\u0306', u"AĂaăEĔeĕGĞgğIĬiĭOŎoŏUŬuŭУЎИЙийуў"},
+    {u'\u0307', u"CĊcċEĖeėGĠgġIİZŻzż"},
+    {u'\u0308', u"AÄEËIÏOÖUÜaäeëiïoöuüyÿYŸΙΪΥΫιϊυϋЕЁІЇеёії"},
+    {u'\u030A', u"AÅaåUŮuů"},
+    {u'\u030B', u"OŐoőUŰuű"},
+    {u'\u030C', u"CČcčDĎdďEĚeěLĽlľNŇnňRŘrřSŠsšTŤtťZŽzž"},
+    {u'\u0326', u"SȘsșTȚtț"},
+    {u'\u0327', u"CÇcçGĢgģKĶkķLĻlļNŅnņRŖrŗSŞsşTŢtţ"},
+    {u'\u0328', u"AĄaąEĘeęIĮiįUŲuų"},
+};
+
+std::string utf8_of(char16_t code) {
+  std::string text;
+  append_utf8(text, code);
+  return text;
+}
+
 }  // namespace
 
 bool is_utf8(std::string_view text) {
@@ -49,6 +78,20 @@ std::string to_utf8(std::string_view text) {
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);
     append_utf8(result, byte >= 0x80 && byte < 0xA0 ? kWindows1252[byte - 0x80u] : byte);
+  }
+  return result;
+}
+
+std::string composed(std::string_view text) {
+  std::string result(text);
+  if (text.find('\xCC') == std::string_view::npos) return result;  // the first byte of each accent
+  result.clear();
+  for (const char c : text) {
+    result += c;
+    for (const auto& [mark, pairs] : kAccents)
+      for (std::size_t k = 0; k < pairs.size() && result.ends_with(utf8_of(mark)); k += 2)
+        if (const std::string apart = utf8_of(pairs[k]) + utf8_of(mark); result.ends_with(apart))
+          result.replace(result.size() - apart.size(), apart.size(), utf8_of(pairs[k + 1]));
   }
   return result;
 }

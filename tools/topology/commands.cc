@@ -15,6 +15,7 @@
 #include "tools/topology/subject.h"
 #include "topology/directed_matrix.h"
 #include "topology/drawing/draw.h"
+#include "topology/files/file_text.h"
 #include "topology/files/schedule_file.h"
 #include "topology/text.h"
 #include "topology/weights/rules.h"
@@ -25,10 +26,11 @@ namespace {
 using Json = nlohmann::ordered_json;
 
 constexpr NodeId kLargeGraph = 10'000;  // from here on, inspect reports its time and memory
+constexpr std::string_view kFormats[] = {"graphml", "dot", "mtx", "json", "edges"};
 
 // Writes to --output, else to standard output.
 void write_result(const Arguments& arguments, const std::string& text) {
-  const auto path = arguments.value("output");
+  const auto path = output_of(arguments);
   if (!path) {
     std::cout << text;
     return;
@@ -36,6 +38,47 @@ void write_result(const Arguments& arguments, const std::string& text) {
   std::ofstream file(*path, std::ios::binary);
   file << text << std::flush;
   if (!file) throw RunError(*path + ": cannot be written");
+}
+
+// The format that the ending of --output stands for; empty for other endings.
+std::string format_of_output(const Arguments& arguments) {
+  const std::string ending =
+      lower_ascii(std::filesystem::path(output_of(arguments).value_or("")).extension().string());
+  if (ending == ".gv") return "dot";
+  const std::string format = ending.substr(ending.empty() ? 0 : 1);
+  return std::ranges::count(kFormats, format) > 0 ? format : "";
+}
+
+// Other programs would trust the ending.
+void write_edges(const Arguments& arguments, const std::string& text) {
+  const std::string path = output_of(arguments).value_or("");
+  write_result(arguments, text);
+  for (const char* ending : {".gml", ".gexf", ".csv", ".net", ".svg"})
+    if (lower_ascii(path).ends_with(ending))
+      std::cerr << "note: " << path << " is an edge list, in spite of its ending; "
+                << "these choose another format: .graphml .dot .mtx .json\n";
+}
+
+MixingMatrix weighted(const Graph& graph, const std::vector<double>& weights) {
+  return mixing_matrix_from_weights(graph, weights);
+}
+DirectedMatrix weighted(const Digraph& graph, const std::vector<double>& weights) {
+  return directed_matrix_from_weights(graph, weights);
+}
+
+template <class AnyGraph>
+void write_graph(const Arguments& arguments, const std::string& format,
+                 const GraphFile<AnyGraph>& file, const Subject& subject) {
+  const std::vector<double>* weights = file.weights ? &*file.weights : nullptr;
+  const NodeNames names = subject.names;
+  if (format == "graphml")
+    return write_result(arguments, write_graphml(file.graph, weights, names));
+  if (format == "dot") return write_result(arguments, write_dot(file.graph, weights, names));
+  if (format == "json") return write_result(arguments, write_node_link(file.graph, weights, names));
+  if (format != "mtx")
+    return write_edges(arguments, write_edge_list(file.graph, weights, subject.comment, names));
+  write_result(arguments, weights ? write_matrix_market(weighted(file.graph, *weights), names)
+                                  : write_matrix_market(file.graph, names));
 }
 
 // The name, and blanks up to the next column.
@@ -89,22 +132,24 @@ int generate(const Arguments& arguments) {
   const Subject subject = load_subject(arguments);
   if (!subject.is_kind())
     throw ConfigError("'" + subject.name + "' is a file; generate takes a kind");
+  const std::string format = format_of_output(arguments);
   if (subject.schedule) {
     const auto rounds = arguments.integer("rounds", 1, 1'000'000);
     if (!rounds && !subject.schedule->period())
       throw ConfigError(subject.name +
                         " has no period; set --rounds, the number of rounds to write");
-    write_result(arguments, write_schedule(*subject.schedule,
-                                           rounds.value_or(subject.schedule->period().value_or(0)),
-                                           subject.comment));
+    write_edges(arguments, write_schedule(*subject.schedule,
+                                          rounds.value_or(subject.schedule->period().value_or(0)),
+                                          subject.comment));
+    if (!format.empty() && format != "edges")
+      std::cerr << "note: a schedule is always written as an edge list, not as " << format << "\n";
     return 0;
   }
   if (arguments.has("rounds")) throw ConfigError("--rounds is only for schedules");
   if (arguments.has("weights"))
     throw ConfigError("generate writes static graphs without weights; use weigh --weights");
-  write_result(arguments, subject.graph
-                              ? write_edge_list(subject.graph->graph, nullptr, subject.comment)
-                              : write_edge_list(subject.digraph->graph, nullptr, subject.comment));
+  subject.graph ? write_graph(arguments, format, *subject.graph, subject)
+                : write_graph(arguments, format, *subject.digraph, subject);
   return 0;
 }
 
@@ -155,57 +200,37 @@ int inspect_subject(const Arguments& arguments) {
   });
 }
 
+// With the weights of --weights, if it is given.
+int write_weighted(const Arguments& arguments, const std::string& format, Subject& subject) {
+  return with_static_graph(subject, [&](auto& file) {
+    if (const auto rule = arguments.value("weights")) {
+      const auto matrix = matrix_of(arguments, file, *rule);
+      if (format == "mtx")
+        return write_result(arguments, write_matrix_market(matrix, subject.names));
+      file.weights = listed_weights(matrix, *rule);
+    }
+    write_graph(arguments, format, file, subject);
+  });
+}
+
 int weigh(const Arguments& arguments) {
   const auto rule = arguments.value("weights");
   if (!rule) throw ConfigError("weigh needs --weights RULE; 'list' shows the rules");
   Subject subject = load_subject(arguments);
-  return with_static_graph(subject, [&](const auto& file) {
-    const auto matrix = matrix_of(arguments, file, *rule);
-    if (arguments.value("output").value_or("").ends_with(".mtx")) {
-      write_result(arguments, write_matrix_market(matrix, subject.names));
-      return;
-    }
-    const std::vector<double> weights = listed_weights(matrix, *rule);
-    const std::string comment = subject.comment + (subject.is_kind() ? "\n" : "");
-    write_result(arguments, write_edge_list(file.graph, &weights, comment + "weights " + *rule,
-                                            subject.names));
-  });
-}
-
-MixingMatrix weighted(const Graph& graph, const std::vector<double>& weights) {
-  return mixing_matrix_from_weights(graph, weights);
-}
-DirectedMatrix weighted(const Digraph& graph, const std::vector<double>& weights) {
-  return directed_matrix_from_weights(graph, weights);
+  subject.comment += (subject.is_kind() ? "\nweights " : "weights ") + *rule;
+  return write_weighted(arguments, format_of_output(arguments), subject);
 }
 
 int convert(const Arguments& arguments) {
-  constexpr std::string_view kFormats[] = {"graphml", "dot", "mtx", "json", "edges"};
-  const std::string to = arguments.value("to").value_or("");
+  const std::string to = arguments.value("to").value_or(format_of_output(arguments));
   if (std::find(std::begin(kFormats), std::end(kFormats), to) == std::end(kFormats))
     throw ConfigError("--to '" + to + "'" + is_unknown(to, kFormats));
   Subject subject = load_subject(arguments);
-  return with_static_graph(subject, [&](auto& file) {
-    if (const auto rule = arguments.value("weights")) {
-      const auto matrix = matrix_of(arguments, file, *rule);
-      if (to == "mtx") return write_result(arguments, write_matrix_market(matrix, subject.names));
-      file.weights = listed_weights(matrix, *rule);
-    }
-    const std::vector<double>* weights = file.weights ? &*file.weights : nullptr;
-    if (to == "graphml") write_result(arguments, write_graphml(file.graph, weights, subject.names));
-    if (to == "dot") write_result(arguments, write_dot(file.graph, weights, subject.names));
-    if (to == "json") write_result(arguments, write_node_link(file.graph, weights, subject.names));
-    if (to == "edges")
-      write_result(arguments, write_edge_list(file.graph, weights, subject.comment, subject.names));
-    if (to == "mtx")
-      write_result(arguments,
-                   weights ? write_matrix_market(weighted(file.graph, *weights), subject.names)
-                           : write_matrix_market(file.graph, subject.names));
-  });
+  return write_weighted(arguments, to, subject);
 }
 
 int draw_subject(const Arguments& arguments) {
-  const std::filesystem::path output = arguments.value("output").value_or("");
+  const std::filesystem::path output = output_of(arguments).value_or("");
   if (output.has_extension() && output.extension() != ".svg")
     throw ConfigError("--output " + output.string() + ": pictures are SVG; use a name in .svg");
   Subject subject = load_subject(arguments);
@@ -242,6 +267,7 @@ const std::vector<Command>& commands() {
   const CliOption weights{"weights", "RULE", "weight rule; file: the weights of the file"};
   const CliOption samples{"samples", "M,M,...", "samples per node, for data_weighted, fdla, fmmc"};
   const CliOption output{"output", "FILE", "file to write instead of standard output"};
+  const CliOption out{"out", "FILE", "the same as --output"};
   const CliOption json{"json", "", "one JSON object"};
   static const std::vector<Command> list_of_commands = {
       {"list",
@@ -251,9 +277,10 @@ const std::vector<Command>& commands() {
        list,
        false},
       {"generate", "generate KIND --nodes N [--seed S ...] [--output FILE]",
-       "Writes a graph, or the rounds of a schedule, as an edge list.",
+       "Writes a graph, or the rounds of a schedule, as an edge list.\n"
+       "For a graph, the ending .graphml, .dot, .mtx or .json of FILE chooses that format.",
        with_subject(
-           {weights, {"rounds", "R", "rounds of a schedule to write (one period)"}, output}),
+           {weights, {"rounds", "R", "rounds of a schedule to write (one period)"}, output, out}),
        generate},
       {"inspect", "inspect FILE|KIND [--nodes N ...] [--weights RULE] [--json]",
        "Shows how fast a graph mixes.\n\n"
@@ -271,15 +298,20 @@ const std::vector<Command>& commands() {
        "  residual_2, _n       residuals of the computed eigenpairs; 0 for a closed form",
        with_subject({weights, samples, json}), inspect_subject},
       {"weigh", "weigh FILE|KIND --weights RULE [--output FILE[.mtx]]",
-       "Writes a graph with its weights.", with_subject({weights, samples, output}), weigh},
+       "Writes a graph with its weights. The ending of FILE chooses the format, as for generate.",
+       with_subject({weights, samples, output, out}), weigh},
       {"convert", "convert FILE|KIND --to graphml|dot|mtx|json|edges [--output FILE]",
        "Writes a graph in the format of another program.",
-       with_subject(
-           {{"to", "FORMAT", "graphml, dot, mtx, json or edges"}, weights, samples, output}),
+       with_subject({{"to", "FORMAT", "graphml, dot, mtx, json or edges (the ending of --output)"},
+                     weights,
+                     samples,
+                     output,
+                     out}),
        convert},
       {"draw", "draw FILE|KIND [--layout circle|grid|spring] [--output FILE.svg]",
        "Draws a graph with its weights and its bottleneck, or the rounds of a schedule.",
-       with_subject({{"layout", "LAYOUT", "circle, grid or spring"}, weights, samples, output}),
+       with_subject(
+           {{"layout", "LAYOUT", "circle, grid or spring"}, weights, samples, output, out}),
        draw_subject},
       {"plan", "plan --nodes N --parameters D --bandwidth B --latency L --compute-time T --kappa K",
        "Ranks graphs, weights, mixers and algorithms by the time they would take.", plan_options(),
@@ -289,6 +321,7 @@ const std::vector<Command>& commands() {
        "Makes a key pair for each node, or for this site only.",
        {{"nodes", "N", "number of nodes"},
         {"output", "DIR", "folder for the key files"},
+        {"out", "DIR", "the same as --output"},
         {"id", "I", "the number of this site; prints its public line"},
         {"listen", "HOST:PORT", "where others reach it (default: it only dials)"},
         {"hub", "HOST:PORT", "others reach it through this host, which runs `starling hub`"}},
@@ -297,7 +330,8 @@ const std::vector<Command>& commands() {
       {"token",
        "token [--out FILE]",
        "Makes the secret of an open job. Each host reads it from STARLING_TOKEN or a file.",
-       {{"out", "FILE", "write it to a new file that only you can read"}},
+       {{"out", "FILE", "write it to a new file that only you can read"},
+        {"output", "FILE", "the same as --out"}},
        print_token,
        false},
   };

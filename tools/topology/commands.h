@@ -1,6 +1,7 @@
 #pragma once
 
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 
 #include "node/cli/cli.h"
@@ -9,6 +10,13 @@
 #include "topology/schedule.h"
 
 namespace starling::tools {
+
+// --output, or --out, as the other programs call it.
+inline std::optional<std::string> output_of(const Arguments& arguments) {
+  if (arguments.has("output") && arguments.has("out"))
+    throw ConfigError("--out is the same as --output; give one of them");
+  return arguments.value(arguments.has("out") ? "out" : "output");
+}
 
 // What `inspect` prints. `inspect --help` explains the keys.
 //

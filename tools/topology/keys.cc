@@ -30,7 +30,7 @@ int make_site_key(const Arguments& arguments, std::uint32_t id) {
     throw ConfigError("--" + option + " = \"" + printable(given) +
                       "\": expected HOST:PORT, at which the other sites reach " +
                       (at_hub ? "the hub" : "this one"));
-  const std::filesystem::path folder = arguments.value("output").value_or("");
+  const std::filesystem::path folder = output_of(arguments).value_or("");
   std::error_code error;
   if (!folder.empty()) std::filesystem::create_directories(folder, error);
   const std::string path = folder / kSiteSecret;
@@ -43,7 +43,7 @@ int make_site_key(const Arguments& arguments, std::uint32_t id) {
 }  // namespace
 
 int print_token(const Arguments& arguments) {
-  if (const auto path = arguments.value("out"))
+  if (const auto path = output_of(arguments))
     write_secret_file(*path, make_token() + "\n");
   else
     std::cout << make_token() << '\n';
@@ -57,7 +57,7 @@ int make_keys(const Arguments& arguments) {
     throw ConfigError("--id is missing: the number of this site, from 0");
   const auto nodes = arguments.integer("nodes", 1, 10'000);
   if (!nodes) throw ConfigError("--nodes is missing: the number of key pairs");
-  const std::filesystem::path folder = arguments.value("output").value_or("");
+  const std::filesystem::path folder = output_of(arguments).value_or("");
   if (folder.empty()) throw ConfigError("--output is missing: the folder for the key files");
   std::error_code error;
   std::filesystem::create_directories(folder, error);

@@ -183,6 +183,7 @@ std::vector<CliOption> plan_options() {
           {"chunk", "BYTES", "shared.chunk (262144)"},
           {"link-window", "BYTES", "local.link_window (134217728)"},
           {"output", "DIR", "write the winner's topology.edges and config.toml there"},
+          {"out", "DIR", "the same as --output"},
           {"json", "", "one JSON object"}};
 }
 
@@ -197,7 +198,7 @@ int plan(const Arguments& arguments) {
     std::cout << plan_json(question, ranking).dump(2) << "\n";
   else
     std::cout << plan_table(ranking) << sums_text(question, ranking);
-  if (const auto folder = arguments.value("output"))
+  if (const auto folder = output_of(arguments))
     write_winner(*folder, question, ranking.best_first[0]);
   return 0;
 }

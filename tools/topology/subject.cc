@@ -16,13 +16,20 @@
 namespace starling::tools {
 namespace {
 
+// --cols may also be spelled --columns, as the key of a configuration is.
+std::string_view as_given(const Arguments& arguments, std::string_view option) {
+  if (option != "cols" || !arguments.has("columns")) return option;
+  if (arguments.has("cols")) throw ConfigError("--columns is the same as --cols; give one of them");
+  return "columns";
+}
+
 GraphParameters graph_parameters(const Arguments& arguments) {
   constexpr std::uint64_t kMost = 1'000'000'000;  // the kinds have lower limits
   GraphParameters parameters;
   parameters.nodes = arguments.integer("nodes", 0, kMost);
   parameters.degree = arguments.integer("degree", 0, kMost);
   parameters.rows = arguments.integer("rows", 0, kMost);
-  parameters.columns = arguments.integer("cols", 0, kMost);
+  parameters.columns = arguments.integer(as_given(arguments, "cols"), 0, kMost);
   parameters.probability = arguments.real("probability", 0, 1);
   parameters.radius = arguments.real("radius", 0, 2);
   parameters.seed = arguments.integer("seed", 0, UINT64_MAX).value_or(1);
@@ -37,7 +44,7 @@ std::string kind_comment(const std::string& name, std::string_view reads,
   std::string_view words = reads;
   for (std::string_view word = next_word(words); !word.empty(); word = next_word(words)) {
     const std::string standard = word == "seed" ? "1" : "";
-    const std::string value = arguments.value(word).value_or(standard);
+    const std::string value = arguments.value(as_given(arguments, word)).value_or(standard);
     if (!value.empty()) text.append(" ").append(word).append(" ").append(value);
   }
   return text;
@@ -82,7 +89,7 @@ bool make_subject(const Arguments& arguments, Subject& subject) {
 void read_subject(const Arguments& arguments, Subject& subject) {
   const std::string& name = subject.name;
   for (const char* option :
-       {"nodes", "degree", "rows", "cols", "probability", "radius", "seed", "graphs"})
+       {"nodes", "degree", "rows", "cols", "columns", "probability", "radius", "seed", "graphs"})
     if (arguments.has(option))
       throw ConfigError("--" + std::string(option) + " needs a kind, but '" + name + "' is a file");
   const std::string text = read_text(name);
@@ -116,6 +123,7 @@ std::vector<CliOption> subject_options() {
           {"degree", "D", "neighbors per node"},
           {"rows", "R", "rows of a grid or torus, or one side of complete_bipartite"},
           {"cols", "C", "columns, or the other side"},
+          {"columns", "C", "the same as --cols"},
           {"probability", "P", "of an edge, or of moving one"},
           {"radius", "R", "distance up to which nodes are joined"},
           {"seed", "S", "of random graphs (1)"},

@@ -11,19 +11,15 @@
 #include <map>
 
 #include "topology/files/edge_columns.h"
-#include "topology/files/file_text.h"
 #include "topology/files/link_list.h"
 #include "topology/files/matrix_entries.h"
+#include "topology/files/table_cells.h"
 #include "topology/node_names.h"
 #include "topology/text.h"
+#include "topology/utf8.h"
 
 namespace starling::topology {
 namespace {
-
-struct TableRow {
-  std::vector<std::string_view> cells;
-  std::size_t line = 0;
-};
 
 struct Table {
   std::vector<TableRow> rows;               // only their values
@@ -53,20 +49,7 @@ std::vector<TableRow> table_rows(std::string_view text) {
   return rows;
 }
 
-std::optional<bool> truth_in(std::string_view cell) {
-  const std::string word = lower_ascii(cell);
-  return word == "true" || word == "false" ? std::optional(word == "true") : std::nullopt;
-}
-
-std::string with_decimal_point(std::string_view cell) {
-  std::string text(cell);
-  std::ranges::replace(text, ',', '.');
-  return text;
-}
-
-bool is_value(std::string_view cell) {
-  return cell.empty() || truth_in(cell) || is_numeric(with_decimal_point(cell));
-}
+std::string name_of_cell(std::string_view cell) { return composed(text_of_field(cell)); }
 
 bool counts_from(std::size_t first, NodeNames names) {
   return std::ranges::all_of(names, [&](auto& name) { return name == std::to_string(first++); });
@@ -75,7 +58,7 @@ bool counts_from(std::size_t first, NodeNames names) {
 std::vector<std::string> take_first_cells(std::vector<TableRow>& rows) {
   std::vector<std::string> names;
   for (TableRow& row : rows) {
-    names.push_back(text_of_field(row.cells.front()));
+    names.push_back(name_of_cell(row.cells.front()));
     row.cells.erase(row.cells.begin());
   }
   return names;
@@ -104,26 +87,30 @@ std::optional<Table> table_in(std::string_view text) {
   if (rows.size() < 3) return std::nullopt;
   const std::vector<std::string_view> head = rows.front().cells;
   const auto has_name = [&](const TableRow& row) {
-    return !is_value(row.cells.front()) || row.cells.front() == std::to_string(&row - rows.data());
+    return !is_entry(row.cells.front()) || row.cells.front() == std::to_string(&row - rows.data());
   };
   const auto is_wider = [&](const TableRow& row) { return row.cells.size() > head.size(); };
   if (head.size() == rows.size() + 1 && std::ranges::all_of(rows, has_name) &&
-      std::all_of(head.begin() + 1, head.end(), is_value)) {
+      std::all_of(head.begin() + 1, head.end(), is_entry)) {
     table.at_left = take_first_cells(rows);
     return table;
   }
   rows.erase(rows.begin());
   const std::size_t n = rows.size();
   const bool has_corner = head.size() == n + 1;
-  if (has_corner ? !head[0].empty() && is_value(head[0]) : head.size() != n) return std::nullopt;
+  if (has_corner ? !head[0].empty() && is_entry(head[0]) : head.size() != n) return std::nullopt;
   std::transform(head.begin() + has_corner, head.end(), std::back_inserter(table.above),
-                 text_of_field);
+                 name_of_cell);
   if (has_corner || std::ranges::any_of(rows, is_wider)) table.at_left = take_first_cells(rows);
+  // pandas calls the columns of edges 0, 1, 2. No matrix has a node's number on its diagonal.
+  if (n <= kLeastUnlikeEdges && counts_from(0, table.above) && rows[1].cells.size() > 1 &&
+      number_in<NodeId>(rows[1].cells[1]) > 1u)
+    return std::nullopt;
   if (has_same_names(table)) return table;
   const bool are_values = std::ranges::all_of(
-      rows, [](const TableRow& row) { return std::ranges::all_of(row.cells, is_value); });
+      rows, [](const TableRow& row) { return std::ranges::all_of(row.cells, is_entry); });
   const bool are_names =
-      std::ranges::none_of(table.above, is_value) ||
+      std::ranges::none_of(table.above, is_entry) ||
       ((n > kLeastUnlikeEdges || !table.at_left.empty() || has_only_shares(rows)) &&
        (counts_from(0, table.above) || counts_from(1, table.above)));
   if (n < kLeastUnlikeEdges || !are_values || !are_names || names_ends_or_weight(head))

@@ -53,7 +53,8 @@ std::optional<std::vector<TextRow>> square_rows(std::string_view text) {
     if (first.empty() || is_comment) continue;
     if (rows.empty()) {
       const auto cells = cells_of(row);
-      if (cells.size() < 2 || !is_numeric(cells[1])) return std::nullopt;
+      if (cells.size() < 2 || !is_numeric(cells[1]) || cells[0].empty() || first.starts_with('('))
+        return std::nullopt;
       columns = cells.size();
     }
     rows.push_back({row, line});

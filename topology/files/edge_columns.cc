@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <set>
 
 #include "topology/files/file_text.h"
 #include "topology/files/link_list.h"
@@ -30,8 +31,15 @@ bool begins_with_numbers(const RowFields& fields) {
   return fields.size() >= 2 && is_numeric(fields[0]) && is_numeric(fields[1]);
 }
 
+bool begins_with_tuples(const RowFields& fields) {
+  const auto is_tuple = [](auto field) { return field.starts_with('(') && field.ends_with(')'); };
+  return fields.size() >= 2 && is_tuple(fields[0]) && is_tuple(fields[1]);
+}
+
 char separator_of_row(std::string_view row, RowFields& fields) {
-  if (split_edge_row(row, ' ', fields) && begins_with_numbers(fields)) return ' ';
+  if (split_edge_row(row, ' ', fields) &&
+      (begins_with_numbers(fields) || begins_with_tuples(fields)))
+    return ' ';
   const std::string_view ends = row.substr(0, std::min(row.find(" {"), row.find(" #")));
   for (const char separator : {';', '\t', ',', '|'})
     if (split_edge_row(ends, separator, fields) && fields.size() >= 2) return separator;
@@ -60,16 +68,59 @@ bool stands_apart(const RowFields& first, std::string_view rest, char separator)
   return rows > 1;
 }
 
+// Whether each row has a name in front, for which the header has no field. R writes such names in
+// quotes, or counts 1, 2, ... Rows that all end alike rather have a weight that the header lacks.
+bool has_row_names(const RowFields& header, std::string_view rest, char separator) {
+  RowFields fields;
+  std::set<std::string_view> names, last_fields;
+  bool are_quoted = true, count = true;
+  for (std::size_t line = 0; !rest.empty();) {
+    const std::string_view row = next_edge_row(rest, line);
+    if (row.empty()) break;
+    if (!split_edge_row(row, separator, fields) || fields.size() != header.size() + 1 ||
+        !names.insert(fields[0]).second)
+      return false;
+    last_fields.insert(fields.back());
+    are_quoted = are_quoted && without_blanks(row).starts_with('"');
+    count = count && fields[0] == std::to_string(names.size());
+  }
+  return !names.empty() && (are_quoted || (count && (last_fields.size() > 1 || header.size() > 2)));
+}
+
+// pandas calls columns without names 0, 1, 2.
+bool counts_columns(const RowFields& fields) {
+  return fields == RowFields{"0", "1"} || fields == RowFields{"0", "1", "2"};
+}
+
+// Whether a first line that counts the columns cannot be a link like the others: these have names,
+// or no weight that is near 2, or they link 0 and 1, too.
+bool is_unlike_links(const RowFields& first, std::string_view rest, char separator) {
+  RowFields fields;
+  std::size_t rows = 0, light_rows = 0;
+  for (std::size_t line = 0; !rest.empty();) {
+    if (!split_edge_row(next_edge_row(rest, line), separator, fields) || fields.size() < 2)
+      continue;
+    if (++rows == 1 && !is_numeric(fields[0]) && !is_numeric(fields[1])) return true;
+    if (first.size() == 2) return false;
+    if (std::minmax(fields[0], fields[1]) == std::minmax(first[0], first[1])) return true;
+    light_rows += fields.size() == 2 || fields[2].starts_with('{') ||
+                  std::abs(number_in<double>(fields[2]).value_or(1)) < 1;
+  }
+  return rows > 1 && light_rows == rows;
+}
+
 void use_header(EdgeColumns& columns, const RowFields& fields, std::size_t line) {
   columns.header_line = line;
   columns.count = fields.size();
-  columns.weight = column_called(fields, "weight weights");
+  columns.weight =
+      column_called(fields, fields[columns.to] == "1" ? "weight weights 2" : "weight weights");
   columns.type = column_called(fields, "type");
   std::string unused;
   for (std::size_t k = 0; k < fields.size() && unused.size() < 200; ++k)
-    if (k != columns.from && k != columns.to && k != columns.weight && k != columns.type &&
-        !fields[k].empty())
-      unused += " " + quoted_name(fields[k]);
+    if (k != columns.from && k != columns.to && k != columns.weight && k != columns.type)
+      unused += " " + (!fields[k].empty() ? quoted_name(fields[k])
+                       : k == 0           ? "the row names"
+                                          : "column " + std::to_string(k + 1));
   if (!unused.empty()) columns.notes.push_back("these columns are not read:" + unused);
 }
 
@@ -86,8 +137,10 @@ std::optional<EdgeColumns> columns_by_name(std::string_view text) {
     if (!from || !to) continue;
     // A title such as "links from A to B" has both words, too.
     if (columns.separator == ' ' && *from + 1 != *to && *to + 1 != *from) continue;
-    columns.from = *from;
-    columns.to = *to;
+    const bool is_shifted = has_row_names(fields, text, columns.separator);
+    if (is_shifted) fields.emplace(fields.begin());
+    columns.from = *from + is_shifted;
+    columns.to = *to + is_shifted;
     if (above > 0)
       columns.notes.push_back("skipped the text above the header in line " + std::to_string(line));
     use_header(columns, fields, line);
@@ -102,6 +155,19 @@ std::size_t closing_quote(std::string_view field) {
   while (at != std::string_view::npos && field.substr(at + 1).starts_with('"'))
     at = field.find('"', at + 2);
   return at;
+}
+
+// networkx calls the nodes of a grid (0, 0), (0, 1), ... Returns 0 for any other field.
+std::size_t closing_parenthesis(std::string_view field) {
+  constexpr std::size_t kLongestTuple = 200;
+  if (!field.starts_with('(')) return 0;
+  std::size_t depth = 0;
+  for (std::size_t at = 0; at < std::min(field.size(), kLongestTuple); ++at) {
+    if (field[at] == ' ' && field[at - 1] != ',') break;
+    if (field[at] == '(') ++depth;
+    if (field[at] == ')' && --depth == 0) return at;
+  }
+  return 0;
 }
 
 }  // namespace
@@ -134,7 +200,9 @@ bool split_edge_row(std::string_view row, char separator, std::vector<std::strin
       break;
     const std::size_t quote = row.front() == '"' ? closing_quote(row) : 0;
     if (quote == std::string_view::npos) return false;
-    const std::size_t end = row.front() == '{' ? row.size() : row.find_first_of(ends, quote);
+    const std::size_t tuple = separator == ' ' ? closing_parenthesis(row) : 0;
+    const std::size_t end =
+        row.front() == '{' ? row.size() : row.find_first_of(ends, std::max(quote, tuple));
     const std::string_view field = without_blanks(row.substr(0, end));
     if (quote > 0 && field.size() != quote + 1) return false;
     fields.push_back(quote > 0 ? without_blanks(field.substr(1, quote - 1)) : field);
@@ -149,17 +217,39 @@ EdgeColumns find_edge_columns(std::string_view text) {
   EdgeColumns columns;
   RowFields first, second;
   std::size_t line = 0;
-  columns.separator = separator_of_row(next_edge_row(text, line), first);
-  if (first.size() < 2 || is_numeric(first[0]) || is_numeric(first[1])) return columns;
-  std::string_view rest = text;
-  std::size_t second_line = line;
-  split_edge_row(next_edge_row(rest, second_line), columns.separator, second);
-  if (!begins_with_numbers(second) &&
-      (columns.separator == ' ' || !stands_apart(first, text, columns.separator)))
+  const std::string_view row = next_edge_row(text, line);
+  columns.separator = separator_of_row(row, first);
+  if (line == 1 && row.starts_with("\t0\t1") && text.find_first_of("0123456789") == 0)
+    split_edge_row(row, columns.separator = '\t', first);  // pandas, with its index
+  const char separator = columns.separator;
+  if (first.size() < 2) return columns;
+  if (!is_numeric(first[0]) && !is_numeric(first[1]) && has_row_names(first, text, separator))
+    first.emplace(first.begin());
+  const bool has_index = first.size() > 2 && (first[0].empty() || first[0] == "Unnamed: 0");
+  const RowFields named(first.begin() + has_index, first.end());
+  const bool counts = counts_columns(named) && (has_index || (line == 1 && row[1] != ' '));
+  if (counts && !has_index && !is_unlike_links(first, text, separator)) {
+    columns.notes.emplace_back(
+        "line 1 is read as a link between 0 and 1; if it is the header of pandas, call the columns "
+        "source and target; otherwise put such a header above it");
     return columns;
-  if (first.size() > (column_called(first, "weight weights") == 2u ? 3u : 2u))
-    refuse_line(line,
-                "this line is no edge; call two columns source and target, or put # before it");
+  }
+  if (!counts) {
+    if (is_numeric(named[0]) || is_numeric(named[1])) return columns;
+    std::string_view rest = text;
+    std::size_t second_line = line;
+    split_edge_row(next_edge_row(rest, second_line), separator, second);
+    const bool may_be_header = separator != ' ' || row.starts_with('"');
+    if (!has_index && !begins_with_numbers(second) &&
+        !(may_be_header && stands_apart(first, text, separator)))
+      return columns;
+    if (named.size() > (column_called(named, "weight weights") == 2u ? 3u : 2u))
+      refuse_line(line,
+                  "this line is no edge; call two columns source and target, or put # before it; "
+                  "an adjacency table needs one row and one column for each node");
+  }
+  columns.from += has_index;
+  columns.to += has_index;
   columns.notes.push_back("line " + std::to_string(line) + " is read as a header");
   use_header(columns, first, line);
   return columns;

@@ -134,15 +134,9 @@ class EdgeLines {
 
   // The third word. networkx writes attributes there, as {'weight': 4, 'color': 'red'}.
   std::string_view weight_word(std::string_view rest) const {
-    constexpr std::string_view kKey = "'weight':";
     std::string_view words = rest;
     const std::string_view word = next_word(words);
-    if (word.starts_with('{')) {
-      const std::size_t at = rest.find(kKey);
-      if (at == std::string_view::npos) return {};
-      rest.remove_prefix(at + kKey.size());
-      return next_word(rest, " \t\r,}");
-    }
+    if (std::set<std::string> unread; word.starts_with('{')) return weight_attribute(rest, unread);
     if (!next_word(words).empty()) fail("more than three words; allowed: u v [weight]");
     return word;
   }

@@ -8,6 +8,7 @@
 #include "topology/files/file_text.h"
 #include "topology/files/graph_file.h"
 #include "topology/files/link_list.h"
+#include "topology/utf8.h"
 
 namespace starling::topology {
 namespace {
@@ -98,9 +99,7 @@ class EdgeListParser : private EdgeLines {
     const std::string_view from = field(columns_.from), to = field(columns_.to);
     if (fields_.size() == 1) fail("one word; allowed: u v [weight]");
     if (from.empty() || to.empty()) fail("an end of the edge is missing");
-    if (fields_.size() > columns_.count)
-      fail(header_.empty() ? "more than three words; allowed: u v [weight]"
-                           : "more fields than the header has");
+    refuse_extra_fields();
     if (first) {
       named_ = !is_numeric(from) && !is_numeric(to);
       renumbers_ = named_ || (renumbers_ && !nodes_);
@@ -110,12 +109,28 @@ class EdgeListParser : private EdgeLines {
            " has names; if that line is no edge, put # before it");
     list_.links.push_back({{end(from), end(to)}, line_number_, row_weight()});
     const std::string type = lower_ascii(field(columns_.type));
-    if (type == "directed" || type == "undirected") set_direction(type == "directed");
+    if (type == "directed" || type == "undirected")
+      set_direction(type == "directed");
+    else if (!type.empty())
+      list_.unread.emplace("type");
   }
 
-  std::optional<double> row_weight() const {
+  void refuse_extra_fields() const {
+    const bool too_many = fields_.size() > columns_.count;
+    if (too_many && !header_.empty())
+      fail("more fields than the header has; name each column, or in R set row.names = FALSE");
+    const std::string_view third = field(2);
+    const bool is_word = !third.empty() && third.find_first_of("{+-.,0123456789") != 0;
+    if (header_.empty() && columns_.separator == ' ' && (too_many || is_word) &&
+        !is_numeric(fields_[0]))
+      fail(
+          "more than two names; if names have spaces, put them in quotes, or write CSV or GraphML");
+    if (too_many) fail("more than three words; allowed: u v [weight]");
+  }
+
+  std::optional<double> row_weight() {
     const std::string_view given = field(columns_.weight);
-    std::string word(given.starts_with('{') ? weight_word(given) : given);
+    std::string word(given.starts_with('{') ? weight_attribute(given, list_.unread) : given);
     if (word.empty()) return {};
     std::replace(word.begin(), word.end(), ',', '.');
     return parse_weight(word, line_number_);
@@ -127,11 +142,12 @@ class EdgeListParser : private EdgeLines {
     const std::string name =
         named_ ? text_of_field(word) : std::to_string(whole(plain_number(word), "node number"));
     const auto [place, fresh] =
-        place_.try_emplace(lower_ascii(name), static_cast<NodeId>(names_.size()));
+        place_.try_emplace(lower_ascii(composed(name)), static_cast<NodeId>(names_.size()));
     if (fresh) names_.push_back(name);
     if (names_.size() > max_nodes_) fail("more than " + std::to_string(max_nodes_) + " nodes");
-    if (names_[place->second] != name)
-      fail("the nodes " + quoted_name(name) + " and " + quoted_name(names_[place->second]) +
+    std::string& known = names_[place->second];
+    if (known != name && (known = composed(known)) != composed(name))
+      fail("the nodes " + quoted_name(name) + " and " + quoted_name(known) +
            " differ only in case; use one spelling, or other names");
     return place->second;
   }

@@ -48,6 +48,7 @@ class GmlParser {
     }
     LinkList list = nodes_.numbered(links_, line_);
     list.directed = directed_;
+    list.unread = unread_;
     if (list.names.empty()) number_by_labels(list);
     return list;
   }
@@ -124,10 +125,18 @@ class GmlParser {
   void read_element(const std::string& kind) {
     const std::size_t line = line_;
     std::map<std::string, std::string> values;
+    std::string_view name;
     read_list(kind, [&](const std::string& key) {
+      if (kind == "node" && key == "name" && text_.starts_with(" \"")) {
+        name = scalar(key);  // igraph writes no label
+        return;
+      }
       if (kind == "node" ? key != "id" && key != "label"
-                         : key != "source" && key != "target" && key != "weight")
+                         : key != "source" && key != "target" && key != "weight") {
+        if (kind == "edge" && key != "id" && key != "key" && !key.ends_with("graphics"))
+          unread_.insert(key);
         return skip_value(key);
+      }
       values.emplace(key, scalar(key));  // a later "ID" or "Source" is an attribute of the user
     });
     const auto required = [&](const std::string& key) {
@@ -137,7 +146,8 @@ class GmlParser {
     if (kind == "node") {
       labels_[required("id")] = values["label"];
       nodes_.add(values["id"], line);
-      return nodes_.label_latest(without_entities(values["label"]));
+      return nodes_.label_latest(
+          without_entities(values["label"].empty() ? name : values["label"]));
     }
     links_.push_back({required("source"), required("target"), line, std::nullopt});
     if (values.contains("weight")) links_.back().weight = parse_weight(values["weight"], line);
@@ -149,6 +159,7 @@ class GmlParser {
   DeclaredNodes nodes_;
   std::map<std::string, std::string> labels_;  // by id
   std::vector<DeclaredNodes::Link> links_;
+  std::set<std::string> unread_;
 };
 
 }  // namespace

@@ -53,6 +53,7 @@ class GraphmlParser {
     if (!seen_graph_) fail("no <graph> in this file");
     LinkList list = nodes_.numbered(edges_, line());
     list.directed = has_arcs_;
+    list.unread = unread_;
     return list;
   }
 
@@ -101,7 +102,10 @@ class GraphmlParser {
     if (name == "key") {
       const bool of_edges =
           attribute(attributes, "for") == nullptr || is("for", "edge") || is("for", "all");
-      if (of_edges && is("attr.name", "weight")) weight_key_ = required(element, attributes, "id");
+      if (of_edges && is("attr.name", "weight"))
+        weight_keys_.insert(required(element, attributes, "id"));
+      else if (is("for", "edge") && attribute(attributes, "attr.name") != nullptr)
+        unread_.insert(attribute(attributes, "attr.name"));
       if (is("for", "node") &&
           (is("attr.name", "name") || (is("attr.name", "label") && !label_key_)))
         label_key_ = required(element, attributes, "id");
@@ -122,7 +126,8 @@ class GraphmlParser {
                         required(element, attributes, "target"), line(), std::nullopt});
       in_edge_ = true;
     } else if (name == "data") {
-      in_weight_ = in_edge_ && weight_key_ && is("key", *weight_key_);
+      in_weight_ = in_edge_ && attribute(attributes, "key") != nullptr &&
+                   weight_keys_.contains(attribute(attributes, "key"));
       in_label_ = in_node_ && label_key_ && is("key", *label_key_);
       data_.clear();
     } else if (name == "hyperedge" || name == "port") {
@@ -153,10 +158,12 @@ class GraphmlParser {
   int depth_ = 0;
   bool seen_graph_ = false, directed_ = false, in_edge_ = false, in_weight_ = false;
   bool in_node_ = false, in_label_ = false;
-  std::optional<std::string> weight_key_, label_key_;
+  std::set<std::string> weight_keys_;  // networkx has one for whole numbers, and one for others
+  std::optional<std::string> label_key_;
   std::string data_;
   bool has_arcs_ = false;
   std::vector<DeclaredNodes::Link> edges_;
+  std::set<std::string> unread_;
 };
 
 }  // namespace

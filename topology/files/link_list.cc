@@ -50,10 +50,28 @@ void refuse_line(std::size_t line, const std::string& what) {
 }
 
 double parse_weight(std::string_view word, std::size_t line, const std::string& context) {
+  // NumPy 2 prints a number as np.float64(0.5), and networkx writes that.
+  if ((word.starts_with("np.") || word.starts_with("NP.")) && word.ends_with(')'))
+    word = word.substr(0, word.size() - 1).substr(word.find('(') + 1);
   const double value = number_in<double>(word.substr(word.starts_with('+'))).value_or(NAN);
   if (!std::isfinite(value))
     refuse_line(line, context + excerpt(word) + " is not a weight; allowed: a finite number");
   return value;
+}
+
+std::string_view weight_attribute(std::string_view attributes, std::set<std::string>& unread) {
+  std::string_view weight;
+  for (auto end = attributes.find("':"); end != std::string_view::npos;
+       end = attributes.find("':")) {
+    std::string_view key = attributes.substr(0, end);
+    key.remove_prefix(key.rfind('\'') + 1);
+    attributes.remove_prefix(end + 2);
+    if (key != "weight")
+      unread.emplace(key);
+    else if (weight.empty())
+      weight = next_word(attributes, " \t\r,}");
+  }
+  return weight;
 }
 
 void forget_unit_weights(LinkList& list) {

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -23,6 +24,7 @@ struct LinkList {
   bool both_ends = false;  // the format lists each edge twice, so that needs no note
   std::vector<Link> links;
   std::vector<std::string> names, notes;  // as in AnyGraphFile
+  std::set<std::string> unread;           // attributes of the links besides the weight
 };
 
 // The parsers. docs/reference/graphs.md says what each one accepts.
@@ -35,6 +37,11 @@ LinkList parse_matrix_market(std::string_view text, NodeId max_nodes);
 std::optional<LinkList> parse_dense_matrix(std::string_view text, NodeId max_nodes);
 // The same for a matrix with the names of its nodes.
 std::optional<LinkList> parse_adjacency_table(std::string_view text, NodeId max_nodes);
+// One of these two with a title, totals or remarks. Nothing if the text has none of them.
+std::optional<LinkList> parse_framed_table(std::string_view text, NodeId max_nodes);
+bool names_total(std::string_view name);  // "Total", "Sum" and the like
+// Nothing unless write_adjlist or write_multiline_adjlist of networkx has written the text.
+std::optional<LinkList> parse_adjacency_list(std::string_view text, NodeId max_nodes);
 
 // How far a sum of given weights may be off: they may be float32, or have six decimals.
 inline constexpr double kWeightRounding = 5e-6;
@@ -43,6 +50,10 @@ inline constexpr double kWeightRounding = 5e-6;
 
 // Errors    GraphError unless the word is a finite number; its text begins with `context`.
 double parse_weight(std::string_view word, std::size_t line, const std::string& context = {});
+
+// The weight among attributes as networkx writes them: {'weight': 4, 'color': 'red'}. Empty if
+// there is none. The names of the other attributes go to `unread`.
+std::string_view weight_attribute(std::string_view attributes, std::set<std::string>& unread);
 
 // Weights that are all 0 or 1 only say which links exist.
 void forget_unit_weights(LinkList& list);

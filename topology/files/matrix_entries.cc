@@ -44,9 +44,10 @@ class MatrixLinks {
   LinkList finish() && {
     const std::optional<Fault> asymmetry = pair_up();
     if (asymmetry && (is_adjacency_ || diagonal_.empty()))
-      refuse_line(asymmetry->line, asymmetry->what +
-                                       "; allowed: a symmetric matrix (w_ij = w_ji), " +
-                                       "or a mixing matrix with a diagonal whose columns sum to 1");
+      refuse_line(asymmetry->line,
+                  asymmetry->what + "; allowed: a symmetric matrix (w_ij = w_ji), " +
+                      "or a mixing matrix with a diagonal whose columns sum to 1; " +
+                      "write one-way links as GraphML, or as an edge list with '# directed true'");
     if (asymmetry) use_arcs();
     if (is_adjacency_) {
       for (LinkList::Link& link : list_.links)
