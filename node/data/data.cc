@@ -121,6 +121,11 @@ bool is_libsvm(std::string_view start) {
     line = line.substr(0, line.find('#'));
     const bool separated = line.find_first_of(",;|") != std::string_view::npos;
     const auto label = next_word(line);
+    if (separated && label.find_first_not_of("0123456789,") == label.npos &&
+        line.find_first_not_of("0123456789.e+-: \r") == line.npos && !label.ends_with(',') &&
+        std::ranges::count(line, ':') > 1 &&
+        std::ranges::count(line, ':') == std::ranges::count(line, ' '))
+      return true;  // with several labels, which the parser explains
     if (double number = 0; !label.empty() && !parse_number(label, number) &&
                            start.substr(0, start.find(':')).find_first_of(",;|") != start.npos)
       return false;  // a title, perhaps with a time of day
@@ -136,7 +141,8 @@ Dataset load_text(Source& source, const std::string& labels, LabelKind kind, con
   char mark[kByteOrderMark.size()];  // Excel writes one
   if (source.peek().starts_with(kByteOrderMark)) source.read(mark, sizeof mark);
   const bool one_column =
-      trained && (trained->columns - trained->intercept == 1 || !trained->form.only_numbers());
+      trained ? trained->columns - trained->intercept == 1 || !trained->form.only_numbers()
+              : !options.needs_label;
   const bool table = !is_libsvm(source.peek()) ||
                      (one_column && source.peek().find(':') == std::string_view::npos);
   if (labels.starts_with(kLabel)) options.label = labels.substr(kLabel.size());
@@ -147,7 +153,7 @@ Dataset load_text(Source& source, const std::string& labels, LabelKind kind, con
                              : " is a LIBSVM file, which contains the labels: remove this key"));
   if (table) return parse_csv(source, options, kind, store, trained);
   if (!trained) refuse_columns(source, options);
-  return parse_libsvm(source, store);
+  return parse_libsvm(source, store, trained);
 }
 
 // Only sparse rows can have more columns than their file shows.
@@ -199,6 +205,7 @@ TableOptions table_options(const program::ObjectiveSettings& settings) {
   options.trials = settings.trials;
   options.counts = find_objective(settings.kind)->counts;
   options.survival = find_objective(settings.kind)->survival;
+  options.needs_label = settings.kind != "vectors" && settings.kind != "matrix_factorization";
   options.two_classes = settings.kind == "logistic";
   options.all_levels = !settings.intercept && settings.scale != "standardize";
   options.features = settings.features;

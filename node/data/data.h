@@ -110,6 +110,7 @@ struct TableOptions {
   std::string header = "auto";               // "true", "false"
   std::string missing = "refuse";            // "drop", "mean"
   bool labels = true;                        // false: rows to predict, whose labels do not matter
+  bool needs_label = true;                   // false: only the key `label` makes a column the label
   std::uint64_t features = 0;  // for all formats: number of columns; 0: as in the file
   std::vector<std::string> names, missing_codes, categorical, reference;  // as their keys
   std::string event, offset, exposure, weights, time, entry, cluster, trials;

@@ -66,6 +66,7 @@ void note_event(Dataset& data) {
 
 std::string label_of(const Dataset& data) {
   if (!data.label_name.empty() || data.form.variables.empty()) return data.label_name;
+  if (data.form.label_field == data.form.fields) return {};
   return "column " + std::to_string(data.form.label_field + 1);
 }
 

@@ -14,6 +14,9 @@
 namespace starling::data {
 namespace {
 
+constexpr const char* kSameFirstIndex =
+    "; write all LIBSVM files with zero_based=False, or all with a comment, which states the index";
+
 // "node 1", "nodes 0, 2"; a long list is cut.
 std::string nodes_text(const std::vector<std::uint32_t>& nodes) {
   constexpr std::size_t kMost = 5;
@@ -96,6 +99,7 @@ Profile heading_of(const Dataset& data) {
   profile.columns = data.column_names;
   profile.width = data.columns;
   profile.sparse = !data.dense();
+  profile.from_zero = data.form.from_zero;
   profile.label = label_of(data);
   for (std::size_t j = 0; j < data.form.variables.size(); ++j)
     if (data.form.variables[j].has_levels()) profile.levels[j] = {};
@@ -147,7 +151,7 @@ std::vector<std::string> merge_classes(std::span<const std::uint32_t> nodes,
 }  // namespace
 
 Profile Profile::heading() const {
-  Profile bare{columns, width, sparse, {}, {}, 0, label, levels};
+  Profile bare{columns, width, sparse, {}, {}, 0, label, levels, from_zero};
   for (auto& [j, names] : bare.levels) names.clear();
   return bare;
 }
@@ -177,6 +181,9 @@ void require_equal_headings(std::span<const std::uint32_t> nodes,
                  "; give it the same name and meaning in all files, and set shared.objective.label",
                  [](const Profile& p) { return double_quoted(p.label); });
   require_equal_columns(nodes, profiles);
+  if (std::ranges::all_of(profiles, &Profile::sparse))
+    require_same(nodes, profiles, "columns differ: the first index", kSameFirstIndex,
+                 [](const Profile& p) { return p.from_zero ? "0" : "1"; });
   std::set<std::string> categories;
   for (const Profile& profile : profiles) categories.merge(categories_of(profile));
   if (std::ranges::all_of(profiles,
@@ -194,6 +201,9 @@ void require_heading_of_run(const Profile& own, const Profile& schema) {
   if (folded(own.label) != folded(schema.label) && !own.label.empty() && !schema.label.empty())
     throw ConfigError("the label is " + double_quoted(own.label) + ", but this run uses " +
                       double_quoted(schema.label));
+  if (own.sparse && schema.sparse && own.from_zero != schema.from_zero)
+    throw ConfigError(std::string("the file and this run differ in their first index") +
+                      kSameFirstIndex);
   const auto extra = extra_column(own, schema), lacking = extra_column(schema, own);
   if (extra)
     throw ConfigError("column " + std::to_string(*extra + 1) + " is " +

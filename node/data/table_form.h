@@ -30,7 +30,8 @@ struct Variable {
 struct TableForm {
   std::vector<Variable> variables;  // the terms, then offset and weight; empty: not a table
   bool named = false, header = false, decimal_comma = false;
-  std::uint64_t fields = 0, label_field = 0;  // of a line
+  std::uint64_t fields = 0, label_field = 0;  // of a line; equal if it has no label
+  bool from_zero = false;                     // no table, but LIBSVM whose first index is 0
 
   // column "age", or column 3
   std::string title(const Variable& variable) const;

@@ -61,7 +61,11 @@ void assign_rows(Experiment& experiment, const Settings& settings) {
       throw ConfigError("shared.objective.data = \"" + printable(settings.objective.data) +
                         "\": has " + std::to_string(experiment.data.rows()) + " rows; " +
                         settings.objective.kind + " needs one row for each of the " +
-                        std::to_string(nodes) + " nodes");
+                        std::to_string(nodes) + " nodes" +
+                        (experiment.data.rows() == nodes + 1 && !experiment.data.form.header &&
+                                 !experiment.data.form.variables.empty()
+                             ? "; if the first line has names, set header = true"
+                             : ""));
     for (std::uint32_t node = 0; node < nodes; ++node) experiment.rows[node] = {node};
     return;
   }
@@ -188,6 +192,10 @@ Dataset read_rows(const Config& config, const Experiment& experiment,
     throw ConfigError(
         "shared.objective.features is missing: with shared.privacy.noise, the largest index of a "
         "LIBSVM file would reveal a row; set the number of columns");
+  if (config.shared.privacy.on() && rows.form.from_zero)
+    throw ConfigError(file +
+                      ": with shared.privacy.noise, an index 0 would reveal its row; write the "
+                      "file with zero_based=False");
   for (const Variable& variable : rows.form.variables) {
     if (variable.role != Variable::Role::category) continue;
     const std::string column = file + ": " + rows.form.title(variable) + " is a category: ";

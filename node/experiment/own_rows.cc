@@ -115,9 +115,11 @@ void mask(std::vector<ColumnSums>& sums, Words& census, const KeyPair& own,
 // --- profiles as JSON
 
 Json json_of(const data::Profile& p) {
-  return {{"columns", p.columns}, {"width", p.width},         {"sparse", p.sparse},
-          {"classes", p.classes}, {"exponents", p.exponents}, {"rows", p.rows},
-          {"label", p.label},     {"levels", p.levels}};
+  Json json = {{"columns", p.columns}, {"width", p.width},         {"sparse", p.sparse},
+               {"classes", p.classes}, {"exponents", p.exponents}, {"rows", p.rows},
+               {"label", p.label},     {"levels", p.levels}};
+  if (p.from_zero) json["from_zero"] = true;
+  return json;
 }
 
 data::Profile profile_of_json(const Json& json) {
@@ -129,6 +131,7 @@ data::Profile profile_of_json(const Json& json) {
   json.at("exponents").get_to(p.exponents);
   json.at("rows").get_to(p.rows);
   p.label = json.value("label", "");
+  p.from_zero = json.value("from_zero", false);
   if (json.contains("levels")) json.at("levels").get_to(p.levels);
   for (const auto& [column, levels] : p.levels)
     if (column >= p.width || levels.size() > kMaxLevels + 1) throw std::invalid_argument("levels");

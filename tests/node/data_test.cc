@@ -65,14 +65,15 @@ TEST_F(Loading, RefusesLibsvmWithTheLine) {
   expect_refused("+1 1:1\nx 1:1\n", "data:2: 'x' is not a label");
   expect_refused("+1 1:1\n\n-1 3:1 2:1\n", "data:3: index 2 after 3");
   expect_refused("+1 1:1 1:2\n", "indices must ascend");
-  expect_refused("+1 0:1\n", "index 0: expected 1 to");
+  expect_refused("+1 0:1 0:2\n", "index 0 after 0");
+  expect_refused("0,2 0:1 1:1\n", "one file for each label");
   expect_refused("+1 4294967297:1\n", "expected 1 to");
   expect_refused("+1 99999999999999999999:1\n", "not index:value");
   expect_refused("+1 1:\n", "'1:' is not index:value");
   expect_refused("+1 1:2x\n", "'1:2x' is not index:value");
   expect_refused("+1 1:nan\n", "not index:value");
   expect_refused("+1 1:1e999\n", "not index:value");
-  expect_refused("+1 qid:3 1:1\n", "'qid:3'");
+  expect_refused("+1 1:1 qid:3\n", "'qid:3'");
   expect_refused("1 -1:1\n", "'-1:1'");
   expect_refused("++1 1:1\n", "not a label");
   expect_refused("1\n-1\n", "no 'index:value' in any row");

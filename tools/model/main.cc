@@ -40,7 +40,7 @@ CliProgram describe() {
   return program;
 }
 
-// Prints the predictions for the entries that a sparse row lacks, as COLUMN:VALUE from 1.
+// Prints the predictions for the entries that a sparse row lacks, as COLUMN:VALUE, counted as in the file.
 void print_missing_entries(const Dataset& rows, std::uint64_t row, std::vector<double> values) {
   for (std::uint64_t k = rows.row_begin[row]; k < rows.row_begin[row + 1]; ++k)
     if (rows.value[k] != 0)
@@ -48,7 +48,7 @@ void print_missing_entries(const Dataset& rows, std::uint64_t row, std::vector<d
   const char* space = "";
   for (std::size_t j = 0; j < values.size(); ++j) {
     if (std::isnan(values[j])) continue;
-    std::printf("%s%zu:%.17g", space, j + 1, values[j]);
+    std::printf("%s%zu:%.17g", space, j + !rows.form.from_zero, values[j]);
     space = " ";
   }
   std::puts("");

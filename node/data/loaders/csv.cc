@@ -36,7 +36,7 @@ class TableReader {
         data_(store) {
     Fields fields;
     if (records_.sample().empty() && !records_.next(fields)) source.fail("has no rows");
-    if (records_.sample().empty() || (records_.width() < 2 && !trained))
+    if (records_.sample().empty() || (records_.width() < 2 && !trained && options.needs_label))
       source.fail(
           "has only one column: expected features and a label, separated by , ; tab | or blanks");
     layout_ = layout_of(records_, source.name(), options, trained);
@@ -253,6 +253,9 @@ Dataset TableReader::read() {
   describe();
   if (!table_.trained) note_suspicious_parts(data_);
   if (!table_.trained) row_fields_->add_notes(data_);
+  // matrix_factorization ignores labels, but its rows must have some.
+  while (!table_.trained && !options_.needs_label && data_.label.size() < data_.rows())
+    data_.label.push_back(0);
   return std::move(data_);
 }
 

@@ -26,6 +26,7 @@ constexpr Format kFormats[] = {
     {"$FL2"sv, "an SPSS file"},
     {"<stata"sv, "a Stata file"},
     {"%PDF"sv, "PDF"},
+    {"%%MatrixMarket"sv, "Matrix Market"},
     {"\x80\x02"sv, "a Python pickle"},
     {"\x80\x03"sv, "a Python pickle"},
     {"\x80\x04"sv, "a Python pickle"},

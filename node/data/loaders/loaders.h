@@ -59,8 +59,9 @@ class Source {
 //
 // Errors  ConfigError with file, line or byte, and what was expected.
 
-// Lines "label index:value ...", with ascending indices from 1. '#' begins a comment.
-Dataset parse_libsvm(Source& source, const DataStore& store = {});
+// Lines "label index:value ...", with ascending indices. '#' begins a comment. The indices count
+// from 0 if the comment of scikit-learn says so, if one of them is 0, or if those of `trained` did.
+Dataset parse_libsvm(Source& source, const DataStore& store = {}, const Dataset* trained = nullptr);
 // Fields separated by ',', ';', tab, '|' or blanks. The labels are positions in `class_names`, or
 // numbers. Categories are not encoded yet (categories.h).
 //

@@ -84,7 +84,8 @@ std::string parse_npy_header(std::string_view text, NpyHeader& header) {
     std::string key;
     if (!reader.text(key) || !reader.take(':')) return "has no key where one is expected";
     if (key == "descr" && !descr) {
-      if (!reader.text(header.descr)) return "has a descr that is not a simple type";
+      if (!reader.text(header.descr))
+        return "has a descr that is not a simple type: save a plain array of numbers, not records";
       descr = true;
     } else if (key == "fortran_order" && !order) {
       header.fortran_order = reader.take(std::string_view("True"));

@@ -12,6 +12,11 @@
 namespace starling::data {
 namespace {
 
+// pandas gives such a name to its own index when it reads a file again.
+bool names_index(std::string_view name) {
+  return name == "Unnamed: 0" || name.starts_with("Unnamed: 0.");
+}
+
 class Planner {
  public:
   Planner(const Records& records, const std::string& file, const TableOptions& options,
@@ -38,6 +43,12 @@ class Planner {
         find("label", options_.label);
       match_training(plan_, *trained_, options_, file_);
       if (options_.labels) find_row_fields();
+      if (plan_.form.header && !plan_.form.named) note_order_of_columns();
+    } else if (options_.label.empty() && !options_.needs_label) {
+      plan_.form.label_field = used_;
+      if (options_.own_rows && used_ > 0) refuse_row_as_names(used_ - 1);
+      find_row_fields();
+      choose_variables();
     } else {
       plan_.form.label_field = options_.label.empty() ? used_ - 1 : find("label", options_.label);
       plan_.label = plan_.form.label_field;
@@ -87,6 +98,7 @@ class Planner {
   // separator.
   void align_first() {
     while (first_.size() > width_ && first_.back().empty()) first_.pop_back();
+    if (first_.size() == width_ + 1 && first_[0] == "#") first_.erase(first_.begin());  // NumPy
     if (first_.size() + 1 == width_) {
       first_.push_back("");
       if (!blank(width_ - 1)) {
@@ -152,12 +164,18 @@ class Planner {
       plan_.form.fields = used_ = options_.names.size();
       plan_.names = options_.names;
       plan_.names.resize(width_);
+    } else if (trained_ && used_ > 1 && first_[0] == "0" && first_[1] == "1" &&
+               first_[used_ - 1] == std::to_string(used_ - 1)) {
+      plan_.notes.emplace_back(
+          "the first line counts 0, 1, ..., but was read as a row: if pandas wrote it, use "
+          "header=False");
     } else if (guessed) {
       plan_.notes.push_back("the first line was read as data: if it has names, set header = true");
     }
   }
 
   bool has_header() const {
+    if (trained_ && options_.header == "auto" && counts() && is_of_pandas()) return true;
     if (const auto known = trained_ ? header_by_training(first_, *trained_) : std::nullopt)
       return *known;
     if (options_.header != "auto") return options_.header == "true";
@@ -204,7 +222,26 @@ class Planner {
         return false;
     }
     const auto& rows = records_.sample();
-    return next >= 3 || (next == 2 && first_[0].empty() && rows.size() > 1 && rows[1][0] == "0");
+    return next >= 3 || (next == 2 && first_[0].empty() && rows.size() > 1 &&
+                         (rows[1][0] == "0" || (rows.size() > 4 && has_index())));
+  }
+
+  // Whether the first column has different whole numbers, as the index of pandas has.
+  bool has_index() const {
+    std::set<std::string> seen;
+    return !below(0, [&](const std::string& field) {
+      return !number_in<std::uint64_t>(field) || !seen.insert(field).second;
+    });
+  }
+
+  // Whether the counting first line is surely no row: it has no index, or the only whole numbers.
+  bool is_of_pandas() const {
+    const auto is_bare = [](const std::string& field) { return field.find('.') == field.npos; };
+    if (records_.sample().size() < 2) return false;
+    if (first_[0].empty()) return has_index();
+    for (std::size_t column = 0; column < used_; ++column)
+      if (first_[column] != std::to_string(column) || below(column, is_bare)) return false;
+    return true;
   }
 
   // Finds a column by its name, or by its number from 1.
@@ -271,14 +308,17 @@ class Planner {
     using Role = Variable::Role;
     auto& variables = plan_.form.variables;
     const std::vector<Variable> last = row_terms();
-    std::set<std::size_t> ignored{*plan_.label}, categorical;
+    std::set<std::size_t> ignored{plan_.form.label_field}, categorical;
     for (const Variable& variable : last) ignored.insert(variable.field);
     const RowFields& fields = plan_.row_fields;
     ignored.insert(fields.strata.begin(), fields.strata.end());
     for (const auto& field : {fields.time, fields.entry, fields.trials})
       if (field) ignored.insert(*field);
     if (fields.cluster && options_.columns.empty()) ignored.insert(*fields.cluster);
-    for (const std::string& name : options_.ignore) find_ignored(name, ignored);
+    std::set<std::size_t> unwanted;
+    for (const std::string& name : options_.ignore) find_ignored(name, unwanted);
+    if (unwanted.contains(plan_.form.label_field)) note_default_label("ignore");
+    ignored.merge(unwanted);
     for (const std::string& name : options_.categorical)
       categorical.insert(find("categorical", name));
     for (const std::string& code : options_.missing_codes)
@@ -292,6 +332,7 @@ class Planner {
     };
     for (const std::string& name : options_.columns) {
       const std::size_t column = find("columns", name);
+      if (column == plan_.label) note_default_label("columns");
       if (column == fields.time || column == fields.entry ||
           std::ranges::count(fields.strata, column) > 0)
         plan_.notes.push_back("the column " + double_quoted(name) +
@@ -307,14 +348,31 @@ class Planner {
     refuse_equal_names();
   }
 
+  void note_default_label(const std::string& key) {
+    if (options_.label.empty())
+      plan_.notes.push_back(
+          plan_.title(plan_.form.label_field) + " is in `" + key +
+          "`, but as the last column it is the label: set `label` to choose another");
+  }
+
+  void note_order_of_columns() {
+    std::vector<std::string> used;
+    for (const Variable& variable : plan_.form.variables)
+      if (variable.role != Variable::Role::site) used.push_back(plan_.name(variable.field));
+    plan_.notes.push_back("the model has no names of columns, so it reads these by their order: " +
+                          double_quoted(used) +
+                          (plan_.label ? "; " + plan_.title(*plan_.label) + " is the label" : ""));
+  }
+
   // Leaves out row numbers and blank columns, and says so.
   bool leave_out(std::size_t column) {
     if (!plan_.form.header) return false;
     const std::string& name = plan_.names[column];
-    if (!name.empty() && !(column == 0 && name == "Unnamed: 0")) return false;
+    if (!name.empty() && !names_index(name)) return false;
     const std::string number = std::to_string(column + 1);
-    if (column == 0)
-      plan_.notes.push_back("left out column 1, which has no name: it probably numbers the rows");
+    if (column == 0 || !name.empty())
+      plan_.notes.push_back("left out column " + number +
+                            ", which has no name: it probably numbers the rows");
     else if (blank(column))
       plan_.notes.push_back("left out column " + number + ", which has no name and no values");
     else
@@ -360,7 +418,7 @@ std::optional<std::size_t> TableLayout::find(const std::string& wanted,
 }
 
 std::string TableLayout::name(std::size_t field) const {
-  return names.empty() || names[field].empty() ? std::to_string(field + 1) : names[field];
+  return field >= names.size() || names[field].empty() ? std::to_string(field + 1) : names[field];
 }
 
 std::string TableLayout::title(std::size_t field) const {

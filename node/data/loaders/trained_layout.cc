@@ -128,11 +128,19 @@ void match_training(TableLayout& layout, const Dataset& trained, const TableOpti
   }
   const bool empty_label = layout.width == form.fields && form.label_field + 1 == form.fields;
   const std::uint64_t count = empty_label ? layout.width : layout.form.fields;
-  const Placement placement = place_by_count(form, count, layout.label, file);
+  // pandas and R write row names. They are no column of the model, unless the training had them.
+  const bool had_index =
+      count == form.fields && form.label_field > 0 && std::ranges::count(fields_of(form), 0) == 0;
+  const std::size_t skipped =
+      layout.form.header && layout.names[0].empty() && !had_index && layout.label != 0u ? 1 : 0;
+  if (layout.label && options.label != std::to_string(form.label_field + 1))
+    *layout.label -= skipped;
+  const Placement placement = place_by_count(form, count - skipped, layout.label, file);
   layout.label = placement.label;
+  if (layout.label) *layout.label += skipped;
   std::size_t next = 0;
   for (Variable& variable : layout.form.variables)
-    if (variable.role != Variable::Role::site) variable.field = placement.fields[next++];
+    if (variable.role != Variable::Role::site) variable.field = placement.fields[next++] + skipped;
 }
 
 }  // namespace starling::data
