@@ -107,7 +107,7 @@ class Tables(Case):
 
     def test_the_header_of_numpy_is_names_or_a_comment(self):
         for header, keys in (("a b c y", {"label": "y"}), ("my data", {}),
-                             ("rows of the second trial\nin May", {})):
+                             ("rows of the second trial\nof May", {})):
             with self.subTest(header):
                 numpy.savetxt(self.file, TABLE, header=header)
                 self.train(**keys)

@@ -40,7 +40,7 @@ CliProgram describe() {
   return program;
 }
 
-// Prints the predictions for the entries that a sparse row lacks, as COLUMN:VALUE, counted as in the file.
+// Prints the predictions for the entries that a sparse row lacks, as INDEX:VALUE like its file.
 void print_missing_entries(const Dataset& rows, std::uint64_t row, std::vector<double> values) {
   for (std::uint64_t k = rows.row_begin[row]; k < rows.row_begin[row + 1]; ++k)
     if (rows.value[k] != 0)

@@ -1,7 +1,7 @@
-// The adjacency lists of networkx. Both begin with three comments, of which the second has the time.
+// The adjacency lists of networkx. Both begin with three comments; the second has the time.
 //
 //   write_adjlist             a line for each node: the node and its neighbors
-//   write_multiline_adjlist   the node and the number of its neighbors, then a line for each of them
+//   write_multiline_adjlist   the node and the number of its neighbors, then a line for each
 //
 // An undirected graph lists each link at its earlier node only. So a link to an earlier node shows
 // that the graph is directed.
