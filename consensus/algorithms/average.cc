@@ -1,3 +1,4 @@
+#include "consensus/algorithms/correction.h"
 #include "consensus/algorithms/registry.h"
 
 namespace starling::algorithms {
@@ -19,7 +20,19 @@ Program average(Context<Real>& self) {
     x = co_await self.gradient(x);
     x = -x;
   }
-  while (co_await self.next_step()) x = co_await self.mix(x);
+  if (sizeof(Real) == sizeof(double) || !self.parameters().codec) {
+    while (co_await self.next_step()) x = co_await self.mix(x);
+    co_return;
+  }
+  // Each mix would add the early rounding errors of the codec to the mean again.
+  Correction<Real> anchored(self, nullptr);
+  while (co_await self.next_step()) {
+    auto mixing = anchored.mix(x);
+    auto&& mixed = co_await mixing;
+    anchored.apart(x, mixed);
+    x = mixed;
+    co_await anchored.end_step(x);
+  }
 }
 
 extern const AlgorithmEntry average_entry = {.name = "average",

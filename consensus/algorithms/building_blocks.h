@@ -28,6 +28,21 @@ Task<Vector<Real>> local_steps(Context<Real>& self, const Vector<Real>& x,
 template <class Real>
 void proximal_step(const Context<Real>& self, Vector<Real>& x);
 
+// A codec never forgets a rounding error in (I - W) copy, and adds it to the mean of each mix. A
+// tracker would add these up. But it tends to 0, so in float32 its copy may fade, and the error
+// with it.
+//
+// Requires  the tracker is the second vector that a step mixes, and its mix has finished.
+template <class Real>
+void fade_copy_of_tracker(Context<Real>& self) {
+  constexpr double kFading = 1.0 / 16;  // of the share of a difference that the codec passes on
+  const Codec& codec = self.parameters().codec;
+  if (sizeof(Real) == sizeof(double) || !codec || self.parameters().sampling.batch > 0) return;
+  const auto kept = static_cast<Real>(1 - kFading * codec.entry->delta(codec));
+  self.state("copy.1") *= kept;
+  self.state("copy.1.apart") *= kept;
+}
+
 // The update of a tracker:  y = mixed + now - before.
 //
 // A tracker never forgets a rounding error, and the limit of the run moves with their sum. So in
@@ -44,6 +59,7 @@ void track(Context<Real>& self, Vector<Real>& y, const Vector<Real>& mixed, cons
       y[k] = static_cast<Real>(sum);
       lost[k] = static_cast<Real>(sum - y[k]);
     }
+    fade_copy_of_tracker(self);
   }
 }
 

@@ -1,5 +1,6 @@
 #include <cmath>
 
+#include "consensus/algorithms/correction.h"
 #include "consensus/algorithms/registry.h"
 
 namespace starling::algorithms {
@@ -22,15 +23,17 @@ template <class Real>
 Program d_admm(Context<Real>& self) {
   auto& x = self.state("x");
   auto& y = self.state("y");
+  Correction correction(self, &y);
   while (co_await self.next_step()) {
     const Real eta = self.step_size();
     const Real top = static_cast<Real>(self.constants().smoothness) + 1 / eta;
     const Real root =
         std::sqrt(top / (static_cast<Real>(self.constants().strong_convexity) + 1 / eta));
-    auto mixing = self.mix(x);
-    const auto& mixed = co_await mixing;
+    auto mixing = correction.mix(x);
+    auto&& mixed = co_await mixing;
+    const auto apart = correction.apart(x, mixed);
     const auto target = self.evaluate(mixed - y);
-    y += (x - mixed) / Real(2);
+    correction.add(apart / Real(2));
     Vector<Real> v = x;
     for (int left = static_cast<int>(std::ceil(5 * root)); left > 0; --left) {
       auto gradient = self.full_gradient(v);
@@ -39,6 +42,7 @@ Program d_admm(Context<Real>& self) {
       x = v - (g + (v - target) / eta) / top;
       v = x + (root - 1) / (root + 1) * (x - previous);
     }
+    co_await correction.end_step(x);
   }
 }
 

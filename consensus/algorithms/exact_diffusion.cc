@@ -1,6 +1,7 @@
 #include <algorithm>
 
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/correction.h"
 
 namespace starling::algorithms {
 
@@ -27,14 +28,17 @@ template <class Real>
 Program exact_diffusion(Context<Real>& self) {
   auto& x = self.state("x");
   auto& y = self.state("y");
+  Correction correction(self, &y);
   while (co_await self.next_step()) {
     const Real share = Real(1) / static_cast<Real>(self.local_steps());
     const auto h = co_await local_steps(self, x, &y, share);
-    auto mixing = self.mix(h);
-    const auto& mixed = co_await mixing;
+    auto mixing = correction.mix(h);
+    auto&& mixed = co_await mixing;
+    const auto apart = correction.apart(h, mixed);
     x = (h + mixed) / Real(2);
     proximal_step(self, x);
-    y += (h - mixed) / Real(2);
+    correction.add(apart / Real(2));
+    co_await correction.end_step(h);
   }
 }
 

@@ -1,3 +1,4 @@
+#include "consensus/algorithms/correction.h"
 #include "consensus/algorithms/registry.h"
 
 namespace starling::algorithms {
@@ -19,15 +20,17 @@ template <class Real>
 Program extra(Context<Real>& self) {
   auto& x = self.state("x");
   auto& y = self.state("y");
+  Correction correction(self, &y);
   while (co_await self.next_step()) {
     const Real eta = self.step_size();
-    auto mixing = self.mix(x);
+    auto mixing = correction.mix(x);
     auto gradient = self.gradient(x);
-    const auto& mixed = co_await mixing;
+    auto&& mixed = co_await mixing;
     const auto& g = co_await gradient;
-    const auto previous = x;
+    const auto apart = correction.apart(x, mixed);
     x = mixed - eta * g - y;
-    y += (previous - mixed) / Real(2);
+    correction.add(apart / Real(2));
+    co_await correction.end_step(x);
   }
 }
 

@@ -47,6 +47,13 @@ Program gt_saga(Context<Real>& self) {
     const std::uint64_t s = self.random(Purpose::local_steps).below(batches);
     enter(s, co_await self.gradient_of_batch(x, s));
     track(self, y, co_await mixing_y, v, previous);
+    // The running mean never forgets a rounding error. In float32, each epoch computes it anew.
+    if (sizeof(Real) == sizeof(float) && self.step() % batches == 0)
+      for (Eigen::Index k = 0; k < x.size(); ++k) {
+        double sum = 0;
+        for (Eigen::Index at = k; at < table.size(); at += x.size()) sum += table[at];
+        mean[k] = static_cast<Real>(sum / static_cast<double>(batches));
+      }
   }
 }
 

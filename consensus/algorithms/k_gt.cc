@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/correction.h"
 #include "consensus/algorithms/stability.h"
 
 namespace starling::algorithms {
@@ -30,7 +31,8 @@ Program k_gt(Context<Real>& self) {
     const auto& mixed = co_await mixing_v;
     x = co_await mixing_x;
     x -= path * mixed;
-    c += mixed - v;
+    accumulate(self, c, mixed - v);
+    fade_copy_of_tracker(self);
   }
 }
 

@@ -1,5 +1,6 @@
 #include <cmath>
 
+#include "consensus/algorithms/correction.h"
 #include "consensus/algorithms/registry.h"
 #include "consensus/algorithms/stability.h"
 
@@ -60,6 +61,35 @@ Program mudag(Context<Real>& self) {
   }
 }
 
+// The same in float32. There the invariant needs a correction of its own, whose mean is 0:
+//
+//   v_t = x_t - y_{t-1} + eta grad f(y_{t-1}),      u_t = y_t - eta grad f(y_t) + v_t
+//   v_{t+1} = v_t - (u_t - x_{t+1})
+Program mudag_in_float(Context<float>& self) {
+  auto& x = self.state("x");
+  auto& y = self.state("y");
+  const float eta = self.step_size();
+  const auto beta = static_cast<float>(mudag_momentum(self.constants(), self.exact_step_size()));
+  if (self.fresh()) {
+    y = x;
+  } else if (!self.find_state("v")) {  // an older checkpoint has the states of mudag()
+    self.state("v") = (x - self.state("y_previous")) + eta * self.state("g_previous");
+  }
+  auto& v = self.state("v");
+  Correction correction(self, &v);
+  while (co_await self.next_step()) {
+    auto gradient = self.gradient(y);
+    const auto& g = co_await gradient;
+    const auto u = self.evaluate(y + (v - eta * g));
+    auto mixing = correction.mix(u);
+    auto&& mixed = co_await mixing;
+    correction.add(-correction.apart(u, mixed));
+    y = mixed + beta * (mixed - x);
+    x = mixed;
+    co_await correction.end_step(x);
+  }
+}
+
 // (x, y, v), v_t = x_t - (1 - eta h) y_{t-1}
 const Recursion mudag_recursion = {
     3, Recursion::Last::zero_mean,
@@ -76,7 +106,7 @@ extern const AlgorithmEntry mudag_entry = {
     .name = "mudag",
     .summary = "accelerated; needs strong convexity and a strong mix",
     .source = "Ye, Luo, Zhou & Zhang 2023",
-    .make_float = mudag,
+    .make_float = mudag_in_float,
     .make_double = mudag,
     .step_size = [](const RunParameters& a) { return 1 / a.constants.global_smoothness; },
     .mini_batches = false,

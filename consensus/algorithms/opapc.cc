@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "consensus/algorithms/correction.h"
 #include "consensus/algorithms/registry.h"
 
 namespace starling::algorithms {
@@ -44,6 +45,7 @@ Program opapc(Context<Real>& self) {
   auto& z = self.state("z");
   if (self.fresh()) f = x;
   const Real mu = static_cast<Real>(self.constants().strong_convexity);
+  Correction correction(self, &z);
   while (co_await self.next_step()) {
     const Real tau =
         static_cast<Real>(opapc_tau(self.constants(), self.plan(), self.exact_step_size()));
@@ -52,12 +54,14 @@ Program opapc(Context<Real>& self) {
     auto gradient = self.gradient(y);
     const auto& g = co_await gradient;
     const auto h = self.evaluate((x - s * (g - mu * y + z)) / (1 + s * mu));
-    auto mixing = self.mix(h);
-    const auto apart = self.evaluate((h - (co_await mixing)) / l);
-    z += apart / s;
+    auto mixing = correction.mix(h);
+    auto&& mixed = co_await mixing;
+    const auto apart = self.evaluate(correction.apart(h, mixed) / l);
+    correction.add(apart / s);
     const auto previous = x;
     x = h - apart / (1 + s * mu);
     f = y + 2 * tau / (2 - tau) * (x - previous);
+    co_await correction.end_step(x);
   }
 }
 

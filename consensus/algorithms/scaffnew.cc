@@ -1,4 +1,5 @@
 #include "consensus/algorithms/building_blocks.h"
+#include "consensus/algorithms/correction.h"
 #include "topology/random.h"
 
 namespace starling::algorithms {
@@ -23,6 +24,7 @@ Program scaffnew(Context<Real>& self) {
   auto& x = self.state("x");
   auto& c = self.state("c");
   auto& number = self.state("number", 1);
+  Correction correction(self, &c);
   while (co_await self.next_step()) {
     RandomStream coin(self.parameters().sampling.seed, Purpose::local_steps, 0,
                       static_cast<std::uint32_t>(number[0]));
@@ -32,10 +34,12 @@ Program scaffnew(Context<Real>& self) {
     while (coin.uniform() >= p) ++steps;
     const Real eta = self.step_size(), share = 1 - static_cast<Real>(self.plan().low);
     const auto z = co_await local_steps(self, x, &c, eta, steps);
-    auto mixing = self.mix(z);
-    const auto apart = self.evaluate((z - (co_await mixing)) / share);
+    auto mixing = correction.mix(z);
+    auto&& mixed = co_await mixing;
+    const auto apart = self.evaluate(correction.apart(z, mixed) / share);
     x = z - apart;
-    c += static_cast<Real>(p) / eta * apart;
+    correction.add(static_cast<Real>(p) / eta * apart);
+    co_await correction.end_step(x);
   }
 }
 
