@@ -1,9 +1,7 @@
 #include "node/config/config.h"
 
 #include <algorithm>
-#include <cstdio>
 #include <filesystem>
-#include <mutex>
 #include <nlohmann/json.hpp>
 #include <set>
 
@@ -15,6 +13,7 @@
 #include "node/config/proxy.h"
 #include "node/config/site_lines.h"
 #include "node/config/token_text.h"
+#include "node/config/warnings.h"
 #include "node/files/file.h"
 #include "topology/text.h"
 
@@ -69,14 +68,6 @@ std::set<std::string> marked_defaults(const ConfigSources& sources) {
     if (next_line(rest).ends_with(" # default"))
       places.insert(sources.file + ":" + std::to_string(line));
   return places;
-}
-
-// A program may load its configuration many times.
-void warn_once(const std::string& warning) {
-  static std::mutex mutex;
-  static std::set<std::string> printed;
-  const std::lock_guard lock(mutex);
-  if (printed.insert(warning).second) std::fprintf(stderr, "warning: %s\n", warning.c_str());
 }
 
 // The kind of objective decides which keys [shared.objective] has, so it is read first.

@@ -4,6 +4,7 @@
 #include "consensus/objectives/objective.h"
 #include "node/config/config.h"
 #include "node/config/options.h"
+#include "node/config/warnings.h"
 
 namespace starling::config {
 namespace {
@@ -90,7 +91,7 @@ Config load_config(const Arguments& arguments, const Identity& identity) {
   for (const std::string& address : arguments.values("join"))
     join += (join.empty() ? "" : ",") + address;
   if (!join.empty()) sources.set.push_back("local.join=" + join);
-  return load_config(sources);
+  return warn_of_unread_keys(load_config(sources));
 }
 
 bool print_asked(const Arguments& arguments, const std::function<Config()>& config) {

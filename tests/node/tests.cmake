@@ -9,7 +9,8 @@ starling_tests(files_tests MODULE files FOLDER node LABELS unit
   LIBRARIES starling::participant)
 starling_tests(experiment_tests MODULE experiment FOLDER node LABELS unit
   SOURCES adoption_test cpus_test every_method_test experiment_test intercept_test own_rows_test
-    trained_model_test
+    trained_model_test float32_test unread_keys_test
+  SWEEPS EveryExactAlgorithmInFloat32
   LIBRARIES starling::network_tool)
 
 starling_tests(cluster_tests MODULE cluster FOLDER node LABELS unit

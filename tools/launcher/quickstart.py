@@ -25,14 +25,15 @@ breast cancer data (569 samples) and exchanges parameters with its two neighbors
 METHODS = {
     "plain gossip": "shared.mixing.acceleration=none",
     "Chebyshev gossip": None,
-    "Newton on exact sums": "shared.algorithm.kind=newton",
+    "Newton on exact sums": "shared.algorithm.kind=newton shared.mixing.acceleration=auto",
 }
 
 
 def simulated(given: argparse.Namespace, setting: str) -> dict:
-    """The summary of the same experiment with one other setting, from the simulator."""
+    """The summary of the same experiment with other settings, from the simulator."""
     simulator = find_program(given.bin, "starling-sim")
-    command = [simulator, "--config", given.out / "config.toml", "--json", "--set", setting]
+    command = [simulator, "--config", given.out / "config.toml", "--json"]
+    command += [word for one in setting.split() for word in ("--set", one)]
     try:
         return json.loads(output_of(command, accept=(0, 3)))  # 3: it spent its budget
     except ValueError:

@@ -3,6 +3,7 @@
 #include <cstdio>
 
 #include "node/cli/error.h"
+#include "node/config/warnings.h"
 
 namespace starling::tools {
 
@@ -19,7 +20,7 @@ Config configuration(const Arguments& arguments, std::optional<std::uint64_t> no
   if (nodes) sources.set.push_back("shared.topology.nodes=" + std::to_string(*nodes));
   if (const auto seed = arguments.integer("seed", 0, INT64_MAX))
     sources.set.push_back("shared.seed=" + std::to_string(*seed));
-  return load_config(sources);
+  return warn_of_unread_keys(load_config(sources));
 }
 
 namespace {
