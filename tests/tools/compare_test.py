@@ -83,6 +83,26 @@ class Compare(unittest.TestCase):
                 self.assertEqual(one[key], alone[same], one)
             self.assertLess(one["gap"], 1e-9)
 
+    def test_a_sweep_of_mixing_keeps_one_algorithm_and_names_it(self):
+        self.config = self.out.parent / "run.toml"
+        self.config.write_text('[shared]\nobjective.kind = "reference_logistic"\n'
+                               "topology.nodes = 8\nstop.steps = 20\n", encoding="utf-8")
+        for options, algorithms in (
+            (("--sweep", "mixing.acceleration=chebyshev,none"), ["mudag"] * 2),
+            (("--sweep", "mixing.steps=auto,1", "--set", "mixing.acceleration=none"),
+             ["exact_diffusion"] * 2),
+            (("--sweep", "compression.codec=none,dither,top_k"), ["gradient_tracking"] * 3),
+            (("--sweep", "mixing.acceleration=chebyshev,none", "--algorithms", "auto,extra"),
+             ["auto (mudag)"] * 2 + ["extra"] * 2),
+            (("--graphs", "ring,star"), ["newton"] * 2),
+        ):
+            done = self.compare("--json", *options)
+            self.assertEqual([run["algorithm"] for run in json.loads(done.stdout)], algorithms)
+            self.assertNotIn("warning", done.stderr)
+        done = self.compare("--sweep", "optimizer.momentum=0.5", "--graphs", "ring,star")
+        self.assertRegex(done.stdout, r"^algorithm +graph.*\nnewton +ring")
+        self.assertEqual(done.stderr.count("shared.optimizer.momentum = 0.5: has no effect"), 1)
+
     def test_the_table_marks_diverged_runs_and_exhausted_budgets(self):
         text = self.compare("--sweep", "algorithm.step_size=0.001,3", "--seeds", "1..2").stdout
         self.assertRegex(text, r"0.001 +out of budget +20,000")

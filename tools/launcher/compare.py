@@ -3,6 +3,7 @@
 import argparse
 import collections
 import contextlib
+import io
 import itertools
 import json
 import os
@@ -35,6 +36,9 @@ WAYS = {  # of --ways. No way has a target, because pairwise gossip cannot test 
                                            ("step", "bsp", "none", "1"),
                                            ("pairwise", "pairwise", "none", "1"))
 }
+MIXING_KEYS = ("shared.mixing.", "shared.compression.", "shared.synchrony.mode=",
+               "shared.topology.weights=", "shared.topology.spectrum=")
+ON_SUMS = ("newton", "lbfgs")
 NO_AGREEMENT = "the nodes do not agree under"  # in refusals of starling-sim
 DEFAULT_GRAPH_SEED = re.compile(r"^\[shared.topology]\n(?:\w.*\n)*?seed = 1 +# default$", re.M)
 RATES = {"kbit": 1e3 / 8, "Mbit": 1e6 / 8, "Gbit": 1e9 / 8, "kB": 1e3, "MB": 1e6, "GB": 1e9}
@@ -200,16 +204,67 @@ def _network_options(given: argparse.Namespace, variants: list[Variant]) -> list
             "--latency", f"{given.latency!r}s", "--bandwidth", repr(given.bandwidth), *troubles]
 
 
+def _command(given: argparse.Namespace, choices: tuple[Choice, ...]) -> list:
+    settings = [*map(_full, given.set), *(word for one in choices for word in one.settings)]
+    return [find_program(given.bin, "starling-sim"), "--config", given.config,
+            *(word for setting in settings for word in ("--set", setting))]
+
+
+def _start_of(command: list) -> dict:
+    """The summary of a run that ends at once; empty if the simulator refuses it."""
+    ends = ["--set", "shared.stop.seconds=1e-9", "--json"]
+    with contextlib.suppress(UsageError), contextlib.redirect_stderr(io.StringIO()):
+        return dict(json.loads(output_of([*command, *ends], accept=(0, 1, 3)) or "{}"))
+    return {}
+
+
+def _one_algorithm(commands: list[list]) -> list[str]:
+    """The option that gives one algorithm to runs that differ in their mixing, if `auto` does not.
+
+    It is the automatic choice that most of these runs accept. Exact sums hardly depend on the
+    mixing, and mudag diverges with weak mixes, so these come last.
+    """
+    chosen = {summary["algorithm"]: None for summary in map(_start_of, commands)
+              if summary.get("algorithm_reason")}
+    if len(chosen) < 2:
+        return []
+
+    def option(kind: str) -> list[str]:
+        return ["--set", f"shared.algorithm.kind={kind}"]
+
+    def rank(kind: str) -> tuple[bool, int, bool]:
+        accepted = sum(bool(_start_of([*command, *option(kind)])) for command in commands)
+        return kind not in ON_SUMS, accepted, kind != "mudag"
+
+    return option(max(chosen, key=rank))
+
+
+def _commands(given: argparse.Namespace, options: dict[str, list[Choice]]) -> list[tuple]:
+    """The choices and the command of each combination."""
+    mixes = [name not in ("algorithm", "way") and len(choices) > 1
+             and any(word.startswith(MIXING_KEYS) for one in choices for word in one.settings)
+             for name, choices in options.items()]
+    found = [(choices, _command(given, choices))
+             for choices in itertools.product(*options.values())]
+    sweeps = collections.defaultdict(list)  # the other choices -> commands
+    for choices, command in found if any(mixes) else ():
+        others = (one.name for one, is_mixing in zip(choices, mixes, strict=True) if not is_mixing)
+        sweeps[tuple(others)].append(command)
+    for commands in sweeps.values():
+        option = _one_algorithm(commands)
+        for command in commands:
+            command += option
+    return found
+
+
 def plan(given: argparse.Namespace) -> tuple[list[Variant], list[Job]]:
     """All runs. Errors: UsageError with the key, the value and the allowed values."""
-    simulator = find_program(given.bin, "starling-sim")
     options, variants, jobs = _options(given), [], []
-    for choices in itertools.product(*options.values()):
-        settings = [*map(_full, given.set), *(word for one in choices for word in one.settings)]
-        command = [simulator, "--config", given.config]
-        command += [word for setting in settings for word in ("--set", setting)]
+    warnings = io.StringIO()
+    for choices, command in _commands(given, options):
         try:
-            printed = output_of([*command, "--print-config"])
+            with contextlib.redirect_stderr(warnings):
+                printed = output_of([*command, "--print-config"])
             config = run_folder.parse_config(printed)
         except UsageError as error:
             lists_kinds = "shared.topology.kind" in str(error) and ": expected " in str(error)
@@ -223,6 +278,7 @@ def plan(given: argparse.Namespace) -> tuple[list[Variant], list[Job]]:
             if given.seeds and DEFAULT_GRAPH_SEED.search(printed):
                 run += ["--set", f"shared.topology.seed={seed}"]
             jobs.append(Job(variants[-1], collective, seed, run))
+    sys.stderr.writelines(dict.fromkeys(warnings.getvalue().splitlines(keepends=True)))
     if network := _network_options(given, variants):
         for job in jobs:
             if job.collective:
@@ -318,6 +374,8 @@ def compare(argv: list[str]) -> int:
     except KeyboardInterrupt:
         code = 130
     runs = [(variant, run) for variant in variants for run in variant.runs]
+    for variant in variants:
+        variant.name_algorithm()
     for reason, variant in {run.reason: variant for variant, run in runs if run.reason}.items():
         complain(NAME, f"{comparison.label(variant)}: {reason}")
     if code:

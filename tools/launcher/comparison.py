@@ -70,6 +70,7 @@ class Run:
     points: list[dict] = field(default_factory=list)
     optimum: float | None = None
     is_broken: bool = False  # starling-sim itself has failed, as for models that are not finite
+    algorithm: str = ""  # the one that ran
 
 
 @dataclass
@@ -82,6 +83,15 @@ class Variant:
 
     def averages(self) -> bool:
         return self.config["shared"]["objective"]["kind"] == "vectors"
+
+    def name_algorithm(self) -> None:
+        """Makes the algorithm that ran the first name, unless the command line has named it."""
+        kind = self.config["shared"]["algorithm"]["kind"]
+        ran = " or ".join(sorted({run.algorithm for run in self.runs} - {""})) or kind
+        if "algorithm" not in self.names:
+            self.names = {"algorithm": ran, **self.names}
+        elif ran != "auto" and (kind == "auto" or "auto" in self.names["algorithm"].split()):
+            self.names["algorithm"] += f" ({ran})"
 
     def status(self) -> str:
         """The worst one, and how many runs have it unless all do."""
@@ -125,7 +135,7 @@ def read_run(seed: int, summary: dict, speeds: Speeds, collective: Cost | None,
     else:
         diverged = last is None or (first is not None and last > first)
     return Run(seed, "failed" if diverged else summary["status"], "", points, optimum,
-               summary["status"] == "failed")
+               summary["status"] == "failed", summary["algorithm"])
 
 
 def _problem(variant: Variant, run: Run) -> str:
