@@ -109,10 +109,10 @@ TEST_P(EveryExactAlgorithmInFloat32, NeverLetsItsErrorGrowTenfold) {
   for (std::size_t v = 0; v < (full_sweeps() ? std::size(kVariants) : 1); ++v) {
     Keys variant = kVariants[v];
     SCOPED_TRACE(variant[0]);
-    if (entry.name == "gt_saga" && v % 2 == 0) variant.push_back("algorithm.batch=8");
+    if (entry.name == "gt_saga" && v % 2 == 0) variant.emplace_back("algorithm.batch=8");
     if (entry.name == "mudag" && variant[0] == "mixing.steps=1") continue;  // too weak a mix
     if (entry.needs_inputs && variant[0].starts_with("objective.")) continue;
-    variant.push_back(full_sweeps() && v == 0 ? "stop.steps=200000" : "stop.steps=20000");
+    variant.emplace_back(full_sweeps() && v == 0 ? "stop.steps=200000" : "stop.steps=20000");
     Eigen::VectorXd optimum;
     std::vector<double> errors;
     try {
@@ -195,7 +195,7 @@ TEST(ACorrectionInFloat32, HasTheBitsOfLockstepOnANetwork) {
            {"algorithm.kind=scaffnew", "compression.codec=dither", "topology.kind=hypercube"}}) {
     SCOPED_TRACE(keys[0]);
     Keys problem = logistic("auto");
-    problem.push_back("stop.steps=250");
+    problem.emplace_back("stop.steps=250");
     SeedsOptions options;
     options.configure = [&](NodeId) { return config_of(problem, keys); };
     options.nodes = {8, 8};

@@ -44,6 +44,8 @@ DEFAULT_GRAPH_SEED = re.compile(r"^\[shared.topology]\n(?:\w.*\n)*?seed = 1 +# d
 RATES = {"kbit": 1e3 / 8, "Mbit": 1e6 / 8, "Gbit": 1e9 / 8, "kB": 1e3, "MB": 1e6, "GB": 1e9}
 UNITS = {"us": 1e-6, "ms": 1e-3, "s": 1.0, **RATES}
 
+Command = list[str | pathlib.Path]
+
 
 def _words(text: str) -> list[str]:
     if not all(words := text.split(",")):
@@ -204,13 +206,13 @@ def _network_options(given: argparse.Namespace, variants: list[Variant]) -> list
             "--latency", f"{given.latency!r}s", "--bandwidth", repr(given.bandwidth), *troubles]
 
 
-def _command(given: argparse.Namespace, choices: tuple[Choice, ...]) -> list:
+def _command(given: argparse.Namespace, choices: tuple[Choice, ...]) -> Command:
     settings = [*map(_full, given.set), *(word for one in choices for word in one.settings)]
     return [find_program(given.bin, "starling-sim"), "--config", given.config,
             *(word for setting in settings for word in ("--set", setting))]
 
 
-def _start_of(command: list) -> dict:
+def _start_of(command: Command) -> dict[str, str]:
     """The summary of a run that ends at once; empty if the simulator refuses it."""
     ends = ["--set", "shared.stop.seconds=1e-9", "--json"]
     with contextlib.suppress(UsageError), contextlib.redirect_stderr(io.StringIO()):
@@ -218,7 +220,7 @@ def _start_of(command: list) -> dict:
     return {}
 
 
-def _one_algorithm(commands: list[list]) -> list[str]:
+def _one_algorithm(commands: list[Command]) -> list[str]:
     """The option that gives one algorithm to runs that differ in their mixing, if `auto` does not.
 
     It is the automatic choice that most of these runs accept. Exact sums hardly depend on the
@@ -239,7 +241,8 @@ def _one_algorithm(commands: list[list]) -> list[str]:
     return option(max(chosen, key=rank))
 
 
-def _commands(given: argparse.Namespace, options: dict[str, list[Choice]]) -> list[tuple]:
+def _commands(given: argparse.Namespace,
+              options: dict[str, list[Choice]]) -> list[tuple[tuple[Choice, ...], Command]]:
     """The choices and the command of each combination."""
     mixes = [name not in ("algorithm", "way") and len(choices) > 1
              and any(word.startswith(MIXING_KEYS) for one in choices for word in one.settings)
