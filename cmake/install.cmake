@@ -69,6 +69,11 @@ install(TARGETS starling_library EXPORT starling
 install(EXPORT starling FILE starlingConfig.cmake NAMESPACE starling::
   DESTINATION lib/cmake/starling COMPONENT dev)
 export(EXPORT starling FILE ${PROJECT_BINARY_DIR}/starlingConfig.cmake NAMESPACE starling::)
+# A build tree has this header under its installed name, too.
+configure_file(consensus/objectives/starling_objective.h include/starling/starling_objective.h
+  COPYONLY)
+target_include_directories(starling_library INTERFACE
+  $<BUILD_INTERFACE:${PROJECT_BINARY_DIR}/include>)
 include(CMakePackageConfigHelpers)
 write_basic_package_version_file(${PROJECT_BINARY_DIR}/starlingConfigVersion.cmake
   COMPATIBILITY SameMajorVersion)  # a program that asks for 0.1 gets every later 0.x
