@@ -1,6 +1,8 @@
 """What the user sees during a run: one live line per node, a progress bar, and messages."""
 
+import contextlib
 import os
+import select
 import shutil
 import sys
 import time
@@ -34,6 +36,16 @@ class _Rate:
         elif now - self._last[0] >= 0.5:
             self.value = (sent - self._last[1]) / (now - self._last[0])
             self._last = (now, sent)
+
+
+def drop_dead_output() -> None:
+    """Sends stdout and stderr to /dev/null if their terminal or pipe has closed."""
+    poller = select.poll()
+    for descriptor in (1, 2):
+        poller.register(descriptor, 0)  # only errors and hangups
+    with open(os.devnull, "wb") as nowhere:
+        for descriptor, _ in poller.poll(0):
+            os.dup2(nowhere.fileno(), descriptor)
 
 
 class Display:
@@ -91,6 +103,7 @@ class Display:
         """Prints all messages and removes the live lines."""
         self._erase()
         self._print(self._take_lines(float("inf")))
+        drop_dead_output()
 
     def _take_lines(self, now: float) -> list[str]:
         notes, self._notes = self._notes, []
@@ -98,12 +111,17 @@ class Display:
         return notes + [f"{names(self._waiting.pop(message)[1])}: {message}" for message in ready]
 
     def _print(self, lines: list[str]) -> None:
-        self._stream.write("".join(f"{line}\n" for line in lines))
-        self._stream.flush()
+        self._write("".join(f"{line}\n" for line in lines))
+
+    def _write(self, text: str) -> None:
+        # If the terminal has closed, the nodes must still get the time to write their models.
+        with contextlib.suppress(OSError):
+            self._stream.write(text)
+            self._stream.flush()
 
     def _erase(self) -> None:
         if self._lines_up:
-            self._stream.write(f"\x1b[{self._lines_up}F\x1b[J")
+            self._write(f"\x1b[{self._lines_up}F\x1b[J")
             self._lines_up = 0
 
     def _node_lines(self, nodes: list[Node], now: float) -> list[str]:

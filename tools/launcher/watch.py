@@ -21,6 +21,7 @@ class Watch:
     """Runs until the last node has ended.
 
     The first Ctrl-C (or SIGTERM) asks the nodes to stop at a common step. The second kills them.
+    SIGHUP, as from a terminal that closes, only stops them.
     """
 
     def __init__(self, nodes: Nodes, display, limits: Limits):
@@ -34,6 +35,8 @@ class Watch:
     def __enter__(self):
         signals = (signal.SIGINT, signal.SIGTERM)
         self._previous = {number: signal.signal(number, self._on_signal) for number in signals}
+        if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:  # as after nohup
+            self._previous[signal.SIGHUP] = signal.signal(signal.SIGHUP, self._on_hangup)
         return self
 
     def __exit__(self, *_):
@@ -74,6 +77,11 @@ class Watch:
         if text:
             self._display.say(node.id, text)
         return True
+
+    def _on_hangup(self, number, frame) -> None:
+        self._previous[signal.SIGHUP] = signal.SIG_IGN  # the shell and the kernel each send one
+        if self._stop_until is None:
+            self._on_signal(number, frame)
 
     def _on_signal(self, number, frame) -> None:
         if self._stop_until is None:
