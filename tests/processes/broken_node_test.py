@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
 """The function of some nodes begins to return NaN, in runs on exact sums and with parcels."""
 
+import json
 import math
 import os
 import subprocess
 import unittest
 
-from harness import ROOT, Cluster, heart, run, scratch
+from harness import ROOT, Cluster, heart, programs, run, scratch
 from oracles import read_model
 
 # f_i(x) = cosh(x - i). On the nodes in the bit mask `nodes`, one part of the evaluations number
@@ -34,6 +35,7 @@ static double spoil(const starling_objective* self, int part, double value) {
 }
 static int gradient(starling_objective* self, const void* x, void* slope, double* value) {
   ++self->calls;
+  if (isnan(spoil(self, 3, 0))) return 1;
   *value = spoil(self, 0, cosh(*(const double*)x - self->center));
   if (slope) *(double*)slope = spoil(self, 1, sinh(*(const double*)x - self->center));
   return 0;
@@ -54,7 +56,7 @@ static const starling_objective_vtable table = {
     .error = error, .hessian = hessian};
 const starling_objective_vtable* starling_objective_plugin(void) { return &table; }
 """
-VALUE, GRADIENT, HESSIAN = range(3)
+VALUE, GRADIENT, HESSIAN, ERROR = range(4)
 NODES = range(4)
 PARCELS = {"shared.synchrony.mode": "async", "shared.stop.steps": 10**7}
 
@@ -128,6 +130,26 @@ class BrokenNodes(unittest.TestCase):
         cluster.restart(2, prepare=lambda: os.putenv("REPAIRED", "1"))
         for x in cluster.finish().models():
             self.assertAlmostEqual(x[0], optimum(NODES), delta=1e-8)
+
+    def test_the_launcher_summarizes_the_nodes_that_have_converged(self):
+        for part, first in (GRADIENT, 3), (ERROR, 3), (ERROR, 1):
+            with self.subTest(part=part, first=first):
+                cluster = self.cluster("newton", [2], part, first)
+                done = run("tools/cluster", "--bin", programs(), "--config", cluster.config_file,
+                           "--out", cluster.out, "--json", "--keys")
+                self.assertEqual(done.returncode, 1, done.stderr)
+                summary = json.loads((cluster.out / "summary.json").read_text("utf-8"))
+                self.assertEqual((summary["ending"], summary["missing_nodes"]), ("converged", [2]))
+                self.assertIn("node 2: exit 1", (cluster.out / "report.html").read_text("utf-8"))
+
+    def test_a_summary_has_the_figures_of_the_nodes_if_the_plugin_fails_here(self):
+        cluster = self.cluster("newton", [], VALUE, 1).start().finish()
+        self.library.write_bytes(b"no library")
+        done = run("tools/collect", "--bin", programs(), cluster.out, "--json")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertRegex(done.stderr, "cannot evaluate the models .*cosh.so.* own figures")
+        summary = json.loads(done.stdout)
+        self.assertEqual((summary["ending"], summary["gradient_norm"]), ("converged", None))
 
     def test_the_simulator_in_lockstep_names_the_node(self):
         cluster = self.cluster("newton", [2], VALUE, 1)

@@ -14,7 +14,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
 from exchange_report import header  # noqa: E402 (after the path is set)
-from launcher.collect import read_x  # noqa: E402
+from launcher.node_figures import read_x  # noqa: E402
 from launcher.processes import output_of  # noqa: E402
 from launcher.project import (  # noqa: E402
     PROGRAMS, ROOT, ArgumentParser, RunError, exit_code_of, find_program

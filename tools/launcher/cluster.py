@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 from launcher import arguments as command_line
-from launcher import fault_proxy, fault_rules, results, run_folder, slow_nodes
+from launcher import fault_proxy, fault_rules, node_figures, results, run_folder, slow_nodes
 from launcher.addresses import make_keys, open_addresses
 from launcher.display import Display
 from launcher.estimates import Estimates, read_estimates
@@ -90,7 +90,7 @@ def run_nodes(
 
 def report(
     given: argparse.Namespace, config: dict, nodes: int, failures, more_rows,
-    summarize=results.summarize,
+    summarize=lambda program, out: node_figures.summarize(program, out, NAME),
 ) -> bool:
     """Merges and prints the results, and writes report.html. False after any failure."""
     try:
@@ -175,11 +175,13 @@ def run(given: argparse.Namespace, more_rows=lambda given, merged: []) -> int:
         folder.discard()
         raise
     code = 130 if watch.killed_by_user else worst_code(running.all)
-    if code == 2 and not running.started:
+    # A short run can end between two reports of its nodes.
+    has_results = running.started or any(node.poll() in (0, 3) for node in running.all)
+    if code == 2 and not has_results:
         folder.discard()
         return code
     folder.conclude()
-    if code not in (0, 3) and not running.started:  # nothing was computed
+    if code not in (0, 3) and not has_results:
         return code
     folder.take_kept_values()
     merged = report(given, config, nodes, fates(running.all, watch.reason), more_rows)
