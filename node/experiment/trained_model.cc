@@ -63,6 +63,27 @@ std::vector<double> with_own_statistics(const Settings& settings, const LocalObj
   return x;
 }
 
+// The coefficients or layers in x.
+void add_parameters(Model& model, const Config& config, const Experiment& experiment,
+                    const LocalObjective& local, const std::vector<double>& x) {
+  const Dataset& data = experiment.data;
+  const std::string full = with_statistics_in_x(model.settings);
+  const std::vector<double> all =
+      full == model.settings ? x : with_own_statistics(config.shared, local, x);
+  for (const TensorInX& place :
+       tensors_in_x(model.objective, full, model.inputs, data.classes, all.size()))
+    model.tensors.push_back(read_tensor(place, all));
+  if (model.tensors.empty() || !linear(model.objective)) return;
+
+  const std::uint64_t outputs = model.objective == "softmax" ? data.classes : 1;
+  if (model.tensors.size() == 1)
+    model.tensors.push_back({"intercept", {outputs}, std::vector<double>(outputs, 0.0)});
+  change_scaling(model.tensors[0], model.tensors[1], {data.mean, data.deviation}, {});
+  if (model.objective == "softmax")
+    subtract_mean(model.tensors[1].values, std::vector<bool>(outputs, false));
+  if (experiment.objective->survival) model.tensors[1].values = {0};
+}
+
 }  // namespace
 
 Model trained_model(const Config& config, const Experiment& experiment, const LocalObjective& local,
@@ -80,30 +101,13 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
   model.scale = settings.scale;
   model.missing = settings.missing;
 
-  if (x.empty()) return model;
-  store_table(model, data.form, table_options(settings));
-  const std::string full = with_statistics_in_x(model.settings);
-  const std::vector<double> all =
-      full == model.settings ? x : with_own_statistics(config.shared, local, x);
-  for (const TensorInX& place :
-       tensors_in_x(model.objective, full, model.inputs, data.classes, all.size()))
-    model.tensors.push_back(read_tensor(place, all));
-  if (model.tensors.empty()) return model;
-
-  InputScaling scaling{data.mean, data.deviation};
-  if (linear(model.objective)) {
-    const std::uint64_t outputs = model.objective == "softmax" ? data.classes : 1;
-    if (model.tensors.size() == 1)
-      model.tensors.push_back({"intercept", {outputs}, std::vector<double>(outputs, 0.0)});
-    change_scaling(model.tensors[0], model.tensors[1], scaling, {});
-    if (model.objective == "softmax")
-      subtract_mean(model.tensors[1].values, std::vector<bool>(outputs, false));
-    if (experiment.objective->survival) model.tensors[1].values = {0};
+  if (!x.empty()) {
+    store_table(model, data.form, table_options(settings));
+    add_parameters(model, config, experiment, local, x);
   }
-  std::vector<double> fill = data.fill;
   for (const auto& [name, values] :
-       {std::pair("training.mean", &scaling.mean),
-        std::pair("training.deviation", &scaling.deviation), std::pair("training.fill", &fill)})
+       {std::pair("training.mean", &data.mean), std::pair("training.deviation", &data.deviation),
+        std::pair("training.fill", &data.fill)})
     if (!values->empty()) model.tensors.push_back({name, {values->size()}, *values});
   return model;
 }
@@ -112,7 +116,8 @@ template <class Real>
 void write_trained_model(const std::string& path, const Config& config,
                          const Experiment& experiment, const LocalObjective& local,
                          std::span<const Real> x, const Progress& progress,
-                         std::span<const std::uint32_t> members, const std::string& failure) {
+                         std::span<const std::uint32_t> members, std::string_view ending,
+                         const std::string& failure) {
   const bool predicts = experiment.objective->data == DataUse::rows;
   Model model = trained_model(config, experiment, local,
                               predicts ? std::vector<double>(x.begin(), x.end())
@@ -120,6 +125,7 @@ void write_trained_model(const std::string& path, const Config& config,
   const bool uses_all =
       config.shared.membership.on_death == "adopt" || members.size() == experiment.nodes();
   model.unfinished = failure;
+  model.ending = ending;
   for (std::uint32_t node = 0; node < experiment.nodes(); ++node)
     if (!uses_all && std::find(members.begin(), members.end(), node) == members.end()) {
       if (misses_data_of(config, node)) model.missing_nodes.push_back(node);
@@ -136,11 +142,11 @@ void write_trained_model(const std::string& path, const Config& config,
 template void write_trained_model<float>(const std::string&, const Config&, const Experiment&,
                                          const LocalObjective&, std::span<const float>,
                                          const Progress&, std::span<const std::uint32_t>,
-                                         const std::string&);
+                                         std::string_view, const std::string&);
 template void write_trained_model<double>(const std::string&, const Config&, const Experiment&,
                                           const LocalObjective&, std::span<const double>,
                                           const Progress&, std::span<const std::uint32_t>,
-                                          const std::string&);
+                                          std::string_view, const std::string&);
 
 Model load_model(const std::string& path) {
   Model model = read_model(path);

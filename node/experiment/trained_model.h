@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "consensus/execution/runner.h"
@@ -14,7 +15,7 @@ namespace starling::experiment {
 // The model that x stands for, without rows, steps and figures of the run.
 //
 // local   the rows of the node: batch normalization with the statistics of one node needs them
-// x       empty: only the description, without tensors
+// x       empty: only the description and the scaling
 // Errors  as the objective.
 Model trained_model(const Config& config, const Experiment& experiment, const LocalObjective& local,
                     const std::vector<double>& x);
@@ -22,12 +23,14 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
 // Writes the model of a run that ended with this progress.
 //
 // members  the nodes of the last view
+// ending   from node/files/ending.h
 // Errors   RunError with path and reason; errors of the objective.
 template <class Real>
 void write_trained_model(const std::string& path, const Config& config,
                          const Experiment& experiment, const LocalObjective& local,
                          std::span<const Real> x, const Progress& progress,
-                         std::span<const std::uint32_t> members, const std::string& failure = {});
+                         std::span<const std::uint32_t> members, std::string_view ending,
+                         const std::string& failure = {});
 
 // Reads a model and checks that its tensors fit its objective, its settings, columns and classes.
 //

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "node/cli/error.h"
+#include "node/files/ending.h"
 #include "topology/text.h"
 
 namespace starling::files {
@@ -79,7 +80,15 @@ std::vector<std::string> Model::warnings() const {
   for (const std::uint32_t id : missing_nodes)
     ids += (ids.empty() ? "" : ", ") + std::to_string(id);
   if (!ids.empty()) all.push_back("this model lacks the data of node " + ids);
-  if (!unfinished.empty()) all.push_back("this model is unfinished: " + printable(unfinished));
+  const std::string at_step = " at step " + std::to_string(steps);
+  if (!unfinished.empty())
+    all.push_back("this model is unfinished: " + printable(unfinished));
+  else if (ending == ending::kFailed)
+    all.push_back("this model is unfinished: its run failed" + at_step);
+  else if (ending == ending::kInterrupted)
+    all.push_back("this model may be far from the optimum: its run was interrupted" + at_step);
+  else if (ending == ending::kTargetMissed)
+    all.push_back("this model has missed its target: the budget of its run ended" + at_step);
   return all;
 }
 
@@ -107,6 +116,7 @@ void write_model(const std::string& path, const Model& model, TensorView x) {
   if (!model.fit.empty()) metadata["fit"] = model.fit;
   if (!model.missing_nodes.empty()) metadata["missing_nodes"] = Json(model.missing_nodes).dump();
   if (!model.unfinished.empty()) metadata["unfinished"] = model.unfinished;
+  if (!model.ending.empty()) metadata["ending"] = model.ending;
   if (std::isfinite(model.objective_value))
     metadata["objective_value"] = Json(model.objective_value).dump();
   if (model.gradient_bound >= 0) metadata["gradient_bound"] = Json(model.gradient_bound).dump();
@@ -138,6 +148,7 @@ Model read_model(const std::string& path) {
   model.needs_table = description.number(kVersionKey, 1) > 1;
   model.missing_nodes = description.ids("missing_nodes");
   model.unfinished = description.text("unfinished");
+  model.ending = description.text("ending");
   model.rows = description.number<std::uint64_t>("rows", 0);
   model.steps = description.number<std::uint64_t>("steps", 0);
   model.objective_value = description.number("objective_value", model.objective_value);

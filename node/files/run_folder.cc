@@ -164,6 +164,36 @@ void NodeFolder::replace_metrics() {
   open_metrics(true);
 }
 
+void NodeFolder::keep_results() {
+  keeps_results_ = true;
+  open_metrics(false);
+}
+
+void NodeFolder::continue_at(std::uint64_t step) {
+  unlink(file("summary.json").c_str());
+  if (!std::exchange(keeps_results_, false)) return;
+  unlink(file("events").c_str());
+  std::uint64_t bytes = 0;
+  std::ifstream lines(metrics_path_);
+  // A power failure may have left a part of a line.
+  for (std::string line; std::getline(lines, line) && !lines.eof();) {
+    const auto figures = nlohmann::json::parse(line, nullptr, false);
+    if (!figures.contains("step") || !(figures["step"] < step)) break;
+    bytes += line.size() + 1;
+    last_kept_metrics_ = line;
+  }
+  try_to([&] {
+    if (ftruncate(metrics_, static_cast<off_t>(bytes)) != 0)
+      throw_write_error(metrics_path_, errno);
+    metrics_bytes_ = bytes;
+  });
+}
+
+std::string NodeFolder::text_in_summary(const std::string& key) const {
+  const auto summary = nlohmann::json::parse(std::ifstream(file("summary.json")), nullptr, false);
+  return summary.contains(key) && summary[key].is_string() ? summary[key].get<std::string>() : "";
+}
+
 void NodeFolder::open_metrics(bool replace) {
   const int flags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | (replace ? O_TRUNC : 0);
   metrics_ = open(metrics_path_.c_str(), flags, 0640);

@@ -58,7 +58,7 @@ class RunFolder {
 // The folder of one node: metrics.jsonl, samples, summary.json, model.safetensors, log.txt.
 class NodeFolder {
  public:
-  // append: for a node that restarts; later: nothing changes before replace_metrics()
+  // append: for a node that restarts; later: the caller chooses below
   enum class Metrics { replace, append, later };
   // lock: of this folder, if the caller has it already.
   NodeFolder(const std::string& run_path, std::uint32_t node, Metrics metrics = Metrics::replace,
@@ -68,6 +68,14 @@ class NodeFolder {
   NodeFolder& operator=(const NodeFolder&) = delete;
 
   void replace_metrics();  // and the events
+  // For a node that starts again: its results stay until continue_at(), since it may find nobody.
+  void keep_results();
+  bool keeps_results() const { return keeps_results_; }
+  // Keeps the metrics before this step, and removes the events and the summary.
+  void continue_at(std::uint64_t step);
+  const std::string& last_kept_metrics() const { return last_kept_metrics_; }  // a line, or empty
+  // A text in summary.json; empty: there is none.
+  std::string text_in_summary(const std::string& key) const;
 
   // Gets the error of a write that the run can do without. Null: such a write throws RunError.
   std::function<void(const std::string&)> on_failure;
@@ -94,6 +102,8 @@ class NodeFolder {
   std::string metrics_path_;
   int metrics_ = -1;
   std::uint64_t metrics_bytes_ = 0;
+  bool keeps_results_ = false;
+  std::string last_kept_metrics_;
   mutable bool lacks_events_ = false;  // a write has failed, so later events would not fit
 };
 

@@ -11,7 +11,7 @@
 #include "node/experiment/faulty_terms.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/earlier_model.h"
-#include "node/files/file.h"
+#include "node/files/ending.h"
 #include "node/participant/fixed_host.h"
 #include "node/participant/node_report.h"
 #include "node/participant/open_host.h"
@@ -82,9 +82,23 @@ struct Run {
     return p;
   }
 
+  // This node has joined, so the results of an earlier start give way.
+  void take_over_folder(std::uint64_t step, const Experiment& experiment) {
+    NodeFolder& folder = *process.folder;
+    const std::string before = folder.text_in_summary("ending");
+    const bool was_over = before == ending::kConverged || before == ending::kAllStepsDone ||
+                          before == ending::kTargetMissed;
+    if (folder.keeps_results()) {
+      process.write_config();
+      folder.write_samples(experiment.rows[participation.self]);
+    }
+    folder.continue_at(was_over && !has_resumed ? 0 : step);
+  }
+
   void begin_view(const ViewStart& start, const Experiment& experiment) {
     const NodeFolder& folder = *process.folder;
     host.use_view(&start.view);
+    if (!has_begun) take_over_folder(start.step, experiment);
     const bool is_first = !std::exchange(has_begun, true) && !process.grown;
     if (const auto step = is_first ? unfinished_step(folder.path()) : std::nullopt;
         step && start.step == 0 && *step > 0)
@@ -141,8 +155,10 @@ void save_model(std::span<const Real> x, const Config& config, const Experiment&
                 const std::optional<std::string>& failure, bool has_resumed, NodeId id,
                 const NodeFolder& folder, spdlog::logger& log) {
   const std::string fresh = folder.file("next-model.safetensors");
+  const std::string_view how =
+      failure && !result.lost ? ending::kFailed : ending_of_node(result, config.shared.stop);
   write_trained_model<Real>(fresh, config, experiment, local, x, result.progress,
-                            result.views.back().members, failure.value_or(""));
+                            result.views.back().members, how, failure.value_or(""));
   write_description(folder, experiment.data, experiment.study, id);
   // A run that converges leaves no checkpoint, and a program saves its model at every departure.
   const bool continues =
@@ -294,7 +310,7 @@ NodeEnd conclude(Process& process, const Experiment& experiment, Run& run, NodeR
   const double used_s = result.is_out_of_time ? stop.seconds : result.wall_seconds;
   log.log(samples.missing.empty() || has_launcher ? spdlog::level::info : spdlog::level::warn,
           "{} (step {}, {:.1f} s); results: {}{}",
-          result.has_last_mean && result.status == RunStatus::stopped
+          result.has_last_mean && ending_of_node(result, stop) == ending::kAllStepsDone
               ? "finished"
               : describe_end(result.status, result.steps, used_s, stop),
           result.steps, result.wall_seconds, folder.path(), samples.missing);
@@ -334,7 +350,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
   }
   const bool owns_process = !program && !warnings;
   if (owns_process) tune_malloc();
-  process.begin_log(host.name(), owns_process, warnings);
+  process.begin_log(host.name(), owns_process, warnings, resumption);
   NodeFolder& folder = *process.folder;
   spdlog::logger& log = *process.log;
   for (const std::string& text : config.warnings) log.debug("{}", text);
@@ -343,7 +359,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
     of_checkpoints += (of_checkpoints.empty() ? "" : "; ") + text;
   if (!of_checkpoints.empty()) process.warn(of_checkpoints);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
-  folder.try_to([&] { write_file_atomically(folder.file("config.toml"), print_config(config)); });
+  if (!folder.keeps_results()) process.write_config();
 
   Run run(process, host, enter(process, host, experiment, resumption), experiment, resumption);
   const NodeId id = run.participation.self;
@@ -352,7 +368,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
                     : owns_process && NodeReport::on_terminal() ? NodeReport::Output::terminal
                                                                 : NodeReport::Output::none,
                     config.shared);
-  folder.write_samples(experiment.rows[id]);
+  if (!folder.keeps_results()) folder.write_samples(experiment.rows[id]);
   const std::string &note = run.place.sockets.listen_note(),
                     &bound = run.place.sockets.bound_endpoint();
   log.info("{}{}, samples={}, {}", bound.empty() ? "only dialing" : "listening on " + bound,

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <vector>
 
+#include "node/files/ending.h"
 #include "node/participant/console.h"
 #include "node/status/node_status.h"
 
@@ -44,7 +45,26 @@ Json last_mean_json(const LastMeanHosts& hosts) {
   return {{"hosts", hosts_json(hosts.present)}, {"missing", hosts_json(hosts.missing)}};
 }
 
+// Each process counts from 0, but the curves of a resumed run must not go back.
+Json with_earlier_totals(Json line, const std::string& earlier_line) {
+  const Json earlier = Json::parse(earlier_line, nullptr, false);
+  const auto has = [&](const char* key) {
+    return earlier.contains(key) && earlier[key].is_number();
+  };
+  for (const char* key : {"gossip_steps", "monitor_gossip_steps", "bytes_sent",
+                          "monitor_bytes_sent", "control_bytes_sent"})
+    if (has(key)) line[key] = line[key].get<std::uint64_t>() + earlier[key].get<std::uint64_t>();
+  if (has("elapsed"))
+    line["elapsed"] = line["elapsed"].get<double>() + earlier["elapsed"].get<double>();
+  return line;
+}
+
 }  // namespace
+
+std::string_view ending_of_node(const ParticipantResult& result, const StopSettings& stop) {
+  const bool is_over = result.steps >= stop.steps || result.is_out_of_time || result.has_own_end;
+  return ending_of(result.status, is_over && !stop.has_target());
+}
 
 Json progress_json(NodeId self, const ParticipantReport& report) {
   const Progress& p = report.progress;
@@ -118,8 +138,9 @@ bool NodeReport::on_terminal() {
 }
 
 void NodeReport::update(const ParticipantReport& report) {
-  if (report.progress.step >= next_metric_) {
-    folder_.append_metrics(progress_json(self_, report).dump());
+  if (report.progress.step >= next_metric_ && !folder_.keeps_results()) {
+    folder_.append_metrics(
+        with_earlier_totals(progress_json(self_, report), folder_.last_kept_metrics()).dump());
     next_metric_ = next_metric_after(report.progress.step);
   }
   if (output_ == Output::none || report.elapsed_s < next_line_s_) return;
@@ -166,6 +187,7 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
   const bool ran = !result.algorithm.kind.empty();
   Json summary{{"id", self},
                {"status", std::string(to_string(result.status))},
+               {"ending", ending_of_node(result, settings.stop)},
                {"exit_code", exit_code},
                {"reason", reason},
                {"algorithm", ran ? result.algorithm.kind : settings.algorithm.kind},
@@ -212,6 +234,8 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
 
 void NodeReport::finish(const ParticipantResult& result, const DropCounts& drops, int exit_code,
                         const std::string& reason, const SampleCount& samples) {
+  const std::string earlier = folder_.keeps_results() ? folder_.text_in_summary("status") : "";
+  if (!earlier.empty() && earlier != to_string(RunStatus::failed)) return;
   folder_.write_summary(
       summary_json(self_, settings_, result, drops, exit_code, reason, samples).dump(2));
 }

@@ -2,6 +2,7 @@
 
 #include <nlohmann/json_fwd.hpp>
 #include <string>
+#include <string_view>
 
 #include "node/cluster/network/network.h"
 #include "node/experiment/experiment.h"
@@ -19,6 +20,9 @@ struct SampleCount {
 
 SampleCount count_samples(const Config& config, const Experiment& experiment,
                           const ClusterState& state, const ParticipantResult& result);
+
+// One of the words in node/files/ending.h.
+std::string_view ending_of_node(const ParticipantResult& result, const StopSettings& stop);
 
 // One line of metrics.jsonl.
 nlohmann::ordered_json progress_json(NodeId self, const ParticipantReport& report);
@@ -40,7 +44,7 @@ class NodeReport {
   static bool on_terminal();
 
   void update(const ParticipantReport& report);
-  // reason: of a failure.
+  // reason: of a failure. A node that has not joined leaves the result of its earlier start.
   void finish(const ParticipantResult& result, const DropCounts& drops, int exit_code,
               const std::string& reason, const SampleCount& samples = {});
 

@@ -56,6 +56,7 @@ struct ParticipantResult {
   std::string reason;              // of a failure
   std::string advice;              // to a program that waits much
   bool has_last_mean = false;      // a program has ended with finish
+  bool has_own_end = false;        // no request has ended a program, or pairwise gossip
   bool is_out_of_time = false;     // on the clock of any member
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended
   bool lost = false;               // the model is only the last one before a LostError or Growth

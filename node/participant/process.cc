@@ -9,6 +9,7 @@
 #include <random>
 
 #include "node/config/open_job.h"
+#include "node/files/file.h"
 #include "node/participant/node_log.h"
 #include "node/participant/node_report.h"
 
@@ -58,6 +59,25 @@ std::uint32_t take_folder(const Config& config, const LiveNodeOptions& options,
   }
 }
 
+// Whether an earlier start in this folder had the same [shared]. Results stay in case of doubt.
+bool had_same_settings(const Config& config, const NodeFolder& folder) try {
+  const auto shared_part = [](const Config& of) {
+    auto values = shared_values(of);
+    std::erase_if(values, [](const auto& entry) { return !entry.first.starts_with("shared."); });
+    return values;
+  };
+  ConfigSources sources;
+  sources.file = folder.file("config.toml");
+  sources.program = config.sources.program;
+  sources.program_defaults = config.sources.program_defaults;
+  sources.program_box = config.sources.program_box;
+  sources.quiet = true;
+  return std::filesystem::exists(sources.file) &&
+         shared_part(load_config(sources)) == shared_part(config);
+} catch (const std::runtime_error&) {
+  return true;
+}
+
 }  // namespace
 
 Process::Process(Config given, LiveNodeOptions how)
@@ -73,9 +93,13 @@ Process::~Process() {
   if (!log) std::filesystem::remove(folder->path(), is_not_empty);
 }
 
-void Process::begin_log(const std::string& name, bool owns_stderr, std::ostream* warnings) {
+void Process::begin_log(const std::string& name, bool owns_stderr, std::ostream* warnings,
+                        const Resumption& resumption) {
   if (log) return;
-  folder->replace_metrics();
+  if (resumption.resumes || had_same_settings(config, *folder))
+    folder->keep_results();
+  else
+    folder->replace_metrics();
   const bool on_terminal = owns_stderr && !options.progress_lines && NodeReport::on_terminal();
   log = make_log(*folder, name, on_terminal, owns_stderr);
   if (warnings) {
@@ -88,6 +112,10 @@ void Process::begin_log(const std::string& name, bool owns_stderr, std::ostream*
   folder->on_failure = [this, has_warned = false](const std::string& error) mutable {
     if (!std::exchange(has_warned, true)) warn(error + "; the run goes on without such files");
   };
+}
+
+void Process::write_config() {
+  folder->try_to([&] { write_file_atomically(folder->file("config.toml"), print_config(config)); });
 }
 
 void Process::warn(const std::string& text) {

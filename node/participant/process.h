@@ -16,7 +16,10 @@ struct Process {
   Process(Config given, LiveNodeOptions how);
   ~Process();
   // Unless it has one. warnings: gets a copy of each; null: nobody does.
-  void begin_log(const std::string& name, bool owns_stderr, std::ostream* warnings);
+  // The results of an earlier start of the same run stay until the first view.
+  void begin_log(const std::string& name, bool owns_stderr, std::ostream* warnings,
+                 const Resumption& resumption);
+  void write_config();
   void warn(const std::string& text);  // in the log, in the status, and to the program
 
   Config config;

@@ -246,6 +246,7 @@ class Node:
 
         If the others still mix meanwhile, the x of this node is outdated, and it only receives.
         After `starling stop`, it gives the model on which the nodes have agreed.
+        Gossip in step has no such model, and raises Ended.
         stats()["last_mean"] names the hosts that the result contains, and the missing ones.
 
         Errors  Ended; Lost if the job may have gone on without this host. x is unchanged.

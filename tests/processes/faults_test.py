@@ -243,7 +243,7 @@ class Pauses(unittest.TestCase):
             cluster.reach(max(node.step() for node in cluster.nodes.values()) + 20)
         cluster.nodes[0].signal(signal.SIGINT)
         steps = cluster.finish().summary(0)["steps"]
-        cluster.expect_models(cluster.lockstep(0, "--set", f"shared.stop.steps={steps}"))
+        cluster.expect_models_of_interruption(steps)
 
 
 class Stop(unittest.TestCase):

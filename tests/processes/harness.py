@@ -271,6 +271,14 @@ class Cluster:
         for i in range(self.size):
             self.case.assertTrue(self.model_bytes(i) == expected[i], f"the model of node {i}")
 
+    def expect_models_of_interruption(self, steps: int) -> None:
+        """Lockstep with this many steps must give the same files, except for their ending."""
+        for i, expected in enumerate(self.lockstep(0, "--set", f"shared.stop.steps={steps}")):
+            header, values = oracles.split_safetensors(expected)
+            header["__metadata__"]["ending"] = "interrupted"
+            same = oracles.split_safetensors(self.model_bytes(i)) == (header, values)
+            self.case.assertTrue(same, f"the model of node {i}")
+
     def summarize(self) -> dict:
         """The merged summary of starling-sim."""
         (self.out / "config.toml").write_text(self.config_file.read_text("utf-8"), "utf-8")

@@ -44,7 +44,7 @@ class Garbage(unittest.TestCase):
         self.assertTrue(all(sum(counts.values()) > 0 for counts in drops), drops)
         self.assertLess(more, MEMORY)
         steps = disturbed.summary(0)["steps"]
-        disturbed.expect_models(disturbed.lockstep(0, "--set", f"shared.stop.steps={steps}"))
+        disturbed.expect_models_of_interruption(steps)
 
     def test_a_run_starts_in_spite_of_garbage(self):
         cluster = Cluster(self, self.config(200)).start([0, 1, 2, 3])

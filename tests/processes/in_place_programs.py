@@ -156,6 +156,27 @@ def tail():
     tell(x=list(x))
 
 
+def until_stopped():
+    x = np.zeros(8)
+    with node_of(x, "finished") as node:
+        node.finish(x)
+    node = node_of(x)
+    try:
+        while True:
+            x += ME
+            node.mix(x)
+            tell(step=node.step)
+            time.sleep(0.01)
+    except starling.Ended:
+        pass
+    try:
+        node.finish(x)
+        tell(x=x[0])
+    except starling.Ended:
+        tell(x=None)
+    node.close()
+
+
 def endless():
     x = np.zeros(1000)
     node = node_of(x, state=lambda: f"of node {ME}".encode())

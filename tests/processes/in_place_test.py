@@ -8,7 +8,7 @@ import unittest
 
 import oracles
 from embedding_test import PYTHON, Programs, require
-from harness import until
+from harness import programs, until
 
 # The oracle needs numpy, too.
 COMPARE = """
@@ -58,6 +58,20 @@ class InPlace(unittest.TestCase):
             for told in self.programs("memory", **keys).start().finish():
                 self.assertLess(told["models"], 1.5, mixer)
                 self.assertAlmostEqual(told["x"], 2.5, delta=0.1)
+
+    def test_a_stop_marks_the_models_and_finish_gives_one_model_or_none(self):
+        for keys in {}, PAIRWISE, {"shared.mixing.steps": 1}:
+            run = self.programs("until_stopped", **keys).start()
+            run.until_told(0, "a mix", lambda told: told["step"] > 2)
+            subprocess.run([programs() / "starling", "stop", run.folder / "run"], check=True,
+                           stdout=subprocess.DEVNULL)
+            x, = {told["x"] for told in run.finish()}
+            self.assertEqual(x is None, "shared.mixing.steps" in keys, keys)
+            for name, ending in ("finished", "all steps done"), ("run", "interrupted"):
+                for i in range(4):
+                    model = (run.folder / name / f"node-{i}/model.safetensors").read_bytes()
+                    header, _ = oracles.split_safetensors(model)
+                    self.assertEqual(header["__metadata__"]["ending"], ending, keys)
 
     def test_programs_that_leave_one_after_the_other_all_finish(self):
         results = self.programs("uneven").start().finish()

@@ -161,7 +161,7 @@ class NarrowLink(unittest.TestCase):
         cluster.nodes[0].signal(signal.SIGINT)
         step, = {cluster.finish().summary(i)["step"] for i in range(3)}
         self.assertEqual([len(cluster.summary(i)["views"]) for i in range(3)], [1, 1, 1])
-        cluster.expect_models(cluster.lockstep(0, "--set", f"shared.stop.steps={step}"))
+        cluster.expect_models_of_interruption(step)
 
 
 if __name__ == "__main__":

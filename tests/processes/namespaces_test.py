@@ -91,8 +91,7 @@ class TwoHosts(Hosts):
         cluster.nodes[0].signal(signal.SIGINT)
         cluster.finish()
         steps = cluster.summary(1)["steps"]
-        expected = cluster.lockstep(0, "--set", f"shared.stop.steps={steps}")
-        cluster.expect_models(expected)
+        cluster.expect_models_of_interruption(steps)
 
     def make_steps(self, cluster: Cluster, steps: int) -> None:
         """Waits for this many more steps, which need a working cable."""

@@ -13,11 +13,15 @@ import struct
 # --- files ------------------------------------------------------------------------------------
 
 
+def split_safetensors(content: bytes) -> tuple[dict, bytes]:
+    """The header, and the bytes of all tensors."""
+    (length,) = struct.unpack_from("<Q", content)
+    return json.loads(content[8 : 8 + length]), content[8 + length :]
+
+
 def read_safetensors(path: pathlib.Path) -> dict[str, tuple[list[int], list[float]]]:
     """Tensor name -> (shape, values)."""
-    content = path.read_bytes()
-    (length,) = struct.unpack_from("<Q", content)
-    header = json.loads(content[8 : 8 + length])
+    header, content = split_safetensors(path.read_bytes())
     header.pop("__metadata__", None)
     tensors = {}
     for name, entry in header.items():
@@ -25,7 +29,7 @@ def read_safetensors(path: pathlib.Path) -> dict[str, tuple[list[int], list[floa
         code = {"F64": "d", "F32": "f"}[entry["dtype"]]
         values = struct.unpack(
             f"<{(end - begin) // struct.calcsize(code)}{code}",
-            content[8 + length + begin : 8 + length + end],
+            content[begin:end],
         )
         assert math.prod(entry["shape"]) == len(values), path
         tensors[name] = (entry["shape"], list(values))

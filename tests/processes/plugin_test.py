@@ -3,11 +3,12 @@
 
 import pathlib
 import shutil
+import statistics
 import subprocess
 import unittest
 
 import oracles
-from harness import ROOT, Cluster, heart, run, scratch
+from harness import ROOT, Cluster, heart, programs, run, scratch
 from optimum_test import problem, samples_of
 
 EXAMPLE = ROOT / "examples/objective"
@@ -18,6 +19,12 @@ OTHER_VERSION = """
 #include "starling_objective.h"
 static const starling_objective_vtable table = {.abi = 99, .struct_size = sizeof table};
 const starling_objective_vtable* starling_objective_plugin(void) { return &table; }
+"""
+PROJECT = """cmake_minimum_required(VERSION 3.22)
+project(own C)
+find_package(starling REQUIRED)
+add_library(own MODULE own.c)
+target_link_libraries(own PRIVATE starling::starling)
 """
 # The example, with a header that is newer than the host.
 ASKS_ITS_HOST = """
@@ -105,6 +112,23 @@ class Plugin(unittest.TestCase):
         self.assertAlmostEqual(cluster.summarize()["objective"], value, delta=1e-12)
         print(f"huber: f = {value:.12f}, gap at most {gap:.1e}")
         cluster.expect_models(cluster.lockstep(0))
+
+    def test_the_model_has_the_scaling_of_its_rows(self):
+        config = self.config(self.built(), **{"shared.objective.scale": "standardize"})
+        out = Cluster(self, config).lockstep_folder(0)
+        tensors = oracles.read_safetensors(out / "node-0/model.safetensors")
+        columns = list(zip(*oracles.read_libsvm(pathlib.Path(config["shared.objective.data"]))[0]))
+        for name, of in ("mean", statistics.fmean), ("deviation", statistics.pstdev):
+            for found, column in zip(tensors[f"training.{name}"][1], columns, strict=True):
+                self.assertAlmostEqual(found, of(column), delta=1e-9)
+
+    def test_a_project_finds_the_header_in_the_build_tree(self):
+        folder = scratch(self)
+        (folder / "CMakeLists.txt").write_text(PROJECT, "utf-8")
+        (folder / "own.c").write_text(OTHER_VERSION.replace('e "', 'e "starling/'), "utf-8")
+        for words in ("-B", ".", f"-Dstarling_DIR={programs().parent}"), ("--build", "."):
+            done = subprocess.run(["cmake", *words], cwd=folder, capture_output=True, text=True)
+            self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
     def refused(self, config: dict, pattern: str) -> None:
         cluster = Cluster(self, config)

@@ -8,7 +8,7 @@ import re
 
 from launcher import charts
 from launcher.display import number
-from launcher.results import count, size
+from launcher.results import count, size, status_text
 
 FIGURES = (
     ("objective", "Global objective"),
@@ -98,7 +98,7 @@ def _details(summary: dict, losses: bool) -> str:
     rows = [
         [
             count(entry.get("id")),
-            str(entry.get("status", "-")),
+            status_text(entry),
             count(entry.get("steps")),
             count(entry.get("samples")),
             number(entry.get("objective"), 10) if losses else "hidden",

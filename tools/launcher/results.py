@@ -117,11 +117,17 @@ def _mixing(summary: dict) -> tuple[str, str]:
     return ("exact sums", f"{count(sums['count'])} ({route}; {masks})")
 
 
+def status_text(summary: dict) -> str:
+    """Of a node or a run. The status "stopped" does not say whether it has made all its steps."""
+    status = str(summary.get("status", "-"))
+    return str(summary.get("outcome") or (status == "stopped" and summary.get("ending")) or status)
+
+
 def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
     """The table as pairs of a name and a value. It leaves out what the run does not have."""
     get = summary.get
     table = [
-        ("status", str(get("outcome") or get("status", "-"))),
+        ("status", status_text(summary)),
         *([("warning", str(get("warning")))] if get("warning") else []),
         ("algorithm", _algorithm(summary)),
         ("nodes", _nodes(summary)),

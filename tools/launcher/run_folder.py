@@ -97,7 +97,7 @@ class RunFolder:
     """A folder that is ready for a run.
 
     Of an earlier run in it, we remove what a run writes: its models must not be taken for results
-    of this run. Checkpoints stay if this run writes checkpoints too, because it may resume there.
+    of this run. Checkpoints and their curves stay if this run writes checkpoints too: it may resume.
     Other files always stay. If the run is refused, `discard` brings the earlier one back.
     Models only get another name, until `conclude` can compare them with those of this run.
 
@@ -163,6 +163,7 @@ class RunFolder:
                 checkpoints = entry / "checkpoints"
                 if keep_checkpoints and any(checkpoints.glob("step-*.safetensors")):
                     written.remove(entry / "config.toml")  # it explains a refused checkpoint
+                    written.remove(entry / "metrics.jsonl")  # the node continues its curves
                 else:
                     steps = checkpoints.glob("step-*.safetensors")
                     _remove(checkpoints, [*steps, checkpoints / "agreement.txt"], remove)

@@ -9,7 +9,7 @@ from launcher import charts, run_folder
 from launcher.estimates import read_estimates
 from launcher.project import RunError, UsageError
 from launcher.report import chosen_settings
-from launcher.results import count, size
+from launcher.results import count, size, status_text
 
 
 def write_site_report(programs: pathlib.Path, folder: pathlib.Path) -> int:
@@ -25,7 +25,7 @@ def write_site_report(programs: pathlib.Path, folder: pathlib.Path) -> int:
         summary = json.loads((folder / "summary.json").read_text(encoding="utf-8"))
     except ValueError:
         raise RunError(f"'{folder / 'summary.json'}' is damaged") from None
-    run = [str(summary.get("status")), str(summary.get("algorithm")), count(summary.get("steps")),
+    run = [status_text(summary), str(summary.get("algorithm")), count(summary.get("steps")),
            size(summary.get("bytes_sent"))]
     source = folder.resolve().with_name("config.toml")
     launched = source.read_text(encoding="utf-8", errors="replace") if source.is_file() else ""

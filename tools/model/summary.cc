@@ -211,6 +211,7 @@ Summary summary_of(const Model& model) try {
     if (fit.contains(key)) summary[key] = fit[key];
   add_intervals(summary, squares || fit["errors"] == "quasi");
   summary["method"] = method_of(summary, data.form, settings);
+  summary["ending"] = model.ending.empty() ? Summary() : Summary(model.ending);
   summary["warnings"] = fit.value("warnings", std::vector<std::string>());
   for (const std::string& warning : model.warnings()) summary["warnings"].push_back(warning);
   if (model.scale == "unit_rows")

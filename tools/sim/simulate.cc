@@ -16,6 +16,7 @@
 #include "node/experiment/description.h"
 #include "node/experiment/faulty_terms.h"
 #include "node/experiment/trained_model.h"
+#include "node/files/ending.h"
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
 #include "node/files/safetensors.h"
@@ -212,6 +213,11 @@ class Simulation {
       summary[status_ == RunStatus::failed ? "reason" : "warning"] =
           with_column_names(note, cluster_.experiment.data, executor_.runner(i).progress());
     summary["status"] = std::string(to_string(status_));
+    const StopSettings& stop = cluster_.config.shared.stop;
+    const bool is_over = executor_.runner(i).progress().step >= stop.steps ||
+                         (executor_.runner(i).piggyback().requests & Piggyback::kOutOfTime) != 0;
+    const std::string_view ending = ending_of(status_, is_over && !stop.has_target());
+    summary["ending"] = ending;
     summary["steps"] = summary["step"];
     summary["wall_seconds"] = elapsed_;
     summary["views"] = Json::array();
@@ -225,7 +231,7 @@ class Simulation {
       write_trained_model<Real>(folder.file("model.safetensors"), cluster_.config,
                                 cluster_.experiment, *cluster_.objectives[i],
                                 {x.data(), static_cast<std::size_t>(x.size())},
-                                executor_.runner(i).progress(), members);
+                                executor_.runner(i).progress(), members, ending);
       write_description(folder, cluster_.experiment.data, cluster_.experiment.study, i);
       write_contraction(folder.file("contraction.safetensors"),
                         executor_.context(i).recorder().records());

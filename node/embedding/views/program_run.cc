@@ -241,6 +241,9 @@ void ProgramRun::save(const std::string& failure) {
   result.steps = result.progress.step = model.mixes();
   result.wall_seconds = context_.elapsed();
   result.has_last_mean = program_.calls->has_finished();
+  // A program that closes signs a stop, too. An algorithm makes its last mean also after a stop.
+  const bool has_finished = result.has_last_mean && !program_.inner;
+  result.has_own_end = !program_.stopped_after && (has_finished || program_.closers.empty());
   if (result.has_last_mean || are_equal) result.last_mean = program_.last_mean;
   Payload values = program_.way->conclude(result);
   if (const auto* const finish = program_.calls->pending(Kind::finish))
