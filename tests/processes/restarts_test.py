@@ -116,7 +116,7 @@ class Restarts(unittest.TestCase):
         sites.expect_pooled_optimum(others)
         folders = [sites.folder(i) / "runs/study" for i in (2, *others)]
         done = run("starling", "collect", *folders, "--out", sites.root / "merged")
-        self.assertRegex(done.stdout, r"status +stopped\n(.*\n)*nodes +4\b")
+        self.assertRegex(done.stdout, r"status +stopped\nending +interrupted\n(.*\n)*nodes +4\b")
         self.assertNotIn("node 2", done.stderr)
 
     def test_a_stop_reaches_the_sites_of_a_run_that_waits(self):

@@ -118,16 +118,18 @@ def _mixing(summary: dict) -> tuple[str, str]:
 
 
 def status_text(summary: dict) -> str:
-    """Of a node or a run. The status "stopped" does not say whether it has made all its steps."""
-    status = str(summary.get("status", "-"))
-    return str(summary.get("outcome") or (status == "stopped" and summary.get("ending")) or status)
+    """Of a node. The status "stopped" does not say whether it has made all its steps."""
+    status, ending = str(summary.get("status", "-")), summary.get("ending")
+    return f"{status}: {ending}" if status == "stopped" and ending else status
 
 
 def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
     """The table as pairs of a name and a value. It leaves out what the run does not have."""
     get = summary.get
+    is_vague = get("status") == "stopped" and not get("outcome")
     table = [
-        ("status", status_text(summary)),
+        ("status", str(get("outcome") or get("status", "-"))),
+        *([("ending", str(get("ending")))] if is_vague and get("ending") else []),
         *([("warning", str(get("warning")))] if get("warning") else []),
         ("algorithm", _algorithm(summary)),
         ("nodes", _nodes(summary)),
