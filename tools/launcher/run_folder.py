@@ -97,7 +97,7 @@ class RunFolder:
     """A folder that is ready for a run.
 
     Of an earlier run in it, we remove what a run writes: its models must not be taken for results
-    of this run. Checkpoints and their curves stay if this run writes checkpoints too: it may resume.
+    of this run. Checkpoints and curves stay if this run writes checkpoints too: it may resume.
     Other files always stay. If the run is refused, `discard` brings the earlier one back.
     Models only get another name, until `conclude` can compare them with those of this run.
 
