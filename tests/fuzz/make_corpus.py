@@ -14,7 +14,7 @@ CORPUS = pathlib.Path(__file__).resolve().parent / "corpus"
 
 def frame(kind: int, piggyback: bytes = b"", payload: bytes = b"", flags: int = 0) -> bytes:
     """A frame (node/cluster/wire.h) with the checksum 0."""
-    head = struct.pack("<IBBBBQ", 0x4E4C5453, 4, kind, 0, flags, 7)
+    head = struct.pack("<IBBBBQ", 0x4E4C5453, 6, kind, 0, flags, 7)
     head += struct.pack("<IIIHH", 11, 2, 3, 4, len(piggyback))
     head += struct.pack("<IIII", 1, len(payload), 5, 6) + bytes(16)
     return head + piggyback + payload
