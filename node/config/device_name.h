@@ -18,7 +18,7 @@ std::uint32_t turn_on_host(const Config& config, std::uint32_t node);
 // Errors  ConfigError with the accepted names.
 void require_device_name(const std::string& device);
 
-// Sets index to N for "cuda:N" and to 0 for "cuda" and kDevicesInTurn. Returns false for other names.
+// Sets index to N for "cuda:N", and to 0 for "cuda" and kDevicesInTurn. False for other names.
 bool parse_device(const std::string& device, std::uint32_t& index);
 
 // How a message about local.device begins.

@@ -58,11 +58,14 @@ void NodeControl::take_requests() {
       log_.load()->info("starling stop asks this node to {}", stop ? "stop the run" : "leave");
     requested_ = stop ? SIGINT : SIGTERM;
   }
+  const auto has_switch = [this] {
+    const std::lock_guard lock(mutex_);
+    return !switch_.empty();
+  };
   // The folder may hang, so the lock is not held while this thread reads there.
-  if (std::unique_lock lock(mutex_); switch_.empty()) {
-    lock.unlock();
+  if (!has_switch()) {
     std::string text = files_.take_switch();
-    lock.lock();
+    const std::lock_guard lock(mutex_);
     switch_ = std::move(text);
   }
   if (files_.take(OperatorRequest::status)) answer();

@@ -29,7 +29,7 @@ std::string own_graph(NodeId nodes, RandomStream& draw) {
 
 std::string graph_request(const Settings& settings, std::uint64_t seed, std::size_t number) {
   constexpr std::size_t kFixedRequests = 3;
-  constexpr std::string_view kOwn = "file = 'own'\nweights = 'file'";
+  constexpr std::string_view kOwnWeights = "file = 'own'\nweights = 'file'";
   constexpr std::string_view kGraphs[] = {"kind = 'star'",
                                           "kind = 'complete'",
                                           "kind = 'path'",
@@ -39,8 +39,8 @@ std::string graph_request(const Settings& settings, std::uint64_t seed, std::siz
                                           "kind = 'base_graph'",
                                           "kind = 'one_peer_exponential'",
                                           "kind = 'random_matching'",
-                                          kOwn,
-                                          kOwn};
+                                          kOwnWeights,
+                                          kOwnWeights};
   RandomStream draw(seed, Purpose::test, UINT32_MAX, static_cast<std::uint32_t>(number));
   const std::string_view graph =
       kGraphs[number <= kFixedRequests ? number - 1 : draw.below(std::size(kGraphs))];
@@ -48,7 +48,7 @@ std::string graph_request(const Settings& settings, std::uint64_t seed, std::siz
   return "[shared.topology]\nfrom_step = " + std::to_string(number) + "\n" + std::string(graph) +
          "\n[shared.mixing]\nacceleration = '" + mixing.acceleration +
          "'\nsteps = " + (mixing.steps > 0 ? std::to_string(mixing.steps) : "'auto'") + "\n" +
-         (graph == kOwn ? own_graph(settings.topology.nodes, draw) : "");
+         (graph == kOwnWeights ? own_graph(settings.topology.nodes, draw) : "");
 }
 
 }  // namespace starling::simulation

@@ -82,8 +82,8 @@ struct SimVerdict {
 //   waits          a node that stands still for long says so.
 //   farewell       in a calm run, all nodes end soon after the last step.
 //   alive          no healthy node counts as dead or is kept out, however long it computes.
-//   switches       one order of the requests explains the graphs of all nodes, and each request ends
-//                  in time: it is made, replaced or refused.
+//   switches       one order of the requests explains the graphs of all nodes, and each request
+//                  ends in time: it is made, replaced or refused.
 //
 // and these rules for views:
 //

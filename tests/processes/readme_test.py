@@ -107,7 +107,9 @@ class Readme(unittest.TestCase):
         config = self.shell(f"starling run --config {QUICKSTART} --print-config").stdout
         found = dict(results.rows(summary, results.known_optimum(tomllib.loads(config))))
         for method, setting in quickstart.METHODS.items():
-            other = json.loads(self.simulate(QUICKSTART, [setting]).stdout) if setting else summary
+            other = summary
+            if setting:
+                other = json.loads(self.simulate(QUICKSTART, setting.split()).stdout)
             found[method] = quickstart.costs(other)
         printed = rows(blocks("text", README)[0])
         self.assertLessEqual({"status", *quickstart.METHODS}, set(printed))

@@ -75,7 +75,13 @@ class Tutorials(unittest.TestCase):
         return outputs
 
     def test_gossip_over_a_changing_graph(self):
-        outputs = self.follow("tutorials/gossip.md", environment(sys.executable))
+        # `starling run` chooses loopback addresses itself, so only `starling node` gets one.
+        variables, wrapper = environment(sys.executable), scratch(self) / "starling"
+        wrapper.write_text('#!/bin/sh\n[ "$1" = node ] || unset STARLING_LOCAL_BIND\n'
+                           f'exec "{programs().absolute()}/starling" "$@"\n', "utf-8")
+        wrapper.chmod(0o755)
+        variables["PATH"] = f"{wrapper.parent}:{variables['PATH']}"
+        outputs = self.follow("tutorials/gossip.md", variables)
         logistic, local_steps, svm = map(
             float, re.findall(r"global objective f\(mean\) +(\S+)", "".join(outputs)))
         rows, labels = load_svmlight_file(str(self.folder / "breast_cancer.libsvm.gz"))

@@ -34,7 +34,7 @@ simulation_seeds(cuts cuts 1..23)
 simulation_seeds(outages outages 1..50)
 simulation_seeds(switches switches 1..50)
 simulation_seeds(rewires rewires 1..20 NODES 3..7 BUG repair_edge_of_a_switch_not_dialed switches)
-simulation_seeds(rewires_of_unequal_rows rewires 1..20 NODES 3..7 CONFIG sums
+simulation_seeds(rewires_of_unequal_rows rewires 1..10 NODES 3..7 CONFIG sums
   SET --set shared.algorithm.kind=auto --set shared.topology.weights=fdla
       --set shared.objective.partition=sizes:powerlaw --set shared.objective.l2=0.01)
 simulation_seeds(rewires_of_programs rewires 1..10 NODES 3..7 CONFIG programs

@@ -8,9 +8,9 @@ namespace starling::tools {
 
 // The text of a switch file for the graph that the command line names.
 //
-// The request repeats the settings of the run that also suit the next graph, such as its weight rule
-// and Chebyshev acceleration. So they hold again when a run returns from a schedule. A graph file
-// travels inside the request, because the other hosts may not have it.
+// The request repeats the settings of the run that also suit the next graph, such as its weight
+// rule and Chebyshev acceleration. So they hold again when a run returns from a schedule. A graph
+// file travels inside the request, because the other hosts may not have it.
 //
 // graph     the kind or file
 // options   the program that has parsed `arguments`
