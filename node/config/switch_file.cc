@@ -42,10 +42,11 @@ Settings switched_settings(const Settings& now, const std::string& request) {
   const std::size_t graph_begins = request.find("\n# starling topology 1\n");
   const std::string text = request.substr(0, graph_begins);
   if (graph_begins != std::string::npos) sources.graph_text = request.substr(graph_begins + 1);
+  sources.file = "switch file";  // for messages
   sources.text = text;
   sources.quiet = true;  // its warnings would be about another objective and algorithm
   sources.set = {"shared.objective.kind=reference_quadratic"};  // needs no data
-  const auto given = parse_toml(text, "switch file", "").entries;
+  const auto given = parse_toml(text, sources.file, "").entries;
   // Before load_config() builds the graph: a member could ask for a huge one.
   const std::string count = std::to_string(now.topology.nodes);
   for (const RawEntry& entry : given)

@@ -97,9 +97,14 @@ class UnreadKeys {
     const Mixing mixing = graph();
     // Weights are part of a schedule, and those of a file have a warning of their own.
     if (!mixing.schedule && s_.topology.weights != "file") keys += " topology.weights";
+    const std::string why = name_ + " computes exact sums instead of gossip";
+    if (mixing.schedule)
+      add(std::string("mixing.lambda_2 mixing.lambda_n mixing.on_mismatch") +
+              (s_.mixing.acceleration == "chebyshev" ? " mixing.acceleration" : ""),
+          why, "algorithm.kind = \"mudag\", and take a static undirected graph");
     Settings gossip = s_;
     gossip.algorithm.kind = "auto";
-    add(keys, name_ + " computes exact sums instead of gossip",
+    add(keys, why,
         "algorithm.kind = " + in_quotes(automatic_gossip_algorithm(gossip, mixing).kind));
   }
 

@@ -324,6 +324,8 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   } else if (!settings.objective.data.empty()) {
     read_common_rows(config, experiment);
   }
+  if (experiment.objective->classifies && experiment.data.label.size() < experiment.data.rows())
+    throw ConfigError(settings.objective.kind + " needs labels: set objective.labels = FILE");
   if (const std::string hint = scale_hint(experiment, settings.objective); !hint.empty())
     experiment.data.notes.push_back(hint);
   // One host alone does not know the classes of all.

@@ -156,7 +156,7 @@ void save_model(std::span<const Real> x, const Config& config, const Experiment&
                 const NodeFolder& folder, spdlog::logger& log) {
   const std::string fresh = folder.file("next-model.safetensors");
   const std::string_view how =
-      failure && !result.lost ? ending::kFailed : ending_of_node(result, config.shared.stop);
+      failure && !result.lost ? ending::kFailed : ending_of_node(result, config.shared);
   write_trained_model<Real>(fresh, config, experiment, local, x, result.progress,
                             result.views.back().members, how, failure.value_or(""));
   write_description(folder, experiment.data, experiment.study, id);
@@ -310,7 +310,7 @@ NodeEnd conclude(Process& process, const Experiment& experiment, Run& run, NodeR
   const double used_s = result.is_out_of_time ? stop.seconds : result.wall_seconds;
   log.log(samples.missing.empty() || has_launcher ? spdlog::level::info : spdlog::level::warn,
           "{} (step {}, {:.1f} s); results: {}{}",
-          result.has_last_mean && ending_of_node(result, stop) == ending::kAllStepsDone
+          result.has_last_mean && ending_of_node(result, config.shared) == ending::kAllStepsDone
               ? "finished"
               : describe_end(result.status, result.steps, used_s, stop),
           result.steps, result.wall_seconds, folder.path(), samples.missing);

@@ -61,9 +61,10 @@ Json with_earlier_totals(Json line, const std::string& earlier_line) {
 
 }  // namespace
 
-std::string_view ending_of_node(const ParticipantResult& result, const StopSettings& stop) {
+std::string_view ending_of_node(const ParticipantResult& result, const Settings& settings) {
+  const StopSettings& stop = settings.stop;
   const bool is_over = result.steps >= stop.steps || result.is_out_of_time || result.has_own_end;
-  return ending_of(result.status, is_over && !stop.has_target());
+  return ending_of(result.status, is_over && !stop.has_target(), settings);
 }
 
 Json progress_json(NodeId self, const ParticipantReport& report) {
@@ -187,7 +188,7 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
   const bool ran = !result.algorithm.kind.empty();
   Json summary{{"id", self},
                {"status", std::string(to_string(result.status))},
-               {"ending", ending_of_node(result, settings.stop)},
+               {"ending", ending_of_node(result, settings)},
                {"exit_code", exit_code},
                {"reason", reason},
                {"algorithm", ran ? result.algorithm.kind : settings.algorithm.kind},

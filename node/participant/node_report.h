@@ -22,7 +22,7 @@ SampleCount count_samples(const Config& config, const Experiment& experiment,
                           const ClusterState& state, const ParticipantResult& result);
 
 // One of the words in node/files/ending.h.
-std::string_view ending_of_node(const ParticipantResult& result, const StopSettings& stop);
+std::string_view ending_of_node(const ParticipantResult& result, const Settings& settings);
 
 // One line of metrics.jsonl.
 nlohmann::ordered_json progress_json(NodeId self, const ParticipantReport& report);

@@ -54,8 +54,13 @@ bool ControlFiles::take(OperatorRequest request) const {
 bool ControlFiles::ask_to_switch(const std::string& text) const {
   const std::string path = path_of(kSwitchFile);
   if (::access(path.c_str(), F_OK) == 0) return false;
-  write_file_atomically(path, text);
-  return true;
+  // Unlike a rename, a link cannot replace the request of a command that runs at the same time.
+  const std::string own = path + "." + std::to_string(::getpid());
+  write_file_atomically(own, text);
+  const int error = ::link(own.c_str(), path.c_str()) == 0 ? 0 : errno;
+  ::unlink(own.c_str());
+  if (error != 0 && error != EEXIST) write_file_atomically(path, text);  // no hard links here
+  return error != EEXIST;
 }
 
 std::string ControlFiles::take_switch() const {

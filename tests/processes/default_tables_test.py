@@ -49,6 +49,16 @@ class Case(unittest.TestCase):
         self.assertIn(note, done.stderr)
 
 
+class Npy(Case):
+    def test_an_array_without_labels_is_refused_with_the_cure(self):
+        self.file += ".npy"
+        numpy.save(self.file, TABLE)
+        for kind in ("least_squares", "logistic", "poisson", "softmax", "mlp"):
+            for partition in ("iid", "sorted", "dirichlet:1"):
+                with self.subTest(kind, partition=partition):
+                    self.assertIn("labels", self.train(kind, code=2, partition=partition))
+
+
 class Libsvm(Case):
     def test_the_options_of_scikit_learn_give_one_model(self):
         for options in ({}, {"zero_based": False}, {"comment": "a, b: c"},

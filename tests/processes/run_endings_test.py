@@ -56,6 +56,7 @@ class Endings(unittest.TestCase):
             (TARGET, 0, "converged", "converged"),
             (steps(5), 0, "stopped", "all steps done"),
             (seconds, 0, "stopped", "all steps done"),
+            ({"shared.algorithm.kind": "newton"} | steps(1), 0, "stopped", "target missed"),
             (FAR | steps(5), 3, "budget", "target missed"),
             (FAR | seconds, 3, "budget", "target missed"),
             ({"shared.algorithm.step_size": 1e4} | steps(1000), 1, "failed", "failed"),

@@ -4,6 +4,7 @@
 The runs have unequal rows and the automatic algorithm, and must end at scikit-learn's optimum.
 """
 
+import concurrent.futures
 import json
 import random
 import signal
@@ -162,6 +163,16 @@ class Command(unittest.TestCase):
         self.assertEqual(made, ["kind = star, weights = auto", "kind = complete, weights = fdla",
                                 "kind = path, weights = fdla"])
         self.assertEqual(cluster.log(0).count(REFUSED), 1)
+
+    def test_each_of_several_commands_at_once_gets_its_answer(self):
+        cluster = self.start()
+        kinds = ("star", "path", "complete", "ring")
+        with concurrent.futures.ThreadPoolExecutor(len(kinds)) as pool:
+            answers = pool.map(lambda kind: run("starling", "switch", cluster.out, kind, "--json"),
+                               kinds)
+        states = [json.loads(answer.stdout)["state"] for answer in answers]
+        self.assertIn("made", states)
+        self.assertLessEqual(set(states), {"made", "replaced"})
 
     def test_each_refusal_has_its_reason_and_the_run_goes_on(self):
         cluster = self.start(**{"shared.algorithm.kind": "mudag"})

@@ -164,7 +164,10 @@ def run(given: argparse.Namespace, more_rows=lambda given, merged: []) -> int:
     if given.check:
         options = [word for item in given.set for word in ("--set", item)]
         command = [program, "--config", given.config, "--id", "0", *options, "--check"]
-        return subprocess.run(command, check=False).returncode
+        code = subprocess.run(command, check=False).returncode
+        if code < 0:
+            print(f"{program.name} was ended by signal {-code}", file=sys.stderr)
+        return code if code >= 0 else 128 - code
     check_nodes(given, nodes)
     folder = RunFolder(given.out, config)
     print(f"{nodes} nodes, run folder {given.out}", file=sys.stderr)

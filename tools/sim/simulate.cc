@@ -216,7 +216,8 @@ class Simulation {
     const StopSettings& stop = cluster_.config.shared.stop;
     const bool is_over = executor_.runner(i).progress().step >= stop.steps ||
                          (executor_.runner(i).piggyback().requests & Piggyback::kOutOfTime) != 0;
-    const std::string_view ending = ending_of(status_, is_over && !stop.has_target());
+    const std::string_view ending =
+        ending_of(status_, is_over && !stop.has_target(), cluster_.config.shared);
     summary["ending"] = ending;
     summary["steps"] = summary["step"];
     summary["wall_seconds"] = elapsed_;

@@ -59,7 +59,7 @@ void SimulatedRun::write(const SimEnding& end, const Json& summary) {
   write_trained_model<Real>(folder.file("model.safetensors"), cluster_.config, cluster_.experiment,
                             *cluster_.objectives[end.node], values_of<Real>(end),
                             end.result.progress, end.views.back().members,
-                            ending_of_node(end.result, cluster_.config.shared.stop));
+                            ending_of_node(end.result, cluster_.config.shared));
 }
 
 Json SimulatedRun::finish(const SimOutcome& outcome) {

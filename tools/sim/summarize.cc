@@ -305,16 +305,18 @@ std::string status(std::span<const NodeResult> nodes, const Members& members) {
 }
 
 // One member that has made all steps speaks for all. Nodes of earlier releases name no ending.
-std::string_view ending_of_run(const Json& summary, const StopSettings& stop,
+std::string_view ending_of_run(const Json& summary, const Settings& settings,
                                std::span<const NodeResult> nodes, const Members& members) {
+  const StopSettings& stop = settings.stop;
   const bool is_complete = std::ranges::any_of(members, [&](std::uint32_t i) {
     const Json own = nodes[i].summary.value_or(Json::object());
-    if (own.contains("ending")) return own.at("ending") == ending::kAllStepsDone;
+    if (own.contains("ending"))
+      return own.at("ending") == ending::kAllStepsDone || own.at("ending") == ending::kTargetMissed;
     return own.value("steps", std::uint64_t{0}) >= stop.steps ||
            (stop.seconds > 0 && own.value("wall_seconds", 0.0) >= stop.seconds);
   });
   const std::string word = summary.at("status");
-  return ending_of(word == "left" ? RunStatus::left : status_of(word), is_complete);
+  return ending_of(word == "left" ? RunStatus::left : status_of(word), is_complete, settings);
 }
 
 // All views, without duplicates, in the order of their first steps.
@@ -456,7 +458,7 @@ Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
   summary["control_bytes_sent"] = sum(nodes, "control_bytes_sent");
   summary["wall_seconds"] = most<double>(nodes, "wall_seconds");
   add_outcome(summary, cluster, owners_of_data(cluster, members));
-  summary["ending"] = ending_of_run(summary, cluster.config.shared.stop, nodes, members);
+  summary["ending"] = ending_of_run(summary, cluster.config.shared, nodes, members);
   summary["contraction"] = contraction(cluster, nodes, members);
   if (!summary.contains("warning"))
     if (const std::string doubt = doubt_about(summary, cluster, members); !doubt.empty())

@@ -29,7 +29,9 @@ NodeClient& best_node(std::vector<NodeClient>& nodes) {
   };
   NodeClient& best = *std::ranges::max_element(nodes, {}, rank);
   if (!best.state.contains("views"))
-    throw RunError("no node of this folder runs and answers; `starling status` tells why");
+    throw RunError((nodes.size() == 1 ? "node " + std::to_string(best.id) + " does not answer"
+                                      : "no node of this folder runs and answers") +
+                   std::string("; `starling status` tells why"));
   if (!best.state.contains("switches"))
     throw RunError("these nodes have an earlier version of Starling; use local.switch_file");
   return best;

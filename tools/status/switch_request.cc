@@ -80,6 +80,7 @@ std::string text_of_graph(const Subject& subject, const Arguments& arguments, bo
 
 std::string weights_for(const Subject& subject, const Arguments& arguments, const Keys& run) {
   if (const auto given = arguments.value("weights")) return *given;
+  if (subject.digraph && subject.digraph->weights) return "file";
   if (!subject.graph) return "auto";
   if (subject.graph->weights) return "file";
   const std::string& configured = run.at("shared.topology.weights");

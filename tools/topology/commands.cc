@@ -215,7 +215,7 @@ int write_weighted(const Arguments& arguments, const std::string& format, Subjec
 
 int weigh(const Arguments& arguments) {
   const auto rule = arguments.value("weights");
-  if (!rule) throw ConfigError("weigh needs --weights RULE; 'list' shows the rules");
+  if (!rule) throw ConfigError("weigh needs --weights RULE; `starling graph list` shows the rules");
   Subject subject = load_subject(arguments);
   subject.comment += (subject.is_kind() ? "\nweights " : "weights ") + *rule;
   return write_weighted(arguments, format_of_output(arguments), subject);

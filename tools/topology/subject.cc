@@ -132,7 +132,7 @@ std::vector<CliOption> subject_options() {
 
 Subject load_subject(const Arguments& arguments) {
   if (arguments.words().size() != 1)
-    throw ConfigError("this command takes one kind or file; 'list' shows the kinds");
+    throw ConfigError("this command takes one kind or file; `starling graph list` shows the kinds");
   Subject subject;
   subject.name = arguments.words()[0];
   if (make_subject(arguments, subject)) return subject;
@@ -141,7 +141,8 @@ Subject load_subject(const Arguments& arguments) {
     for (const DigraphKind& kind : digraph_kinds()) names.push_back(kind.name);
     for (const ScheduleKind& kind : schedule_kinds()) names.push_back(kind.name);
     throw ConfigError("'" + subject.name + "' is neither a file nor a kind" +
-                      did_you_mean(subject.name, names) + "; 'list' shows the kinds");
+                      did_you_mean(subject.name, names) +
+                      "; `starling graph list` shows the kinds");
   }
   read_subject(arguments, subject);
   return subject;
