@@ -97,7 +97,8 @@ Task<bool> Correction<Real>::end_step(const Vector<Real>& v) {
   Vector<Real>& clock = self.state("anchor.clock", 2);
   Real &left = clock[0], &elapsed = clock[1];  // steps until the next anchor, and all until then
   if (--left > 0) co_return false;
-  const bool is_due = elapsed > 0;
+  // A correction gets its first anchor at once, so a run has all its buffers after the first step.
+  const bool is_due = elapsed > 0 || values_;
   if (is_due) {
     *anchor_ = co_await mean_over_nodes(self, v);
     if (values_) co_await remove_mean();
