@@ -56,7 +56,8 @@ class Npy(Case):
         for kind in ("least_squares", "logistic", "poisson", "softmax", "mlp"):
             for partition in ("iid", "sorted", "dirichlet:1"):
                 with self.subTest(kind, partition=partition):
-                    self.assertIn("labels", self.train(kind, code=2, partition=partition))
+                    self.assertRegex(self.train(kind, code=2, partition=partition),
+                                     "labels|dirichlet:1: the data has no classes")
 
 
 class Libsvm(Case):

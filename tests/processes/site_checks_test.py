@@ -173,8 +173,10 @@ class Coding(Study):
             cluster.start([2]).until_logged("running with 3 of 3", [2])
             cluster.nodes[0].signal(signal.SIGINT)
             self.model = cluster.finish().node_folder(0) / "model.safetensors"
+            *others, ending = self.summary()["warnings"]
+            self.assertIn("its run was interrupted", ending)
             self.assertEqual(
-                self.summary()["warnings"],
+                others,
                 ['node 2: column "diabetes" may have other codes than at the other sites'] *
                 len(wrong))
 

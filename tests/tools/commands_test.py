@@ -75,6 +75,7 @@ class Subcommands(Commands):
             "help keys": "shared.algorithm.kind",
         }
         expected["hub --help"] = r"--hub \[--sites FILE"  # it would run for ever
+        expected["switch --help"] = r"usage: starling switch"  # it needs a cluster that runs
         self.assertEqual({command.split()[0] for command in expected},
                          set(self.call(starling, "complete", "").stdout.split()))
         for command, pattern in expected.items():
