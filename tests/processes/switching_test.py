@@ -263,9 +263,9 @@ class Lost(unittest.TestCase):
         self.lose(cluster, 4)
         self.assertEqual(cluster.log(0).count(SWITCHED), 0)
 
-    def test_a_node_is_killed_during_a_preparation_that_cannot_end(self):
+    def test_a_node_is_killed_after_one_node_has_refused_a_request(self):
         cluster = start_with_file_missing(self, missing_on=3)
-        cluster.until_all_logged(PREPARING, nodes=[i for i in range(9) if i != 3])
+        cluster.until_all_logged(REFUSED)
         self.lose(cluster, 6)
 
 
@@ -319,9 +319,10 @@ class Refused(unittest.TestCase):
 
     def test_a_graph_file_that_one_node_does_not_have_is_refused(self):
         cluster = start_with_file_missing(self, missing_on=3)
-        cluster.until_all_logged(REFUSED, nodes=[3])
-        self.assertRegex(cluster.log(3), REFUSED + r".*wanted\.edges")
-        cluster.until_all_logged(PREPARING, nodes=[i for i in range(9) if i != 3])
+        cluster.until_all_logged(REFUSED)
+        for i in range(9):
+            teller = "" if i == 3 else ".*node 3 says"
+            self.assertRegex(cluster.log(i), REFUSED + teller + r".*wanted\.edges")
         self.expect_a_later_switch(cluster, 0)
 
     def test_copies_of_a_graph_file_with_other_weights_are_refused(self):
