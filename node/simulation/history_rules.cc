@@ -67,6 +67,16 @@ void judge_signals(const SimOutcome& outcome, const FaultPlan& plan, SimVerdict&
                                    at(*end->signaled_s) + " and ended" + at(end->at_s));
 }
 
+// Whether a view heals nothing, and so may come at any time. It only divides the rows anew, or it
+// begins a switch as soon as the view before it has reached the from_step of the request.
+bool is_planned(const SimView& before, const SimView& view) {
+  const std::uint64_t from_step = view.settings->topology.from_step;
+  const bool has_awaited_step = before.step < from_step && from_step <= view.step &&
+                                view.step <= from_step + view.members.size() &&
+                                before.settings->topology.from_step != from_step;
+  return before.members == view.members && (before.paces != view.paces || has_awaited_step);
+}
+
 // Whether the last view has begun by due_s, with all nodes that were alive then.
 void judge_healing(const SimOutcome& outcome, const FaultPlan& plan, double due_s,
                    SimVerdict& verdict) {
@@ -77,10 +87,8 @@ void judge_healing(const SimOutcome& outcome, const FaultPlan& plan, double due_
       last = &end->views.back();
     }
   if (!last) return;
-  const SimView* settled = last;  // a view that only divides the rows anew may come at any time
-  while (settled != first && settled[-1].members == settled->members &&
-         settled[-1].paces != settled->paces)
-    --settled;
+  const SimView* settled = last;
+  while (settled != first && is_planned(settled[-1], *settled)) --settled;
   double begun_s = settled->at_s;  // on its last member
   for (const SimEnding* end : all_starts(outcome))
     for (const SimView& view : end->views)
