@@ -9,34 +9,11 @@
 
 #include "consensus/mixing/codec.h"
 #include "consensus/mixing/mixing.h"
+#include "consensus/program/cost_shares.h"
+#include "consensus/program/node_record.h"
 #include "consensus/program/settings.h"
 
 namespace starling::program {
-
-// What decides between Newton's method and L-BFGS, and between the routes of their sums. Of one
-// node; after the nodes agree, the largest values. Work counts products.
-struct ProblemSize {
-  std::uint64_t dimension = 0, gradient_work = 0;
-  std::uint64_t hessian_work = 0;  // kNoHessian if the objective has none
-  static constexpr std::uint64_t kNoHessian = std::uint64_t{1} << 62;
-};
-
-// The smoothness L and the strong convexity mu. Of one node's f_i; after the nodes agree, the
-// largest L and the smallest mu. global_: those of the mean objective if known, else the same two.
-struct Constants {
-  double smoothness = 1, strong_convexity = 0;
-  double global_smoothness = 1, global_strong_convexity = 0;
-  ProblemSize size = {};
-  double start_value = 0;  // |f_i| where the run began, and then the largest one; 0: unknown
-};
-
-// What one node computes before a start and sends to all others. Rounding may differ between nodes,
-// so all derive the run from the same n records.
-struct NodeRecord {
-  double gap_2 = 1, lambda_n = 0;  // the interval of W's spectrum
-  int mixing_steps = 1;            // K
-  Constants constants;             // of f_i
-};
 
 // The rows that a gradient uses.
 struct Sampling {
@@ -109,16 +86,6 @@ struct Tuning {
   MixPlan mix;
   double step_size = 0;
   std::string step_doubt = {};  // as in RunParameters
-};
-
-// A cost, divided into the share of the algorithm and that of the monitor.
-struct CostShares {
-  std::uint64_t algorithm = 0, monitor = 0;
-  CostShares& operator+=(const CostShares& more) {
-    algorithm += more.algorithm;
-    monitor += more.monitor;
-    return *this;
-  }
 };
 
 // What a robust rule did with the vectors of one neighbor during the run.

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <vector>
 
-#include "consensus/program/run_parameters.h"
+#include "consensus/program/node_record.h"
 #include "consensus/program/snapshot.h"
 #include "node/cluster/reason.h"
 #include "node/cluster/slot.h"

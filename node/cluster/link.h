@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "consensus/program/cost_shares.h"
 #include "node/cluster/messages.h"
 #include "node/cluster/wire.h"
 #include "node/transport/transport.h"

@@ -8,6 +8,9 @@
 #include <thread>
 #include <utility>
 
+#include "node/cluster/network/neighbor.h"
+#include "node/cluster/network/network.h"
+
 namespace starling::cluster {
 
 namespace {

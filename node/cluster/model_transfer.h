@@ -1,8 +1,12 @@
 #pragma once
 
-#include "node/cluster/network/network.h"
+#include "node/cluster/network/options.h"
 
 namespace starling::cluster {
+
+class Network;
+class Sessions;
+struct Neighbor;
 
 // A node that joins a run starts with the x of a neighbor.
 

@@ -4,6 +4,8 @@
 #include <optional>
 #include <utility>
 
+#include "node/cluster/network/network.h"
+
 namespace starling::cluster {
 
 namespace {

@@ -7,9 +7,12 @@
 #include <mutex>
 #include <thread>
 
-#include "node/cluster/network/network.h"
+#include "node/transport/transport.h"
 
 namespace starling::cluster {
+
+class Network;
+using Lock = std::unique_lock<std::mutex>;  // of the NetworkDriver
 
 // Runs gradients and robust rules beside the thread of the node. A simulation runs them at once,
 // and lets virtual time pass.

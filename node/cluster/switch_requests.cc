@@ -3,6 +3,7 @@
 #include <filesystem>
 #include <utility>
 
+#include "node/cluster/network/network.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 #include "node/files/file.h"

@@ -1,15 +1,9 @@
 #pragma once
 
+#include "node/cluster/network/network.h"
 #include "node/cluster/switch_requests.h"
 
 namespace starling::cluster {
-
-// A switch that this node has made.
-struct MadeSwitch : SwitchReport {
-  double contraction = 0;                     // promised after the switch
-  std::shared_ptr<const PlannedSwitch> made;  // null: it has begun with a new view
-  Instant at{0};
-};
 
 // Changes the graph or the weights of a running cluster.
 //

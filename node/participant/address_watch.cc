@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "node/cluster/network/network.h"
 #include "node/config/address_book.h"
 #include "node/discovery/keys.h"
 #include "node/participant/node_options.h"

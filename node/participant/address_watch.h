@@ -7,11 +7,14 @@
 #include <mutex>
 #include <thread>
 
-#include "node/cluster/network/network.h"
 #include "node/config/config.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/participant/larger_cluster.h"
 #include "node/participant/own_address.h"
+
+namespace starling::cluster {
+class Network;
+}
 
 namespace starling::participant {
 

@@ -8,6 +8,7 @@
 #include "node/config/address_book.h"
 #include "node/discovery/keys.h"
 #include "node/participant/live_node.h"
+#include "node/participant/node_options.h"
 #include "node/transport/zmq_transport.h"
 
 namespace starling::participant {

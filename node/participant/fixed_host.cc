@@ -4,10 +4,12 @@
 
 #include <cstdlib>
 
+#include "node/cluster/network/network.h"
 #include "node/config/address_book.h"
 #include "node/config/configured_graph.h"
 #include "node/discovery/host_addresses.h"
 #include "node/discovery/keys.h"
+#include "node/participant/node_options.h"
 #include "topology/text.h"
 
 namespace starling::participant {

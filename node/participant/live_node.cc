@@ -13,8 +13,10 @@
 #include "node/files/earlier_model.h"
 #include "node/files/ending.h"
 #include "node/participant/fixed_host.h"
+#include "node/participant/node_options.h"
 #include "node/participant/node_report.h"
 #include "node/participant/open_host.h"
+#include "node/participant/participant.h"
 
 namespace starling::participant {
 

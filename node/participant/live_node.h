@@ -8,26 +8,9 @@
 #include "node/config/config.h"
 #include "node/discovery/meeting_book.h"
 #include "node/experiment/experiment.h"
-#include "node/participant/node_options.h"
-#include "node/participant/participant.h"
-#include "node/transport/zmq_transport.h"
+#include "node/participant/live_cluster.h"
 
 namespace starling::participant {
-
-// The parts of a running node, for a program that needs no Participant.
-struct LiveCluster {
-  const ParticipantOptions& options;
-  ClusterState& state;
-  Network& network;
-  NetworkDriver& driver;
-  Transport& transport;
-  Pool& pool;
-  std::function<void(const ParticipantReport&)> report;
-  // Writes the model into the run folder. failure: why the run is unfinished; empty: it is not.
-  std::function<void(std::span<const std::byte> x, const ParticipantResult&,
-                     const std::string& failure)>
-      save;
-};
 
 inline constexpr const char* kValuesOfX = "the number of values of x";  // among the shared values
 

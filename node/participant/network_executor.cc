@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "consensus/execution/requirements.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::participant {
 

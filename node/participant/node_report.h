@@ -4,10 +4,9 @@
 #include <string>
 #include <string_view>
 
-#include "node/cluster/network/network.h"
 #include "node/experiment/experiment.h"
 #include "node/files/run_folder.h"
-#include "node/participant/participant.h"
+#include "node/participant/participant_result.h"
 
 namespace starling::participant {
 

@@ -11,6 +11,7 @@
 #include <random>
 #include <utility>
 
+#include "node/cluster/network/network.h"
 #include "node/config/address_book.h"
 #include "node/config/open_job.h"
 #include "node/discovery/host_addresses.h"

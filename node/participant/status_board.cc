@@ -4,6 +4,8 @@
 #include <cmath>
 #include <utility>
 
+#include "node/cluster/network/network.h"
+
 namespace starling::participant {
 namespace {
 

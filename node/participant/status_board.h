@@ -5,7 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "node/participant/participant.h"
+#include "node/cluster/job_news.h"
+#include "node/participant/participant_result.h"
 #include "node/status/node_status.h"
 
 namespace starling::participant {

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "node/cli/error.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::participant {
 
@@ -33,7 +34,7 @@ std::optional<std::string> NeighborWatch::name_long_wait(const char* who, Instan
   named_after_ *= 2;
   std::string text = std::string(who) + " has waited " + std::to_string(std::lround(seconds(now))) +
                      " s for node " + std::to_string(*peer_);
-  if (const auto next = network_.find(*peer_)->beat.waiting_for; next && next != options_.self)
+  if (const auto next = network_.last_beat(*peer_).waiting_for; next && next != options_.self)
     text += ", which waits for node " + std::to_string(*next);
   if (now - since_ < notable) {
     options_.audit(text);
@@ -56,9 +57,9 @@ void NeighborWatch::require_progress(Instant now) {
 
 void NeighborWatch::expel_if_stalled(Instant now) const {
   if (!peer_ || options_.stall_limit_s == 0) return;
-  const Neighbor& awaited = *network_.find(*peer_);
-  const std::chrono::duration<double> waited = now - std::max(since_, awaited.data_at);
-  if (waited.count() > (awaited.beat.waiting_for ? 2 : 1) * options_.stall_limit_s)
+  const std::chrono::duration<double> waited =
+      now - std::max(since_, network_.last_data_at(*peer_));
+  if (waited.count() > (network_.last_beat(*peer_).waiting_for ? 2 : 1) * options_.stall_limit_s)
     network_.expel(*peer_, "it has sent only heartbeats for local.stall_limit");
 }
 

@@ -7,6 +7,7 @@
 
 #include "node/config/configured_graph.h"
 #include "node/config/in_place.h"
+#include "node/simulation/probe_program.h"
 #include "node/simulation/verdict.h"
 
 namespace starling::simulation {

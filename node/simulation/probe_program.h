@@ -5,18 +5,10 @@
 #include <vector>
 
 #include "node/embedding/views/inner_program.h"
+#include "node/participant/live_cluster.h"
+#include "node/simulation/probe_record.h"
 
 namespace starling::simulation {
-
-// What a simulated program has seen, for the rule `mixes`.
-struct ProbeRecord {
-  struct Result {
-    std::uint64_t view = 0, step = 0, hash = 0;
-  };
-  std::vector<Result> results;  // of its mixes
-  std::uint64_t changes = 0;    // that it has made
-  std::string wrong;            // the first result that no correct mix can have; empty: none
-};
 
 // A simulated program whose vector shows what the mixes have done to it. It has a block for each
 // node b, which no chunk divides:

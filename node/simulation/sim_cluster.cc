@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "node/participant/live_node.h"
+#include "node/participant/node_options.h"
 #include "node/simulation/graph_requests.h"
 
 namespace starling::simulation {

@@ -11,12 +11,16 @@
 #include "node/cli/error.h"
 #include "node/cluster/network_driver.h"
 #include "node/experiment/experiment.h"
-#include "node/participant/participant.h"
+#include "node/participant/live_cluster.h"
 #include "node/simulation/fiber.h"
-#include "node/simulation/probe_program.h"
+#include "node/simulation/probe_record.h"
 #include "node/simulation/sim_disk.h"
 #include "node/simulation/speeds.h"
 #include "topology/random.h"
+
+namespace starling::participant {
+class Participant;
+}
 
 namespace starling::simulation {
 

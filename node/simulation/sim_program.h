@@ -10,9 +10,11 @@
 #include <string>
 #include <vector>
 
+#include "node/cluster/network/network.h"
 #include "node/cluster/open/join_handshake.h"
 #include "node/embedding/views/program_run.h"
 #include "node/files/program_snapshot.h"
+#include "node/participant/node_options.h"
 #include "node/simulation/sim_node.h"
 
 namespace starling::simulation {

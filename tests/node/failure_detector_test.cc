@@ -24,7 +24,7 @@ FailureDetector in_session(const FailureDetector::Limits& limits = {}) {
 
 // After how much silence the verdict is at least this one.
 Instant silence_until(Verdict verdict, const FailureDetector& detector,
-                      const FailureDetector::Needs& needs = {}) {
+                      const GraceNeeds& needs = {}) {
   Instant now = kLastFrame;
   while (detector.judge(now, needs) < verdict) now += 10ms;
   return now - kLastFrame;
@@ -237,8 +237,8 @@ TEST(FailureDetector, AGraceThatTheUserSetsHoldsForSilenceToo) {
   const auto limits_with = [](Keys keys) {
     keys.emplace_back("shared.topology.nodes=3");
     const Config config = SimProgram::World::configure(keys);
-    const auto limits = network_options(config, 0, {}).detector_limits();
-    return std::pair(limits.grace / 1s, limits.silence / 1s);
+    const auto options = network_options(config, 0, {});
+    return std::pair(options.grace / 1s, options.silence() / 1s);
   };
   using Seconds = std::pair<std::int64_t, std::int64_t>;
   EXPECT_EQ(limits_with({}), Seconds(1, 5));

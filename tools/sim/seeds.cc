@@ -11,6 +11,7 @@
 #include "node/cli/error.h"
 #include "node/config/in_place.h"
 #include "node/files/file.h"
+#include "node/simulation/probe_program.h"
 #include "node/simulation/verdict.h"
 #include "tools/sim/simulated_run.h"
 #include "tools/sim/tally.h"

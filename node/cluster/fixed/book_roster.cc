@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "node/cluster/network/neighbor.h"
 #include "node/config/book.h"
 
 namespace starling::cluster {

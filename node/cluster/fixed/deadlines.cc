@@ -4,6 +4,8 @@
 
 #include "node/cluster/membership/waits.h"
 #include "node/cluster/model_transfer.h"
+#include "node/cluster/network/neighbor.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 

@@ -2,6 +2,7 @@
 
 #include "node/cluster/fixed/book_roster.h"
 #include "node/cluster/fixed/quorum.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 

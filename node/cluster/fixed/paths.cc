@@ -4,6 +4,7 @@
 
 #include "node/cluster/membership/waits.h"
 #include "node/cluster/model_transfer.h"
+#include "node/cluster/network/neighbor.h"
 
 namespace starling::cluster {
 

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "node/cluster/fixed/quorum.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "node/cluster/membership/waits.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 

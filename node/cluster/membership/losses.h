@@ -1,6 +1,7 @@
 #pragma once
 
 #include "node/cluster/membership/member.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 

@@ -6,6 +6,7 @@
 
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/run_status.h"
+#include "node/cluster/network/neighbor.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 

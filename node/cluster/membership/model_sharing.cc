@@ -2,6 +2,9 @@
 
 #include <utility>
 
+#include "node/cluster/network/neighbor.h"
+#include "node/cluster/network/network.h"
+
 namespace starling::cluster {
 
 void ModelSharing::take(const NetworkUpdate& update) {

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "consensus/execution/switch_report.h"
+#include "node/cluster/network/options.h"
 #include "node/cluster/network_driver.h"
 #include "node/experiment/adoption.h"
 #include "node/experiment/own_rows.h"
@@ -20,7 +21,6 @@
 namespace starling::cluster {
 
 class JoinHandshake;
-using Lock = std::unique_lock<std::mutex>;  // of the NetworkDriver
 
 inline constexpr Instant kNotableWait = std::chrono::seconds(10);  // a node names any longer one
 
@@ -41,6 +41,13 @@ struct StepStart {
   std::uint64_t step = 0;
   std::span<const std::byte> model;  // x of this node
   CostShares gossip_steps;           // in this view
+};
+
+// A switch that this node has made.
+struct MadeSwitch : SwitchReport {
+  double contraction = 0;                     // promised after the switch
+  std::shared_ptr<const PlannedSwitch> made;  // null: it has begun with a new view
+  Instant at{0};
 };
 
 // This node follows a later address book (later_book.h), and takes this to the new cluster.

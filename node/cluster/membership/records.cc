@@ -5,6 +5,7 @@
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/requirements.h"
 #include "node/cluster/membership/start_plan.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 

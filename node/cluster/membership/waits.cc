@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "node/cluster/model_transfer.h"
+#include "node/cluster/network/neighbor.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::cluster {
 

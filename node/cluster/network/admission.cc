@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "node/cluster/network/failure_detector.h"
+
 namespace starling::cluster {
 
 namespace {

@@ -4,9 +4,11 @@
 #include <cstddef>
 #include <string>
 
-#include "node/cluster/network/failure_detector.h"
+#include "node/transport/transport.h"
 
 namespace starling::cluster {
+
+class FailureDetector;
 
 // Changes of the view that one neighbor may cause within 20 s, with new sessions or with reports
 // about its edges, in addition to one per edge. An honest node reports what its neighbors cause, so

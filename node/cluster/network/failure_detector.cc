@@ -136,12 +136,12 @@ Instant FailureDetector::bounded(Instant limit) const {
   return std::max(limits_.grace, std::min(limit, limits_.most));
 }
 
-Instant FailureDetector::grace(const Needs& needs) const {
+Instant FailureDetector::grace(const GraceNeeds& needs) const {
   return bounded(std::max({needs.of_link, seems_gone() ? Instant(0) : needs.patience,
                            connection_ == Connection::refused ? Instant(0) : needs.of_line}));
 }
 
-Instant FailureDetector::silence_limit(const Needs& needs) const {
+Instant FailureDetector::silence_limit(const GraceNeeds& needs) const {
   const Instant slowness = bounded(needs.of_link) - limits_.grace;
   return std::max(limits_.silence,
                   bounded(std::max({limits_.silence + slowness, needs.patience, needs.of_line})));
@@ -155,7 +155,7 @@ Instant FailureDetector::beyond_usual_gaps(Instant limit) const {
   return std::max(limit, std::min(usual + kDeviationsOfAGap * median_of(gaps), limits_.most));
 }
 
-FailureDetector::Verdict FailureDetector::judge(Instant now, const Needs& needs) const {
+FailureDetector::Verdict FailureDetector::judge(Instant now, const GraceNeeds& needs) const {
   const Instant silent = silent_for(now), least = bounded(needs.of_link);
   if (silent < least || silent < beyond_usual_gaps(least)) return Verdict::alive;
   // Damage may first block a connection and then end it. So an end leaves time for a new call.
@@ -164,7 +164,7 @@ FailureDetector::Verdict FailureDetector::judge(Instant now, const Needs& needs)
   return silent >= limit ? Verdict::dead : Verdict::suspect;
 }
 
-bool FailureDetector::should_replace_connection(Instant now, const Needs& needs) const {
+bool FailureDetector::should_replace_connection(Instant now, const GraceNeeds& needs) const {
   const Instant silent = silent_for(now), half = silence_limit(needs) / 2;
   return connection_ == Connection::open && silent >= half && silent >= beyond_usual_gaps(half);
 }

@@ -9,6 +9,13 @@
 
 namespace starling::cluster {
 
+// Reasons for longer limits of a FailureDetector.
+struct GraceNeeds {
+  Instant of_link{0};   // its delay and its speed (link_gauge.h)
+  Instant patience{0};  // with a silent neighbor, because a new view is costly (flapping.h)
+  Instant of_line{0};   // that of this host is full (link_gauge.h)
+};
+
 // Decides whether the neighbor on one edge is dead.
 //
 // A limit that is short enough for a kill takes a stall for a death, and one that is long enough
@@ -41,11 +48,6 @@ class FailureDetector {
     Instant grace{std::chrono::seconds(1)}, silence{std::chrono::seconds(5)};
     Instant most{std::chrono::seconds(30)};
   };
-  struct Needs {          // reasons for a longer limit
-    Instant of_link{0};   // its delay and its speed (link_gauge.h)
-    Instant patience{0};  // with a silent neighbor, because a new view is costly (flapping.h)
-    Instant of_line{0};   // that of this host is full (link_gauge.h)
-  };
   enum class Verdict : std::uint8_t { alive, suspect, dead };
 
   // Requires  silence >= grace.
@@ -64,8 +66,8 @@ class FailureDetector {
   void exclude(Instant paused, Instant now);  // this node did not run for so long, until now
 
   // --- decisions
-  Verdict judge(Instant now, const Needs& needs) const;
-  bool should_replace_connection(Instant now, const Needs& needs) const;
+  Verdict judge(Instant now, const GraceNeeds& needs) const;
+  bool should_replace_connection(Instant now, const GraceNeeds& needs) const;
   bool wants_answer() const { return doubted_at_.has_value(); }  // the latest frames may be old
   bool seems_gone() const;                                       // false: at most frozen or cut off
   // It has had a session, and has not refused several calls since its last frame. An ended
@@ -74,7 +76,7 @@ class FailureDetector {
   // It was gone before it could have given this node up, so it has not gone on without it.
   bool has_ended_in_touch() const;
   // The time that a call and its answer may take on this edge, twice.
-  Instant grace(const Needs& needs) const;
+  Instant grace(const GraceNeeds& needs) const;
 
   Instant silent_for(Instant now) const { return now - since_; }
   Instant last_frame_at() const { return last_frame_at_; }
@@ -87,7 +89,7 @@ class FailureDetector {
   void explain_end();
   void count_from_waking(Instant woke_at);
   Instant bounded(Instant limit) const;
-  Instant silence_limit(const Needs& needs) const;
+  Instant silence_limit(const GraceNeeds& needs) const;
   Instant beyond_usual_gaps(Instant limit) const;
 
   Limits limits_;

@@ -1,5 +1,7 @@
 #include "node/cluster/network/farewell.h"
 
+#include "node/cluster/network/neighbor.h"
+
 namespace starling::cluster {
 
 void Farewell::send(Neighbor& n) {

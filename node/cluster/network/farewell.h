@@ -4,12 +4,6 @@
 
 namespace starling::cluster {
 
-// A neighbor says that the run has ended. It speaks only for itself.
-struct NeighborDone {
-  NodeId from = 0;
-  DoneBody done;
-};
-
 // DONE, the last frame of every link. Membership decides what that of a neighbor means.
 class Farewell {
  public:

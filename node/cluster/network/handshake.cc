@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "node/cluster/network/neighbor.h"
 #include "node/cluster/network/state_gossip.h"
 #include "node/cluster/signatures.h"
 #include "topology/random.h"

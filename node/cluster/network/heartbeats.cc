@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "node/cluster/network/neighbor.h"
+
 namespace starling::cluster {
 
 void Heartbeats::measure_links() {
@@ -36,9 +38,15 @@ std::pair<NodeId, Instant> Heartbeats::slowest_link() const {
   return slowest;
 }
 
-FailureDetector::Needs Heartbeats::needs_of(const Neighbor& n) const {
+GraceNeeds Heartbeats::needs_of(const Neighbor& n) const {
   return {std::max(n.gauge.grace_for_delay(), grace_for_speed_),
           sessions_.flapping.patience_with(n.id, sessions_.polled_at), grace_for_line_};
+}
+
+Instant Heartbeats::grace_of(const Neighbor& n) const { return n.detector.grace(needs_of(n)); }
+
+bool Heartbeats::is_dead(const Neighbor& n) const {
+  return n.detector.judge(sessions_.polled_at, needs_of(n)) == FailureDetector::Verdict::dead;
 }
 
 void Heartbeats::judge(Neighbor& n) {
@@ -48,7 +56,8 @@ void Heartbeats::judge(Neighbor& n) {
   const Instant silent = n.detector.silent_for(sessions_.polled_at),
                 grace = sessions_.options.grace;
   sessions_.flapping.observe_silence(n.id, silent, sessions_.polled_at);
-  const Verdict verdict = silent < grace / 2 ? Verdict::alive : verdict_on(n);
+  const Verdict verdict =
+      silent < grace / 2 ? Verdict::alive : n.detector.judge(sessions_.polled_at, needs_of(n));
   std::vector<std::string>& audit = sessions_.update.audit;
   if (verdict == Verdict::dead) {
     const bool is_gone = n.detector.has_ended_in_touch();
@@ -71,7 +80,7 @@ void Heartbeats::judge(Neighbor& n) {
 // heartbeats also slow down after late acknowledgments, if there are slow frames that they starve.
 Instant Heartbeats::gap_of(const Neighbor& n) const {
   constexpr int kGapsPerAllowance = 16;
-  const Instant longest = sessions_.options.detector_limits().silence / 3;
+  const Instant longest = sessions_.options.silence() / 3;
   const Instant gap = LinkGauge::kRoundTripsPerGrace / 3 * n.gauge.time_in_queues();
   const Instant of_line = std::min(grace_for_line_ / kGapsPerAllowance, grace_for_speed_);
   return std::max(sessions_.options.beat, std::min(std::max(gap, of_line), longest));

@@ -4,6 +4,8 @@
 
 namespace starling::cluster {
 
+struct GraceNeeds;  // failure_detector.h
+
 // Whether the neighbors are alive: heartbeats, silence, and limits that follow the speed of a link.
 class Heartbeats {
  public:
@@ -16,9 +18,9 @@ class Heartbeats {
   void on_frame(Neighbor& n, FrameType type);
   std::optional<BeatBody> on_beat(Neighbor& n, const DecodedFrame& frame);
 
-  FailureDetector::Needs needs_of(const Neighbor& n) const;
-  Instant grace_of(const Neighbor& n) const { return n.detector.grace(needs_of(n)); }
-  bool is_dead(const Neighbor& n) const { return verdict_on(n) == FailureDetector::Verdict::dead; }
+  GraceNeeds needs_of(const Neighbor& n) const;
+  Instant grace_of(const Neighbor& n) const;
+  bool is_dead(const Neighbor& n) const;
   Instant gap_of(const Neighbor& n) const;  // between two heartbeats to it
   bool is_line_full() const { return grace_for_line_ > sessions_.options.grace; }
   std::pair<NodeId, Instant> slowest_link() const;  // its peer, and LinkGauge::delay()
@@ -29,10 +31,6 @@ class Heartbeats {
   Instant moved_at() const { return moved_at_; }
 
  private:
-  FailureDetector::Verdict verdict_on(const Neighbor& n) const {
-    return n.detector.judge(sessions_.polled_at, needs_of(n));
-  }
-
   Sessions& sessions_;
   Instant measured_at_{0}, moved_at_{0};
   // Of the slowest edge, because all share the line of this host.

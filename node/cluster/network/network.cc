@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "node/cluster/model_transfer.h"
+#include "node/cluster/network/neighbor.h"
 
 namespace starling::cluster {
 

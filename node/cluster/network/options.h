@@ -10,7 +10,6 @@
 
 #include "node/cli/error.h"
 #include "node/cluster/link.h"
-#include "node/cluster/network/failure_detector.h"
 #include "node/transport/curve.h"
 
 // What a Network is given, and what it reports.
@@ -39,9 +38,7 @@ struct NetworkOptions {
   std::function<std::string(const std::string&)> sorted_addresses = [](auto& all) { return all; };
 
   bool listens(NodeId node) const { return !dial_only.contains(node); }
-  FailureDetector::Limits detector_limits() const {
-    return {grace, std::max(silence_limit, grace), grace_max};
-  }
+  Instant silence() const { return std::max(silence_limit, grace); }
 };
 
 // Among NetworkOptions::shared: the number of the book in a meeting folder, if that has grown.
@@ -59,6 +56,12 @@ struct AddressUpdate {
 struct StartFailure {
   ExitCode exit_code = ExitCode::lost;
   Reason reason;
+};
+
+// A neighbor says that the run has ended. It speaks only for itself.
+struct NeighborDone {
+  NodeId from = 0;
+  DoneBody done;
 };
 
 // What happened since the last call of Network::take_update().

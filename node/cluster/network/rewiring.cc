@@ -1,5 +1,7 @@
 #include "node/cluster/network/rewiring.h"
 
+#include "node/cluster/network/neighbor.h"
+
 namespace starling::cluster {
 
 // --- views

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "node/cluster/network/neighbor.h"
+
 namespace starling::cluster {
 
 std::string in_whole_seconds(Instant pause) {
@@ -15,6 +17,13 @@ Sessions::Sessions(NetworkOptions given, ClusterState& known, Transport& connect
       by_id_(known.graph().nodes()) {
   for (const NodeId peer : state.graph().neighbors(options.self)) add(peer);
 }
+
+Sessions::~Sessions() = default;
+
+std::list<Neighbor>::iterator Sessions::begin() { return neighbors_.begin(); }
+std::list<Neighbor>::iterator Sessions::end() { return neighbors_.end(); }
+std::list<Neighbor>::const_iterator Sessions::begin() const { return neighbors_.begin(); }
+std::list<Neighbor>::const_iterator Sessions::end() const { return neighbors_.end(); }
 
 Neighbor& Sessions::add(NodeId peer) {
   const auto next = std::ranges::find_if(neighbors_, [peer](auto& n) { return n.id > peer; });
@@ -33,6 +42,25 @@ std::vector<Link*> Sessions::links() {
 bool Sessions::in_session(NodeId peer) const {
   const Neighbor* const n = find(peer);
   return n && n->session != 0 && !n->is_guest;
+}
+
+std::size_t Sessions::edge_index(const Neighbor& n) const {
+  return state.edge_index(options.self, n.id);
+}
+
+Reason Sessions::last_error(NodeId peer) const {
+  return find(peer) ? find(peer)->last_error : Reason{};
+}
+
+bool Sessions::is_suspect(NodeId peer) const { return find(peer)->is_suspect; }
+Instant Sessions::round_trip(NodeId peer) const { return find(peer)->gauge.round_trip(); }
+const BeatBody& Sessions::last_beat(NodeId peer) const { return find(peer)->beat; }
+Instant Sessions::last_data_at(NodeId peer) const { return find(peer)->data_at; }
+
+std::optional<Instant> Sessions::last_heard_if_alive(NodeId peer) const {
+  const Neighbor* const n = find(peer);
+  if (!n || n->done || n->has_left || !n->detector.may_live()) return std::nullopt;
+  return n->detector.last_frame_at();
 }
 
 // --- connections

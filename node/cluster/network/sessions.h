@@ -3,102 +3,39 @@
 #include <list>
 #include <unordered_map>
 
-#include "node/cluster/job_news.h"
 #include "node/cluster/network/admission.h"
-#include "node/cluster/network/dialer.h"
 #include "node/cluster/network/flapping.h"
-#include "node/cluster/network/link_gauge.h"
 #include "node/cluster/network/options.h"
 
 namespace starling::cluster {
 
-// What this node knows about a neighbor. In an open job, it begins again with each incarnation.
-struct PeerState {
-  PeerState(const NetworkOptions& options, NodeId peer)
-      : id(peer),
-        dialer(options.self, peer),
-        admission(options.grace),
-        detector(options.detector_limits()) {}
-
-  NodeId id;
-  Dialer dialer;
-  Admission admission;
-  FailureDetector detector;
-  LinkGauge gauge;
-
-  // --- Handshake
-  ConnectionId connection = 0;  // of the session; 0: none
-  std::uint32_t session = 0;    // 0: none
-  bool is_guest = false;        // only one end has a model, so the edge is down
-  bool has_model = false;
-  std::string instance;
-  std::uint64_t own_nonce = 0, nonce = 0;
-  Reason last_error;
-  // The session is silent, so this node calls again beside it. Such a call has just opened.
-  bool is_doubted = false, has_spare_call = false;
-  bool is_loss_counted = false;  // of the process at the other end
-
-  // --- Heartbeats
-  BeatBody beat;
-  Instant beat_at{0}, data_at{0};   // of the latest heartbeat to it, and DATA frame from it
-  std::uint64_t data_received = 0;  // bytes
-  std::string_view told_fallback;   // the latest Protection::why_curve in the log
-  bool is_suspect = false;          // silent for the grace, although its edge is still up
-
-  // --- StateGossip
-  bool state_due = false;
-  std::uint64_t known_version = 0;  // of our cluster state, at the neighbor
-  bool spared = false;              // the first start does not need this edge for the state
-  std::uint64_t start_version = 0;  // of the first view, once the neighbor has begun it, too
-  bool other_keys = false;          // in its address book
-  std::uint64_t keys = 0;           // their digest
-  JobNews::Told told;               // in this session
-  Instant news_due_at{0};
-
-  // --- model_transfer.h: bytes of x that it has acknowledged in this session, and that were sent
-  std::optional<std::uint64_t> parts_acknowledged;
-  std::uint64_t parts_end = 0;
-  bool is_asked = false;  // for its model, by this node
-
-  // --- Rewiring
-  bool is_repair = false;
-  std::uint32_t initial_counter = 0;  // when the current view or graph began
-  bool retired = false;               // not in the current graph any more
-  std::uint32_t retired_at = 0;       // ... since this stream
-  bool over = false;                  // never dial again
-
-  // --- Farewell
-  bool done_sent = false, done_acknowledged = false;
-  std::optional<DoneBody> done;  // of the neighbor, if it says that the run has ended
-  bool has_left = false;         // until it is started again
-};
-
-struct Neighbor : PeerState {
-  Neighbor(const NetworkOptions& options, NodeId peer)
-      : PeerState(options, peer), link(options.self, peer, options.limits) {}
-  Link link;
-};
+struct Neighbor;  // neighbor.h
 
 // The neighbors of this node, by ascending id, and what each part of a Network may do to one of
 // them: send a frame, end the session, or mark the edge as down.
 class Sessions {
  public:
   Sessions(NetworkOptions given, ClusterState& known, Transport& connections);
+  ~Sessions();
 
-  auto begin() { return neighbors_.begin(); }
-  auto end() { return neighbors_.end(); }
-  auto begin() const { return neighbors_.begin(); }
-  auto end() const { return neighbors_.end(); }
+  std::list<Neighbor>::iterator begin();
+  std::list<Neighbor>::iterator end();
+  std::list<Neighbor>::const_iterator begin() const;
+  std::list<Neighbor>::const_iterator end() const;
   Neighbor* find(NodeId peer) const { return peer < by_id_.size() ? by_id_[peer] : nullptr; }
   Neighbor& add(NodeId peer);
   std::vector<Link*> links();  // also those of future and past graphs
-  std::size_t edge_index(const Neighbor& n) const { return state.edge_index(options.self, n.id); }
+  std::size_t edge_index(const Neighbor& n) const;
   const EdgeState& edge_to(const Neighbor& n) const { return state.edge(edge_index(n)); }
 
   bool in_session(NodeId peer) const;  // with equal has_model on both ends
-  Reason last_error(NodeId peer) const { return find(peer) ? find(peer)->last_error : Reason{}; }
-  bool is_suspect(NodeId peer) const { return find(peer)->is_suspect; }
-  Instant round_trip(NodeId peer) const { return find(peer)->gauge.round_trip(); }
+  Reason last_error(NodeId peer) const;
+  bool is_suspect(NodeId peer) const;
+  Instant round_trip(NodeId peer) const;
+  const BeatBody& last_beat(NodeId peer) const;
+  Instant last_data_at(NodeId peer) const;
+  // The time of its last frame. Nothing: it has ended, or is known to be dead.
+  std::optional<Instant> last_heard_if_alive(NodeId peer) const;
 
   // --- connections
   Neighbor* at(ConnectionId connection) const;
@@ -137,7 +74,7 @@ class Sessions {
   ClusterState& state;
   Transport& transport;
   NetworkUpdate update;
-  Flapping flapping{options.grace, options.detector_limits().silence};
+  Flapping flapping{options.grace, options.silence()};
   Instant polled_at{0}, state_changed_at{0};
   struct {                                      // what the frames of this node say about it
     std::uint64_t view = 0, expected_view = 0;  // that it has begun; and prepared

@@ -3,6 +3,8 @@
 #include <iterator>
 #include <utility>
 
+#include "node/cluster/network/neighbor.h"
+
 namespace starling::cluster {
 
 namespace {

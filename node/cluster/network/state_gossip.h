@@ -1,5 +1,6 @@
 #pragma once
 
+#include "node/cluster/job_news.h"
 #include "node/cluster/network/rewiring.h"
 #include "node/cluster/network/roster.h"
 #include "node/cluster/signatures.h"

@@ -4,6 +4,7 @@
 
 #include "node/cli/error.h"
 #include "node/cluster/membership/options.h"
+#include "node/cluster/network/sessions.h"
 
 namespace starling::cluster {
 

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "node/cluster/membership/cluster_kind.h"
+#include "node/cluster/network/network.h"
 #include "node/cluster/open/join_handshake.h"
 
 namespace starling::cluster {

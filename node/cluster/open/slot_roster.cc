@@ -1,5 +1,6 @@
 #include "node/cluster/open/slot_roster.h"
 
+#include "node/cluster/network/neighbor.h"
 #include "topology/text.h"
 
 namespace starling::cluster {

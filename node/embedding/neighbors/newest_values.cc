@@ -3,6 +3,8 @@
 #include <utility>
 #include <vector>
 
+#include "node/cluster/network/network.h"
+
 namespace starling::embedding {
 
 bool NewestValues::swap(NeighborCall& call, std::span<const NodeId> neighbors) {

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "node/cluster/network/network.h"
+
 namespace starling::embedding {
 
 void Post::disconnect() {

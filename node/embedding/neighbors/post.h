@@ -7,8 +7,12 @@
 #include <string>
 #include <vector>
 
-#include "node/cluster/network/network.h"
+#include "node/cluster/link.h"
 #include "node/embedding/neighbors/letter.h"
+
+namespace starling::cluster {
+class Network;
+}
 
 namespace starling::embedding {
 

@@ -192,11 +192,8 @@ class OpenRole final : public ProgramRole {
     const Wish wish = program_.calls->wish();
     program_.attendance.follow(member_.state, member_.self, wish && wish->is_of_end(),
                                member_.now());
-    program_.attendance.follow_doubts(member_.state, [this](NodeId id) -> std::optional<Instant> {
-      const Neighbor* const n = member_.network.find(id);
-      if (!n || n->done || n->has_left || !n->detector.may_live()) return std::nullopt;
-      return n->detector.last_frame_at();
-    });
+    program_.attendance.follow_doubts(
+        member_.state, [this](NodeId id) { return member_.network.last_heard_if_alive(id); });
   }
 
   // A router may reset a connection and then drop all packets, and each end sees a death. So both

@@ -1,8 +1,13 @@
 #pragma once
 
-#include "node/cluster/membership/membership.h"
 #include "node/embedding/views/program_role.h"
 #include "node/embedding/views/seal.h"
+#include "node/participant/live_cluster.h"
+#include "node/participant/waiting_limits.h"
+
+namespace starling::cluster {
+class Membership;
+}
 
 namespace starling::embedding {
 

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "node/cluster/membership/membership.h"
+#include "node/cluster/membership/start_plan.h"
 #include "node/embedding/views/program_state.h"
 
 namespace starling::embedding {

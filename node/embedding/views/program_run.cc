@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "node/cli/error.h"
+#include "node/cluster/membership/membership.h"
 #include "node/config/in_place.h"
 #include "node/embedding/views/program_checkpoints.h"
 #include "node/embedding/views/program_view.h"

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "node/embedding/views/inner_program.h"
+#include "node/participant/live_cluster.h"
 
 namespace starling::embedding {
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "node/cluster/membership/membership.h"
 #include "node/embedding/calls/call_mismatch.h"
 #include "node/embedding/views/inner_program.h"
 #include "node/embedding/views/view_sync.h"
@@ -21,7 +22,8 @@ ProgramView::ProgramView(ProgramContext& context, RunParameters parameters)
     : context_(context), parameters_(std::make_shared<const RunParameters>(std::move(parameters))) {
   const Constants constants = context.member.workload.constants(context.view());
   const Lock lock = cluster_.driver.lock();
-  switching_.begin_view(*parameters_, constants, model_.mixes(), context.result.switches);
+  context.membership.switching().begin_view(*parameters_, constants, model_.mixes(),
+                                            context.result.switches);
 }
 
 ProgramView::~ProgramView() {
@@ -261,7 +263,7 @@ void ProgramView::wait(const Link* missing, Instant most, Lock& lock) {
   watch_neighbor(missing);
   const Instant now = cluster_.transport.now();
   if (now - context_.reported_at > kReportEvery) context_.report();
-  switching_.poll(lock);
+  context_.membership.switching().poll(lock);
   network_.poll(most);
 }
 
@@ -296,7 +298,7 @@ void ProgramView::show_last_mean(Instant now) {
 // Where collectives name a step, all members must switch between the same two mixes. So their votes
 // are equal only then.
 std::uint64_t ProgramView::vote(std::uint64_t mixes) {
-  voted_ = switching_.next();
+  voted_ = context_.membership.switching().next();
   if (!voted_) return 0;
   return mixes < voted_->at_step ? 0 : voted_->digest + 2 * model_.step().value_or(0);
 }

@@ -64,7 +64,6 @@ class ProgramView {
   const LiveCluster& cluster_ = context_.cluster;
   Network& network_ = cluster_.network;
   std::shared_ptr<const RunParameters> parameters_;
-  Switching& switching_ = context_.membership.switching();
   std::shared_ptr<const PlannedSwitch> voted_;
   std::uint64_t vote_ = 0;
   Instant next_vote_at_{0};

@@ -1,0 +1,21 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "modules.h"
+
+namespace starling::simulation {
+
+// What a simulated program has seen, for the rule `mixes`.
+struct ProbeRecord {
+  struct Result {
+    std::uint64_t view = 0, step = 0, hash = 0;
+  };
+  std::vector<Result> results;  // of its mixes
+  std::uint64_t changes = 0;    // that it has made
+  std::string wrong;            // the first result that no correct mix can have; empty: none
+};
+
+}  // namespace starling::simulation
