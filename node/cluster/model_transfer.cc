@@ -10,6 +10,7 @@
 
 #include "node/cluster/network/neighbor.h"
 #include "node/cluster/network/network.h"
+#include "node/cluster/rare_branch.h"
 
 namespace starling::cluster {
 
@@ -151,7 +152,8 @@ void ModelFetch::poll(Network& network, const std::vector<NodeId>& donors, Insta
   if (!donor_ || std::ranges::count(donors, *donor_) == 0) return begin(donors[0], network, now);
   if (model_.empty() && now - begun_at_ >= kNextDonor)
     for (const NodeId donor : donors)
-      if (!asked_.contains(donor)) return begin(donor, network, now);
+      if (rare<"a guest asks a second donor">(!asked_.contains(donor)))
+        return begin(donor, network, now);
   if (now - requested_at_ < kRequestAgain) return;
   requested_at_ = now;
   ask(network, *donor_, model_.size());
@@ -167,8 +169,10 @@ void ModelFetch::receive(const NetworkUpdate::Part& part, Network& network, Inst
     donor_instance_ = network.find(part.from)->instance;
   }
   if (part.offset != model_.size()) return;
-  if (part.step != step_ || network.find(part.from)->instance != donor_instance_)
+  if (part.step != step_ || network.find(part.from)->instance != donor_instance_) {
+    rare<"a donor changes its copy during a fetch">();
     return begin(part.from, network, now);
+  }
   if (model_.capacity() - model_.size() < part.bytes.size()) reserve_all(model_, part.total);
   model_.insert(model_.end(), part.bytes.begin(), part.bytes.end());
   requested_at_ = now;

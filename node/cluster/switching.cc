@@ -6,6 +6,8 @@
 
 #include "consensus/execution/derive_parameters.h"
 #include "node/cli/error.h"
+#include "node/cli/invariant.h"
+#include "node/cluster/rare_branch.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 
@@ -60,7 +62,7 @@ void Switching::poll(Lock& lock) {
   polled_at_ = member_.now();
   const Proposal* const open = requests_.open();
   is_outdated_ = prepared_ && prepared_->request != (open ? *open : state_.in_force());
-  if (is_outdated_ && has_voted_) return;
+  if (rare<"a request replaces a switch during its vote">(is_outdated_ && has_voted_)) return;
   if (std::exchange(is_outdated_, false)) prepared_.reset();
   if (!open) {
     if (state_.in_force().sequence <= state_.applied()) rewiring_.forget_future_graph();
@@ -145,6 +147,7 @@ std::vector<NodeId> Switching::unconnected_members() const {
       continue;
     ends.insert({u, v});
     if (!is_own || member_.now() - *prepared_->records_at < kTimeForNewEdges) continue;
+    rare<"a new edge of a switch does not connect">();
     const std::string error = network.last_error(u + v - self).text;
     throw SettingsError("nodes " + std::to_string(u) + " and " + std::to_string(v) +
                         " have not connected within " + std::to_string(kTimeForNewEdges.count()) +
@@ -172,6 +175,7 @@ std::shared_ptr<const PlannedSwitch> Switching::next() {
 }
 
 Proposal Switching::make(std::uint64_t step) {
+  require(prepared_ && prepared_->plan, "a node makes only the switch that it has planned");
   Preparation made = *std::exchange(prepared_, std::nullopt);
   has_voted_ = is_outdated_ = false;
   member_.settings = std::move(made.settings);

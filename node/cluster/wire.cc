@@ -3,9 +3,9 @@
 #include <xxhash.h>
 
 #include <array>
-#include <cassert>
 #include <cstring>
 
+#include "node/cli/invariant.h"
 #include "node/cluster/hash_avx2.h"
 #include "node/cluster/messages.h"
 
@@ -130,7 +130,7 @@ std::string_view describe(FrameError error) {
 }
 
 void encode(const FrameHeader& header, std::span<std::byte, kHeaderBytes> out) {
-  assert(header.piggyback_bytes % 8 == 0);
+  require(header.piggyback_bytes % 8 == 0, "a piggyback consists of whole words");
   std::byte* const at = out.data();
   put(at + kMagicAt, kWireMagic);
   put(at + kVersionAt, kWireVersion);
@@ -163,7 +163,7 @@ std::uint64_t hash_payload(std::span<const std::byte> payload) {
 void seal(std::span<std::byte> head, std::uint64_t payload_hash) {
   std::byte* const at = head.data();
   const std::size_t piggyback_bytes = get<std::uint16_t>(at + kPiggybackBytesAt);
-  assert(head.size() >= kHeaderBytes + piggyback_bytes);
+  require(head.size() >= kHeaderBytes + piggyback_bytes, "a head holds its piggyback");
   const bool covered = covers_payload(get<std::uint8_t>(at + kFlagsAt));
   put(at + kChecksumAt, checksum_of(at, head.subspan(kHeaderBytes, piggyback_bytes),
                                     covered ? payload_hash : std::uint64_t{0}));
@@ -192,7 +192,7 @@ DecodedFrame decode(std::span<const std::byte> head, std::span<const std::byte> 
 }
 
 FrameError verify(const DecodedFrame& frame, std::span<const std::byte> head) {
-  assert(head.size() >= kHeaderBytes);
+  require(head.size() >= kHeaderBytes, "only a decoded frame is verified");
   const std::uint64_t payload_hash =
       covers_payload(frame.header.flags) ? hash_payload(frame.payload) : 0;
   return checksum_of(head.data(), frame.piggyback, payload_hash) == frame.checksum

@@ -18,7 +18,8 @@
 #include "consensus/execution/automatic_step.h"
 #include "consensus/monitoring/divergence_watch.h"
 #include "node/cli/error.h"
-#include "node/embedding/values/invariant.h"
+#include "node/cli/invariant.h"
+#include "node/cluster/network/network.h"
 #include "node/embedding/views/program_run.h"
 
 namespace starling::embedding {

@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
-#include <cassert>
 #include <cstring>
 #include <deque>
 #include <mutex>
 
+#include "node/cli/invariant.h"
 #include "node/transport/curve.h"
 
 namespace starling::transport {
@@ -326,7 +326,7 @@ void Handover::on_moved(Connection& c) {
 }
 
 void Handover::stay(Connection& c, Stay reason, bool tells) {
-  assert(!c.sends_sealed() && c.early.empty());
+  require(!c.sends_sealed() && c.early.empty(), "no frame is lost with the second connection");
   drop_second(c);
   c.stage = Connection::Stage::stays;
   c.reason = reason;

@@ -43,6 +43,15 @@ class Soak(unittest.TestCase):
             self.assertIn("2 fixed clusters and 1 open jobs: 0 new findings", done.stdout)
         self.assertEqual(len({re.search(r"--seed (\d+)", done.stdout)[1] for done in runs}), 2)
 
+    def test_it_names_the_rare_branches_that_neither_simulator_has_taken(self):
+        marked = {name for file in (ROOT / "node").rglob("*.cc")
+                  for name in re.findall(r'rare<"(.*?)">', file.read_text("utf-8"))}
+        few, more = (set(re.findall(r"never reached: (.*)", soak("none", "1..2", jobs).stdout))
+                     for jobs in ("1..1", "1..10"))
+        self.assertIn("a switch in force is impossible", more)  # only a liar says that
+        self.assertLess(more, few)
+        self.assertLess(few, marked)
+
     def test_a_finding_comes_with_a_command_that_repeats_it(self):
         done = soak("own_interval", "1..2", "1..1")
         self.assertEqual(done.returncode, 1, done.stdout + done.stderr)

@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "node/cli/error.h"
+#include "node/cluster/rare_branch.h"
 #include "node/files/file.h"
 #include "node/simulation/open/open_verdict.h"
 #include "tools/sim/exemptions.h"
@@ -97,6 +98,7 @@ int soak_open_jobs(const SeedsOptions& options, std::optional<double> minutes) {
     const Json result{{"jobs", runs},
                       {"failures", failures},
                       {"exemptions", exemptions.seeds()},
+                      {"unreached", RareBranch::unreached()},
                       {"unchecked", unchecked}};
     std::puts(result.dump(2).c_str());
   } else {

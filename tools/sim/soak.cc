@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstdio>
 
+#include "node/cluster/rare_branch.h"
 #include "tools/sim/exemptions.h"
 #include "tools/sim/seed_guard.h"
 #include "tools/sim/soak_case.h"
@@ -71,6 +72,7 @@ int soak(const SeedsOptions& options, double minutes) {
                       {"compared", compared},
                       {"failures", failures},
                       {"exemptions", exemptions.seeds()},
+                      {"unreached", RareBranch::unreached()},
                       {"unchecked", unchecked}};
     std::puts(result.dump(2).c_str());
   } else {

@@ -1,12 +1,13 @@
 #include "node/cluster/membership/membership.h"
 
-#include <cassert>
 #include <tuple>
 #include <utility>
 
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/run_status.h"
+#include "node/cli/invariant.h"
 #include "node/cluster/network/neighbor.h"
+#include "node/cluster/rare_branch.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 
@@ -37,7 +38,7 @@ struct Membership::Attempt {
 };
 
 std::optional<Start> Membership::agree(const MayHaveEnded& may_have_ended) {
-  assert(!member_.exit);
+  require(!member_.exit, "a node that is done agrees on no further view");
   Attempt attempt{member_.driver.lock(), may_have_ended};
   begin_wait();
   attempt.view = state_.view(member_.self);
@@ -106,6 +107,7 @@ Membership::State Membership::step_fetching(const Attempt& attempt) const {
   const auto is_member = [&](NodeId i) { return attempt.view.holds(i); };
   const bool is_awaited = attempt.is_fetching && member_.has_prepared(member_.self, attempt.view) &&
                           std::ranges::any_of(ModelFetch::donors(network_), is_member);
+  rare<"a donor waits for its guest">(is_awaited);
   return attempt.is_fetching && !is_awaited ? State::fetching : State::gathering;
 }
 
@@ -130,6 +132,7 @@ Membership::State Membership::step_preparing(Attempt& attempt) {
       attempt.prepared != next) {
     // Others may still run a view whose streams this node has dropped.
     const bool is_revision = attempt.prepared && std::get<0>(*attempt.prepared) == view.id;
+    rare<"a member revises its record">(is_revision);
     if (!records_.is_new(view) && !is_revision && network_.rewiring.renew_view())
       return State::gathering;
     attempt.mixing = records_.prepare(attempt.lock, view, models_.num_received() > 0);
@@ -212,6 +215,8 @@ void Membership::take_update() {
 
 Start Membership::begin_view(Attempt& attempt) {
   const View& view = attempt.view;
+  require(view.holds(member_.self) && attempt.records.size() == view.size(),
+          "a view begins with this node, and with a record of each member");
   Start start = StartPlan(member_, kind_, view, attempt.records)
                     .begin(std::move(attempt.mixing), models_.end_sharing());
   records_.begin_view(view, attempt.records);
@@ -243,8 +248,8 @@ Start Membership::begin_view(Attempt& attempt) {
 void Membership::judge_endings(const MayHaveEnded& may_have_ended) {
   const bool has_model = member_.local.has_model, joins = !member_.has_begun();
   const bool all_ended = has_model && network_.farewell.all_have_ended();
-  const bool alone =
-      all_ended && member_.waited_s() > (member_.num_ids + 2) * member_.options.grace_s;
+  const bool alone = rare<"a node has missed the end of the run">(
+      all_ended && member_.waited_s() > (member_.num_ids + 2) * member_.options.grace_s);
   for (const NeighborDone& ending : network_.farewell.endings()) {
     const bool has_converged = ending.done.status == to_string(RunStatus::converged);
     if (joins ? all_ended : may_have_ended(ending.done) || (alone && !has_converged))
@@ -280,6 +285,7 @@ bool Membership::neighbors_finished(std::uint32_t streams) const {
 void Membership::adopt_switch() {
   const Proposal& made = state_.in_force();
   if (made.sequence <= state_.applied() || made == refused_switch_) return;
+  rare<"a node adopts a switch between two views">();
   ConfiguredTopology topology;
   try {
     Settings switched = switched_settings(member_.options.settings, made.text);
@@ -290,6 +296,7 @@ void Membership::adopt_switch() {
     execution::agree(switched, mixing, {&record, 1});
     member_.settings = std::move(switched);
   } catch (const std::runtime_error& error) {
+    rare<"a switch in force is impossible">();
     refused_switch_ = made;
     return member_.options.log("node " + std::to_string(made.origin) +
                                " announced a switch that is impossible: " + error.what());
@@ -313,7 +320,8 @@ void Membership::on_switched(const RunParameters& parameters, std::uint64_t step
   const Graph graph = state_.by_id(parameters.matrix.graph);
   for (const Edge& edge : graph.edge_list()) {
     const EdgeState state = state_.last_known(edge);
-    member_.is_broken |= !state.up() && state.cause != Cause::left;
+    member_.is_broken |= rare<"a new edge fails during the vote for a switch">(
+        !state.up() && state.cause != Cause::left);
   }
   member_.schedule = parameters.schedule;
   state_.require(graph);

@@ -5,7 +5,9 @@
 #include <utility>
 #include <vector>
 
+#include "node/cli/invariant.h"
 #include "node/cluster/leader.h"
+#include "node/cluster/rare_branch.h"
 #include "node/files/checkpoints.h"
 
 namespace starling::cluster {
@@ -31,6 +33,7 @@ bool others_run(std::span<const Prepared> records, NodeId rank, NodeId nodes) {
 
 StartRule::StartRule(std::span<const Prepared> records, const Options& options)
     : records_(records), options_(options), slack_(options.checkpoint_every + options.nodes) {
+  require(!records.empty(), "a view has a member");
   std::vector<Claim> claims;
   std::vector<std::uint64_t> steps;
   for (const Prepared& record : records) {
@@ -54,6 +57,7 @@ StartRule::StartRule(std::span<const Prepared> records, const Options& options)
       options.majority_runs ? (steps.size() > 2 ? 1 : 0) : options.byzantine, steps.size() - 1);
   const std::uint64_t trusted = steps[doubted];
   step_ = trusted == 0 && !options.majority_runs ? 0 : std::min(most, trusted + steps.size());
+  rare<"a view begins before the step that its leader claims">(step_ < most);
   oldest_ = step_ - std::min(step_, slack_);
   // A checkpoint waits for the end of an agreement round, so an interval may be longer.
   const std::vector<HeldSnapshot>& best = records[leader_].snapshots;

@@ -6,6 +6,7 @@
 
 #include "node/cluster/network/neighbor.h"
 #include "node/cluster/network/state_gossip.h"
+#include "node/cluster/rare_branch.h"
 #include "node/cluster/signatures.h"
 #include "topology/random.h"
 
@@ -63,7 +64,7 @@ void Handshake::replace_if_silent(Neighbor& n) {
   if (n.is_doubted && (has_call || !may_dial(n) || heartbeats_.is_dead(n)))
     sessions_.end_session(n.id, "silent");
   if (n.session && !n.is_doubted) return sessions_.stop_dialing(n);
-  if (has_call) send_hello(n);
+  if (rare<"a new connection replaces a silent one">(has_call)) send_hello(n);
 }
 
 void Handshake::block_peers(std::set<NodeId> nodes) {
@@ -122,7 +123,8 @@ void Handshake::on_welcome(Neighbor& n, const DecodedFrame& frame) {
   const bool is_guest = welcome->edge_counter % 2 == 1;
   roster_.on_session(n.id, true);
   begin_session(n, n.dialer.succeed(), *welcome, welcome->edge_counter, is_guest);
-  if (is_guest && welcome->has_model == sessions_.own.has_model)
+  const bool is_equal = welcome->has_model == sessions_.own.has_model;
+  if (rare<"a guest gets its model during a handshake">(is_guest && is_equal))
     sessions_.drop_session(n, "reconnecting with a model");
 }
 
@@ -193,15 +195,17 @@ std::optional<Roster::Rejection> Handshake::screen_edge(const Greeting& hello,
   // A neighbor that still needs our last frames does not know yet that this node leaves.
   const auto& done = sessions_.own.done;
   const bool we_left = done && done->status == kLeft && hello.edge_counter % 2 == 1;
-  if (we_left) sessions_.mark_down(*n, Cause::left);
+  if (rare<"a neighbor calls a node that leaves">(we_left)) sessions_.mark_down(*n, Cause::left);
   if (we_left || (n->has_left && n->instance == hello.instance))
     return {{"a HELLO after one end has left"}};
   const Instant now = sessions_.transport.now();
   const auto rival = n->session && n->instance != hello.instance
                          ? n->admission.judge_rival(hello.instance, n->detector, now)
                          : Admission::Rival::replaces;
-  if (rival == Admission::Rival::undecided)
+  if (rival == Admission::Rival::undecided) {
+    rare<"a second process calls with the id of a neighbor">();
     return {{"a HELLO of another process with the same id"}};
+  }
   if (!n->admission.admits(now) || jumps(*n, hello))
     return {{"a HELLO of a node that is kept out"}};
   if (!refusal && rival == Admission::Rival::duplicate)
@@ -218,7 +222,7 @@ void Handshake::welcome(Neighbor& n, ConnectionId connection, const Greeting& he
   // If the calls of both ends get through, that of the lower id counts.
   if (options_.self < hello.id &&
       (n.dialer.is_open() || (n.session && n.dialer.we_dial() && !n.is_doubted)))
-    return;
+    return void(rare<"the calls of both ends cross">());
   n.dialer.leave_to_peer();
   sessions_.stop_dialing(n);
   const EdgeState& edge = sessions_.edge_to(n);

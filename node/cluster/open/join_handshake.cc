@@ -8,6 +8,7 @@
 #include "node/cli/error.h"
 #include "node/cluster/leader.h"
 #include "node/cluster/membership/options.h"
+#include "node/cluster/rare_branch.h"
 #include "node/files/program_snapshot.h"
 
 namespace starling::cluster {
@@ -172,6 +173,7 @@ void JoinHandshake::stand(const Standing& standing) {
 }
 
 void JoinHandshake::secede(std::uint64_t progress) {
+  rare<"a host secedes with its own model">();
   standing_ = {.has_model = true, .progress = progress, .descent = entry_.descent};
   has_stood_ = true;
   next_.reset();
@@ -181,7 +183,8 @@ bool JoinHandshake::must_move() {
   if (!entry_.founds && !state_->slot(entry_.slot).has_model) name_long_wait();
   if (standing_.has_ended) return false;
   if (!ending_.empty()) throw LostError(ending_);
-  return next_ || (!entry_.founds && !is_inside() && roster_->has_lost_slot());
+  return next_ || (!entry_.founds && !is_inside() &&
+                   rare<"a newcomer loses its slot">(roster_->has_lost_slot()));
 }
 
 // --- calls
@@ -312,7 +315,7 @@ std::optional<JoinMessage> JoinHandshake::compare(const JoinMessage& other,
   using Kind = JoinMessage::Kind;
   const JoinMessage own = own_message(Kind::answer);
   const bool is_behind = cluster::is_behind(own, other);
-  if (is_behind && other.standing.has_ended)
+  if (rare<"a host arrives after the end of the job">(is_behind && other.standing.has_ended))
     ending_ = "the job has ended at progress " + std::to_string(other.standing.progress) +
               " before this host could join";
   const bool may_invite = !is_behind && roster_ && !standing_.has_ended;
@@ -366,11 +369,12 @@ void JoinHandshake::accept(const JoinMessage& invitation, const std::string& add
   const bool has_overtaken =
       standing_.has_model &&
       progress_beside(standing_, invitation.standing) > theirs + theirs / kProgressPerLead;
+  rare<"an invitation is overtaken">(has_overtaken);
   if (standing_.has_ended || has_overtaken) return;
   next_ = {invitation.job, invitation.offered, false, invitation.slots};
   next_->descent = invitation.standing.descent;
   if (!address.empty()) next_->inviter = {invitation.slot, address};
-  if (has_stood_ && standing_.has_model)
+  if (rare<"a partition drops its model for a better one">(has_stood_ && standing_.has_model))
     next_->notice = "this host has met a part of the job that is at progress " +
                     std::to_string(invitation.standing.progress) +
                     ", and continues with its model; it drops its own, of progress " +
@@ -401,7 +405,10 @@ void JoinHandshake::poll(Instant timeout, TransportEvents& events) {
 
 // After a sleep, the calls of many members arrive at once. Each would offer this host a slot.
 bool JoinHandshake::takes_turn(ConnectionId connection) {
-  if (caller_ != 0 && now() - called_at_ < kHeadStart) return false;
+  if (caller_ != 0 && now() - called_at_ < kHeadStart) {
+    rare<"several members call one host at once">();
+    return false;
+  }
   caller_ = connection;
   called_at_ = now();
   return true;

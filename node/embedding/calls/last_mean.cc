@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "node/embedding/values/invariant.h"
+#include "node/cli/invariant.h"
 
 namespace starling::embedding {
 

@@ -4,7 +4,8 @@
 #include <tuple>
 #include <utility>
 
-#include "node/embedding/values/invariant.h"
+#include "node/cli/invariant.h"
+#include "node/cluster/network/network.h"
 
 namespace starling::embedding {
 

@@ -5,7 +5,8 @@
 #include <utility>
 
 #include "node/cli/error.h"
-#include "node/embedding/values/invariant.h"
+#include "node/cli/invariant.h"
+#include "node/cluster/network/network.h"
 #include "node/embedding/views/inner_program.h"
 #include "node/embedding/views/program_checkpoints.h"
 

@@ -7,6 +7,8 @@
 #include <bit>
 #include <utility>
 
+#include "node/cluster/rare_branch.h"
+
 namespace starling::embedding {
 
 namespace {
@@ -98,7 +100,7 @@ void PairGossip::watch_peers() {
   for (std::size_t j = 0; j < pairs_.size(); ++j) {
     const Peers::Status peer = peers_.status(j);
     pairs_[j].was_silent |= peer.is_suspect;
-    if (pairs_[j].service && !peer.is_member) decline(j);
+    if (rare<"a peer is lost while it is served">(pairs_[j].service && !peer.is_member)) decline(j);
   }
 }
 
@@ -190,6 +192,7 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
     // A request that has waited out a silence would pull this model back to that time. On a link
     // that stalls during every request, each second one must pass.
     pair.was_stale = std::exchange(pair.was_silent, false) && !pair.was_stale;
+    rare<"a request has waited out a silence">(pair.was_stale);
     // A copy changes nothing here. Over a long link, every request for one would cross.
     const bool declines = ((crosses || pair.was_stale) && !request.wants_copy) || copies_ ||
                           withholds_ || !from.is_member || is_busy(codec.reply_bytes(part.count));
@@ -322,7 +325,7 @@ Instant PairGossip::trusts_only_after() const {
 // distance, which throws the model far beyond theirs.
 void PairGossip::await_backlog(Instant now) {
   const bool was_alone = std::exchange(is_alone_, !has_active_peer());
-  if (was_alone && !is_alone_ && usual_time_)
+  if (rare<"a lone host serves a backlog">(was_alone && !is_alone_ && usual_time_))
     asks_again_at_ = now + std::min(overdue_after(), kLongestBacklog);
 }
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "node/embedding/values/invariant.h"
+#include "node/cli/invariant.h"
 
 namespace starling::embedding {
 

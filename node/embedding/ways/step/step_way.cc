@@ -2,8 +2,9 @@
 
 #include <utility>
 
+#include "node/cli/invariant.h"
+#include "node/cluster/network/network.h"
 #include "node/config/in_place.h"
-#include "node/embedding/values/invariant.h"
 
 namespace starling::embedding {
 

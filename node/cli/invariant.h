@@ -3,7 +3,9 @@
 #include <stdexcept>
 #include <string>
 
-namespace starling::embedding {
+#include "modules.h"
+
+namespace starling::cli {
 
 // Checks what no input and no neighbor can break, also in a release build. The node then fails with
 // this text; it must not abort the program around it.
@@ -12,4 +14,4 @@ inline void require(bool holds, const char* invariant) {
     throw std::logic_error(std::string("a bug in Starling; this should hold: ") + invariant);
 }
 
-}  // namespace starling::embedding
+}  // namespace starling::cli
