@@ -5,8 +5,8 @@
 # USES       modules below this one (modules.h names them, too)
 # LIBRARIES  outside libraries that only this module sees
 #
-# The headers of Eigen and the standard library cost more time than our code. So the sources of a
-# module are compiled together, and the modules share precompiled headers.
+# The headers of Eigen and the standard library cost more time than our code. So a few sources are
+# compiled together, and the modules share precompiled headers.
 # -DCMAKE_UNITY_BUILD=OFF compiles every source by itself.
 option(CMAKE_UNITY_BUILD "Compile several sources at a time" ON)
 set(starling_headers <Eigen/Core> <nlohmann/json.hpp> <algorithm> <functional> <map> <memory>
@@ -38,13 +38,29 @@ function(starling_compile target)
   endif()
 endfunction()
 
+# starling_batches(TARGET): which sources are compiled together. One changed source costs its whole
+# batch, so batches are small. They stay within a folder, whose sources share their headers.
+set(starling_batch_size 8)
+function(starling_batches target)
+  set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
+  get_target_property(sources ${target} SOURCES)
+  list(TRANSFORM sources REPLACE "/[^/]*$" "" OUTPUT_VARIABLE folders)
+  foreach(source folder IN ZIP_LISTS sources folders)
+    string(REPLACE "${PROJECT_SOURCE_DIR}/" "" name ${folder})
+    string(MAKE_C_IDENTIFIER ${name} name)
+    math(EXPR batch "(${seen_${name}} + 0) / ${starling_batch_size}")
+    math(EXPR seen_${name} "${seen_${name}} + 1")
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${name}_${batch})
+  endforeach()
+endfunction()
+
 function(starling_module name)
   cmake_parse_arguments(MODULE "SMALL" "" "USES;LIBRARIES" ${ARGN})
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${name}/*.cc)
   list(FILTER sources EXCLUDE REGEX "_simd\\.cc$")
   add_library(starling_${name} STATIC ${sources})
   add_library(starling::${name} ALIAS starling_${name})
-  set_target_properties(starling_${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 30)
+  starling_batches(starling_${name})
   if(MODULE_SMALL)
     starling_compile(starling_${name} SMALL)
   else()
