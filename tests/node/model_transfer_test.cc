@@ -1,4 +1,4 @@
-// How long a donor keeps the copy that it has made for its guests.
+// The copy that a donor makes for its guests: how long it stays, and that two never mix.
 #include "node/cluster/model_transfer.h"
 
 #include <gtest/gtest.h>
@@ -6,6 +6,8 @@
 
 #include <fstream>
 #include <thread>
+
+#include "tests/node/two_nodes.h"
 
 namespace starling::tests::model_transfer_test {
 namespace {
@@ -46,6 +48,24 @@ TEST(ADonor, KeepsTheCopyOfAGuestThatHasPausedForAMinute) {
   EXPECT_TRUE(donor.has_copy_of(7));
   donor.drop_unused_copy(121s);
   EXPECT_FALSE(donor.has_copy_of(7));
+}
+
+using AGuest = TwoNodes;
+
+TEST_F(AGuest, BeginsAgainIfItsDonorHasMadeAnotherCopy) {
+  meet();
+  ModelFetch fetch;
+  fetch.poll(*networks[0], {1}, wires.time);
+  const auto receive = [&](std::uint64_t step, std::uint64_t offset) {
+    fetch.receive({1, step, offset, 2, {static_cast<std::byte>(step)}}, *networks[0], wires.time);
+  };
+  receive(7, 0);
+  receive(8, 1);
+  ASSERT_FALSE(fetch.complete());
+  receive(8, 0);
+  receive(8, 1);
+  ASSERT_TRUE(fetch.complete());
+  EXPECT_EQ(fetch.take_model(), std::vector(2, std::byte{8}));
 }
 
 }  // namespace

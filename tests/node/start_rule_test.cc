@@ -78,6 +78,11 @@ TEST(StartRule, TheCheckpointBeforeTheNewestIsRecentHoweverLongARoundTakes) {
   EXPECT_TRUE(rule.is_recent(100));
 }
 
+TEST(StartRule, CheckpointsOfTwoViewsAreNotCommon) {
+  const std::vector records{disk({{20, 1}, {40, 1}}), disk({{20, 1}, {40, 2}})};
+  EXPECT_EQ(StartRule(records, kRestart).common_checkpoint(), (HeldSnapshot{20, 1}));
+}
+
 TEST(StartRule, AModelAloneIsNoCommonCheckpoint) {
   const std::vector records(2, disk({{20, 1}, {40, kModelOnly}, {60, kModelOnly}}));
   const StartRule rule(records, kRestart);

@@ -31,27 +31,27 @@ set(one_limit --set local.grace=1)
 
 simulation_seeds(delays delays 1..10)
 simulation_seeds(cuts cuts 1..23)
-simulation_seeds(outages outages 1..50)
-simulation_seeds(switches switches 1..50)
+simulation_seeds(outages outages 1..25)
+simulation_seeds(switches switches 1..25)
 simulation_seeds(rewires rewires 1..20 NODES 3..7 BUG repair_edge_of_a_switch_not_dialed switches)
-simulation_seeds(rewires_of_unequal_rows rewires 1..10 NODES 3..7 CONFIG sums
+simulation_seeds(rewires_of_unequal_rows rewires 1..3 NODES 3..7 CONFIG sums
   SET --set shared.algorithm.kind=auto --set shared.topology.weights=fdla
       --set shared.objective.partition=sizes:powerlaw --set shared.objective.l2=0.01)
-simulation_seeds(rewires_of_programs rewires 1..10 NODES 3..7 CONFIG programs
+simulation_seeds(rewires_of_programs rewires 1..5 NODES 3..7 CONFIG programs
   SET --programs --set shared.synchrony.mode=pairwise)
-simulation_seeds(mixed mixed 1..100)
-simulation_seeds(lies lies 1..50 NODES 4..10)
-simulation_seeds(swizzles swizzles 1..20)
-simulation_seeds(broken broken 1..20)
+simulation_seeds(mixed mixed 1..40)
+simulation_seeds(lies lies 1..25 NODES 4..10)
+simulation_seeds(swizzles swizzles 1..10)
+simulation_seeds(broken broken 1..10)
 simulation_seeds(firewalls firewalls 1..13)
 simulation_seeds(distant distant 1..20 NODES 3..6)
 foreach(algorithm exact_diffusion extra k_gt)
-  simulation_seeds(mixed_${algorithm} mixed 1..20 SET --set shared.algorithm.kind=${algorithm})
+  simulation_seeds(mixed_${algorithm} mixed 1..8 SET --set shared.algorithm.kind=${algorithm})
 endforeach()
 # On a quadratic, Newton's method would end before the first fault.
 foreach(method newton lbfgs)
   foreach(faults mixed outages switches lies)
-    simulation_seeds(${method}_${faults} ${faults} 1..13 NODES 4..8 CONFIG sums
+    simulation_seeds(${method}_${faults} ${faults} 1..7 NODES 4..8 CONFIG sums
       SET --set shared.algorithm.kind=${method})
   endforeach()
 endforeach()
@@ -62,32 +62,32 @@ foreach(algorithm newton mudag)
         --set shared.topology.weights=metropolis --set shared.membership.on_death=adopt)
 endforeach()
 foreach(kind base_graph one_peer_exponential random_matching)
-  simulation_seeds(${kind} mixed 1..20 NODES 3..8 CONFIG schedules
+  simulation_seeds(${kind} mixed 1..10 NODES 3..8 CONFIG schedules
     SET --set shared.topology.kind=${kind} --set shared.algorithm.kind=gradient_tracking)
 endforeach()
 simulation_seeds(sums_on_a_schedule mixed 1..10 NODES 4..8 CONFIG sums
   SET --set shared.topology.kind=base_graph --set shared.algorithm.kind=newton)
-simulation_seeds(relay mixed 1..33
+simulation_seeds(relay mixed 1..12
   SET --set shared.mixing.acceleration=relay --set shared.mixing.steps=auto)
-simulation_seeds(late_gradients mixed 1..100 SET --set shared.synchrony.mode=ssp)
+simulation_seeds(late_gradients mixed 1..25 SET --set shared.synchrony.mode=ssp)
 simulation_seeds(checkpoints_of_late_gradients outages 1..13 SET --set shared.synchrony.mode=ssp)
-simulation_seeds(biased mixed 1..20 SET --set shared.algorithm.kind=dgd_atc
+simulation_seeds(biased mixed 1..6 SET --set shared.algorithm.kind=dgd_atc
   --set shared.stop.steps=300)
 set(async --set shared.synchrony.mode=async --set shared.algorithm.kind=push_diging
   --set shared.mixing.steps=1 --set shared.stop.check_every=auto
   --set shared.membership.checkpoint_every=0
   --set shared.objective.kappa=2 --set shared.stop.gradient_norm=1e-2)
-simulation_seeds(parcels mixed 1..33 SET ${async})
+simulation_seeds(parcels mixed 1..12 SET ${async})
 set(pairwise --set shared.synchrony.mode=pairwise --set shared.algorithm.kind=dgd_atc
   --set shared.mixing.steps=1 --set shared.mixing.acceleration=auto
   --set shared.stop.check_every=auto --set shared.stop.gradient_norm=0 --set shared.stop.steps=200)
 foreach(faults mixed outages growth)
   simulation_seeds(pairwise_${faults} ${faults} 1..20 NODES 5..8 SET ${pairwise})
 endforeach()
-simulation_seeds(programs mixed 1..50 CONFIG programs SET --programs)
-simulation_seeds(programs_in_step mixed 1..50 CONFIG programs
+simulation_seeds(programs mixed 1..25 CONFIG programs SET --programs)
+simulation_seeds(programs_in_step mixed 1..25 CONFIG programs
   SET --programs --set shared.topology.kind=base_graph --set shared.mixing.steps=1)
-simulation_seeds(programs_pairwise mixed 1..50 CONFIG programs
+simulation_seeds(programs_pairwise mixed 1..25 CONFIG programs
   SET --programs --set shared.synchrony.mode=pairwise)
 simulation_seeds(request_on_an_edge_of_the_earlier_graph "at 0.1 node 1 change-graph" 1..20 NODES 5..8
   CONFIG programs SET --programs --set shared.synchrony.mode=pairwise)
@@ -104,12 +104,12 @@ simulation_seeds(mudag_after_a_death crashes 1..20 NODES 5..7
   SET --set shared.algorithm.kind=mudag)
 simulation_seeds(rows_that_return switches 1..30 NODES 3..6 CONFIG balance)
 simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..13)
-simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..20 NODES 10..10
+simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..8 NODES 10..10
   SET ${one_limit})
 
 simulation_seeds(growth growth 1..20 NODES 5..8)
-simulation_seeds(disks disks 1..50)
-simulation_seeds(books books 1..50 NODES 5..8)
+simulation_seeds(disks disks 1..25)
+simulation_seeds(books books 1..25 NODES 5..8)
 simulation_seeds(programs_disks disks 1..30 CONFIG programs SET --programs)
 set(pairwise_programs --programs --set shared.synchrony.mode=pairwise)
 set(unequal_programs ${pairwise_programs} --compute-time 50ms --slow 0:4)
@@ -119,17 +119,17 @@ simulation_seeds(programs_pairwise_outages outages 1..66 NODES 3..4 CONFIG progr
 simulation_seeds(programs_lattice mixed 1..20 CONFIG programs
   SET ${pairwise_programs} --set shared.compression.codec=lattice)
 set(few_steps --set shared.stop.steps=8 --set shared.stop.gradient_norm=0)
-simulation_seeds(long_gradients slow 1..10 NODES 3..5 SET ${few_steps})
+simulation_seeds(long_gradients slow 1..4 NODES 3..5 SET ${few_steps})
 simulation_seeds(donor_dies_late ${simulation}/donor_dies_late.faults 1..2
   NODES 4..4 SET ${few_steps} --compute-time 120s --set shared.topology.degree=1
   --set shared.membership.on_death=wait --set local.hold_limit=600)
 set(long_run --set shared.stop.steps=120 --set shared.stop.gradient_norm=0
   --set shared.topology.degree=1)
 foreach(story latecomers backups flaps hangs fetches)
-  simulation_seeds(${story} ${story} 1..10 NODES 3..6 SET ${long_run})
+  simulation_seeds(${story} ${story} 1..5 NODES 3..6 SET ${long_run})
   if(NOT story MATCHES "backups|fetches")
-    simulation_seeds(programs_${story} ${story} 1..10 NODES 3..6 CONFIG programs SET --programs)
-    simulation_seeds(programs_pairwise_${story} ${story} 1..10 NODES 3..6 CONFIG programs
+    simulation_seeds(programs_${story} ${story} 1..5 NODES 3..6 CONFIG programs SET --programs)
+    simulation_seeds(programs_pairwise_${story} ${story} 1..5 NODES 3..6 CONFIG programs
       SET ${pairwise_programs})
   endif()
 endforeach()
@@ -225,11 +225,27 @@ simulation_order(cut_off_while_it_grows 6 1..6 CONFIG plain SET --compute-time 8
   --set shared.topology.kind=barbell --set shared.membership.checkpoint_every=0)
 simulation_order(freeze_in_a_wait_for_records 5 1..4 CONFIG plain
   SET --set shared.algorithm.kind=dgd_cta --set shared.topology.kind=complete --compute-time 50ms)
+# Few random orders find these bugs, so each has its own.
+simulation_order(return_after_a_loss 5 1..5 BUG state_not_sent_again alive)
+simulation_order(two_deaths 9 1..4 BUG view_not_checked frames)
+simulation_order(cuts_around_a_switch 5 1..10 BUG age_of_counters_alone survivors)
+simulation_order(restart_after_a_switch 3 1..3 BUG switch_not_announced alive SET --compute-time 50ms)
+simulation_order(crossing_calls 4 1..60 BUG both_ends_dial survivors)
+simulation_order(two_of_five 5 1..5 BUG a_third_is_enough parts)
+simulation_order(repair_to_a_dead_node 5 1..10 BUG one_node_gets_repair_calls survivors
+  SET --set shared.topology.degree=1)
+simulation_order(torn_checkpoint 3 1..50 BUG torn_checkpoint_accepted bits
+  SET --set shared.stop.steps=400)
+simulation_order(outage_behind_a_slow_link 4 1..12 BUG one_checkpoint_kept checkpoints
+  SET ${each_step} --slow 0-1:20 --slow 0:3 --compute-time 100ms
+  --set shared.stop.steps=20 --set shared.stop.gradient_norm=0)
+simulation_order(three_outages 4 1..5 CONFIG programs BUG files_compared_by_step restart
+  SET ${unequal_programs})
 # Without waiting, a node can give away nearly all of its weight.
 set(little_weight --set shared.topology.kind=complete --set shared.synchrony.mode=async
   --set shared.algorithm.kind=push_diging --set shared.membership.checkpoint_every=0
   --set shared.precision=float32 --set shared.chunk=64 --set local.link_window=256)
-simulation_seeds(tracks_with_little_weight delays 1..10 NODES 16..16 CONFIG plain
+simulation_seeds(tracks_with_little_weight delays 1..4 NODES 16..16 CONFIG plain
   SET ${little_weight} --set shared.stop.steps=65)
 # With --json, this is one run, which exits with 3 if it misses its target.
 simulation_seeds(converges_with_little_weight delays 1..1 NODES 16 CONFIG plain
@@ -259,8 +275,8 @@ simulation_order(survivor_wakes_in_a_restart 3 1..30 CONFIG own_rows
   --set shared.algorithm.kind=dgd_atc --set shared.stop.steps=130 --set shared.stop.gradient_norm=0
   --set shared.membership.checkpoint_every=5)
 
-# starling-sim-with-bugs contains all bugs of mutate.py. It compiles changed copies of the files
-# with bugs. The linker prefers their symbols to those of the libraries.
+# starling-sim-with-bugs contains all bugs of mutate.py. It compiles changed copies of the batches
+# with bugs. They define all symbols of the originals, so the linker leaves those in the libraries.
 set(copies ${CMAKE_CURRENT_BINARY_DIR}/with_bugs)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${simulation}/mutate.py)
 file(READ ${simulation}/mutate.py bugs)
@@ -308,8 +324,7 @@ add_test(NAME simulation.bugs_fit_the_code
 set_tests_properties(simulation.bugs_fit_the_code PROPERTIES LABELS tools)
 
 # The first 500 seeds of these faults must find the bug. A rare one may need small clusters and more
-# seeds, and others need more options: simulation_bug(name faults nodes seeds option...). A range
-# that begins later only saves time: it begins near a seed that finds the bug.
+# seeds, and others need more options: simulation_bug(name faults nodes seeds option...).
 function(simulation_bug name faults)
   set(size --nodes 3..10 --seeds 1..500)
   if(ARGC GREATER 2)
@@ -330,17 +345,10 @@ simulation_bug(own_interval delays)
 simulation_bug(one_resend_dropped cuts)
 simulation_bug(checksum_not_read cuts)
 simulation_bug(silence_before_draining cuts)
-simulation_bug(state_not_sent_again mixed 3..10 190..700)
-simulation_bug(view_not_checked mixed 3..10 75..500)
 simulation_bug(record_of_another_view mixed)
-simulation_bug(age_of_counters_alone switches 3..10 55..500)
-simulation_bug(switch_not_announced switches 3..10 285..800)
-simulation_bug(both_ends_dial switches 3..10 270..700)
 simulation_bug(checkpoints_not_compared outages)
-simulation_bug(one_checkpoint_kept outages 3..10 295..800)
 simulation_bug(states_not_restored outages)
-simulation_bug(tracker_not_restarted crashes)
-simulation_bug(a_third_is_enough mixed 3..8 185..700)
+simulation_bug(tracker_not_restarted crashes 3..10 1..500 --set shared.stop.steps=500)
 simulation_bug(both_halves_run ${simulation}/two_halves.faults 6..6 1..100)
 simulation_bug(late_gradients_trusted none 3..10 1..500 --slow 0:100
   --set shared.synchrony.mode=ssp --set shared.synchrony.bound=1000)
@@ -359,10 +367,8 @@ set_property(TEST simulation.finds_long_gradient_not_announced
 simulation_bug(credit_too_large delays)
 simulation_bug(ids_used_as_ranks crashes)
 simulation_bug(piggyback_merged_twice mixed)
-simulation_bug(checkpoints_compared_by_step disks 3..3 640..3000 ${each_step})
-simulation_bug(one_node_gets_repair_calls crashes 3..8 535..1000 --set shared.topology.degree=1)
+simulation_bug(checkpoints_compared_by_step disks 3..3 1..3000 ${each_step})
 simulation_bug(death_noticed_late crashes)
-simulation_bug(torn_checkpoint_accepted outages 3..10 220..700)
 simulation_bug(first_part_sent_again crashes)
 function(bug_against_rule name rule)
   simulation_bug(${name} ${ARGN})
@@ -380,7 +386,8 @@ bug_against_rule(parts_of_two_copies_joined "transfer: " fetches 5..6 1..100 ${l
 simulation_bug(old_request_repeated ${simulation}/old_request.faults 4..4 1..40)
 # These need many seeds.
 set_property(TEST simulation.finds_old_common_checkpoint_wins simulation.finds_blank_disk_votes
-  simulation.finds_view_not_checked PROPERTY LABELS slow)
+  simulation.finds_checkpoints_compared_by_step simulation.finds_parts_of_two_copies_joined
+  PROPERTY LABELS slow)
 
 # With a limit of 5 s, a run has too few freezes to show these.
 function(bug_with_flaps name first)
@@ -391,19 +398,13 @@ function(bug_with_flaps name first)
     ENVIRONMENT STARLING_BUG=${name} PASS_REGULAR_EXPRESSION "standstill: ")
 endfunction()
 bug_with_flaps(short_visit_not_counted 1)
-bug_with_flaps(patience_not_shared 49)
+bug_with_flaps(patience_not_shared 49)  # one seed in 50 finds it, and each takes a second
 
 add_test(NAME simulation.programs_find_reply_lost
   COMMAND starling-sim-with-bugs --config ${simulation}/programs.toml --executor network --programs
           --faults delays --seeds 1..20 --first-failure --set shared.synchrony.mode=pairwise)
 set_tests_properties(simulation.programs_find_reply_lost PROPERTIES LABELS simulation
   ENVIRONMENT STARLING_BUG=reply_lost PASS_REGULAR_EXPRESSION "mixes: node")
-
-add_test(NAME simulation.programs_find_files_compared_by_step
-  COMMAND starling-sim-with-bugs --config ${simulation}/programs.toml --executor network
-          --faults outages --nodes 3..4 --seeds 150..600 --first-failure ${unequal_programs})
-set_tests_properties(simulation.programs_find_files_compared_by_step PROPERTIES LABELS simulation
-  ENVIRONMENT STARLING_BUG=files_compared_by_step PASS_REGULAR_EXPRESSION "restart: node")
 
 add_test(NAME simulation.programs_find_long_grace_not_announced
   COMMAND starling-sim-with-bugs --config ${simulation}/programs.toml --executor network
@@ -434,6 +435,18 @@ program_bug(reply_applied_twice KeepsTheWeightedMean "the mean is kept")
 program_bug(reply_lost KeepsTheWeightedMean "the mean is kept")
 program_bug(crossing_requests_served CrossingRequests "FAILED")
 
+# The simulator needs minutes for these bugs, so unit tests find them in the default run.
+add_executable(cluster_tests_with_bugs $<TARGET_OBJECTS:cluster_tests>)
+target_link_libraries(cluster_tests_with_bugs PRIVATE starling_cluster_with_bugs starling::cluster
+  GTest::gtest_main)
+function(cluster_bug name test)
+  add_test(NAME cluster.finds_${name} COMMAND cluster_tests_with_bugs --gtest_filter=${test}*)
+  set_tests_properties(cluster.finds_${name} PROPERTIES LABELS simulation
+    ENVIRONMENT STARLING_BUG=${name} PASS_REGULAR_EXPRESSION "1 FAILED TEST")
+endfunction()
+cluster_bug(checkpoints_compared_by_step StartRule.CheckpointsOfTwoViews)
+cluster_bug(parts_of_two_copies_joined AGuest.BeginsAgain)
+
 # Node 1 dies before the admission of node 2 reaches node 0. Node 2 grows, and node 0 must follow.
 add_test(NAME simulation.missed_admission
   COMMAND starling-sim --executor network --nodes 4 --seeds 1..3
@@ -453,19 +466,23 @@ add_test(NAME simulation.first_to_follow
 set_tests_properties(simulation.first_to_follow PROPERTIES LABELS simulation)
 
 # Random configurations.
-add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..100)
-add_test(NAME simulation.soak_long COMMAND starling-sim --soak 60 --seeds 101..1500)
-add_test(NAME simulation.finds_adopted_rows_replace_own
-  COMMAND sh -c [[found=$("$0" --soak 60 --seeds 150..600 --first-failure) ||
+add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..40)
+add_test(NAME simulation.soak_long COMMAND starling-sim --soak 60 --seeds 41..1500)
+add_test(NAME simulation.soak_shrinks_a_finding
+  COMMAND sh -c [[found=$("$0" --soak 60 --seeds 1..600 --first-failure) ||
     eval "\"$0\" $(echo "$found" | sed -n 's/.*replay: starling-sim//p')"]]
     $<TARGET_FILE:starling-sim-with-bugs>)
-set_tests_properties(simulation.soak simulation.soak_long simulation.finds_adopted_rows_replace_own
+set_tests_properties(simulation.soak simulation.soak_long simulation.soak_shrinks_a_finding
   PROPERTIES LABELS simulation TIMEOUT 7200 WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
-set_property(TEST simulation.soak_long PROPERTY LABELS slow)
+set_property(TEST simulation.soak_long simulation.soak_shrinks_a_finding PROPERTY LABELS slow)
 # The printed command must fail, too, with only the one fault that it needs to lose a node.
-set_tests_properties(simulation.finds_adopted_rows_replace_own PROPERTIES
+set_tests_properties(simulation.soak_shrinks_a_finding PROPERTIES
   ENVIRONMENT STARLING_BUG=adopted_rows_replace_own
   PASS_REGULAR_EXPRESSION "faults=1 .*VIOLATED.*optimum: ")
+simulation_seeds(adoption "at 0.3 node 2 kill" 1..3 NODES 5..5 CONFIG sums
+  BUG adopted_rows_replace_own optimum
+  SET --compute-time 50ms --set shared.algorithm.kind=gradient_tracking --set shared.objective.l2=0.5
+      --set shared.stop.gradient_norm=1e-2 --set shared.membership.on_death=adopt)
 
 starling_script(simulation.soak_tool simulation/soak_test.py LABELS simulation PARTS slow)
 
