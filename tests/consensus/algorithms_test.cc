@@ -198,9 +198,9 @@ Program tracking_with_plain_sums(Context<float>& self) {
   }
 }
 
-TEST(TrackersInFloat, KeepTheMeanGradientForAMillionSteps) {
+TEST(TrackersInFloat, KeepTheMeanGradientInALongRun) {
   Settings settings = settings_of("gradient_tracking", 1e-3, "none", 1);
-  settings.stop.steps = 1'000'000;
+  settings.stop.steps = full_sweeps() ? 1'000'000 : 200'000;
   Scenario<float> scenario(settings, graph_of("ring", 4), kQuadratic);
   const auto error = [&](const AlgorithmEntry* algorithm) {
     const auto executor = scenario.start(algorithm);

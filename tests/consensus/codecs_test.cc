@@ -122,7 +122,7 @@ TEST_P(EveryCodec, LetsTheNodesAgreeOnTheMean) {
   settings.compression.bits = 4;
   for (const char* kind : {"ring", "star", "complete", "torus"}) {
     const Graph graph = graph_of(kind, 9);
-    Rows inputs(9, 500);
+    Rows inputs(9, full_sweeps() ? 500 : 150);
     RandomStream draw(6, Purpose::test);
     for (Eigen::Index k = 0; k < inputs.size(); ++k) inputs.data()[k] = draw.normal();
     Scenario<double> scenario(settings, graph, R"({"kind":"vectors"})", uneven_samples(9), &inputs);

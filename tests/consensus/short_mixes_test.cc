@@ -101,7 +101,7 @@ void expect_stable(const SharedSchedule& schedule) {
 
 TEST(ShortMixes, TheAutomaticStepIsStableBeforeAndAfterTheLossOfAnyNode) {
   for (const std::string kind : {"base_graph", "one_peer_exponential"})
-    for (NodeId n = 4; n <= (full_sweeps() ? 24u : 14u); ++n) {
+    for (NodeId n = 4; n <= (full_sweeps() ? 24u : 10u); ++n) {
       SCOPED_TRACE(kind + " of " + std::to_string(n));
       const SharedSchedule whole = schedule_of(kind, n);
       expect_stable(whole);

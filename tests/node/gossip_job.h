@@ -19,7 +19,7 @@ namespace starling::tests {
 // STARLING_SEEDS sets the number of seeds of each test.
 inline std::uint64_t program_seeds() {
   const char* const given = std::getenv("STARLING_SEEDS");
-  return given ? std::strtoull(given, nullptr, 10) : full_sweeps() ? 50 : 10;
+  return given ? std::strtoull(given, nullptr, 10) : full_sweeps() ? 50 : 5;
 }
 
 inline LinkModel links_of(double delay_s, double bandwidth = 1e9) {

@@ -434,9 +434,10 @@ TEST(OpenJob, TheDeadLeaveNoWeight) {
   RandomStream draw(1, Purpose::test);
   job.start_hosts(8);
   ASSERT_TRUE(becomes_whole(job, 10)) << job.logs();
-  const Rates calm = rates_of(job, draw, 10, 0), early = rates_of(job, draw, 100, 0.5);
-  rates_of(job, draw, 200, 0.5);
-  const Rates late = rates_of(job, draw, 100, 0.5);
+  const double seconds = full_sweeps() ? 100 : 30;  // 200 or 60 deaths in all
+  const Rates calm = rates_of(job, draw, 10, 0), early = rates_of(job, draw, seconds, 0.5);
+  rates_of(job, draw, 2 * seconds, 0.5);
+  const Rates late = rates_of(job, draw, seconds, 0.5);
   EXPECT_GT(late.steps, 0.85 * calm.steps);
   EXPECT_GT(late.transfers, 0.85 * calm.transfers);
   EXPECT_LT(late.control_bytes, 1.2 * early.control_bytes);

@@ -7,6 +7,7 @@
 #include "node/simulation/sim_cluster.h"
 #include "node/transport/name_cache.h"
 #include "tests/node/temporary_folder.h"
+#include "tests/sweeps.h"
 #include "tools/sim/simulate.h"
 
 namespace starling::tests::real_links_test {
@@ -124,7 +125,7 @@ TEST_F(RealLinks, AllSitesGoOnTogetherAfterAnOutage) {
 
 TEST_F(RealLinks, NeedOnlyOneReachableHost) {
   for (const char* graph : {"ring", "star", "complete", "path"})
-    for (NodeId reachable = 0; reachable < 4; ++reachable)
+    for (NodeId reachable = 0; reachable < 4; reachable += full_sweeps() ? 1 : 2)
       for (const bool declared : {true, false}) {
         SCOPED_TRACE(graph + std::to_string(reachable) + (declared ? " declared" : ""));
         const Keys kind{std::string("shared.topology.kind=") + graph};
@@ -140,7 +141,8 @@ TEST_F(RealLinks, NeedOnlyOneReachableHost) {
         EXPECT_LT(outcome.virtual_s, declared ? 6 : 30);
         const bool as_configured = graph == std::string("star") && reachable == 0;
         EXPECT_EQ(outcome.nodes[1].log.find("neither end") == std::string::npos, as_configured);
-        for (int victim = 0; victim < 4; ++victim) {
+        for (NodeId victim = 0; victim < 4; ++victim) {
+          if (!full_sweeps() && victim / 2 != reachable / 2) continue;  // it, and one other host
           plan_.faults.clear();
           add_fault(outcome.nodes[0].views[0].at_s + 0.1,
                     "node " + std::to_string(victim) + " kill restart 3");

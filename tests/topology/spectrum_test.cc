@@ -424,8 +424,9 @@ TEST(RingOf100000, HasItsGapToSixDigitsWithoutAClosedForm) {
 // The oracle shares nothing with Lanczos: a fixed Chebyshev filter that amplifies eigenvalues above
 // the theorem's edge (1 + 2 sqrt 3) / 5 = .89282 minus 3e-4, and a Rayleigh quotient, which is
 // never above lambda_2. Its error after 3000 products is below 1e-9.
-TEST(RandomRegularOf100000, HasItsGapToSixDigits) {
-  GraphParameters parameters = sized(100'000);
+TEST(ALargeRandomRegularGraph, HasItsGapToSixDigits) {
+  const NodeId n = full_sweeps() ? 100'000 : 25'000;
+  GraphParameters parameters = sized(n);
   parameters.degree = 4;
   const MixingMatrix matrix = make_mixing_matrix("metropolis", make_graph("regular", parameters));
   const Spectrum found = spectrum(matrix);
@@ -433,8 +434,7 @@ TEST(RandomRegularOf100000, HasItsGapToSixDigits) {
   EXPECT_LE(found.error_2, 1e-7 * found.gap_2);
   EXPECT_LE(found.residual_2, 1e-4 * found.gap_2);
 
-  const std::size_t n = 100'000;
-  const double top = (1 + 2 * std::sqrt(3.0)) / 5 - 3e-4, bottom = -0.494;
+  const double top = (1 + 2 * std::sqrt(3.0)) / 5 - 30.0 / n, bottom = -0.494;
   std::vector<double> before(n), now(n), next(n);
   RandomStream stream(6, Purpose::test);
   for (double& value : before) value = stream.normal();
