@@ -221,7 +221,7 @@ class PyTorch(unittest.TestCase):
     def test_eight_programs_recognize_classes_that_they_have_never_seen(self):
         require("torch", "python3-torch")
         data = large_data("fashion-train-images-idx3-ubyte.gz").parent
-        results = training.Bench(data, programs()).run(training.DEFAULT, "--steps", 200)
+        results = training.Bench(data, programs()).run(training.DEFAULT, steps=200)
         unseen = [result["unseen_accuracy"] for result in results if result["unseen_classes"]]
         self.assertGreaterEqual(len(unseen), 6)
         self.assertGreater(min(unseen), 0.5, unseen)

@@ -415,12 +415,12 @@ class Links(Processes):
         if os.geteuid() != 0 or not shutil.which("tc"):
             self.skipTest("shaped links need root and tc (Debian: iproute2)")
         sys.path.insert(0, str(ROOT / "tools/bench"))
-        from shaped_hosts import address_of, enter, shaped_hosts
+        from network import MBIT, emulated
 
-        def work(me, namespaces):
-            enter(namespaces[me])
+        def work(me, hosts):
+            hosts[me].enter()
             x, said, transfers = np.zeros(500_000, np.float32), listen(), 0
-            with opened(me, 2, x, PAIRWISE | {"local.bind": f"tcp://{address_of(me)}:*"}) as node:
+            with opened(me, 2, x, PAIRWISE | {"local.bind": hosts[me].bind}) as node:
                 while transfers < 2 or not os.path.exists("advised"):
                     node.mix(x)
                     if "slow_links=True" in said():
@@ -431,8 +431,8 @@ class Links(Processes):
             return mixes, transfers
 
         # A transfer takes a second. A program that it holds makes 21 mixes in that time.
-        with shaped_hosts(2, 16) as namespaces:
-            for mixes, transfers in self.run_all(2, work, namespaces):
+        with emulated([16 * MBIT] * 2) as hosts:
+            for mixes, transfers in self.run_all(2, work, hosts):
                 print(f"{mixes} mixes beside {transfers} transfers")
                 self.assertGreater(mixes, 42 * transfers)
 

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Compares bounds of the literature with measured values: old gradients, and drift by local steps.
 
 Run as `starling-bench bounds`. The bounds are:
@@ -18,17 +17,14 @@ Writes  Markdown tables to stdout.
 
 import json
 import pathlib
-import sys
 import tempfile
 
 import numpy as np
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from command import parser_of
+from launcher.processes import output_of
+from launcher.project import ROOT
 
-from launcher.processes import output_of  # noqa: E402 (after the path is set)
-from launcher.project import PROGRAMS, ROOT, ArgumentParser, exit_code_of  # noqa: E402
-
-NAME = "starling-bench bounds"
 L2 = 1e-3
 
 
@@ -162,16 +158,10 @@ def drifts(programs, step=0.01):
 
 
 def run(words):
-    parser = ArgumentParser(NAME, description="Compares bounds of the literature with runs.")
-    parser.add_argument("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS,
-                        help="folder of the programs")
+    parser = parser_of("bounds", "Compares bounds of the literature with runs.")
     given = parser.parse_args(words)
     stable_steps()
     gradient_errors()
     stochastic()
     drifts(given.bin)
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

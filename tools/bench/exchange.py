@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Times a gossip round of Starling on this host beside raw TCP, OpenMPI over TCP and Gloo.
 
 Run as `starling-bench exchange`.
@@ -32,11 +31,9 @@ import signal
 import sys
 from dataclasses import dataclass, field
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import exchange_report as report  # noqa: E402 (after the path is set)
-from exchange_peers import Gloo, OpenMpi, RawTcp, Starling, StarlingPython  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
+import exchange_report as report
+from exchange_peers import Gloo, OpenMpi, RawTcp, Starling, StarlingPython
+from launcher.project import PROGRAMS, ArgumentParser, RunError
 
 NAME = "starling-bench exchange"
 
@@ -207,7 +204,3 @@ def run(argv):
             lambda line: print(line, file=sys.stderr, flush=True))
     print(json.dumps(report.as_json(results)) if given.json else report.markdown(results))
     return 1 if results.problems else 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -1,6 +1,5 @@
 """The programs that take part in the benchmark: how we find, start and check each of them."""
 
-import functools
 import json
 import math
 import os
@@ -11,6 +10,7 @@ import tempfile
 from dataclasses import dataclass
 
 import exchange_oracle as oracle
+from jobs import ENVIRONMENT, PYTHON, no_torch
 from launcher.addresses import address_book, make_keys, open_addresses
 from launcher.processes import run_together
 from launcher.project import RunError
@@ -129,26 +129,11 @@ class OpenMpi:
         return checked(task, last_json(text)["nodes"])
 
 
-PYTHON = os.environ.get("STARLING_BENCH_TORCH_PYTHON", "/usr/bin/python3")
-PYTHON_ENVIRONMENT = {"GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1"}
-
-
-@functools.cache  # it takes seconds to load torch
-def no_torch():
-    """Why PyTorch programs cannot run here, or None."""
-    probe = "import torch.distributed as d; raise SystemExit(0 if d.is_gloo_available() else 1)"
-    try:
-        run_together([[PYTHON, "-c", probe]], 60)
-    except (OSError, RunError) as error:
-        return f"{PYTHON} has no torch with Gloo ({error})"
-    return None
-
-
 def run_python(task, seconds, *options, **environment):
     program = pathlib.Path(__file__).with_name("python_exchange.py")
     command = [PYTHON, program, *options, *options_of(task)]
     texts = run_together([[*command, "--node", i] for i in range(task.layout.nodes)], seconds,
-                         PYTHON_ENVIRONMENT | environment)
+                         ENVIRONMENT | environment)
     return checked(task, [last_json(text) for text in texts])
 
 

@@ -1,39 +1,13 @@
 """The measurements as Markdown tables and as JSON. Every peer has a row, also if it is absent."""
 
-import datetime
-import os
-import pathlib
-import platform
 import statistics
 
+from command import date, load, machine
 from exchange_peers import WrongAverages
 
 # The project's aims: (up to this length, peer, largest ratio of Starling's time to the peer's).
 AIMS = ((10_000, "openmpi-tcp", 2.0), (200_000, "openmpi-tcp", 1.3),
         (None, "openmpi-tcp", 1.0), (None, "raw-tcp", 1 / 0.8))
-
-
-def machine():
-    info = pathlib.Path("/proc/cpuinfo").read_text(encoding="utf-8", errors="replace")
-    names = [line.split(":", 1)[1].strip() for line in info.splitlines()
-             if line.startswith("model name")]
-    memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
-    return (f"{os.cpu_count()} x {names[0] if names else platform.machine()}, {memory:.0f} GiB, "
-            f"{platform.system()} {platform.release()}")
-
-
-def load():
-    """Call this before the first run: load by others disturbs peers that spin, such as OpenMPI."""
-    return f"{os.getloadavg()[0]:.1f}"
-
-
-def date():
-    return datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC")
-
-
-def header():
-    """When and where a benchmark runs. Call this before the first measurement."""
-    return f"{date()}; {machine()}; load average before {load()}"
 
 
 class Results:

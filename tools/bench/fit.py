@@ -27,14 +27,11 @@ from scipy.special import expit
 from sklearn.datasets import load_svmlight_file
 from sklearn.linear_model import LogisticRegression
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from command import header, parser_of
+from launcher.addresses import Keys, TcpAddresses, address_book
+from launcher.processes import Process, as_they_end, end
+from launcher.project import RunError
 
-from exchange_report import header  # noqa: E402 (after the path is set)
-from launcher.addresses import Keys, TcpAddresses, address_book  # noqa: E402
-from launcher.processes import Process, as_they_end, end  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-
-NAME = "starling-bench fit"
 L2, ACCURACY, COLUMNS = 1e-4, 1e-10, 100
 DENSE_SOLVERS, SPARSE_SOLVERS = "lbfgs,newton-cholesky", "lbfgs,newton-cg,liblinear"
 
@@ -150,9 +147,8 @@ def compare(given: argparse.Namespace, folder: pathlib.Path, title: str, data: s
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description="Times a fit on two processes beside scikit-learn.")
+    parser = parser_of("fit", "Times a fit on two processes beside scikit-learn.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--rows", metavar="N", type=int, nargs="*", default=[100_000, 1_000_000],
         help="of the random tables (default: 100000 1000000)")
     add("--sparse", metavar="FILE", type=pathlib.Path, help="also this LIBSVM file of two classes")
@@ -177,7 +173,3 @@ def run(words: list[str]) -> int:
             title = f"{rows.shape[0]:,} x {rows.shape[1]:,}, sparse"
             right &= compare(given, folder, title, data, rows, (labels == labels.max()) * 1.0)
     return 0 if right else 1
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Times full gradients on one thread, beside scikit-learn and PyTorch on the same data.
 
 Run as `starling-bench gradient`.
@@ -15,21 +14,16 @@ Exits   with 0 if all gradients agree, with 1 if not or if a library is missing,
 import os
 import pathlib
 import statistics
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from command import header, parser_of
+from launcher.project import RunError
 
-from exchange_report import header  # noqa: E402 (after the path is set)
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-
-NAME = "starling-bench gradient"
 THREADS = ("OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "BLIS_NUM_THREADS")
 
 
 def parse(words):
-    parser = ArgumentParser(NAME, description="Times gradients beside scikit-learn and PyTorch.")
+    parser = parser_of("gradient", "Times gradients beside scikit-learn and PyTorch.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--data", metavar="DIR", required=True, type=pathlib.Path, help="folder of the data sets")
     add("--only", metavar="WORD", default="", help="only cases with this word in their title")
     add("--passes", metavar="P", type=int, default=5, help="turns of each library (default: 5)")
@@ -93,7 +87,3 @@ def run(words):
         if given.only in case.title:
             print(row(case.title, measure(case, given, sides)), flush=True)
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -10,26 +10,23 @@ Exits   with 0, with 1 if a program is missing or a row fails, with 2 on a bad o
 
 import pathlib
 import statistics
-import sys
 import tempfile
 import time
 import warnings
 from argparse import Namespace
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-import data_sets  # noqa: E402 (after the path)
-import fit  # noqa: E402
-import headline_table as table  # noqa: E402
-import language  # noqa: E402
-import mean  # noqa: E402
-import size  # noqa: E402
-import troubles  # noqa: E402
-from exchange_peers import PYTHON, no_torch  # noqa: E402
-from exchange_report import header  # noqa: E402
-from launcher import charts  # noqa: E402
-from launcher.processes import output_of  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
+import data_sets
+import fit
+import headline_table as table
+import jobs
+import language
+import mean
+import size
+import troubles
+from command import header, note, parser_of
+from launcher import charts
+from launcher.processes import output_of
+from launcher.project import RunError
 
 NAME = "starling-bench headline"
 FULL = Namespace(hosts=16, mortals=8, target=0.25, steps=2000, values=10**7, passes=3, rows=100_000,
@@ -40,10 +37,6 @@ SEED, PROCESSES = 1, 4
 SKEW, STRONG_SKEW = 0.5, 0.1  # of the Dirichlet distribution of the classes
 DEATH_TARGET = 0.5  # this loss is enough to show that a job goes on
 LIMIT = 150  # seconds of one training on distant hosts
-
-
-def note(text: str) -> None:
-    print(text, file=sys.stderr, flush=True)
 
 
 def train(given: Namespace, way: str, trouble: str, hosts: int,
@@ -125,9 +118,8 @@ ROWS = {"troubles": troubles_row, "death": death_row, "language": language_row, 
 
 
 def parse(words: list[str]) -> Namespace:
-    parser = ArgumentParser(NAME, description=__doc__.splitlines()[0])
+    parser = parser_of("headline", __doc__.splitlines()[0])
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--rows", metavar="ROW", nargs="+", choices=ROWS, default=list(ROWS),
         help=f"default: {' '.join(ROWS)}")
     add("--text", metavar="FILE", type=pathlib.Path,
@@ -146,13 +138,12 @@ def parse(words: list[str]) -> Namespace:
 def run(words: list[str]) -> int:
     given, failures = parse(words), 0
     warnings.simplefilter("ignore")  # of scikit-learn's solvers
-    if reason := no_torch():
-        raise RunError(f"{reason}; tools/install-deps --benchmarks installs it")
+    jobs.require_torch()
     with tempfile.TemporaryDirectory(prefix="starling-bench-") as folder:
         given.folder = pathlib.Path(folder)
         if "language" in given.rows and not given.text:
             given.text = data_sets.write_text(given.folder)
-        torch = output_of([PYTHON, "-c", "import torch; print(torch.__version__)"]).strip()
+        torch = output_of([jobs.PYTHON, "-c", "import torch; print(torch.__version__)"]).strip()
         print(f"{header()}; PyTorch {torch}\n\n{table.HEAD}", flush=True)
         for name in given.rows:
             began = time.monotonic()
@@ -163,7 +154,3 @@ def run(words: list[str]) -> int:
                 failures += 1
             note(f"the row {name} took {time.monotonic() - began:.0f} s")
     return 1 if failures else 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

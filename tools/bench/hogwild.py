@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Times gradient steps on single rows by several threads, with and without locks, and LIBLINEAR.
 
 Run as `starling-bench hogwild`.
@@ -24,14 +23,11 @@ import statistics
 import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import hogwild_liblinear as liblinear
+from command import header, parser_of
+from launcher.processes import output_of
+from launcher.project import RunError
 
-import hogwild_liblinear as liblinear  # noqa: E402 (after the path is set)
-from exchange_report import header  # noqa: E402
-from launcher.processes import output_of  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-
-NAME = "starling-bench hogwild"
 SHARINGS = ("hogwild", "atomic", "striped", "locked")
 # LIBLINEAR has a tolerance instead of a step size: (the first one, how many). Each is smaller than
 # the one before by a factor of sqrt(10).
@@ -52,9 +48,8 @@ def _numbers(text):
 
 
 def parse(words):
-    parser = ArgumentParser(NAME, description="Times Hogwild steps beside LIBLINEAR's solvers.")
+    parser = parser_of("hogwild", "Times Hogwild steps beside LIBLINEAR's solvers.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--data", metavar="FILE", required=True, type=_file, help="LIBSVM file with two classes")
     add("--l2", metavar="L2", type=float, default=1e-4, help="regularization strength (1e-4)")
     add("--step", metavar="S", type=float, default=0.5, help="step size of the first epoch (0.5)")
@@ -182,7 +177,3 @@ def run(words):
     print("Milliseconds until (f - f*) / f* is at most the gap (in brackets: processor time):\n")
     print("\n".join(gap_table(optimum(given, problem, library), runs, theirs)))
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Trains a small transformer in several processes with slow_links=True, beside PyTorch's DDP.
 
 Run as `starling-bench language`. docs/internals/benchmarks.md describes the job, its loss and its
@@ -24,19 +23,13 @@ import argparse
 import json
 import pathlib
 import statistics
-import sys
-import tempfile
 from typing import Any, NamedTuple
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import jobs
+from command import header, note, parser_of
+from launcher import charts
+from launcher.project import RunError
 
-from exchange_peers import PYTHON, PYTHON_ENVIRONMENT, no_torch  # noqa: E402 (after the path)
-from exchange_report import header  # noqa: E402
-from launcher import charts  # noqa: E402
-from launcher.processes import run_together  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-
-NAME = "starling-bench language"
 Result = dict[str, Any]
 
 
@@ -70,7 +63,7 @@ DISTANT_WAYS = ["slow", "patient", "lattice"]
 
 
 def train(way: Way, seed: int, given: argparse.Namespace) -> Result:
-    """Runs the job, unless the file of --results has it."""
+    """Runs the job, unless the file of --results has it, under these options."""
     options = [way.kind, "--attach", way.attach, "--kills", way.kills, "--seed", seed, "--text",
                given.text, "--steps", given.steps, "--width", given.width, "--rate", given.rate,
                "--processes", given.processes]
@@ -83,21 +76,15 @@ def train(way: Way, seed: int, given: argparse.Namespace) -> Result:
         for line in given.results.read_text("utf-8").splitlines():
             if json.loads(line)["options"] == list(map(str, options)):
                 return dict(json.loads(line))
-    environment = PYTHON_ENVIRONMENT | {"PYTHONPATH": str(given.bin.resolve().parent / "python")}
-    with tempfile.TemporaryDirectory(prefix="starling-bench-") as folder:
-        # With its own process ids, no process of the job outlives it. OpenMP seeks them in /proc.
-        command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--net", "--map-root-user", "--pid",
-                   "--kill-child", "--mount-proc", PYTHON,
-                   pathlib.Path(__file__).with_name("language_job.py"), "--folder", folder]
-        (text,) = run_together([[*command, *options]], given.deadline, environment)
-    result: Result = {"options": list(map(str, options)), **json.loads(text)}
+    found = jobs.call("language_job", given.bin, vars(given) | way._asdict() | {"seed": seed},
+                      given.deadline, jobs.OWN_NETWORK)
+    result: Result = {"options": list(map(str, options)), **found}
     if result["kills"] != way.kills:
         raise RunError(f"the job has ended after {result['kills']} kills; raise --steps")
     if given.results:
         with given.results.open("a", encoding="utf-8") as file:
             print(json.dumps(result), file=file)
-    print(f"{way.title}, seed {seed}: loss {result['loss']:.4f}, {result['bytes']:,} bytes",
-          file=sys.stderr, flush=True)
+    note(f"{way.title}, seed {seed}: loss {result['loss']:.4f}, {result['bytes']:,} bytes")
     return result
 
 
@@ -151,10 +138,9 @@ def picture(results: dict[Way, list[Result]], over_time: bool) -> str:
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description=__doc__.splitlines()[0])
+    parser = parser_of("language", __doc__.splitlines()[0])
     add = parser.add_argument
     add("--text", metavar="FILE", required=True, type=pathlib.Path, help="a long text")
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--ways", metavar="WAY", nargs="*", choices=WAYS,
         help=f"the rows, of {' '.join(WAYS)} (default: {' '.join(DEFAULT_WAYS)}; with --hosts: "
              f"{' '.join(DISTANT_WAYS)})")
@@ -192,8 +178,7 @@ def run(words: list[str]) -> int:
                      "--hosts, --svg and the way kills")
     if not given.text.is_file():
         raise RunError(f"--text {given.text}: there is no such file")
-    if no_torch():
-        raise RunError(f"{no_torch()}; tools/install-deps --benchmarks installs it")
+    jobs.require_torch()
     print(f"{header()}\n")
     results: dict[Way, list[Result]] = {way: [] for way in ways}
     for seed in given.seeds:
@@ -203,7 +188,3 @@ def run(words: list[str]) -> int:
     if given.svg:
         given.svg.write_text(picture(results, bool(given.hosts)) + "\n", "utf-8")
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -7,6 +7,7 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <sstream>
 #include <string>
 #include <vector>
 
@@ -46,11 +47,27 @@ Most subcommands have more options: starling-bench exchange --help
 example: starling-bench kernel --benchmark_filter=float/1e6
 )";
 
-// Replaces this process by a Python script, which starts programs in the folder of this one.
-int script(const char* file, int argc, char** argv, const char* python = "python3") {
+// The Python of the system has the NumPy and scikit-learn of tools/install-deps.
+const char* python_of(const std::string& command) {
+  for (const char* name : {"rounds", "fit", "neighbors", "headline", "study", "survival"})
+    if (command == name) return "/usr/bin/python3";
+  return "python3";
+}
+
+// The first column of the usage.
+std::vector<std::string> subcommands() {
+  std::vector<std::string> names;
+  std::istringstream lines(kUsage);
+  for (std::string line; std::getline(lines, line);)
+    if (line.starts_with("  ")) names.push_back(line.substr(2, line.find(' ', 2) - 2));
+  return names;
+}
+
+// Replaces this process by main.py, which starts programs in the folder of this one.
+int script(const std::string& command, int argc, char** argv) {
   const std::filesystem::path self = std::filesystem::read_symlink("/proc/self/exe");
-  std::vector<std::string> words = {python, std::string(STARLING_BENCH_SCRIPTS) + file, "--bin",
-                                    self.parent_path().string()};
+  std::vector<std::string> words = {python_of(command), STARLING_BENCH_SCRIPTS "/main.py", command,
+                                    "--bin", self.parent_path().string()};
   words.insert(words.end(), argv, argv + argc);
   std::vector<char*> pointers;
   for (std::string& word : words) pointers.push_back(word.data());
@@ -61,12 +78,10 @@ int script(const char* file, int argc, char** argv, const char* python = "python
 }
 
 int refuse(const std::string& command) {
-  std::fprintf(
-      stderr,
-      "starling-bench: unknown subcommand '%s'; allowed: kernel exchange schedules "
-      "spectra hogwild gradient training slow-node slow-link waiting bounds rounds fit links "
-      "mean language size troubles codec survival neighbors study headline\n",
-      command.c_str());
+  std::string allowed;
+  for (const std::string& name : subcommands()) allowed += " " + name;
+  std::fprintf(stderr, "starling-bench: unknown subcommand '%s'; allowed:%s\n", command.c_str(),
+               allowed.c_str());
   return 2;
 }
 
@@ -89,30 +104,8 @@ int main(int argc, char** argv) try {
   if (command == "codec") return starling::tools::bench_codec(count, words);
   if (command == "schedules") return starling::tools::bench_schedules(count, words);
   if (command == "spectra") return starling::tools::bench_spectra(count, words);
-  if (command == "exchange") return script("/exchange.py", count - 1, words + 1);
-  if (command == "links") return script("/links.py", count - 1, words + 1);
-  if (command == "mean") return script("/mean.py", count - 1, words + 1);
-  if (command == "hogwild") return script("/hogwild.py", count - 1, words + 1);
-  if (command == "gradient") return script("/gradient.py", count - 1, words + 1);
-  if (command == "training") return script("/training.py", count - 1, words + 1);
-  if (command == "language") return script("/language.py", count - 1, words + 1);
-  if (command == "size") return script("/size.py", count - 1, words + 1);
-  if (command == "troubles") return script("/troubles.py", count - 1, words + 1);
-  if (command == "slow-link") return script("/slow_link.py", count - 1, words + 1);
-  if (command == "slow-node") return script("/slow_node.py", count - 1, words + 1);
-  if (command == "waiting") return script("/waiting.py", count - 1, words + 1);
-  if (command == "bounds") return script("/bounds.py", count - 1, words + 1);
-  // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
-  if (command == "rounds") return script("/rounds.py", count - 1, words + 1, "/usr/bin/python3");
-  if (command == "fit") return script("/fit.py", count - 1, words + 1, "/usr/bin/python3");
-  if (command == "neighbors")
-    return script("/neighbors.py", count - 1, words + 1, "/usr/bin/python3");
-  if (command == "headline")
-    return script("/headline.py", count - 1, words + 1, "/usr/bin/python3");
-  if (command == "study") return script("/study.py", count - 1, words + 1, "/usr/bin/python3");
-  if (command == "survival")
-    return script("/survival.py", count - 1, words + 1, "/usr/bin/python3");
-  return refuse(command);
+  if (std::ranges::count(subcommands(), command) == 0) return refuse(command);
+  return script(command, count - 1, words + 1);
 } catch (const starling::cli::UnknownOption& error) {
   return refuse(error.option);
 } catch (const starling::cli::ConfigError& error) {

@@ -9,29 +9,17 @@ Exits   with 1 if a mean is wrong.
 """
 
 import argparse
-import contextlib
 import ctypes
 import ctypes.util
-import functools
 import itertools
-import json
 import os
-import pathlib
 import statistics
-import sys
-import tempfile
 import time
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import jobs
+from command import header, parser_of
+from launcher.project import RunError
 
-from exchange_peers import PYTHON  # noqa: E402 (after the path is set)
-from exchange_report import header  # noqa: E402
-from launcher.processes import Process, as_they_end, end  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-from shaped_hosts import DEVICE, address_of, shaped_hosts  # noqa: E402
-from shaped_link import enter  # noqa: E402
-
-NAME = "starling-bench mean"
 SIDES = {"gloo": "Gloo", "mpi": "OpenMPI", "plain": "Starling", "header": "header checksum",
          "keys": "with keys", "bfloat16": "keys, bfloat16", "chebyshev": "Chebyshev",
          "one-peer": "one peer, in step", "pairwise": "pairwise", "long-chunks": "chunks of 1 MiB"}
@@ -58,23 +46,8 @@ def cipher_seconds(size: float) -> float:
 
 def measure(given: argparse.Namespace, side: str, nodes: int) -> list[Figures]:
     """For each size, the largest figures of all processes."""
-    environment = os.environ | {"PYTHONPATH": str(given.bin.parent / "python"),
-                                "OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1",
-                                "GLOO_SOCKET_IFNAME": DEVICE if given.mbits else "lo"}
-    processes: list[Process] = []
-    with contextlib.ExitStack() as stack:
-        folder = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        hosts = stack.enter_context(shaped_hosts(nodes, given.mbits)) if given.mbits else []
-        stack.callback(end, processes, seconds=0)
-        for i in range(1 if side == "mpi" else nodes):
-            command = [PYTHON, pathlib.Path(__file__).with_name("mean_process.py"), side, folder,
-                       given.graph, address_of(i) if hosts else "127.0.0.1", nodes, *given.values]
-            Process([*MPIRUN, nodes, *command] if side == "mpi" else [*command, "--id", i],
-                    processes, functools.partial(enter, hosts[i]) if hosts else None,
-                    stderr=None, env=environment)
-        if any(process.poll() for process in as_they_end(processes, 900)):
-            raise RunError(f"a process of {SIDES[side]} has failed")
-        each = [json.loads(file.read_text("ascii")) for file in folder.glob("*.json")]
+    each = jobs.call("mean_job", given.bin, vars(given) | {"side": side, "nodes": nodes}, 900,
+                     [*MPIRUN, nodes] if side == "mpi" else [])
     return [{key: max(figures[key] for figures in size) for key in size[0]} for size in zip(*each)]
 
 
@@ -96,9 +69,8 @@ def compare(given: argparse.Namespace, nodes: int) -> None:
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description="The mean of a vector, beside Gloo and OpenMPI.")
+    parser = parser_of("mean", "The mean of a vector, beside Gloo and OpenMPI.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--nodes", metavar="N", type=int, nargs="+", default=[4, 8], help="default: 4 8")
     add("--values", metavar="D", type=float, nargs="+", default=[1e3, 1e4, 1e5, 1e6, 2.5e7],
         help="default: 1e3 1e4 1e5 1e6 2.5e7")
@@ -119,7 +91,3 @@ def run(words: list[str]) -> int:
     for nodes in given.nodes:
         compare(given, nodes)
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """What a neighbor call costs: hops between distant hosts, and processor time in starling.run.
 
 The hosts are network namespaces, which needs root. All links are encrypted.
@@ -6,18 +5,16 @@ The start of starling.run grows with the square of the nodes: each checks the si
 """
 
 import argparse
-import concurrent.futures
-import multiprocessing
 import os
-import pathlib
 import statistics
 import sys
 import tempfile
 import time
 from typing import Any
 
-from distant_hosts import address_of, distant_hosts
-from shaped_link import enter
+import jobs
+from command import parser_of
+from network import Host, emulated
 
 VALUES = 100
 RATE = 1e8  # bytes per second of each host
@@ -33,27 +30,22 @@ def mix_on(node: Any, calls: int) -> tuple[float, float]:
             (node.stats()["control_bytes_sent"] - control) / calls)
 
 
-def be_host(id: int, namespace: int, given: argparse.Namespace, folder: str) -> tuple[float, float]:
+def be_host(host: Host, given: argparse.Namespace, folder: str) -> tuple[float, float]:
     import numpy
 
     import starling
 
-    enter(namespace)
-    settings = {"local.bind": f"tcp://{address_of(id)}:*", "local.grace": 10}
-    with starling.Node(None, numpy.zeros(1), id=id, meet=f"{folder}/meet", out=f"{folder}/out",
+    settings = {"local.bind": host.bind, "local.grace": 10}
+    with starling.Node(None, numpy.zeros(1), id=host.id, meet=f"{folder}/meet", out=f"{folder}/out",
                        graph=starling.Graph("ring", given.hosts), set=settings) as node:
         mix_on(node, given.hosts)  # until all have started
         return mix_on(node, given.calls)
 
 
 def measure_hops(given: argparse.Namespace) -> None:
-    with (distant_hosts([RATE] * given.hosts, given.delay) as namespaces,
-          tempfile.TemporaryDirectory() as folder,
-          concurrent.futures.ProcessPoolExecutor(
-              given.hosts, multiprocessing.get_context("fork")) as pool):
-        hosts = [pool.submit(be_host, id, namespace, given, folder)
-                 for id, namespace in enumerate(namespaces)]
-        seconds, control = zip(*(host.result() for host in hosts))
+    with (emulated([RATE] * given.hosts, given.delay) as hosts,
+          tempfile.TemporaryDirectory() as folder):
+        seconds, control = zip(*jobs.run(lambda host: be_host(host, given, folder), hosts))
     print(f"ring of {given.hosts} hosts, {1e3 * given.delay:g} ms apart: "
           f"{max(seconds) / given.delay:.2f} hops and {statistics.mean(control):.0f} control bytes "
           "per call and node")
@@ -69,19 +61,15 @@ def measure_processor(given: argparse.Namespace) -> None:
               f"{sum(os.times()[:4]) - before:.1f} s of processor time")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--bin", type=pathlib.Path, required=True, help="the built programs")
+def run(words: list[str]) -> int:
+    parser = parser_of("neighbors", __doc__)
     parser.add_argument("--hosts", type=int, default=16, help="0: only the processor time")
     parser.add_argument("--delay", type=float, default=0.025, help="in seconds, one way")
     parser.add_argument("--nodes", type=int, default=64, help="of starling.run")
     parser.add_argument("--calls", type=int, default=150)
-    given = parser.parse_args()
+    given = parser.parse_args(words)
     sys.path.insert(0, str(given.bin.resolve().parent / "python"))
     if given.hosts > 0:
         measure_hops(given)
     measure_processor(given)
-
-
-if __name__ == "__main__":
-    main()
+    return 0

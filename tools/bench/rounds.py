@@ -24,13 +24,11 @@ import numpy as np
 from scipy.special import expit
 from sklearn.datasets import load_svmlight_file
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-from exchange_report import header  # noqa: E402 (after the path is set)
-from launcher import fault_proxy  # noqa: E402
-from launcher.addresses import TcpAddresses, address_book  # noqa: E402
-from launcher.processes import output_of  # noqa: E402
-from launcher.project import PROGRAMS, ROOT, ArgumentParser, exit_code_of  # noqa: E402
+from command import header, parser_of
+from launcher import fault_proxy
+from launcher.addresses import TcpAddresses, address_book
+from launcher.processes import output_of
+from launcher.project import ROOT
 
 NAME = "starling-bench rounds"
 HOSTS, L2, TARGET = 8, 1e-3, 1e-7  # as in configs/quickstart.toml
@@ -122,9 +120,8 @@ def around_a_server(given: argparse.Namespace, folder: pathlib.Path) -> Timing:
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description="Times the quickstart's problem over slow links.")
+    parser = parser_of("rounds", "Times the quickstart's problem over slow links.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--links", metavar="FAULTS", default="all delay 25ms", help="default: %(default)s")
     given = parser.parse_args(words)
     with tempfile.TemporaryDirectory() as name:
@@ -143,7 +140,3 @@ def run(words: list[str]) -> int:
         print(f"| {title} | {one.hops:,} | {1000 * one.iteration:.1f} |"
               f" {one.iteration / server.iteration:.2f} | {whole} |")
     return 0 if all(abs(one.objective - server.objective) < 1e-10 for one in runs.values()) else 1
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Trains a model of real size on two hosts of an open job, beside PyTorch's DDP over Gloo.
 
 Run as `starling-bench size`. The model is distilgpt2, or one of equal shapes without a network.
@@ -18,55 +17,47 @@ Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """
 
 import argparse
-import json
 import os
-import pathlib
-import sys
-import tempfile
 from typing import Any, NamedTuple
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import jobs
+from command import header, parser_of
+from launcher.project import RunError
+from network import MBIT
 
-from exchange_peers import PYTHON, PYTHON_ENVIRONMENT, no_torch  # noqa: E402 (after the path)
-from exchange_report import header  # noqa: E402
-from launcher.processes import run_together  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-
-NAME = "starling-bench size"
 MBITS = 100
-BYTES_PER_S = MBITS * 125e3
+BYTES_PER_S = MBITS * MBIT
 DEADLINE_S = 900
 Hosts = list[dict[str, Any]]
 
 
 class Case(NamedTuple):
+    """A row of the table, and the options of size_job.py for it."""
+
     title: str
-    options: tuple[object, ...]
+    step: float = 0.5  # seconds
+    mbits: float = 0  # 0: loopback
+    type: str = "float32"
+    ddp: bool = False
+    slow_links: bool = False
+    closes: bool = False
 
 
-LINE = ("--step", 0.5, "--mbits", MBITS)
 CASES = {
-    "ddp": Case("DDP, loopback, steps of 0.5 s", ("--step", 0.5, "--ddp")),
-    "loopback": Case("loopback, steps of 0.5 s", ("--step", 0.5, "--closes")),
-    "fast": Case("loopback, steps of 0.1 s", ("--step", 0.1)),
-    "large": Case("loopback, steps of 0.5 s, more values in bfloat16",
-                  ("--step", 0.5, "--type", "bfloat16")),
-    "ddp-line": Case(f"DDP, {MBITS} Mbit/s", (*LINE, "--ddp")),
-    "line": Case(f"{MBITS} Mbit/s", LINE),
-    "lattice": Case(f"{MBITS} Mbit/s, `slow_links=True`", (*LINE, "--slow-links")),
+    "ddp": Case("DDP, loopback, steps of 0.5 s", ddp=True),
+    "loopback": Case("loopback, steps of 0.5 s", closes=True),
+    "fast": Case("loopback, steps of 0.1 s", step=0.1),
+    "large": Case("loopback, steps of 0.5 s, more values in bfloat16", type="bfloat16"),
+    "ddp-line": Case(f"DDP, {MBITS} Mbit/s", mbits=MBITS, ddp=True),
+    "line": Case(f"{MBITS} Mbit/s", mbits=MBITS),
+    "lattice": Case(f"{MBITS} Mbit/s, `slow_links=True`", mbits=MBITS, slow_links=True),
 }
 
 
 def measure(name: str, given: argparse.Namespace) -> Hosts:
-    (token,) = run_together([[given.bin / "starling", "token"]], DEADLINE_S)
-    environment = PYTHON_ENVIRONMENT | {"PYTHONPATH": str(given.bin.resolve().parent / "python"),
-                                        "STARLING_TOKEN": token.strip()}
-    with tempfile.TemporaryDirectory(prefix="starling-bench-") as folder:
-        command = [PYTHON, pathlib.Path(__file__).with_name("size_job.py"), "--folder", folder,
-                   "--steps", given.steps, "--times", given.times if name == "large" else 1,
-                   *CASES[name].options]
-        (text,) = run_together([command], DEADLINE_S, environment)
-    return sorted(map(json.loads, text.splitlines()), key=lambda host: int(host["id"]))
+    options = {"bin": given.bin, "steps": given.steps, **CASES[name]._asdict(),
+               "times": given.times if name == "large" else 1}
+    return list(jobs.call("size_job", given.bin, options, DEADLINE_S))
 
 
 def cells(hosts: Hosts) -> list[str]:
@@ -85,9 +76,8 @@ def cells(hosts: Hosts) -> list[str]:
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description=__doc__.splitlines()[0])
+    parser = parser_of("size", __doc__.splitlines()[0])
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--cases", metavar="CASE", nargs="+", choices=CASES, default=list(CASES),
         help=f"the rows, of {' '.join(CASES)} (default: all; the last three need root)")
     add("--steps", metavar="N", type=int, default=40, help="that are measured (default: 40)")
@@ -96,17 +86,12 @@ def run(words: list[str]) -> int:
     given = parser.parse_args(words)
     if given.steps < 1 or given.times < 1:
         parser.error("--steps and --times need a number from 1 on")
-    if os.geteuid() != 0 and any(MBITS in CASES[name].options for name in given.cases):
+    if os.geteuid() != 0 and any(CASES[name].mbits for name in given.cases):
         raise RunError("a slow line needs root; choose other --cases")
-    if no_torch():
-        raise RunError(f"{no_torch()}; tools/install-deps --benchmarks installs it")
+    jobs.require_torch()
     head = ["two hosts", "time", "pass", "limit", "heard", "line", "join", "donor", "copies",
             "copies in the join", "copies in `close()`", "suspects"]
     print(f"{header()}\n\n| {' | '.join(head)} |\n|---|" + "---:|" * (len(head) - 1))
     for name in given.cases:
         print(f"| {CASES[name].title} | {' | '.join(cells(measure(name, given)))} |", flush=True)
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -1,5 +1,4 @@
-#!/usr/bin/env python3
-"""One job of size.py: two hosts with a model of real size. Prints one JSON line for each host.
+"""One job of size.py: two hosts with a model of real size.
 
 A sleep stands in for the GPU. So the AdamW of the first host makes one whole step, for its state,
 and then each gets only the gradient of one bias.
@@ -7,8 +6,6 @@ and then each gets only the gradient of one bias.
 
 import argparse
 import contextlib
-import json
-import multiprocessing
 import os
 import pathlib
 import socket
@@ -17,8 +14,10 @@ import time
 from typing import Any
 
 import torch
-from shaped_hosts import DEVICE, address_of, shaped_hosts
-from shaped_link import enter
+
+import jobs
+from launcher.processes import output_of
+from network import MBIT, Host, emulated, loopback
 
 NAME = "distilbert/distilgpt2"
 WIDTH, WORDS, PLACES, BLOCKS = 768, 50257, 1024, 6
@@ -69,16 +68,7 @@ def forget_peak() -> None:
     pathlib.Path("/proc/self/clear_refs").write_text("5", "ascii")
 
 
-def line_bytes() -> tuple[int, int]:
-    """Received and sent; zeros on loopback."""
-    for line in pathlib.Path("/proc/self/net/dev").read_text("ascii").splitlines():
-        name, *counts = line.replace(":", " ").split()
-        if name == DEVICE:
-            return int(counts[0]), int(counts[8])
-    return 0, 0
-
-
-def with_ddp(me: int, model: Model, given: argparse.Namespace, _: Any) -> Figures:
+def with_ddp(host: Host, model: Model, given: argparse.Namespace, _: Any) -> Figures:
     def seconds_of(module: torch.nn.Module) -> float:
         began = time.perf_counter()
         for _ in range(DDP_STEPS):
@@ -87,24 +77,22 @@ def with_ddp(me: int, model: Model, given: argparse.Namespace, _: Any) -> Figure
 
     seconds_of(model)
     alone = seconds_of(model)
-    os.environ["GLOO_SOCKET_IFNAME"] = DEVICE if given.mbits else "lo"
-    torch.distributed.init_process_group("gloo", f"file://{given.folder}/store", rank=me,
-                                         world_size=2)
+    jobs.join_gloo(host, 2, given.folder / "store")
     wrapped = torch.nn.parallel.DistributedDataParallel(model)
     seconds_of(wrapped)  # it arranges its buckets in the second step
     spent = seconds_of(wrapped) - alone
     return {"share": spent / (spent + given.step), "steps_per_pass": 1}
 
 
-def train(me: int, model: Model, optimizer: Any, given: argparse.Namespace) -> Figures:
+def train(host: Host, model: Model, optimizer: Any, given: argparse.Namespace) -> Figures:
     """After the warm-up, host 1 changes one value of each tensor, and host 0 waits for them."""
     spent, heard_after = 0.0, None
     for step in range(-WARM_UP, given.steps):
         if step == 0:
-            began, sent, spent = time.perf_counter(), line_bytes()[1], 0.0
+            began, sent, spent = time.perf_counter(), host.traffic()[1], 0.0
             before = [float(probe) for probe in model.probes()]
             for probe in model.probes():
-                probe.add_(me)
+                probe.add_(host.id)
         time.sleep(given.step)
         spent -= time.perf_counter()
         optimizer.step()
@@ -114,12 +102,13 @@ def train(me: int, model: Model, optimizer: Any, given: argparse.Namespace) -> F
             heard_after = step + 1
     seconds = time.perf_counter() - began
     return {"share": spent / seconds, "heard_after": heard_after,
-            "sent_per_s": (line_bytes()[1] - sent) / seconds}
+            "sent_per_s": (host.traffic()[1] - sent) / seconds if given.mbits else 0}
 
 
-def with_starling(me: int, model: Model, given: argparse.Namespace, both: Any) -> Figures:
+def with_starling(host: Host, model: Model, given: argparse.Namespace, both: Any) -> Figures:
     import starling.torch
 
+    me = host.id
     optimizer = torch.optim.AdamW(model.parameters(), lr=1e-5, foreach=False)
     for one in model.values if me == 0 and given.times == 1 else ():  # more would not fit
         one.grad = torch.zeros_like(one)
@@ -146,7 +135,7 @@ def with_starling(me: int, model: Model, given: argparse.Namespace, both: Any) -
     node = starling.torch.attach(model, optimizer, slow_links=given.slow_links,
                                  out=given.folder / f"run-{me}",
                                  **{"join" if me else "listen": given.address})
-    found: Figures = {"join_seconds": time.perf_counter() - began, "join_bytes": line_bytes()[0]}
+    found: Figures = {"join_seconds": time.perf_counter() - began, "join_bytes": host.traffic()[0]}
     if not me:
         both.wait()
     while not me and not (node.size == 2 and both.n_waiting):
@@ -156,7 +145,7 @@ def with_starling(me: int, model: Model, given: argparse.Namespace, both: Any) -
         found["donor_seconds"] = max(found.get("donor_seconds", 0), time.perf_counter() - began)
     both.wait()
     joined = time.perf_counter()
-    found |= {"join_copies": peak()} | train(me, model, optimizer, given)
+    found |= {"join_copies": peak()} | train(host, model, optimizer, given)
     found |= {key: node.stats().get(key) for key in ("steps_per_pass", "pass_limited_by")}
     while time.perf_counter() - joined < DONOR_KEEPS_S:
         time.sleep(given.step)
@@ -170,52 +159,21 @@ def with_starling(me: int, model: Model, given: argparse.Namespace, both: Any) -
                     "suspects": sum(log.read_text("utf-8").count("suspect") for log in logs)}
 
 
-def host(me: int, namespace: int | None, base: torch.nn.Module, given: argparse.Namespace,
-         both: Any) -> None:
-    if namespace is not None:
-        enter(namespace)
-    model = Model(base, given.times, getattr(torch, given.type))
-    try:
-        found = (with_ddp if given.ddp else with_starling)(me, model, given, both)
-    except BaseException:
-        both.abort()
-        raise
-    os.write(1, (json.dumps({"id": me, **found}) + "\n").encode())
-
-
 def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         return int(probe.getsockname()[1])
 
 
-def main() -> int:
-    parser = argparse.ArgumentParser()
-    add = parser.add_argument
-    add("--folder", required=True, type=pathlib.Path, help="an empty folder")
-    add("--step", type=float, required=True, help="seconds")
-    add("--steps", type=int, required=True, help="after the warm-up")
-    add("--mbits", type=float, default=0, help="0: loopback")
-    add("--times", type=int, default=1)
-    add("--type", default="float32")
-    for flag in "--ddp", "--slow-links", "--closes":
-        add(flag, action="store_true")
-    given = parser.parse_args()
-    given.address = f"{address_of(0) if given.mbits else '127.0.0.1'}:{free_port()}"
+def run(given: argparse.Namespace) -> list[Figures]:
+    os.environ["STARLING_TOKEN"] = output_of([pathlib.Path(given.bin, "starling"), "token"]).strip()
     torch.set_num_threads(1)
-    base, fork = pretrained(), multiprocessing.get_context("fork")
-    both = fork.Barrier(2)
-    with contextlib.ExitStack() as stack:
-        places: list[int | None] = [None, None]
-        if given.mbits:
-            places[:] = stack.enter_context(shaped_hosts(2, given.mbits))
-        hosts = [fork.Process(target=host, args=(me, places[me], base, given, both))
-                 for me in range(2)]
-        for one in hosts:
-            one.start()
-        for one in hosts:
-            one.join()
-    return int(any(one.exitcode for one in hosts))
+    base, both = pretrained(), jobs.FORK.Barrier(2)
 
+    def work(host: Host) -> Figures:
+        model = Model(base, given.times, getattr(torch, given.type))
+        return (with_ddp if given.ddp else with_starling)(host, model, given, both)
 
-if __name__ == "__main__":
-    sys.exit(main())
+    lines = [given.mbits * MBIT] * 2
+    with emulated(lines) if given.mbits else contextlib.nullcontext(loopback(2)) as hosts:
+        given.address = f"{hosts[0].address}:{free_port()}"
+        return jobs.run(work, hosts)

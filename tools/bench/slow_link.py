@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Times a cluster with one slow link, with and without waiting for late neighbors.
 
 Run as `starling-bench slow-link`. The gradients sleep, so the processes need no CPU each.
@@ -7,27 +6,20 @@ Exits   with 0 if all runs of a graph reach the same optimum, with 1 if not, wit
 """
 
 import pathlib
-import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from command import header, parser_of
+from launcher.project import ROOT, find_program
+from slow_node import CONFIG, run_cluster
 
-from exchange_report import header  # noqa: E402 (after the path is set)
-from launcher.project import (  # noqa: E402
-    PROGRAMS, ROOT, ArgumentParser, exit_code_of, find_program
-)
-from slow_node import CONFIG, run_cluster  # noqa: E402
-
-NAME = "starling-bench slow-link"
 SAME = 1e-4  # the largest distance between two optima, relative to their norm
 ALGORITHMS = {"bsp": "gradient_tracking", "async": "push_diging"}
 GRACE = 5  # seconds; a link with long delays needs time to connect again
 
 
 def parse(words):
-    parser = ArgumentParser(NAME, description="Times a cluster with one slow link.")
+    parser = parser_of("slow-link", "Times a cluster with one slow link.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--data", metavar="FILE", type=pathlib.Path, default=ROOT / "data/heart_scale.libsvm",
         help="LIBSVM file with two classes (default: heart_scale)")
     add("--pause", metavar="MS", default="10", help="duration of a gradient in ms (default: 10)")
@@ -72,7 +64,3 @@ def run(words):
                                         data=given.data.absolute(), target=given.target))
         distances = [compare(given, config, folder, graph) for graph in ("exponential", "ring")]
     return 0 if max(distances) <= SAME else 1
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

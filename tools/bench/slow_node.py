@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Times a cluster whose slowest node takes ten times as long, with and without late gradients.
 
 Run as `starling-bench slow-node`. The gradients sleep, so the processes need no CPU each.
@@ -8,19 +7,13 @@ Exits   with 0 if both runs reach the same optimum, with 1 if not, with 2 on a b
 
 import json
 import pathlib
-import sys
 import tempfile
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from command import header, parser_of
+from launcher.node_figures import read_x
+from launcher.processes import output_of
+from launcher.project import ROOT, RunError, find_program
 
-from exchange_report import header  # noqa: E402 (after the path is set)
-from launcher.node_figures import read_x  # noqa: E402
-from launcher.processes import output_of  # noqa: E402
-from launcher.project import (  # noqa: E402
-    PROGRAMS, ROOT, ArgumentParser, RunError, exit_code_of, find_program
-)
-
-NAME = "starling-bench slow-node"
 SAME = 1e-9  # the largest distance between the two optima, relative to their norm
 CONFIG = """
 [shared.objective]
@@ -40,9 +33,8 @@ gradient_norm = {target}
 
 
 def parse(words):
-    parser = ArgumentParser(NAME, description="Times a cluster with one slow node.")
+    parser = parser_of("slow-node", "Times a cluster with one slow node.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--data", metavar="FILE", type=pathlib.Path, default=ROOT / "data/heart_scale.libsvm",
         help="LIBSVM file with two classes (default: heart_scale)")
     add("--pauses", metavar="MS", default="5 3:50",
@@ -85,7 +77,3 @@ def run(words):
     print(f"\ntime of bsp / time of ssp: {ratio:.1f}")
     print(f"distance between the optima, relative to their norm: {distance:.1e}")
     return 0 if distance <= SAME else 1
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -11,7 +11,6 @@ Exits   with 1 if the estimates differ.
 import argparse
 import importlib
 import json
-import multiprocessing
 import os
 import pathlib
 import statistics
@@ -25,14 +24,10 @@ from typing import Any
 import numpy as np
 import pandas as pd
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import jobs
+from command import header, parser_of
+from network import Host, emulated
 
-from distant_hosts import address_of, distant_hosts  # noqa: E402 (after the path is set)
-from exchange_report import header  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, exit_code_of  # noqa: E402
-from shaped_link import enter  # noqa: E402
-
-NAME = "starling-bench study"
 PORT, RATE, NUMBERS = 7700, 12.5e6, 8
 CONFIG = '[shared.objective]\nkind = "logistic"\nlabel = "y"\n[local]\ndata = "rows.csv"\n'
 Work = Callable[[pathlib.Path, pd.DataFrame, int], list[float]]  # returns the last estimates
@@ -69,7 +64,9 @@ def in_runs(programs: pathlib.Path, table: pd.DataFrame, fits: int) -> list[floa
 class Sites:
     """A folder and a table for each site."""
 
-    def __init__(self, programs: pathlib.Path, root: pathlib.Path, count: int, rows: int) -> None:
+    def __init__(self, programs: pathlib.Path, root: pathlib.Path, hosts: list[Host],
+                 rows: int) -> None:
+        self.hosts, count = hosts, len(hosts)
         self.programs, self.folders = programs, [root / str(i) for i in range(count)]
         self.tables = [random_table(rows // count, i) for i in range(count)]
         lines = []
@@ -79,33 +76,23 @@ class Sites:
             (folder / "run.toml").write_text(CONFIG, "utf-8")
             lines.append(subprocess.check_output(
                 [programs / "starling", "keygen", "--id", str(i), "--listen",
-                 f"{address_of(i)}:{PORT}"], cwd=folder, stderr=subprocess.DEVNULL))
+                 f"{hosts[i].address}:{PORT}"], cwd=folder, stderr=subprocess.DEVNULL))
         (root / "sites.txt").write_bytes(b"".join(lines))
 
-    def time(self, work: Work, fits: int, delay: float) -> tuple[float, list[float]]:
-        context = multiprocessing.get_context("fork")
-        results = context.SimpleQueue()
+    def time(self, work: Work, fits: int) -> tuple[float, list[float]]:
+        def at_site(host: Host) -> list[float]:
+            os.chdir(self.folders[host.id])
+            return work(self.programs, self.tables[host.id], fits)
 
-        def at_site(i: int, namespace: int) -> None:
-            enter(namespace)
-            os.chdir(self.folders[i])
-            results.put(work(self.programs, self.tables[i], fits))
-
-        with distant_hosts([RATE] * len(self.folders), delay) as namespaces:
-            began = time.perf_counter()
-            sites = [context.Process(target=at_site, args=one) for one in enumerate(namespaces)]
-            for site in sites:
-                site.start()
-            for site in sites:
-                site.join()
-            seconds = time.perf_counter() - began
-        return seconds, [] if results.empty() else results.get()
+        began = time.perf_counter()
+        estimates = jobs.run(at_site, self.hosts)[0]
+        return time.perf_counter() - began, estimates
 
 
 def compare(given: argparse.Namespace, count: int, rows: int, fits: int, delay_ms: float) -> bool:
-    with tempfile.TemporaryDirectory() as root:
-        sites = Sites(given.bin.absolute(), pathlib.Path(root), count, rows)
-        pairs = [[sites.time(work, fits, delay_ms / 1000) for work in (in_site, in_runs)]
+    with tempfile.TemporaryDirectory() as root, emulated([RATE] * count, delay_ms / 1000) as hosts:
+        sites = Sites(given.bin.absolute(), pathlib.Path(root), hosts, rows)
+        pairs = [[sites.time(work, fits) for work in (in_site, in_runs)]
                  for _ in range(given.repeat)]
     ours, runs = (statistics.median(seconds for seconds, _ in side) for side in zip(*pairs))
     print(f"| {count} | {rows:,} | {fits} | {delay_ms:g} | {ours:.2f} | {runs:.2f} |"
@@ -114,9 +101,8 @@ def compare(given: argparse.Namespace, count: int, rows: int, fits: int, delay_m
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description="Times fits in one Site beside runs of the node.")
+    parser = parser_of("study", "Times fits in one Site beside runs of the node.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--fits", metavar="N", type=int, default=20, help="small fits (default: 20; 0: none)")
     add("--delay", metavar="MS", type=float, default=25, help="one way, for them (default: 25)")
     add("--rows", metavar="N", type=int, default=10**6, help="of the large fit (default: 1000000)")
@@ -128,7 +114,3 @@ def run(words: list[str]) -> int:
           "|---:|---:|---:|---:|---:|---:|---:|", flush=True)
     cases: list[Any] = [(3, 900, given.fits, given.delay), (2, given.rows, 1, 0)]
     return 0 if all([compare(given, *case) for case in cases if case[1] and case[2]]) else 1
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -11,21 +11,18 @@ import json
 import os
 import pathlib
 import subprocess
-import sys
 import tempfile
 import time
 from typing import Any
 
 import numpy as np
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from command import header, parser_of
+from launcher.project import RunError
 
-from exchange_report import header  # noqa: E402 (after the path is set)
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-
-NAME = "starling-bench survival"
 COLUMNS, DAYS, TOLERANCE = 20, 3650, 1e-6
 CONFIG = """local.data = "{id}.csv"
+local.bind = "tcp://127.0.0.1:*"
 shared.topology.nodes = 2
 shared.objective = { kind = "cox", label = "died", time = "time" }
 """
@@ -90,9 +87,8 @@ def compare(programs: pathlib.Path, rscript: str, folder: pathlib.Path, count: i
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description="Times a Cox model beside R's coxph.")
+    parser = parser_of("survival", "Times a Cox model beside R's coxph.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--rows", metavar="N", type=int, nargs="*", default=[100_000, 1_000_000],
         help="of both sites together (default: 100000 1000000)")
     add("--rscript", metavar="FILE", default="Rscript", help="R with the package survival")
@@ -104,7 +100,3 @@ def run(words: list[str]) -> int:
         with tempfile.TemporaryDirectory() as name:
             right &= compare(given.bin, given.rscript, pathlib.Path(name), count)
     return 0 if right else 1
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """Trains a PyTorch network in 8 processes with Starling, beside an all-reduce over Gloo.
 
 Run as `starling-bench training`.
@@ -13,43 +12,39 @@ Writes  Markdown tables to stdout, progress to stderr.
 Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """
 
-import json
 import pathlib
 import statistics
-import sys
-import tempfile
 from typing import NamedTuple
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import jobs
+from command import header, note, parser_of
+from launcher.project import RunError
 
-from exchange_peers import PYTHON, PYTHON_ENVIRONMENT, no_torch  # noqa: E402 (after the path)
-from exchange_report import header  # noqa: E402
-from launcher.processes import run_together  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-
-NAME = "starling-bench training"
 PROCESSES = 8
 CONFIG = f"""shared.security = "none"  # as Gloo
+local.bind = "tcp://127.0.0.1:*"
 shared.topology.nodes = {PROCESSES}
 """
+OPTIONS = {"processes": PROCESSES, "every": 1, "steps": 1000, "batch": 32, "hidden": 64,
+           "seconds": 240, "gloo": False, "signal": None}
 
 
 class Way(NamedTuple):
     """How the processes average their parameters: options of training_process.py, and keys."""
 
     title: str
-    options: tuple = ()
+    options: dict
     config: str = ""
 
 
-POOLED = Way("one process with all data", ("--processes", 1, "--batch", 32 * PROCESSES))
-GLOO = Way("Gloo, all-reduce", ("--gloo",))
-EXACT = Way("Starling, complete graph: the exact mean", (), 'shared.topology.kind = "complete"\n')
-RELAY = Way("Starling, relay on the exponential graph: the exact mean", (),
+POOLED = Way("one process with all data", {"processes": 1, "batch": 32 * PROCESSES})
+GLOO = Way("Gloo, all-reduce", {"gloo": True})
+EXACT = Way("Starling, complete graph: the exact mean", {}, 'shared.topology.kind = "complete"\n')
+RELAY = Way("Starling, relay on the exponential graph: the exact mean", {},
             'shared.topology.kind = "exponential"\nshared.mixing.acceleration = "relay"\n')
-DEFAULT = Way("Starling, exponential graph: 5 % of the differences stay", (),
+DEFAULT = Way("Starling, exponential graph: 5 % of the differences stay", {},
               'shared.topology.kind = "exponential"\nshared.mixing.acceleration = "chebyshev"\n')
-NEIGHBORS = Way("Starling, ring: only the mean with two neighbors", (),
+NEIGHBORS = Way("Starling, ring: only the mean with two neighbors", {},
                 'shared.topology.kind = "ring"\nshared.mixing.steps = 1\n')
 
 
@@ -57,31 +52,22 @@ class Bench:
     """Runs the processes. data: folder of Fashion-MNIST; programs: folder of our programs."""
 
     def __init__(self, data, programs):
-        self._data = data
-        self._environment = PYTHON_ENVIRONMENT | {
-            "PYTHONPATH": str(programs.resolve().parent / "python")}
+        self._data, self._programs = data, programs
 
-    def start(self, way, *options, seconds=240):
+    def start(self, way, **options):
         """What each process that was not killed tells: its figures, or a "problem"."""
-        with tempfile.TemporaryDirectory(prefix="starling-bench-") as folder:
-            program = pathlib.Path(__file__).with_name("training_process.py")
-            command = [PYTHON, program, "--data", self._data, "--folder", folder, "--processes",
-                       PROCESSES, *way.options, *options, "--seconds", seconds]
-            if way.config:
-                config = pathlib.Path(folder, "run.toml")
-                config.write_text(CONFIG + way.config, "utf-8")
-                command += ["--config", config]
-            (text,) = run_together([command], seconds + 120, self._environment)
-        return [json.loads(line) for line in text.splitlines()]
+        options = {**OPTIONS, **way.options, **options, "data": self._data,
+                   "config": way.config and CONFIG + way.config}
+        return jobs.call("training_process", self._programs, options, options["seconds"] + 120)
 
-    def run(self, way, *options):
+    def run(self, way, **options):
         """The figures of all processes. Errors: RunError if one has a problem."""
-        results = self.start(way, *options)
+        results = self.start(way, **options)
         for result in results:
             if "problem" in result:
                 raise RunError(f"{way.title}: process {result['id']}: {result['problem']}")
-        print(f"{way.title} {' '.join(map(str, options))}: accuracy {worst(results):.4f}, "
-              f"{period(results) * 1e3:.3g} ms", file=sys.stderr, flush=True)
+        note(f"{way.title} {' '.join(f'--{key} {value}' for key, value in options.items())}: "
+             f"accuracy {worst(results):.4f}, {period(results) * 1e3:.3g} ms")
         return results
 
 
@@ -101,10 +87,10 @@ def table(*head):
 
 def accuracy(bench, given):
     table("test accuracy of the worst process", *(f"`every={every}`" for every in given.every))
-    pooled = f"{worst(bench.run(POOLED, '--steps', given.steps)):.4f}"
+    pooled = f"{worst(bench.run(POOLED, steps=given.steps)):.4f}"
     print(f"| {POOLED.title} |{f' {pooled} |' * len(given.every)}", flush=True)
     for way in (EXACT, DEFAULT, NEIGHBORS, GLOO):
-        cells = [f"{worst(bench.run(way, '--steps', given.steps, '--every', every)):.4f}"
+        cells = [f"{worst(bench.run(way, steps=given.steps, every=every)):.4f}"
                  for every in given.every]
         print(f"| {way.title} | {' | '.join(cells)} |", flush=True)
 
@@ -114,11 +100,11 @@ def time(bench, given):
     table("average", "`every`", "ms in a period", "relative to Gloo", "each pass")
     ways = (GLOO, EXACT, RELAY, DEFAULT, NEIGHBORS)
     for every in given.every:
-        options = ("--steps", 30 * every + 170, "--every", every, "--hidden", given.hidden)
+        options = {"steps": 30 * every + 170, "every": every, "hidden": given.hidden}
         found = {way: [] for way in ways}
         for number in range(given.passes):
             for way in ways if number % 2 == 0 else ways[::-1]:
-                found[way].append(period(bench.run(way, *options)))
+                found[way].append(period(bench.run(way, **options)))
         for way in ways:
             ratios = sorted(one / gloo for one, gloo in zip(found[way], found[GLOO]))
             cells = [f"{statistics.median(found[way]) * 1e3:.3g}",
@@ -131,7 +117,7 @@ def faults(bench, given):
     table("one of 8 processes", "average", "others that finish", "their accuracy", "problem")
     for fault, name in (("dies", "SIGKILL"), ("hangs", "SIGSTOP")):
         for way in (EXACT, GLOO):
-            others = bench.start(way, "--steps", 400, "--signal", name, seconds=60)
+            others = bench.start(way, steps=400, signal=name, seconds=60)
             done = [result for result in others if "accuracy" in result]
             shown = f"{worst(done):.4f}" if done else ""
             problem = next((other["problem"] for other in others if "problem" in other), "")
@@ -143,12 +129,11 @@ PARTS = {part.__name__: part for part in (accuracy, time, faults)}
 
 
 def run(words):
-    parser = ArgumentParser(NAME, description=__doc__.splitlines()[0])
+    parser = parser_of("training", __doc__.splitlines()[0])
     add = parser.add_argument
     add("part", choices=PARTS, help="what to measure")
     add("--data", metavar="DIR", required=True, type=pathlib.Path,
         help="folder with fashion-{train,test}-{images-idx3,labels-idx1}-ubyte.gz")
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--every", metavar="K", type=int, nargs="+", default=[1, 10],
         help="steps between two averages (default: 1 10)")
     add("--steps", metavar="S", type=int, default=1000,
@@ -159,12 +144,7 @@ def run(words):
     given = parser.parse_args(words)
     if not (given.data / "fashion-train-images-idx3-ubyte.gz").is_file():
         raise RunError(f"--data {given.data}: there is no fashion-train-images-idx3-ubyte.gz")
-    if no_torch():
-        raise RunError(f"{no_torch()}; tools/install-deps --benchmarks installs it")
+    jobs.require_torch()
     print(f"{header()}\n")
     PARTS[given.part](Bench(given.data, given.bin), given)
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

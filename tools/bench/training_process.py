@@ -1,20 +1,15 @@
-#!/usr/bin/env python3
 """Trains a small network on Fashion-MNIST in several processes, each with a part of the images.
 
 The classes are divided unevenly: Dirichlet(0.1) determines the shares of the processes, so most of
-them see only some of the ten classes. Every `--every` steps, all processes average their
+them see only some of the ten classes. Every `every` steps, all processes average their
 parameters, with Starling or with an all-reduce of torch.distributed over Gloo.
 
-Prints one JSON line per process: the accuracy on all test images and on those of classes of which
+Returns for each process the accuracy on all test images and on those of classes of which
 the process has no image, and the median time of a period; or why it has no result.
 """
 
-import argparse
-import ctypes
 import gzip
-import json
 import os
-import pathlib
 import signal
 import statistics
 import time
@@ -22,28 +17,15 @@ import time
 import numpy as np
 import torch
 
-PR_SET_PDEATHSIG = 1
-
-
-def arguments():
-    parser = argparse.ArgumentParser()
-    add = parser.add_argument
-    add("--data", required=True, type=pathlib.Path)
-    add("--folder", required=True, type=pathlib.Path, help="an empty folder")
-    add("--config", help="average with Starling")
-    add("--gloo", action="store_true", help="average with torch.distributed")
-    for name, default in (("processes", 1), ("every", 1), ("steps", 1000), ("batch", 32),
-                          ("hidden", 64), ("seconds", 240)):
-        add(f"--{name}", type=int, default=default)
-    add("--signal", choices=("SIGKILL", "SIGSTOP"), help="process 0 gets it in its 200th step")
-    return parser.parse_args()
+import jobs
+from network import loopback
 
 
 def read(folder, part):
     """Images with values from 0 to 1, and their classes."""
     arrays = []
     for kind, header in (("images-idx3", 16), ("labels-idx1", 8)):
-        with gzip.open(folder / f"fashion-{part}-{kind}-ubyte.gz") as file:
+        with gzip.open(f"{folder}/fashion-{part}-{kind}-ubyte.gz") as file:
             arrays.append(np.frombuffer(file.read(), np.uint8, offset=header))
     images = torch.tensor(arrays[0].reshape(-1, 784) / np.float32(255))
     return images, torch.tensor(arrays[1], dtype=torch.long)
@@ -62,11 +44,10 @@ def own_rows(labels, me, processes):
 class AllReduce:
     """Averages the parameters with torch.distributed after every `every` steps."""
 
-    def __init__(self, model, me, given):
+    def __init__(self, model, host, given):
         import torch.distributed as dist
 
-        dist.init_process_group("gloo", init_method=f"file://{given.folder}/store", rank=me,
-                                world_size=given.processes)
+        jobs.join_gloo(host, given.processes, given.folder / "store")
         self._dist, self._model, self._every, self._steps = dist, model, given.every, 0
         self.close = dist.barrier
 
@@ -80,8 +61,9 @@ class AllReduce:
             torch.nn.utils.vector_to_parameters(vector, self._model.parameters())
 
 
-def train(me, given, images, labels):
+def train(host, given, images, labels):
     """The program of one process. Returns its model, its rows, and the seconds of each period."""
+    me = host.id
     mine = own_rows(labels.numpy(), me, given.processes)
     weight = len(mine) * given.processes / len(labels)  # so that every image counts the same
     torch.manual_seed(1)
@@ -92,10 +74,10 @@ def train(me, given, images, labels):
     node = all_reduce = None
     if given.config:
         import starling.torch
-        node = starling.torch.attach(model, optimizer, given.config, every=given.every, id=me,
-                                     meet=given.folder / "meet", out=given.folder / "run")
+        node = starling.torch.attach(model, optimizer, given.folder / "run.toml", every=given.every,
+                                     id=me, meet=given.folder / "meet", out=given.folder / "run")
     elif given.gloo:
-        all_reduce = AllReduce(model, me, given)
+        all_reduce = AllReduce(model, host, given)
 
     torch.manual_seed(me)
     periods, before = [], time.perf_counter()
@@ -119,8 +101,8 @@ def train(me, given, images, labels):
     return model, mine, periods
 
 
-def result_of(me, given, training, test):
-    model, mine, periods = train(me, given, *training)
+def result_of(host, given, training, test):
+    model, mine, periods = train(host, given, *training)
     images, labels = test
     unseen = ~torch.isin(torch.arange(10), training[1][mine])
     with torch.no_grad():
@@ -130,37 +112,18 @@ def result_of(me, given, training, test):
             "period_seconds": statistics.median(periods)}
 
 
-def child(me, *task):
-    ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
-    try:
-        result = result_of(me, *task)
-    except Exception as error:  # the benchmark shows why a process did not finish
-        result = {"problem": f"{type(error).__name__}: {error}"}
-    os.write(1, (json.dumps({"id": me, **result}) + "\n").encode())
-    os._exit(0)
+def outcome(job, me, seconds):
+    """The benchmark shows why a process did not finish."""
+    if job.exit_code(me) == 0:
+        return {"id": me, **job.result(me)}
+    return {"id": me, "problem": job.error(me) or f"still waits after {seconds} s"}
 
 
-def main():
-    given = arguments()
+def run(given):
     torch.set_num_threads(1)
+    (given.folder / "run.toml").write_text(given.config, "utf-8")
     task = given, read(given.data, "train"), read(given.data, "test")
-    running = {}
-    for me in range(given.processes):  # a fork saves the seconds that torch needs to load
-        running[os.fork() or child(me, *task)] = me
-    deadline = time.monotonic() + given.seconds
-    others = set(running) if not given.signal else {p for p, me in running.items() if me > 0}
-    while others & set(running):
-        process, _ = os.waitpid(-1, os.WNOHANG)
-        running.pop(process, None)
-        if time.monotonic() > deadline:
-            for process in others & set(running):
-                problem = f"still waits after {given.seconds} s"
-                print(json.dumps({"id": running[process], "problem": problem}))
-            break
-        time.sleep(0 if process else 0.05)
-    for process in running:
-        os.kill(process, signal.SIGKILL)
-
-
-if __name__ == "__main__":
-    main()
+    others = range(1 if given.signal else 0, given.processes)
+    with jobs.Job(lambda host: result_of(host, *task), loopback(given.processes)) as job:
+        job.wait(others, given.seconds)
+        return [outcome(job, me, given.seconds) for me in others]

@@ -14,21 +14,14 @@ Exits   with 0, with 1 if a program is missing or fails, with 2 on a bad option.
 """
 
 import argparse
-import json
 import pathlib
 import statistics
-import sys
 from typing import NamedTuple
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+import jobs
+from command import header, note, parser_of
+from launcher import charts
 
-from exchange_peers import PYTHON, no_torch  # noqa: E402 (after the path)
-from exchange_report import header  # noqa: E402
-from launcher import charts  # noqa: E402
-from launcher.processes import run_together  # noqa: E402
-from launcher.project import PROGRAMS, ArgumentParser, RunError, exit_code_of  # noqa: E402
-
-NAME = "starling-bench troubles"
 WAYS = {"gloo": "Gloo", "exact": "exact mean", "patient": "exact, patient", "step": "in step",
         "pairwise": "pairwise", "tuned": "exact, tuned chunk", "default": "exact, ring"}
 TROUBLES = {"none": "none", "jitter": "work varies by 40 %", "host": "one host is 5 times slower",
@@ -51,17 +44,10 @@ class Training(NamedTuple):
 
 def train(way: str, trouble: str, seed: int, given: argparse.Namespace) -> Training:
     """Runs until the loss reaches the target or the time is over."""
-    options = [way, trouble, "--nodes", given.nodes, "--seed", seed, "--skew", given.skew,
-               "--target", given.target, "--limit", given.limit]
-    # With its own process ids, no process of the job outlives it. OpenMP seeks them in /proc.
-    command = ["setpriv", "--pdeathsig", "KILL", "unshare", "--pid", "--kill-child", "--mount-proc",
-               PYTHON, pathlib.Path(__file__).with_name("troubles_job.py"), *options]
-    environment = {"PYTHONPATH": str(given.bin.resolve().parent / "python"),
-                   "OMP_NUM_THREADS": "1", "OPENBLAS_NUM_THREADS": "1"}
-    (text,) = run_together([command], given.limit + START_SECONDS, environment)
-    done = Training(**json.loads(text))
-    print(f"{WAYS[way]}, {trouble}, seed {seed}: loss {done.curve[-1][1]:.3f} after "
-          f"{done.seconds:.1f} s and {done.periods} periods", file=sys.stderr, flush=True)
+    options = vars(given) | {"way": way, "trouble": trouble, "seed": seed}
+    done = Training(**jobs.call("troubles_job", given.bin, options, given.limit + START_SECONDS))
+    note(f"{WAYS[way]}, {trouble}, seed {seed}: loss {done.curve[-1][1]:.3f} after "
+         f"{done.seconds:.1f} s and {done.periods} periods")
     return done
 
 
@@ -71,9 +57,8 @@ def cell(runs: list[Training], limit: float) -> str:
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description=__doc__.splitlines()[0])
+    parser = parser_of("troubles", __doc__.splitlines()[0])
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--ways", metavar="WAY", nargs="+", choices=WAYS, default=list(WAYS)[:5],
         help=f"the columns, of {' '.join(WAYS)} (default: the first five)")
     add("--troubles", metavar="NAME", nargs="+", choices=TROUBLES, default=["none", "all"],
@@ -86,8 +71,8 @@ def run(words: list[str]) -> int:
     add("--limit", metavar="S", type=float, default=200, help="of one job (default: 200)")
     add("--svg", metavar="FILE", type=pathlib.Path, help="draws the first seed of the last row")
     given = parser.parse_args(words)
-    if "gloo" in given.ways and (reason := no_torch()):
-        raise RunError(f"{reason}; tools/install-deps --benchmarks installs it")
+    if "gloo" in given.ways:
+        jobs.require_torch()
     print(f"{header()}\n\n| trouble | {' | '.join(WAYS[way] for way in given.ways)} |\n"
           f"|---|{'---:|' * len(given.ways)}")
     for trouble in given.troubles:
@@ -101,7 +86,3 @@ def run(words: list[str]) -> int:
         title = f"Loss of the mean model on {given.nodes} hosts; troubles: {TROUBLES[trouble]}"
         given.svg.write_text(charts.chart(title, series, "time", charts.in_seconds) + "\n", "utf-8")
     return 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

@@ -1,27 +1,23 @@
 """One training of `starling-bench troubles`: a perceptron learns the digits on distant hosts.
 
 Each process sleeps for the work of a period, makes some steps of SGD, and mixes. This process
-watches the mean of their models. Needs root. Writes one line of JSON.
+watches the mean of their models. Needs root.
 """
 
 import argparse
 import gzip
-import json
 import math
-import multiprocessing
-import os
 import pathlib
 import signal
-import subprocess
-import tempfile
 import time
 from collections.abc import Callable
 from typing import Any
 
 import numpy
 
-from distant_hosts import DEVICE, address_of, distant_hosts
-from shaped_link import enter
+import jobs
+from jobs import FORK
+from network import Host, emulated
 
 DIGITS = pathlib.Path(__file__).resolve().parents[2] / "data/digits.libsvm.gz"
 PIXELS, HIDDEN, CLASSES = 64, 16, 10
@@ -42,7 +38,6 @@ SETTINGS: dict[str, dict[str, object]] = {
     "step": {"shared.topology.kind": "hypercube_exchange", "shared.mixing.steps": 1},
     "pairwise": {"shared.synchrony.mode": "pairwise"},
 }
-FORK = multiprocessing.get_context("fork")
 Array = Any
 
 
@@ -78,9 +73,9 @@ def descend(x: Array, rows: Array, classes: Array) -> None:
     upper -= units.T @ errors
 
 
-class Job:
-    def __init__(self, given: argparse.Namespace, folder: str) -> None:
-        self._given, self._folder = given, folder
+class Training:
+    def __init__(self, given: argparse.Namespace) -> None:
+        self._given = given
         self._rows, self._classes = read_digits()
         self._draw = numpy.random.default_rng(given.seed)
         self._start = numpy.zeros(VALUES, numpy.float32)
@@ -98,21 +93,20 @@ class Job:
     def _has(self, trouble: str) -> bool:
         return self._given.trouble in (trouble, "all")
 
-    def _join(self, me: int, x: Array) -> Callable[[], object]:
+    def _join(self, host: Host, x: Array) -> Callable[[], object]:
         """Returns what mixes x."""
         given = self._given
         if given.way == "gloo":
             import torch.distributed
 
-            torch.distributed.init_process_group("gloo", f"file://{self._folder}/store", rank=me,
-                                                 world_size=given.nodes)
+            jobs.join_gloo(host, given.nodes, given.folder / "store")
             tensor = torch.from_numpy(x)
             return lambda: (torch.distributed.all_reduce(tensor), tensor.div_(given.nodes))
         import starling
 
-        keys = {"shared.topology.nodes": given.nodes, "local.bind": f"tcp://{address_of(me)}:*"}
-        node = starling.Node(None, x, id=me, meet=f"{self._folder}/meet",
-                             out=given.out or f"{self._folder}/run", set=keys | SETTINGS[given.way])
+        keys = {"shared.topology.nodes": given.nodes, "local.bind": host.bind}
+        node = starling.Node(None, x, id=host.id, meet=given.folder / "meet",
+                             out=given.folder / "run", set=keys | SETTINGS[given.way])
         if given.way != "patient":
             return lambda: node.mix(x)
         sent, mixed = x.copy(), x.copy()
@@ -126,11 +120,10 @@ class Job:
 
         return mix_beside_the_work
 
-    def _train(self, me: int, namespace: int) -> None:
-        enter(namespace)
-        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    def _train(self, host: Host) -> None:
+        me = host.id
         x, draw = self._start.copy(), numpy.random.default_rng([self._given.seed, me])
-        mix = self._join(me, x)
+        mix = self._join(host, x)
         self._ready.wait(START_LIMIT)
         period = PERIOD * (SLOWER_WORK if me == SLOW_HOST and self._has("host") else 1)
         while True:
@@ -142,11 +135,12 @@ class Job:
             self._models[me] = x[:PARAMETERS]
             self._periods[me] += 1
 
-    def _watch(self, processes: list[Any]) -> dict[str, object]:
+    def _watch(self, job: jobs.Job[None]) -> dict[str, object]:
         """Freezes or kills the victims. Returns the fields of troubles.Training."""
         self._ready.wait(START_LIMIT)
         began, curve, frozen = time.monotonic(), [], None
-        living, periods, moved, pause = len(processes), 0, 0.0, 0.0
+        living = nodes = self._given.nodes
+        periods, moved, pause = 0, 0.0, 0.0
         least_periods = math.inf if self._given.trouble == "death" else 0
         while True:
             now = time.monotonic() - began
@@ -156,23 +150,23 @@ class Job:
             pause = max(pause, now - moved)
             if sum(self._periods) > periods:
                 periods, moved = sum(self._periods), now
-            dead = [me for me in range(living) if not processes[me].is_alive()]
-            if dead and living == len(processes):
-                raise SystemExit(f"process {dead[0]} has failed after {now:.1f} s")
+            if living == nodes:
+                job.check(range(nodes))
+            dead = living < nodes and any(job.exit_code(me) for me in range(living))
             reached = bool(loss <= self._given.target) and periods >= least_periods and not dead
             if reached or dead or now > self._given.limit:
-                return {"curve": curve, "reached": reached, "failed": bool(dead),
+                return {"curve": curve, "reached": reached, "failed": dead,
                         "periods": periods, "pause": pause}
-            if self._given.trouble == "death" and now >= DEATH_AT and living == len(processes):
-                processes[-1].kill()
+            if self._given.trouble == "death" and now >= DEATH_AT and living == nodes:
+                job.signal(nodes - 1, signal.SIGKILL)
                 living, moved, pause = living - 1, now, 0.0
                 least_periods = periods + 3 * living  # more than the mixes that are under way
             freezes = self._has("freezes") and now % FREEZE_EVERY >= FREEZE_EVERY - FREEZE_FOR
             if freezes and frozen is None:
-                frozen = processes[self._draw.integers(len(processes))].pid
-                os.kill(frozen, signal.SIGSTOP)
+                frozen = int(self._draw.integers(nodes))
+                job.signal(frozen, signal.SIGSTOP)
             elif not freezes and frozen is not None:
-                os.kill(frozen, signal.SIGCONT)
+                job.signal(frozen, signal.SIGCONT)
                 frozen = None
             time.sleep(WATCH_EVERY)
 
@@ -180,34 +174,10 @@ class Job:
         rates = [self._start.nbytes / VECTOR] * self._given.nodes
         if self._has("link"):
             rates[SLOW_LINK] /= SLOWER_LINK
-        with distant_hosts(rates, HOP) as hosts:
-            processes = [FORK.Process(target=self._train, args=host) for host in enumerate(hosts)]
-            try:
-                for process in processes:
-                    process.start()
-                return self._watch(processes)
-            finally:
-                for process in processes:
-                    if process.pid is not None:
-                        process.kill()
-                        process.join()
+        with emulated(rates, HOP) as hosts, jobs.Job(self._train, hosts) as job:
+            return self._watch(job)
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("way", choices=("gloo", *SETTINGS))
-    parser.add_argument("trouble",
-                        choices=("none", "jitter", "host", "link", "freezes", "all", "death"))
-    for name, kind in (("nodes", int), ("seed", int), ("skew", float), ("target", float),
-                       ("limit", float)):
-        parser.add_argument(f"--{name}", type=kind, required=True)
-    parser.add_argument("--out", help="keeps the logs of the nodes in this folder")
-    given = parser.parse_args()
-    os.environ["GLOO_SOCKET_IFNAME"] = DEVICE
+def run(given: argparse.Namespace) -> dict[str, object]:
     __import__("torch.distributed" if given.way == "gloo" else "starling")  # once for all forks
-    with tempfile.TemporaryDirectory(prefix="starling-bench-") as folder:
-        print(json.dumps(Job(given, folder).run()))
-
-
-if __name__ == "__main__":
-    main()
+    return Training(given).run()

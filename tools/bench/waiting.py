@@ -1,4 +1,3 @@
-#!/usr/bin/env python3
 """How long clusters wait for slow nodes and links, in virtual time, next to reference values.
 
 Run as `starling-bench waiting`.
@@ -13,18 +12,12 @@ Exits   with 0 if all times are as close to the reference as promised, with 1 if
 """
 
 import json
-import pathlib
 import statistics
-import sys
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
+from command import parser_of
+from launcher.project import ROOT
+from launcher.processes import output_of
 
-from launcher.project import (  # noqa: E402 (after the path is set)
-    PROGRAMS, ROOT, ArgumentParser, exit_code_of,
-)
-from launcher.processes import output_of  # noqa: E402
-
-NAME = "starling-bench waiting"
 GRADIENT = 0.01  # virtual seconds of a gradient on a normal node
 CLOSE = {"bsp": 0.05, "ssp": 0.2, "async": 0.2}  # largest relative difference from the reference
 ALGORITHMS = {"bsp": "gradient_tracking", "ssp": "gradient_tracking", "async": "push_diging"}
@@ -109,9 +102,8 @@ def table_of_rows(programs):
 
 
 def run(words):
-    parser = ArgumentParser(NAME, description="Measures how long clusters wait for slow nodes.")
+    parser = parser_of("waiting", "Measures how long clusters wait for slow nodes.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--seeds", metavar="N", type=int, default=9, help="runs with random durations (9)")
     given = parser.parse_args(words)
     # The automatic step size of exact_diffusion is 1 / L.
@@ -123,7 +115,3 @@ def run(words):
     links = {graph: (["--slow", "3-4:50", *more], times) for graph, (more, times) in LINKS.items()}
     far += table(given.bin, "one link takes 50 times as long", links, settings, 1)
     return 1 if far else 0
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))

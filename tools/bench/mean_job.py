@@ -1,16 +1,18 @@
-"""One process of `starling-bench mean`. It writes its figures to FOLDER/ID.json."""
+"""One job of `starling-bench mean`: one side averages vectors of ascending lengths."""
 
 import argparse
-import json
-import os
+import contextlib
 import pathlib
 import statistics
-import sys
 import time
 from collections.abc import Callable
 from typing import Any
 
 import numpy
+
+import jobs
+from launcher.project import RunError
+from network import MBIT, Host, emulated, loopback
 
 Call = Callable[[], Any]
 SETTINGS: dict[str, dict[str, object]] = {
@@ -33,12 +35,11 @@ def resident(key: str) -> int:
     return 1024 * int(status.split(key + ":")[1].split()[0])
 
 
-def over_gloo(given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
+def over_gloo(host: Host, given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
     """Returns the mean, a barrier, and the end, which returns the bytes sent if it knows them."""
     import torch.distributed
 
-    torch.distributed.init_process_group("gloo", f"file://{given.folder}/store-{x.size}",
-                                         rank=given.id, world_size=given.nodes)
+    jobs.join_gloo(host, given.nodes, given.folder / f"store-{x.size}")
     tensor = torch.from_numpy(x)
 
     def mean() -> None:
@@ -52,7 +53,7 @@ def over_gloo(given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
     return mean, torch.distributed.barrier, end
 
 
-def over_mpi(given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
+def over_mpi(host: Host, given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
     from mpi4py import MPI
 
     def mean() -> None:
@@ -62,19 +63,19 @@ def over_mpi(given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
     return mean, MPI.COMM_WORLD.Barrier, MPI.COMM_WORLD.Barrier
 
 
-def over_starling(given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
+def over_starling(host: Host, given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
     import starling
 
     settings = {"shared.topology.nodes": given.nodes, "shared.topology.kind": given.graph,
-                "local.bind": f"tcp://{given.address}:*", **SETTINGS[given.side]}
-    node = starling.Node(None, x, id=given.id, meet=f"{given.folder}/meet-{x.size}",
+                "local.bind": host.bind, **SETTINGS[given.side]}
+    node = starling.Node(None, x, id=host.id, meet=f"{given.folder}/meet-{x.size}",
                          out=f"{given.folder}/run-{x.size}", set=settings)
 
     def end() -> Any:
         sent = node.stats()["bytes_sent"]
         if given.side == "pairwise":  # timing decides each result, but not the mean of all
             node.finish(x)
-            x.fill(given.id)
+            x.fill(host.id)
             node.mix(x)
             node.finish(x)
         node.close()
@@ -83,14 +84,14 @@ def over_starling(given: argparse.Namespace, x: Any) -> tuple[Call, Call, Call]:
     return lambda: node.mix(x), lambda: node.mean(0), end
 
 
-def measure(given: argparse.Namespace, values: int) -> dict[str, float]:
+def measure(host: Host, given: argparse.Namespace, values: int) -> dict[str, float]:
     x = numpy.ones(values, numpy.float32)
     before = resident("VmRSS")
     opened = {"gloo": over_gloo, "mpi": over_mpi}.get(given.side, over_starling)
-    mean, barrier, end = opened(given, x)
+    mean, barrier, end = opened(host, given, x)
     times, used = [], []
     for _ in range(1 + max(3, min(100, 15_000_000 // values))):
-        x.fill(given.id)
+        x.fill(host.id)
         barrier()
         began, used_before = time.perf_counter(), time.process_time()
         mean()
@@ -100,27 +101,26 @@ def measure(given: argparse.Namespace, values: int) -> dict[str, float]:
     sent, expected = end(), (given.nodes - 1) / 2
     if given.side == "one-peer":
         rounds = given.nodes.bit_length() - 1
-        expected = (given.id + (given.id ^ 1 << (len(times) - 1) % rounds)) / 2
+        expected = (host.id + (host.id ^ 1 << (len(times) - 1) % rounds)) / 2
     if max(abs(value - expected) for value in (x.min(), x.max())) > tolerance:
-        sys.exit(f"the mean over {given.side} is wrong: from {x.min()} to {x.max()}")
+        raise RunError(f"the mean over {given.side} is wrong: from {x.min()} to {x.max()}")
     return {"seconds": statistics.median(times[1:]), "processor": statistics.median(used[1:]),
             "memory": (resident("VmHWM") - before) / x.nbytes,
             "sent": (sent or 0) / len(times) / x.nbytes}
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser()
-    for name in ("side", "folder", "graph", "address"):
-        parser.add_argument(name)
-    parser.add_argument("nodes", type=int)
-    parser.add_argument("values", type=int, nargs="+", help="ascending, for the peak of the memory")
-    parser.add_argument("--id", type=int, default=os.environ.get("OMPI_COMM_WORLD_RANK"))
-    given = parser.parse_args()
-    if given.side == "gloo":
-        __import__("torch")  # its own memory does not count
-    figures = [measure(given, values) for values in given.values]
-    pathlib.Path(given.folder, f"{given.id}.json").write_text(json.dumps(figures), "ascii")
+def run(given: argparse.Namespace) -> list[list[dict[str, float]]] | None:
+    """The figures of each process for each length."""
+    def work(host: Host) -> list[dict[str, float]]:
+        if given.side == "gloo":
+            __import__("torch")  # its own memory does not count
+        return [measure(host, given, values) for values in given.values]
 
+    if given.side == "mpi":  # mpirun has started the processes
+        from mpi4py import MPI
 
-if __name__ == "__main__":
-    main()
+        figures: list[Any] | None = MPI.COMM_WORLD.gather(work(Host(MPI.COMM_WORLD.rank)))
+        return figures
+    lines = [given.mbits * MBIT] * given.nodes
+    with emulated(lines) if given.mbits else contextlib.nullcontext(loopback(given.nodes)) as hosts:
+        return jobs.run(work, hosts)
