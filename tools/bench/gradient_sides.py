@@ -2,6 +2,7 @@
 
 import dataclasses
 import gzip
+import inspect
 import json
 import pathlib
 import tempfile
@@ -151,8 +152,10 @@ class Sklearn:
         base = {"logistic": HalfBinomialLoss, "least_squares": HalfSquaredError,
                 "softmax": lambda: HalfMultinomialLoss(n_classes=data.classes)}[case.kind]()
         loss = LinearModelLoss(base, fit_intercept=False)
-        m = data.rows.shape[0]
         x = data.x if case.kind != "softmax" else data.x.reshape(-1, data.classes).T
+        # Newer versions return the mean of the losses, and older ones their sum.
+        one, two = (loss.loss(x, data.rows[rows], data.labels[rows]) for rows in ([0], [0, 0]))
+        m = data.rows.shape[0] if two > 1.5 * one else 1
 
         def evaluate():
             value, gradient = loss.loss_gradient(x, data.rows, data.labels,
@@ -173,11 +176,13 @@ class Sklearn:
         w1, b1, w2, b2 = layers(case, data, data.x)
         network.coefs_, network.intercepts_ = [w1, w2], [b1, b2]
         targets = network._label_binarizer.transform(data.labels)
+        no_weights = [None] * ("sample_weight" in inspect.signature(network._backprop).parameters)
 
         def evaluate():
             slots = [None, None]
             value, weights, biases = network._backprop(
-                data.rows, targets, [data.rows, None, None], list(slots), list(slots), list(slots))
+                data.rows, targets, *no_weights, [data.rows, None, None], list(slots), list(slots),
+                list(slots))
             return value, np.concatenate([weights[0].ravel(), biases[0], weights[1].ravel(),
                                           biases[1]])
 
