@@ -157,7 +157,7 @@ def no_torch() -> str | None:
     """Why PyTorch programs cannot run here, or None."""
     probe = "import torch.distributed as d; raise SystemExit(0 if d.is_gloo_available() else 1)"
     try:
-        run_together([[PYTHON, "-c", probe]], 60)
+        run_together([[PYTHON, "-c", probe]], 600)
     except (OSError, RunError) as error:
         return f"{PYTHON} has no torch with Gloo ({error})"
     return None
@@ -166,6 +166,14 @@ def no_torch() -> str | None:
 def require_torch() -> None:
     if reason := no_torch():
         raise RunError(f"{reason}; tools/install-deps --benchmarks installs it")
+
+
+def load_torch() -> None:
+    """Call it before the hosts start. Else each loads what its first optimizer imports."""
+    import torch
+
+    torch.set_num_threads(1)
+    torch.optim.SGD([torch.zeros(1)], lr=1).step()
 
 
 def join_gloo(host: Host, count: int, store: pathlib.Path) -> None:

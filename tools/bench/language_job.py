@@ -259,8 +259,7 @@ class DistantTraining(Training):
 def run(given: argparse.Namespace) -> Report:
     """given: the options of language.py, the fields of its Way, and the seed."""
     faulthandler.register(signal.SIGTERM, chain=True)  # after the deadline: where it hangs
-    torch.set_num_threads(1)
-    torch.optim.SGD([torch.zeros(1)], lr=1).step()  # the first optimizer imports a lot
+    jobs.load_torch()
     is_paced = given.paces and given.kind == "starling"
     kind = DistantTraining if given.hosts else PacedTraining if is_paced else Training
     return kind(given).run()

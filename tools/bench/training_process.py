@@ -120,7 +120,7 @@ def outcome(job, me, seconds):
 
 
 def run(given):
-    torch.set_num_threads(1)
+    jobs.load_torch()
     (given.folder / "run.toml").write_text(given.config, "utf-8")
     task = given, read(given.data, "train"), read(given.data, "test")
     others = range(1 if given.signal else 0, given.processes)
