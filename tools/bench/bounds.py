@@ -21,7 +21,7 @@ import tempfile
 
 import numpy as np
 
-from command import parser_of
+from command import add_quick, parser_of
 from launcher.processes import output_of
 from launcher.project import ROOT
 
@@ -68,7 +68,7 @@ def newton():
 OPTIMUM = newton()
 
 
-def descend(tau, step, most=40_000):
+def descend(tau, step, most):
     """Yields all x and gradients of a descent whose gradients are tau steps old."""
     points, gradients = [np.zeros(ROWS.shape[1])], []
     for t in range(most):
@@ -77,24 +77,24 @@ def descend(tau, step, most=40_000):
         yield points, gradients
 
 
-def steps_to_optimum(tau, step):
+def steps_to_optimum(tau, step, most):
     """The number of steps to a relative error of 1e-6, or a dash if the descent diverges."""
-    for t, (points, _) in enumerate(descend(tau, step)):
+    for t, (points, _) in enumerate(descend(tau, step, most)):
         error = np.linalg.norm(points[-1] - OPTIMUM) / np.linalg.norm(OPTIMUM)
         if error < 1e-6:
             return f"{t + 1:,}"
         if not error < 1e3:
             return "diverges"
-    return "none in 40,000"
+    return f"none in {most:,}"
 
 
-def stable_steps():
+def stable_steps(most):
     print("| tau | largest stable step size | steps at 0.95 times this size | at 1.1 times |")
     print("|---:|---:|---:|---:|")
     curvature = np.linalg.eigvalsh(hessian(OPTIMUM))[-1]
     for tau in (0, 1, 3, 10, 20):
         limit = 2 * np.sin(np.pi / (4 * tau + 2)) / curvature
-        below, above = (steps_to_optimum(tau, factor * limit) for factor in (0.95, 1.1))
+        below, above = (steps_to_optimum(tau, factor * limit, most) for factor in (0.95, 1.1))
         print(f"| {tau} | {limit * SMOOTHNESS:.3f} / L | {below} | {above} |", flush=True)
 
 
@@ -111,7 +111,7 @@ def gradient_errors():
         print(f"| {tau} | {step:g} / L | {max(ratios):.2f} | {np.median(ratios):.3f} |", flush=True)
 
 
-def stochastic_gaps(tau, runs=20, most=16_000):
+def stochastic_gaps(tau, most, runs=20):
     """(f(mean of all x) - f*) sqrt(T) for three T; the steps use single rows and 1 / sqrt(t)."""
     draw, best = np.random.default_rng(4), value(OPTIMUM)
     points, mean, gaps = [np.zeros((runs, ROWS.shape[1]))], 0, []
@@ -125,11 +125,11 @@ def stochastic_gaps(tau, runs=20, most=16_000):
     return gaps
 
 
-def stochastic():
-    print("\n| tau | T = 1,000 | T = 4,000 | T = 16,000 |\n|---:|---:|---:|---:|")
+def stochastic(most):
+    print(f"\n| tau | T = {most // 16:,} | T = {most // 4:,} | T = {most:,} |\n{'|---:' * 4}|")
     for tau in (0, 10, 40):
-        print(f"| {tau} | " + " | ".join(f"{gap:.2f}" for gap in stochastic_gaps(tau)) + " |",
-              flush=True)
+        cells = (f"{gap:.2f}" for gap in stochastic_gaps(tau, most))
+        print(f"| {tau} | {' | '.join(cells)} |", flush=True)
 
 
 def drift_of(programs, local_steps, step):
@@ -159,9 +159,10 @@ def drifts(programs, step=0.01):
 
 def run(words):
     parser = parser_of("bounds", "Compares bounds of the literature with runs.")
+    add_quick(parser)
     given = parser.parse_args(words)
-    stable_steps()
+    stable_steps(400 if given.quick else 40_000)
     gradient_errors()
-    stochastic()
+    stochastic(160 if given.quick else 16_000)
     drifts(given.bin)
     return 0

@@ -16,6 +16,12 @@ def parser_of(subcommand: str, description: str) -> ArgumentParser:
     return parser
 
 
+def add_quick(parser: ArgumentParser) -> None:
+    """For a benchmark whose other options cannot make it short."""
+    parser.add_argument("--quick", action="store_true",
+                        help="tiny jobs, which only show that everything runs")
+
+
 def machine() -> str:
     info = pathlib.Path("/proc/cpuinfo").read_text(encoding="utf-8", errors="replace")
     names = [line.split(":", 1)[1].strip() for line in info.splitlines()

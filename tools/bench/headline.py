@@ -23,7 +23,7 @@ import language
 import mean
 import size
 import troubles
-from command import header, note, parser_of
+from command import add_quick, header, note, parser_of
 from launcher import charts
 from launcher.processes import output_of
 from launcher.project import RunError
@@ -125,9 +125,9 @@ def parse(words: list[str]) -> Namespace:
     add("--text", metavar="FILE", type=pathlib.Path,
         help="for the transformer (default: the text of Debian's bible-kjv)")
     add("--svg", metavar="FILE", type=pathlib.Path, help="draws the loss of the row troubles")
-    add("--quick", dest="size", action="store_const", const=QUICK, default=FULL,
-        help="tiny jobs, which only show that everything runs")
+    add_quick(parser)
     given: Namespace = parser.parse_args(words)
+    given.size = QUICK if given.quick else FULL
     if given.text and not given.text.is_file():
         parser.error(f"--text {given.text}: there is no such file")
     if given.svg and not ("troubles" in given.rows and given.svg.parent.is_dir()):

@@ -24,7 +24,7 @@ import numpy as np
 from scipy.special import expit
 from sklearn.datasets import load_svmlight_file
 
-from command import header, parser_of
+from command import add_quick, header, parser_of
 from launcher import fault_proxy
 from launcher.addresses import TcpAddresses, address_book
 from launcher.processes import output_of
@@ -32,6 +32,7 @@ from launcher.project import ROOT
 
 NAME = "starling-bench rounds"
 HOSTS, L2, TARGET = 8, 1e-3, 1e-7  # as in configs/quickstart.toml
+CASES = (("auto", "complete"), ("auto", "ring"), ("lbfgs", "ring"), ("mudag", "ring"))
 
 
 @dataclasses.dataclass
@@ -123,18 +124,18 @@ def run(words: list[str]) -> int:
     parser = parser_of("rounds", "Times the quickstart's problem over slow links.")
     add = parser.add_argument
     add("--links", metavar="FAULTS", default="all delay 25ms", help="default: %(default)s")
+    add_quick(parser)
     given = parser.parse_args(words)
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
         server = around_a_server(given, folder)
         runs = {"Newton around a server": server}
-        for method, graph in (("auto", "complete"), ("auto", "ring"), ("lbfgs", "ring"),
-                              ("mudag", "ring")):
+        for method, graph in CASES[:1] if given.quick else CASES:
             runs[f"`{method}`, {graph}"] = cluster(given, folder, method, graph)
     print(f"{header()}; {given.links}\n")
     print("| method, graph | hops | iteration, ms | of the server's | whole command, s |"
           " `mudag` / this |\n|---|---:|---:|---:|---:|---:|")
-    mudag = runs["`mudag`, ring"].command or 0
+    mudag = 0 if given.quick else runs["`mudag`, ring"].command or 0
     for title, one in runs.items():
         whole = f"{one.command:.2f} | {mudag / one.command:.0f}" if one.command else " | "
         print(f"| {title} | {one.hops:,} | {1000 * one.iteration:.1f} |"

@@ -8,7 +8,7 @@ Exits   with 0 if all runs of a graph reach the same optimum, with 1 if not, wit
 import pathlib
 import tempfile
 
-from command import header, parser_of
+from command import add_quick, header, parser_of
 from launcher.project import ROOT, find_program
 from slow_node import CONFIG, run_cluster
 
@@ -26,6 +26,7 @@ def parse(words):
     add("--link", metavar="FAULTS", default="edge 3-4 delay 200ms; edge 3-4 rate 125kB",
         help="the slow link (default: 200 ms and 1 Mbit/s between nodes 3 and 4)")
     add("--target", metavar="G", default="1e-6", help="certified gradient norm (default: 1e-6)")
+    add_quick(parser)
     return parser.parse_args(words)
 
 
@@ -61,6 +62,8 @@ def run(words):
         folder = pathlib.Path(name)
         config = folder / "run.toml"
         config.write_text(CONFIG.format(library=library, pauses=given.pause,
-                                        data=given.data.absolute(), target=given.target))
-        distances = [compare(given, config, folder, graph) for graph in ("exponential", "ring")]
+                                        data=given.data.absolute(), target=given.target,
+                                        nodes=5 if given.quick else 8))
+        graphs = ["exponential"] if given.quick else ["exponential", "ring"]
+        distances = [compare(given, config, folder, graph) for graph in graphs]
     return 0 if max(distances) <= SAME else 1

@@ -9,7 +9,7 @@ import json
 import pathlib
 import tempfile
 
-from command import header, parser_of
+from command import add_quick, header, parser_of
 from launcher.node_figures import read_x
 from launcher.processes import output_of
 from launcher.project import ROOT, RunError, find_program
@@ -24,7 +24,7 @@ data = "{data}"
 scale = "standardize"
 [shared.topology]
 kind = "exponential"
-nodes = 8
+nodes = {nodes}
 [shared.algorithm]
 kind = "gradient_tracking"
 [shared.stop]
@@ -40,6 +40,7 @@ def parse(words):
     add("--pauses", metavar="MS", default="5 3:50",
         help='duration of a gradient in ms, on all nodes and on some (default: "5 3:50")')
     add("--target", metavar="G", default="1e-10", help="certified gradient norm (default: 1e-10)")
+    add_quick(parser)
     return parser.parse_args(words)
 
 
@@ -61,7 +62,8 @@ def run(words):
         folder = pathlib.Path(name)
         config = folder / "run.toml"
         config.write_text(CONFIG.format(library=library, pauses=given.pauses,
-                                        data=given.data.absolute(), target=given.target))
+                                        data=given.data.absolute(), target=given.target,
+                                        nodes=5 if given.quick else 8))
         for mode in ("bsp", "ssp"):
             rows[mode], models[mode] = run_cluster(given, config, mode, folder)
     print(f"{header()}; gradients of {given.pauses} ms\n")

@@ -7,14 +7,14 @@ A message takes a tenth of a gradient. Random times give medians of nine runs. T
 brackets come from an independent program. It uses gradients of any age, and so do these runs.
 
 Writes  Markdown tables to stdout. A time is a number of gradients on a normal node.
-Exits   with 0 if all times are as close to the reference as promised, with 1 if not, with 2 on a
-        bad option.
+Exits   with 1 if bsp is 5 % away from its reference or another mode is 20 % slower than its own,
+        with 2 on a bad option, and otherwise with 0.
 """
 
 import json
 import statistics
 
-from command import parser_of
+from command import add_quick, parser_of
 from launcher.project import ROOT
 from launcher.processes import output_of
 
@@ -23,6 +23,7 @@ CLOSE = {"bsp": 0.05, "ssp": 0.2, "async": 0.2}  # largest relative difference f
 ALGORITHMS = {"bsp": "gradient_tracking", "ssp": "gradient_tracking", "async": "push_diging"}
 MODES = {
     mode: {"shared.synchrony.mode": mode, "shared.algorithm.kind": algorithm}
+    | ({} if mode == "bsp" else {"shared.synchrony.bound": 100_000})  # gradients of any age
     for mode, algorithm in ALGORITHMS.items()
 }
 PROBLEM = {
@@ -31,7 +32,6 @@ PROBLEM = {
     "shared.mixing.acceleration": "none",
     "shared.mixing.steps": 1,
     "shared.stop.relative_error": 1e-6,
-    "shared.synchrony.bound": 100_000,  # the reference program uses gradients of any age
 }
 # what: (options of starling-sim, reference times of bsp, ssp and async). An independent program
 # computed them. If durations are random, all times are medians of nine runs.
@@ -79,7 +79,8 @@ def table(programs, title, rows, settings, seeds):
         cells = []
         for (mode, more), reference in zip(MODES.items(), references):
             time = gradients_until_target(programs, options, {**settings, **more}, seeds)
-            off = abs(time / reference - 1) > CLOSE[mode]
+            excess = time / reference - 1  # only with bsp is a shorter time a fault, too
+            off = (abs(excess) if mode == "bsp" else excess) > CLOSE[mode]
             far += off
             cells += [f"{time:.0f}" + " (!)" * off, str(reference)]
         print(f"| {what} | " + " | ".join(cells) + " |", flush=True)
@@ -105,11 +106,14 @@ def run(words):
     parser = parser_of("waiting", "Measures how long clusters wait for slow nodes.")
     add = parser.add_argument
     add("--seeds", metavar="N", type=int, default=9, help="runs with random durations (9)")
+    add_quick(parser)
     given = parser.parse_args(words)
     # The automatic step size of exact_diffusion is 1 / L.
     first = simulate(given.bin, [], {"shared.stop.steps": 1, "shared.stop.relative_error": 0})
     settings = {**PROBLEM, "shared.algorithm.step_size": first["step_size"]}
     far = table(given.bin, "nodes", NODES, settings, 1)
+    if given.quick:
+        return 1 if far else 0
     table_of_rows(given.bin)
     far += table(given.bin, "a gradient takes", SPEEDS, settings, given.seeds)
     links = {graph: (["--slow", "3-4:50", *more], times) for graph, (more, times) in LINKS.items()}
