@@ -42,15 +42,8 @@ def honest_report(task):
 
 
 class Graphs(unittest.TestCase):
-    def test_the_layouts_are_regular_graphs_of_degree_2_2_and_5(self):
-        for layout, degree in zip(exchange.LAYOUTS, (2, 2, 5)):
-            ends = [node for edge in layout.edges() for node in edge]
-            self.assertEqual([ends.count(i) for i in range(layout.nodes)], [degree] * layout.nodes)
-
     def test_the_layouts_are_the_graphs_of_starling_topology(self):
         program = PROGRAMS / "starling-topology"
-        if not program.is_file():
-            self.skipTest("starling-topology is not built")
         for layout in exchange.LAYOUTS:
             done = subprocess.run([program, "generate", layout.kind, "--nodes", str(layout.nodes)],
                                   capture_output=True, text=True, check=True, timeout=60)

@@ -17,6 +17,7 @@ starling_script_test(dependencies_test LABELS tools ARGUMENTS ${PROJECT_BINARY_D
 starling_script_test(version_test LABELS tools ARGUMENTS ${PROJECT_VERSION})
 starling_script_test(docs_test LABELS tools)
 starling_script_test(plan_parts_test LABELS tools)
+starling_script_test(bench_parts_test LABELS tools)
 starling_script_test(gpu_check_test LABELS tools PARTS slow)
 set_property(TEST tools.gpu_check_test.slow APPEND PROPERTY LABELS gpu)
 starling_script_test(commands_test LABELS tools ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
@@ -35,8 +36,14 @@ if(TARGET starling-bench AND NOT STARLING_SANITIZE)
     COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target starling-bench)
   set_tests_properties(tools.build_benchmarks PROPERTIES LABELS "tools;slow" TIMEOUT 3600
     FIXTURES_SETUP benchmarks)
-  foreach(name bench_exchange_test bench_kernel_test bench_spectra_test bench_sides_test)
+  foreach(name bench_exchange_test bench_kernel_test bench_spectra_test)
     starling_script_test(${name} LABELS tools slow ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
     set_tests_properties(tools.${name} PROPERTIES FIXTURES_REQUIRED benchmarks)
+  endforeach()
+  foreach(name bench_runs_test bench_sides_test)
+    starling_script_test(${name} LABELS tools slow PARTS pytorch
+      ARGUMENTS ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
+    set_tests_properties(tools.${name} tools.${name}.pytorch PROPERTIES
+      FIXTURES_REQUIRED benchmarks)
   endforeach()
 endif()
