@@ -4,8 +4,11 @@
 Argument: the folder of the built programs.
 """
 
+import argparse
+import contextlib
 import glob
 import gzip
+import io
 import math
 import os
 import pathlib
@@ -14,12 +17,14 @@ import shutil
 import subprocess
 import sys
 import unittest
+from unittest import mock
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path[:0] = [str(ROOT / "tools"), str(ROOT / "tools/bench"), str(ROOT / "tests/processes")]
 
 import plan_check  # noqa: E402 (after the path)
 import plan_costs  # noqa: E402
+import training  # noqa: E402
 from harness import label, scratch, skip  # noqa: E402
 from torch_environment import torch_python  # noqa: E402
 
@@ -144,6 +149,19 @@ class WithoutTorch(Runs):
         measured = plan_check.compare(pair, entries, PROGRAMS, 1)
         rows, _, exact = plan_check.lines_of(1, pair, entries, measured)
         self.assertTrue(exact, rows)
+
+    def test_the_tables_of_times_and_faults_in_a_training_from_made_up_jobs(self):
+        def call(_module, _programs, options, _seconds):
+            if options["gloo"] and options["signal"]:
+                return [{"id": 1, "problem": "reset"}]
+            return [{"accuracy": 0.5, "period_seconds": 0.002 if options["gloo"] else 0.003}]
+
+        given = argparse.Namespace(every=[2], hidden=8, passes=1)
+        with mock.patch("jobs.call", call), contextlib.redirect_stdout(io.StringIO()) as text:
+            for part in training.time, training.faults:
+                part(training.Bench(ROOT, PROGRAMS), given)
+        self.assertIn(f"| {training.EXACT.title} | 2 | 3 | 1.50 | 1.50 |", text.getvalue())
+        self.assertIn("| dies | Gloo, all-reduce | 0 of 1 |  | reset |", text.getvalue())
 
     def test_ddp_cannot_run_on_distant_hosts(self):
         done = bench("language", "--text", __file__, "--hosts", "calm", "--ways", "ddp")

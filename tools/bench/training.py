@@ -101,13 +101,14 @@ def time(bench, given):
     ways = (GLOO, EXACT, RELAY, DEFAULT, NEIGHBORS)
     for every in given.every:
         options = {"steps": 30 * every + 170, "every": every, "hidden": given.hidden}
-        found = {way: [] for way in ways}
+        found = {way.title: [] for way in ways}
         for number in range(given.passes):
             for way in ways if number % 2 == 0 else ways[::-1]:
-                found[way].append(period(bench.run(way, **options)))
+                found[way.title].append(period(bench.run(way, **options)))
         for way in ways:
-            ratios = sorted(one / gloo for one, gloo in zip(found[way], found[GLOO]))
-            cells = [f"{statistics.median(found[way]) * 1e3:.3g}",
+            own = found[way.title]
+            ratios = sorted(one / gloo for one, gloo in zip(own, found[GLOO.title]))
+            cells = [f"{statistics.median(own) * 1e3:.3g}",
                      f"{statistics.median(ratios):.2f}", " ".join(f"{r:.2f}" for r in ratios)]
             print(f"| {way.title} | {every} | {' | '.join(cells)} |", flush=True)
 
