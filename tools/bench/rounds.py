@@ -24,16 +24,15 @@ import numpy as np
 from scipy.special import expit
 from sklearn.datasets import load_svmlight_file
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
-
-from exchange_report import header  # noqa: E402 (after the path is set)
-from launcher import fault_proxy  # noqa: E402
-from launcher.addresses import TcpAddresses, address_book  # noqa: E402
-from launcher.processes import output_of  # noqa: E402
-from launcher.project import PROGRAMS, ROOT, ArgumentParser, exit_code_of  # noqa: E402
+from command import add_quick, header, parser_of
+from launcher import fault_proxy
+from launcher.addresses import TcpAddresses, address_book
+from launcher.processes import output_of
+from launcher.project import ROOT
 
 NAME = "starling-bench rounds"
 HOSTS, L2, TARGET = 8, 1e-3, 1e-7  # as in configs/quickstart.toml
+CASES = (("auto", "complete"), ("auto", "ring"), ("lbfgs", "ring"), ("mudag", "ring"))
 
 
 @dataclasses.dataclass
@@ -122,28 +121,23 @@ def around_a_server(given: argparse.Namespace, folder: pathlib.Path) -> Timing:
 
 
 def run(words: list[str]) -> int:
-    parser = ArgumentParser(NAME, description="Times the quickstart's problem over slow links.")
+    parser = parser_of("rounds", "Times the quickstart's problem over slow links.")
     add = parser.add_argument
-    add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS, help="folder of the programs")
     add("--links", metavar="FAULTS", default="all delay 25ms", help="default: %(default)s")
+    add_quick(parser)
     given = parser.parse_args(words)
     with tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
         server = around_a_server(given, folder)
         runs = {"Newton around a server": server}
-        for method, graph in (("auto", "complete"), ("auto", "ring"), ("lbfgs", "ring"),
-                              ("mudag", "ring")):
+        for method, graph in CASES[:1] if given.quick else CASES:
             runs[f"`{method}`, {graph}"] = cluster(given, folder, method, graph)
     print(f"{header()}; {given.links}\n")
     print("| method, graph | hops | iteration, ms | of the server's | whole command, s |"
           " `mudag` / this |\n|---|---:|---:|---:|---:|---:|")
-    mudag = runs["`mudag`, ring"].command or 0
+    mudag = 0 if given.quick else runs["`mudag`, ring"].command or 0
     for title, one in runs.items():
         whole = f"{one.command:.2f} | {mudag / one.command:.0f}" if one.command else " | "
         print(f"| {title} | {one.hops:,} | {1000 * one.iteration:.1f} |"
               f" {one.iteration / server.iteration:.2f} | {whole} |")
     return 0 if all(abs(one.objective - server.objective) < 1e-10 for one in runs.values()) else 1
-
-
-if __name__ == "__main__":
-    sys.exit(exit_code_of(NAME, lambda: run(sys.argv[1:])))
