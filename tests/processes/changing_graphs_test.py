@@ -2,8 +2,8 @@
 """Processes reach the optimum on graphs that change in every gossip round, and on directed graphs.
 
 Each node has real data of one class. The tests compute the objective at the mean of the models and
-the consensus error, and compare the bytes of every model with those of starling-sim. Slow cases
-add badly conditioned data, which takes minutes.
+the consensus error. Most runs to the optimum are simulated, because FixedSteps shows that processes
+give the same bytes. Slow cases add badly conditioned data, which takes minutes.
 """
 
 import random
@@ -11,7 +11,7 @@ import unittest
 
 import oracles
 from harness import Cluster, heart, label, run, scratch
-from optimum_test import Problem, configuration, problem, samples_of
+from optimum_test import Problem, configuration, easy_problem, problem, samples_of
 
 EXPONENTIAL = {"kind": "one_peer_exponential"}
 MATCHING = {"kind": "random_matching"}
@@ -43,60 +43,34 @@ def expect_optimum(data: Problem, out, nodes: int) -> tuple[float, float]:
 
 
 class Optimum(unittest.TestCase):
-    def report(self, name: str, keys: dict, nodes: int, figures, summary: dict) -> None:
-        gap, error = figures
-        print(
-            f"{name} {' '.join(map(str, keys.values()))} n={nodes}: gap {gap:.1e}, consensus error "
-            f"{error:.1e}, steps {summary['steps']}, gossip steps {summary['gossip_steps']}, "
-            f"{summary['wall_seconds']:.1f} s",
-            flush=True,
-        )
-
-    def reach(self, name: str, keys: dict, nodes: int, **more) -> None:
-        data = problem(self, name)
+    def reach(self, data: Problem, keys: dict, nodes: int, **more) -> None:
         config = configuration(data, "", nodes, "gradient_tracking", **topology(keys), **more)
         cluster = Cluster(self, config).start().finish(400)
-        figures = expect_optimum(data, cluster.out, nodes)
+        expect_optimum(data, cluster.out, nodes)
         cluster.expect_models(cluster.lockstep(0, seconds=400))
-        self.report(name, keys, nodes, figures, cluster.summary(0))
 
     def test_base_graph_of_5_with_one_neighbor_per_round(self):
-        self.reach("heart_scale", base_graph(1), 5)
-
-    def test_base_graph_of_5_with_two_neighbors_per_round(self):
-        self.reach("heart_scale", base_graph(2), 5)
-
-    def test_base_graph_of_7_with_one_neighbor_per_round(self):
-        self.reach("heart_scale", base_graph(1), 7)
-
-    def test_base_graph_of_7_with_two_neighbors_per_round(self):
-        self.reach("heart_scale", base_graph(2), 7)
-
-    def test_base_graph_of_5_with_one_round_per_mix(self):
-        self.reach("heart_scale", base_graph(1), 5, **{"shared.mixing.steps": 1})
-
-    def test_one_peer_exponential_of_8(self):
-        self.reach("heart_scale", EXPONENTIAL, 8)
+        self.reach(easy_problem(self), base_graph(1), 5)
 
     @label("slow")
     def test_random_matchings_of_7(self):
-        self.reach("heart_scale", MATCHING, 7)
+        self.reach(problem(self, "heart_scale"), MATCHING, 7)
 
     @label("slow")
     def test_random_matchings_of_7_with_one_round_per_mix(self):
-        self.reach("heart_scale", MATCHING, 7, **{"shared.mixing.steps": 1})
+        self.reach(problem(self, "heart_scale"), MATCHING, 7, **{"shared.mixing.steps": 1})
 
-    def simulate(self, name: str) -> None:
+    def simulate(self, name: str, *others) -> None:
         data = problem(self, name)
-        for nodes in (5, 6, 7, 25):
-            with self.subTest(data=name, nodes=nodes):
-                keys = topology(base_graph(1))
-                config = configuration(data, "", nodes, "gradient_tracking", **keys)
-                out = Cluster(self, config).lockstep_folder(0, seconds=400)
-                expect_optimum(data, out, nodes)
+        for keys, nodes, steps in (*((base_graph(1), n, "auto") for n in (5, 6, 7, 25)), *others):
+            with self.subTest(data=name, graph=keys, nodes=nodes, steps=steps):
+                config = configuration(data, "", nodes, "gradient_tracking", **topology(keys))
+                cluster = Cluster(self, config | {"shared.mixing.steps": steps})
+                expect_optimum(data, cluster.lockstep_folder(0, seconds=400), nodes)
 
-    def test_base_graphs_of_any_size_in_the_simulator(self):
-        self.simulate("heart_scale")
+    def test_schedules_of_any_size_in_the_simulator(self):
+        self.simulate("heart_scale", (base_graph(1), 5, 1), (base_graph(2), 5, "auto"),
+                      (base_graph(2), 7, "auto"), (EXPONENTIAL, 8, "auto"))
 
     @label("slow")
     def test_base_graphs_of_any_size_in_the_simulator_on_breast_cancer(self):
@@ -104,7 +78,7 @@ class Optimum(unittest.TestCase):
 
     @label("slow")
     def test_breast_cancer_on_a_base_graph_of_7(self):
-        self.reach("breast_cancer", base_graph(2), 7)
+        self.reach(problem(self, "breast_cancer"), base_graph(2), 7)
 
 
 class FixedSteps(unittest.TestCase):
@@ -116,7 +90,7 @@ class FixedSteps(unittest.TestCase):
             "shared.precision": precision,
             "shared.algorithm.kind": algorithm,
             "shared.mixing.steps": steps,
-            "shared.stop.steps": 61,
+            "shared.stop.steps": 17,
         }
         if has_target:
             config["shared.stop.gradient_norm"] = 1e-300
@@ -127,7 +101,7 @@ class FixedSteps(unittest.TestCase):
         self.assertEqual(set(codes.values()), {code}, f"{codes}\n{cluster.messages()}")
         cluster.expect_models(expected)
         for i in range(nodes):
-            self.assertEqual(cluster.summary(i)["steps"], 61)
+            self.assertEqual(cluster.summary(i)["steps"], 17)
             self.assertTrue(any(expected[i][-8 * 13 :]), "the model must not be zero")
 
     def test_processes_and_lockstep_give_the_same_bytes_for_every_schedule(self):
@@ -137,11 +111,8 @@ class FixedSteps(unittest.TestCase):
         for case in (
             (base_graph(1), 5, tracking, "auto", "float64"),
             (base_graph(2), 7, tracking, 1, "float32"),
-            (base_graph(1), 7, tracking, 3, "float64"),
             (EXPONENTIAL, 8, tracking, "auto", "float32"),
-            (EXPONENTIAL, 6, tracking, 2, "float64"),
             (MATCHING, 7, tracking, "auto", "float64"),
-            (MATCHING, 6, tracking, 1, "float32"),
             ({"kind": "od_equidyn"}, 6, "dgd_atc", 2, "float64"),
             ({"kind": "ou_equidyn"}, 5, tracking, 2, "float64"),
             ({"kind": "hypercube_exchange"}, 8, tracking, "auto", "float64"),

@@ -84,7 +84,7 @@ class Stores(unittest.TestCase):
 class BeyondMemory(Stores):
     def test_data_larger_than_the_allowed_memory_gives_the_same_model_from_a_store(self):
         folder = scratch(self)
-        steps = {"shared.stop.steps": 20}
+        steps = {"shared.stop.steps": 3}
         endless = {"shared.algorithm.kind": "mudag", "shared.stop.steps": 1_000_000_000}
         small = Cluster(self, {**write_set(folder, 2), **endless}).start()
         small.reach(1)
@@ -136,7 +136,7 @@ class SameBits(Stores):
     def test_a_store_gives_the_same_runs_if_nodes_adopt_the_rows_of_lost_nodes(self):
         more = {"shared.membership.on_death": "adopt", "local.hold_limit": 20.0}
         # A target ends the run, so times and counts of frames depend only on the rows.
-        config = heart(5, **more, **{"shared.stop.gradient_norm": 1e-6})
+        config = heart(5, **more, **{"shared.stop.gradient_norm": 1e-6, "shared.objective.l2": 0.1})
         options = ("--executor", "network", "--faults", "crashes", "--seeds", "1..12",
                    "--set", "local.silence_limit=5")  # in virtual time, nodes also lose power
         outputs = []

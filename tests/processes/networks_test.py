@@ -109,9 +109,11 @@ class Networks(unittest.TestCase):
         self.compare_bytes(convolutional(digits(self), "none"))
 
     def compare_bytes(self, keys: dict):
-        cluster = Cluster(self, distributed(keys, "gradient_tracking")).start().finish()
-        self.compare(keys, cluster.summarize()["accuracy"]["test"])
+        short = distributed(keys, "gradient_tracking") | {"shared.stop.steps": 20}
+        cluster = Cluster(self, short).start().finish()
         cluster.expect_models(cluster.lockstep(0))
+        self.assertEqual(cluster.summarize()["accuracy"]["test"], lockstep_accuracy(self, short))
+        self.compare_in_lockstep(keys)
 
     def compare_in_lockstep(self, keys: dict):
         """It has the bytes of processes, as compare_bytes shows, and sends no gigabytes."""

@@ -2,8 +2,8 @@
 """Exact algorithms reach the optimum of all samples although each node has only one class.
 
 The tests read the run folder and compute everything themselves: the rows of each node, the
-objective at the mean of the models, and the consensus error. --matrix runs all other combinations
-in lockstep, which has the bytes of processes (equality_test.py).
+objective at the mean of the models, and the consensus error. Most cases run in lockstep, which has
+the bytes of processes (equality_test.py). --matrix runs all other combinations.
 """
 
 import dataclasses
@@ -60,12 +60,20 @@ def problem(case: unittest.TestCase, name: str) -> Problem:
     return Problem(target, scale, optimum, rows=rows, labels=labels)
 
 
+def easy_problem(case: unittest.TestCase) -> Problem:
+    """For tests of other things. gradient_tracking needs about 170 steps instead of 1,400."""
+    data = dataclasses.replace(problem(case, "heart_scale"), l2=0.05)
+    data.optimum = data.value(oracles.logistic_minimizer(data.rows, data.labels, data.l2))
+    return data
+
+
 def configuration(problem: Problem, kind: str, nodes: int, algorithm: str, **more) -> dict:
     return {
         **heart(nodes, kind),
         "shared.name": "optimum",
         "shared.objective.data": str(problem.file),
         "shared.objective.scale": problem.scale,
+        "shared.objective.l2": problem.l2,
         "shared.objective.intercept": False,  # so that x applies to the rows as the oracles do
         "shared.algorithm.kind": algorithm,
         "shared.stop.steps": 400_000,
@@ -129,10 +137,10 @@ class ExactAlgorithms(unittest.TestCase):
 
 # Each data set, graph, size and algorithm at least once. --matrix adds all other combinations.
 COVERING = (
+    ("heart_scale", "star", 8, "mudag"),
     ("heart_scale", "ring", 5, "exact_diffusion"),
     ("heart_scale", "torus", 8, "gradient_tracking"),
     ("heart_scale", "star", 5, "extra"),
-    ("heart_scale", "star", 8, "mudag"),
     ("breast_cancer", "ring", 8, "mudag"),
     ("breast_cancer", "torus", 5, "mudag"),
     ("spambase", "star", 8, "mudag"),
@@ -246,5 +254,6 @@ if __name__ == "__main__":
         add_cases([case for case in MATRIX if case not in COVERING], lockstep=True)
         del BiasedAlgorithms, TheChecker
     else:
-        add_cases(COVERING, lockstep=False)
+        add_cases(COVERING[:1], lockstep=False)
+        add_cases(COVERING[1:], lockstep=True)
     unittest.main()

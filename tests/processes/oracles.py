@@ -110,6 +110,17 @@ def logistic_gradient(rows, labels, l2: float, x) -> list[float]:
 # --- vectors of all nodes ---------------------------------------------------------------------
 
 
+def logistic_minimizer(rows, labels, l2: float) -> list[float]:
+    """By gradient descent, so only for a large l2. The step suits columns within [-1, 1]."""
+    x = [0.0] * len(rows[0])
+    for _ in range(1000):
+        gradient = logistic_gradient(rows, labels, l2, x)
+        if math.hypot(*gradient) < 1e-10:
+            return x
+        x = [a - 2 * g for a, g in zip(x, gradient)]
+    raise AssertionError("gradient descent has not converged")
+
+
 def mean_of(vectors, weights) -> list[float]:
     total = math.fsum(weights)
     return [math.fsum(w * v for w, v in zip(weights, column)) / total for column in zip(*vectors)]

@@ -12,7 +12,7 @@ from harness import ROOT, Cluster, heart, programs, run, scratch
 from optimum_test import problem, samples_of
 
 EXAMPLE = ROOT / "examples/objective"
-DELTA, L2 = 0.5, 0.01
+DELTA, L2 = 0.5, 0.1
 
 NO_ENTRY = "int nothing;"
 OTHER_VERSION = """
@@ -95,7 +95,8 @@ class Plugin(unittest.TestCase):
         (folder / "asks.c").write_text(ASKS_ITS_HOST, "utf-8")
         shutil.copy(EXAMPLE / "huber.c", folder)
         subprocess.run("cc -shared -fPIC asks.c -o asks.so -lm".split(), cwd=folder, check=True)
-        cluster = Cluster(self, self.config(folder / "asks.so")).start().finish(120)
+        cluster = Cluster(self, self.config(folder / "asks.so", **{"shared.topology.nodes": 1}))
+        cluster.start().finish(120)
         self.assertIn("penalty 1, future 0, local_steps 1, old host 0", cluster.nodes[0].errors())
 
     # f is l2-strongly convex, so it is at most |g|^2 / (2 l2) above its minimum.
@@ -157,9 +158,9 @@ class Plugin(unittest.TestCase):
         entry = "no function starling_objective_plugin"
         self.refused(self.config(self.compiled(NO_ENTRY)), entry)
         self.refused(self.config(self.compiled(OTHER_VERSION)), "built for version 99")
-        config = self.config(self.built(), **{"shared.objective.options": "delta=-1"})
-        self.refused(config, "delta and l2 must be above 0")
-        config = self.config(self.built())
+        config = self.config(self.compiled((EXAMPLE / "huber.c").read_text("utf-8")))
+        self.refused(config | {"shared.objective.options": "delta=-1"},
+                     "delta and l2 must be above 0")
         del config["shared.objective.library"]
         self.refused(config, "shared.objective.library is missing")
 

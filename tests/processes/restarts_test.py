@@ -14,6 +14,7 @@ from harness import Process, end, label, programs, run, until
 from sites import Sites
 
 EVERY = 50
+STEPS_TO_OPTIMUM = 500
 ENDLESS = f"stop.steps = 1000000000\nmembership.checkpoint_every = {EVERY}\n"
 TRAINING = ENDLESS + 'algorithm.kind = "gradient_tracking"'
 # It moves so slowly that its model tells how many steps are behind it.
@@ -22,7 +23,7 @@ CRAWLING = ENDLESS + 'algorithm = { kind = "dgd_atc", step_size = 1e-7 }'
 
 class Restarts(unittest.TestCase):
     def study(self, count, settings, first=None, listens=None):
-        sites = self.sites = Sites(self, count, settings)
+        sites = self.sites = Sites(self, count, settings, l2=0.1)
         self.addresses = sites.free_addresses(count)
         for i in range(first or count):
             sites.keygen(i, *(["--listen", self.addresses[i]] if listens in (None, i) else []))
@@ -71,7 +72,7 @@ class Restarts(unittest.TestCase):
         self.nodes[1].signal(signal.SIGSTOP)
         shutil.copytree(sites.result(1, "checkpoints"), sites.root / "backup")
         self.nodes[1].signal(signal.SIGCONT)
-        sites.running(0, range(4), 1500)
+        sites.running(0, range(4), 4 * self.saved_step([1]))
         self.kill(range(4))
         reached = self.saved_step([3])
         pace = self.size_per_step(self.newest(3), reached)
@@ -102,15 +103,15 @@ class Restarts(unittest.TestCase):
         sites, others = self.study(5, TRAINING), [0, 1, 3, 4]
         sites.running(0, range(5), EVERY)
         self.kill([2])
-        reached = sites.running(0, others, sites.running(0, others)["step"] + 500)["step"]
+        reached = sites.running(0, others, sites.running(0, others)["step"] + 3 * EVERY)["step"]
         sites.lines[2] = "starling-site-1 2 removed\n"
         self.reload(others)
         until(lambda: sites.status(4).get("removed_nodes") == [2], 60, "the later book")
         self.assertGreaterEqual(sites.running(0, others)["step"], reached - EVERY)
-        reached = sites.running(0, others, reached + 200)["step"]
+        reached = sites.running(0, others, reached + 3 * EVERY)["step"]
         self.kill(others)
         self.start(others)
-        status = sites.running(0, others, reached + 3000)
+        status = sites.running(0, others, reached + STEPS_TO_OPTIMUM)
         self.assertEqual((status["missing_nodes"], status["removed_nodes"]), ([], [2]))
         self.assertGreaterEqual(self.stop(others), reached - EVERY - 5)
         sites.expect_pooled_optimum(others)
@@ -143,9 +144,9 @@ class Restarts(unittest.TestCase):
         self.start([4], "--set", f"local.switch_file={sites.root / 'next.toml'}")
         sites.logged(2, "switched at step")
         switched = sites.running(2, [2, 3, 4])["step"]
-        sites.running(2, [2, 3, 4], switched + 3000)
+        sites.running(2, [2, 3, 4], switched + STEPS_TO_OPTIMUM)
         self.stop([2, 3, 4])
-        self.assertGreater(self.saved_step([2]), switched + 3000 - EVERY)
+        self.assertGreater(self.saved_step([2]), switched + STEPS_TO_OPTIMUM - EVERY)
         sites.expect_pooled_optimum([2, 3, 4])
 
     def test_a_minority_cannot_remove_the_others_unless_min_nodes_allows_it(self):
@@ -175,7 +176,7 @@ class Restarts(unittest.TestCase):
         self.kill(range(3))
         sites.send_lines([3])
         self.start(range(4))
-        sites.running(3, range(4), sites.running(3, range(4))["step"] + 3000)
+        sites.running(3, range(4), sites.running(3, range(4))["step"] + STEPS_TO_OPTIMUM)
         self.assertGreaterEqual(self.stop([3, 0, 1, 2]), reached - EVERY)
         sites.expect_pooled_optimum()
 
@@ -273,7 +274,7 @@ class Restarts(unittest.TestCase):
         command = ["env", "-C", sites.folder(0), programs() / "starling", "node", "--config",
                    "run.toml", "--sites", "sites.txt", "--progress", "json"]
         blocked = Process(command, sites.processes, None, stdout=pipe, stderr=pipe)
-        sites.running(1, range(3), 2000)
+        sites.running(1, range(3), 10 * EVERY)
         self.kill([1, 2])
         sites.logged(0, "at most 30 days")
         self.start([1, 2])

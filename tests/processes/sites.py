@@ -11,10 +11,11 @@ from own_rows_test import heart, write_table
 class Sites:
     """Each site has a folder with its table, its key, run.toml and sites.txt."""
 
-    def __init__(self, case, count, settings=""):
+    def __init__(self, case, count, settings="", l2=0.01):
         self.case, self.root, self.lines, self.processes = case, scratch(case), {}, []
         self.rows = [heart()[i::count] for i in range(count)]
-        self.config = f'[shared]\nname = "study"\nobjective.l2 = 0.01\n{settings}\n'
+        self.config = f'[shared]\nname = "study"\nobjective.l2 = {l2}\n{settings}\n'
+        self.l2 = l2
         case.addCleanup(end, self.processes, seconds=0)
         for i in range(count):
             self.folder(i).mkdir()
@@ -77,7 +78,7 @@ class Sites:
         rows = sum((self.rows[i] for i in ids), [])
         write_table(self.root / "all.csv", rows)
         config = self.root / "all.toml"
-        config.write_text('[shared.objective]\ndata = "all.csv"\nl2 = 0.01\n', "utf-8")
+        config.write_text(f'[shared.objective]\ndata = "all.csv"\nl2 = {self.l2}\n', "utf-8")
         done = run("starling-sim", "--config", config, "--out", self.root / "all", "--set",
                    "shared.topology.nodes=1")
         self.case.assertEqual(done.returncode, 0, done.stderr)

@@ -64,6 +64,7 @@ class Spectrum(unittest.TestCase):
 
     def test_an_interval_that_is_too_narrow_is_reported_and_corrected_or_ends_the_run(self):
         narrow = {"shared.mixing.lambda_2": 0.5, "shared.mixing.lambda_n": 0.0}
+        narrow["shared.objective.l2"] = 0.1
         cluster = Cluster(self, self.config("ring", **narrow)).start().finish(120)
         for node in range(NODES):
             found = cluster.summary(node)["mixing"]["mismatches"]

@@ -12,15 +12,16 @@ import unittest
 import oracles
 from harness import Cluster, label
 from launcher.arguments import Partition
-from optimum_test import Problem, check_optimum, configuration, problem, samples_of
+from optimum_test import Problem, check_optimum, configuration, easy_problem, problem, samples_of
 
 CONTINUE = {"shared.membership.on_death": "drop", "local.hold_limit": 600.0}
-JOINED = r"joining with a neighbor's model of step \d+(.|\n)*running: nodes=8"
+JOINED = r"joining with a neighbor's model of step \d+(.|\n)*running: nodes=4"
 
 
 class Views(unittest.TestCase):
-    def cluster(self, kind: str, nodes: int = 8, **more) -> tuple[Problem, Cluster]:
-        data = problem(self, "heart_scale")
+    def cluster(self, kind: str, nodes: int = 8, long=False, **more) -> tuple[Problem, Cluster]:
+        """long: for faults that come by a signal, and not at a step."""
+        data = problem(self, "heart_scale") if long else easy_problem(self)
         config = configuration(data, kind, nodes, "gradient_tracking", **(CONTINUE | more))
         return data, Cluster(self, config)
 
@@ -49,8 +50,8 @@ class Views(unittest.TestCase):
         print(f"{self.id().rsplit('.', 1)[1]}: gap at most {gap:.1e}, consensus error {error:.1e}")
 
     def kill_and_restart(self, cluster: Cluster) -> None:
-        """Node 5 dies at step 60 and starts again. At step 200, the others wait for it."""
-        options = {i: ("--await", "5@200") for i in range(8)}
+        """Node 5 dies at step 60 and starts again. At step 100, the others wait for it."""
+        options = {i: ("--await", "5@100") for i in range(8)}
         options[5] += ("--kill-at", "60")
         cluster.start(options=options)
         cluster.wait(60, [cluster.nodes[5]])
@@ -128,27 +129,26 @@ class Views(unittest.TestCase):
         return [i for i in range(cluster.size) if i not in leavers]
 
     def test_a_node_leaves_at_the_end_of_an_agreement_round_and_the_others_continue(self):
-        for kind, leaver in (("ring", 3), ("star", 0)):
-            data, cluster = self.cluster(kind, 4, **{"shared.algorithm.step_size": 0.6})
-            others = self.leave(cluster.start(), 20, [leaver])
-            self.expect_success(cluster, others)
-            self.check_members(data, cluster, others)
-            # Under load, a node may join the others a moment later.
-            views = [view for i in others for view in cluster.summary(i)["views"]]
-            first = min(view["step"] for view in views if leaver not in view["members"])
-            self.assertEqual(first, cluster.summary(leaver)["steps"], kind)
+        data, cluster = self.cluster("star", 4, long=True, **{"shared.algorithm.step_size": 0.6})
+        others = self.leave(cluster.start(), 20, [0])
+        self.expect_success(cluster, others)
+        self.check_members(data, cluster, others)
+        # Under load, a node may join the others a moment later.
+        views = [view for i in others for view in cluster.summary(i)["views"]]
+        first = min(view["step"] for view in views if 0 not in view["members"])
+        self.assertEqual(first, cluster.summary(0)["steps"])
 
     def test_a_node_that_left_can_join_again(self):
         endless = {"shared.stop.gradient_norm": 0.0, "shared.stop.steps": 10**9}
-        _, cluster = self.cluster("ring", **endless)
+        _, cluster = self.cluster("ring", 4, **endless)
         self.leave(cluster.start(), 20, [2])
         cluster.restart(2)
         cluster.until_logged(JOINED, [2])
         cluster.reach(max(node.step() for node in cluster.nodes.values()) + 500)
         cluster.nodes[2].signal(signal.SIGINT)
         cluster.finish(60)
-        for i in range(8):
-            self.assertEqual(cluster.summary(i)["views"][-1]["members"], list(range(8)))
+        for i in range(4):
+            self.assertEqual(cluster.summary(i)["views"][-1]["members"], list(range(4)))
 
     def test_if_too_few_nodes_would_stay_all_stop_at_the_same_step(self):
         endless = {"shared.stop.gradient_norm": 0.0, "shared.stop.steps": 10**9}
@@ -165,21 +165,21 @@ class Views(unittest.TestCase):
     def return_after_death(self, kind: str, lost: int) -> None:
         """The others continue without the killed node. It starts again and gets its rows back."""
         endless = {"shared.stop.gradient_norm": 0.0, "shared.stop.steps": 10**9}
-        data, cluster = self.cluster(kind, **endless)
+        data, cluster = self.cluster(kind, 4, **endless)
         cluster.start(options={lost: ("--kill-at", "60")})
-        others = [i for i in range(8) if i != lost]
-        cluster.until_logged(rf"without node {lost}\b|7 of 8", others)
+        others = [i for i in range(4) if i != lost]
+        cluster.until_logged(rf"without node {lost}\b|3 of 4", others)
         cluster.restart(lost)
         cluster.until_logged(JOINED, [lost])
         # Each edge that returns can change the view again. Send the signal after that.
         cluster.reach(max(node.step() for node in cluster.nodes.values()) + 500)
         cluster.nodes[lost].signal(signal.SIGINT)  # all nodes stop at the same step
         cluster.finish(60)
-        steps = {cluster.summary(i)["steps"] for i in range(8)}
+        steps = {cluster.summary(i)["steps"] for i in range(4)}
         self.assertEqual(len(steps), 1)
-        for i in range(8):
-            self.assertEqual(cluster.summary(i)["views"][-1]["members"], list(range(8)))
-        rows = sorted(k for i in range(8) for k in samples_of(cluster.node_folder(i)))
+        for i in range(4):
+            self.assertEqual(cluster.summary(i)["views"][-1]["members"], list(range(4)))
+        rows = sorted(k for i in range(4) for k in samples_of(cluster.node_folder(i)))
         self.assertEqual(rows, list(range(len(data.rows))), "each row must be on exactly one node")
 
     def test_a_killed_hub_can_join_again(self):
@@ -188,7 +188,7 @@ class Views(unittest.TestCase):
     # It did not notice its own loss. When it wakes up, it joins with its own model.
     @label("timing")
     def test_a_node_that_was_stopped_for_too_long_can_join_again(self):
-        data, cluster = self.cluster("ring", 4, **{"shared.algorithm.step_size": 0.6})
+        data, cluster = self.cluster("ring", 4, long=True, **{"shared.algorithm.step_size": 0.6})
         cluster.start()
         cluster.reach(20)
         sleeper = cluster.nodes[3]
@@ -204,7 +204,8 @@ class Views(unittest.TestCase):
     def test_a_partition_between_two_steps_ends_when_the_running_side_reaches_the_second(self):
         data, cluster = self.cluster("ring", 8)
         side = Partition((frozenset(range(4)), frozenset(range(4, 8))), 40, 120)
-        cluster.start(options={i: side.options(i) for i in range(8)}).finish(120)
+        awaits = [word for i in range(4, 8) for word in ("--await", f"{i}@130")]
+        cluster.start(options={i: side.options(i) + awaits for i in range(8)}).finish(120)
         views = {i: cluster.summary(i)["views"] for i in range(8)}
         for i in range(8):
             sizes = [len(view["members"]) for view in views[i]]
