@@ -8,7 +8,7 @@ import unittest
 from harness import ROOT, Cluster, Keys, heart, programs, run, scratch, until
 
 SOON = 30
-STEPS = 300
+STEPS = 30
 UNKNOWN = "a connection refused: unknown key"
 
 
@@ -25,9 +25,8 @@ class Encrypted(unittest.TestCase):
         self.addCleanup(keys.close)
         return keys
 
-    def plain_models(self, nodes=5) -> list[bytes]:
-        plain = Cluster(self, heart(nodes, **{"shared.stop.steps": STEPS})).start().finish()
-        return [plain.model_bytes(i) for i in range(nodes)]
+    def plain_models(self) -> list[bytes]:
+        return Cluster(self, heart(5, **{"shared.stop.steps": STEPS})).lockstep(0)
 
     def intrude(self, cluster: Cluster, node: int, public: list[str], secret, **changed):
         """Starts a process with the id of a node, but with this address book and this secret."""

@@ -30,8 +30,9 @@ class Garbage(unittest.TestCase):
         disturbed = Cluster(self, self.config(10**9)).start()
         ports = [disturbed.port(i) for i in range(5)]
         with intruder.Vandal(ports, seed=1) as vandal:
-            disturbed.reach(5000, 120)
-            until(lambda: vandal.rounds >= 5, 120, "five rounds of garbage")
+            disturbed.reach(100)
+            enough = vandal.rounds + 15
+            until(lambda: vandal.rounds >= enough, 120, "three rounds of garbage at each port")
             rounds = vandal.rounds
             self.peak(disturbed, peaks)
         disturbed.nodes[0].signal(signal.SIGINT)

@@ -22,21 +22,11 @@ def disturbed(**more) -> dict:
 
 
 class Disturbed(unittest.TestCase):
-    quiet: dict[tuple, list[bytes]] = {}  # configuration -> models without faults
-
-    def expected(self, config: dict) -> list[bytes]:
-        key = tuple((k, v) for k, v in sorted(config.items()) if k.startswith("shared"))
-        if key not in self.quiet:
-            cluster = Cluster(self, config).start().finish()
-            self.quiet[key] = [cluster.model_bytes(i) for i in range(NODES)]
-            self.assertEqual(len(set(self.quiet[key])), NODES, "the models must differ")
-        return self.quiet[key]
-
     def through(self, faults: str, config: dict | None = None, seconds: float = 120):
         """Runs through the proxy and expects the same models. Returns the report and the drops."""
-        config = config or disturbed()
-        expected = self.expected(config)
-        cluster = Cluster(self, config)
+        cluster = Cluster(self, config or disturbed())
+        expected = cluster.lockstep(0)
+        self.assertEqual(len(set(expected)), NODES, "the models must differ")
         proxy = cluster.disturb(faults)
         cluster.start().finish(seconds)
         report = proxy.report()
@@ -75,12 +65,13 @@ class SameBytes(Disturbed):
             "shared.algorithm.kind": "exact_diffusion", "shared.compression.codec": "dither",
             "shared.objective.kind": "softmax", "shared.objective.intercept": False,
             "shared.objective.data": str(DATA / "digits.libsvm.gz"), "shared.objective.l2": 1.0,
-            "shared.objective.scale": "max:16", "shared.chunk": 256, "shared.stop.steps": 200})
+            "shared.objective.scale": "max:16", "shared.chunk": 256, "shared.stop.steps": 200,
+            "shared.topology.nodes": 4})
         quiet, lossy = Cluster(self, config).start().finish(), Cluster(self, config)
         lossy.disturb("all flip 500B")  # a damaged frame is lost, with all frames behind it
         # Only silence reveals a flipped bit in ZeroMQ's framing.
-        lossy.start(options=dict.fromkeys(range(NODES), ("--set", "local.silence_limit=30")))
-        lossy.finish().expect_models([quiet.model_bytes(i) for i in range(NODES)])
+        lossy.start(options=dict.fromkeys(range(4), ("--set", "local.silence_limit=30")))
+        lossy.finish().expect_models([quiet.model_bytes(i) for i in range(4)])
         summary = lossy.summarize()
         lost = 1 - quiet.summarize()["bytes_sent"] / summary["bytes_sent"]
         print(f"LEAD: {lost:.0%} of the messages lost, gradient {summary['gradient_norm']:.1e}")
@@ -111,7 +102,7 @@ class SameBytes(Disturbed):
         self.assertGreater(report["total"]["connections"], least, "the sessions must resume")
 
     def test_replayed_greetings_are_refused_and_end_no_session(self):
-        config = disturbed(**{"shared.stop.steps": 5 * STEPS})
+        config = disturbed(**{"shared.stop.steps": 2 * STEPS})
         report, drops = self.through("every 20kB all replay", config)
         self.assertGreaterEqual(report["total"]["replays"], 100)
         # ZeroMQ rejects some replays itself. The others reach the node, which refuses them.

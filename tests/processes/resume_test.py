@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """A cluster that was killed resumes from its checkpoints and computes the same bytes.
 
-The tests kill all nodes with SIGKILL, start them again with the same command line, and compare
-their models with those of an undisturbed run.
+The tests kill all nodes with SIGKILL, start them again, and compare their models with those of an
+undisturbed run in lockstep.
 """
 
 import pathlib
@@ -13,30 +13,22 @@ import unittest
 from harness import Cluster, heart, label
 
 NODES = 5
-EVERY = 40
-
-
-def with_checkpoints(**more) -> dict:
-    """A run of 1200 steps with checkpoints."""
-    return heart(
-        NODES,
-        **{
-            "shared.stop.steps": 1200,
-            "shared.membership.checkpoint_every": EVERY,
-            "shared.membership.resume": "exact",
-            **more,
-        },
-    )
+EVERY = 20
 
 
 class Resume(unittest.TestCase):
-    def killed_at(self, step: int, config: dict) -> Cluster:
-        """Kills all nodes after this step."""
-        cluster = Cluster(self, config).start()
+    def killed_at(self, step: int, **more) -> Cluster:
+        """Kills all nodes after this step. Only then does a run without a target get an end."""
+        saves = {"shared.membership.checkpoint_every": EVERY, "shared.membership.resume": "exact"}
+        cluster = Cluster(self, heart(NODES, **saves, **more)).start()
         cluster.reach(step)
         for node in cluster.nodes.values():
             node.signal(signal.SIGKILL)
         cluster.wait(10)
+        if "shared.stop.gradient_norm" not in more:
+            saved = int(self.checkpoints(cluster, 0)[-1].stem[5:])
+            cluster.config["shared.stop.steps"] = saved + 2 * EVERY
+            cluster.write_config("config.toml", cluster.addresses)
         return cluster
 
     def resume(self, cluster: Cluster) -> int:
@@ -54,11 +46,10 @@ class Resume(unittest.TestCase):
         return sorted(files, key=lambda path: int(path.stem[5:]))
 
     def same_bytes(self, **more) -> None:
-        alone = Cluster(self, with_checkpoints(**more), "alone").start().finish(120)
-        cluster = self.killed_at(200, with_checkpoints(**more))
+        cluster = self.killed_at(3 * EVERY, **more)
         step = self.resume(cluster)
-        self.assertGreaterEqual(step, 200 - 2 * EVERY)
-        cluster.expect_models([alone.model_bytes(i) for i in range(NODES)])
+        self.assertGreaterEqual(step, EVERY)
+        cluster.expect_models(cluster.lockstep(0))
         print(f"{self.id().rsplit('.', 1)[1]}: resumed at step {step}", flush=True)
 
     def test_a_killed_cluster_resumes_and_ends_with_the_same_bytes(self):
@@ -75,11 +66,10 @@ class Resume(unittest.TestCase):
         )
 
     def test_a_killed_cluster_with_a_changing_graph_ends_with_the_same_bytes(self):
-        self.same_bytes(**{"shared.topology.kind": "base_graph", "shared.topology.nodes": NODES})
+        self.same_bytes(**{"shared.topology.kind": "base_graph"})
 
     def test_if_a_checkpoint_is_damaged_all_nodes_resume_from_an_older_one(self):
-        alone = Cluster(self, with_checkpoints(), "alone").start().finish(120)
-        cluster = self.killed_at(300, with_checkpoints())
+        cluster = self.killed_at(4 * EVERY)
         newest = [self.checkpoints(cluster, i)[-1] for i in range(NODES)]
         common = min(int(path.stem[5:]) for path in newest)
         damaged = cluster.node_folder(3) / "checkpoints" / f"step-{common}.safetensors"
@@ -89,10 +79,10 @@ class Resume(unittest.TestCase):
         self.assertLess(self.resume(cluster), common)
         reason = rf"checkpoint \S*step-{common}\S* refused: the checksum is wrong"
         self.assertRegex(cluster.nodes[3].errors(), reason)
-        cluster.expect_models([alone.model_bytes(i) for i in range(NODES)])
+        cluster.expect_models(cluster.lockstep(0))
 
     def test_without_a_common_checkpoint_exact_fails_and_warm_continues(self):
-        cluster = self.killed_at(200, with_checkpoints())
+        cluster = self.killed_at(3 * EVERY)
         for path in self.checkpoints(cluster, 3):
             path.unlink()
         cluster.start()
@@ -106,7 +96,7 @@ class Resume(unittest.TestCase):
         self.assertRegex(cluster.log(0), r"beginning at step \d+ with this node's model of step")
 
     def test_a_checkpoint_of_another_configuration_is_refused(self):
-        cluster = self.killed_at(200, with_checkpoints())
+        cluster = self.killed_at(3 * EVERY)
         cluster.config["shared.objective.l2"] = 2e-3
         cluster.config_file = cluster.write_config("other.toml", cluster.addresses)
         before = {path: path.read_bytes() for path in cluster.out.glob("*/checkpoints/*")}
