@@ -2,7 +2,8 @@
 """Processes over TCP and lockstep in one thread give every node the same bytes.
 
 The cases combine three algorithms, three mixers, both precisions and n = 1, 2, 5, 8. Each has one
-of three lengths. --long runs each algorithm, mixer and precision with a million coordinates.
+of three lengths. The default is a sample, because node/executor_equality_test.cc has them all over
+sockets. --long adds the others, and each algorithm, mixer and precision with a million coordinates.
 """
 
 import itertools
@@ -134,6 +135,7 @@ if __name__ == "__main__":
     if is_long:
         sys.argv.remove("--long")
         del MiniBatchesAndLocalSteps
-    for one in long_cases() if is_long else short_cases():
+    sample = short_cases()[::7]
+    for one in {*long_cases(), *short_cases()} - {*sample} if is_long else sample:
         add_case(one)
     unittest.main()

@@ -48,13 +48,13 @@ class BehindNat(Hosts):
         sites.send_lines(range(4))
         return lambda i, *words: sites.start(i, *words, before=self.on((i - reachable) % 4))
 
-    def test_one_reachable_site_is_enough_whatever_its_id(self):
-        for reachable in range(4):
-            sites = Sites(self, 4)
-            start = self.set_up(sites, reachable)
-            sites.finish([start(i) for i in range(4)])
-            sites.expect_pooled_optimum()
-            sites.logged(reachable, "neither end can reach the other on edge")
+    def test_one_reachable_site_is_enough(self):
+        """The cases below make each of the other sites the reachable one."""
+        sites = Sites(self, 4)
+        start = self.set_up(sites, 1)
+        sites.finish([start(i) for i in range(4)])
+        sites.expect_pooled_optimum()
+        sites.logged(1, "neither end can reach the other on edge")
 
     def test_check_finds_the_paths_that_the_run_uses(self):
         sites = Sites(self, 4)

@@ -7,7 +7,7 @@ from fractions import Fraction
 
 import numpy as np
 import oracles
-from harness import DATA, ROOT, large_data, run, scratch
+from harness import DATA, ROOT, label, large_data, run, scratch
 from scipy.special import expit, softmax
 from sklearn.linear_model import Lasso
 
@@ -94,6 +94,7 @@ class FewRounds(Fits):
         self.expect(DATA / "heart_scale.libsvm", "none", 0, 0.332588448713659, 7, 18)
         self.expect(DATA / "digits.libsvm.gz", "none", 1e-3, 0.013879193432673, 11, 789, "softmax")
 
+    @label("slow")
     def test_larger_tables(self):
         spam = large_data("spambase.train.libsvm.gz")
         self.expect(spam, "standardize", 1e-3, 0.218795110802298, 9, 64)

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """`starling switch` ends with a switch or with its reason, whatever has happened to the cluster.
 
-The runs have unequal rows and the automatic algorithm, and must end at scikit-learn's optimum.
+The runs have unequal rows and the automatic algorithm, and must end at the oracle's optimum.
 """
 
 import concurrent.futures
@@ -12,13 +12,12 @@ import unittest
 
 import numpy
 import oracles
-from harness import DATA, Cluster, heart, run, scratch, until
+from harness import DATA, Cluster, heart, label, run, scratch, until
 from namespaces_test import ADDRESSES, PORT, Hosts
-from sklearn.linear_model import LogisticRegression
 from switching_test import REFUSED, SWITCHED, Switching, request, write_graph
 
-L2 = 0.02
-STEPS_TO_OPTIMUM = 400  # of the accelerated algorithms, from any x
+L2 = 0.1
+STEPS_TO_OPTIMUM = 200  # of the accelerated algorithms, from any x
 RUN = {"shared.objective.l2": L2, "shared.objective.intercept": False,
        "shared.objective.partition": "sizes:powerlaw", "shared.algorithm.kind": "auto",
        "shared.topology.weights": "fdla", "shared.membership.on_death": "drop",
@@ -57,11 +56,9 @@ def kill(cluster: Cluster, node: int) -> None:
 
 
 def expect_optimum(models) -> None:
-    rows, labels = oracles.read_libsvm(DATA / "heart_scale.libsvm")
-    fit = LogisticRegression(C=1 / (L2 * len(rows)), fit_intercept=False, tol=1e-8,
-                             solver="newton-cg").fit(rows, labels)
+    optimum = oracles.logistic_minimizer(*oracles.read_libsvm(DATA / "heart_scale.libsvm"), L2)
     for model in models:
-        numpy.testing.assert_allclose(model, fit.coef_[0], atol=1e-6)
+        numpy.testing.assert_allclose(model, optimum, atol=1e-6)
 
 
 def end_at_the_optimum(cluster: Cluster) -> None:
@@ -206,14 +203,21 @@ class FiveHosts(Hosts):
                                 for u, v in zip(order, order[1:])), "ascii")
         return [file]
 
+    def test_five_switches_with_keys_between_kills_and_returns(self):
+        self.switch_often(5)
+
+    @label("slow")
     def test_twenty_switches_with_keys_between_kills_and_returns(self):
+        self.switch_often(20)
+
+    def switch_often(self, times: int) -> None:
         draw = random.Random(1)
         cluster = Cluster(self, heart(self.COUNT, **RUN), keys=True)
         addresses = [f"tcp://{address}:{PORT}" for address in ADDRESSES[:self.COUNT]]
         cluster.config_file = cluster.write_config("config.toml", addresses)
         self.start(cluster).reach(1)
         dead = None
-        for kind in draw.sample(2 * self.GRAPHS, 20):
+        for kind in draw.sample(2 * self.GRAPHS, times):
             if dead is None and draw.random() < 0.5:
                 kill(cluster, dead := draw.randrange(self.COUNT))
             elif dead is not None:

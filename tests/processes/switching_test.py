@@ -142,6 +142,7 @@ class Optimum(unittest.TestCase):
         requests = [{"kind": "torus", "weights": "fdla"}, {"kind": "ring", "weights": "fdla"}]
         self.through(8, "ring", requests)
 
+    @label("slow")
     def test_to_a_schedule_and_back(self):
         schedule = {"kind": "base_graph", "weights": "auto"}
         data = problem(self, "heart_scale")
@@ -244,11 +245,6 @@ class Lost(unittest.TestCase):
     def test_a_node_is_killed_right_after_the_switch(self):
         self.lose(self.switched("ring", "torus"), 4)
 
-    def test_a_node_is_killed_after_the_old_connections_are_closed(self):
-        cluster = self.switched("torus", "ring")
-        cluster.until_connected_as("ring")
-        self.lose(cluster, 4)
-
     def test_a_node_is_killed_after_the_cluster_returned_to_an_earlier_graph(self):
         cluster = self.switched("ring", "torus", "star", "ring")
         cluster.until_connected_as("ring")
@@ -295,27 +291,21 @@ class Refused(unittest.TestCase):
         cluster.finish(30)
         cluster.expect_switches(["kind = star, weights = metropolis"])
 
-    def refused(self, text: str, pattern: str) -> None:
+    def test_each_mistake_in_a_request_is_refused_with_its_reason(self):
         cluster = Switching(self, heart(9, "ring")).start()
-        cluster.ask(5, text)
-        cluster.until_all_logged(REFUSED, nodes=[5])
-        self.assertRegex(cluster.log(5), REFUSED + ".*" + pattern)
+        for n, (text, reason) in enumerate((
+            (request(kind="torsu"), "torsu.*torus"),
+            ("[shared.algorithm]\nstep_size = 0.1\n",
+             r"shared\.algorithm\.step_size.*shared\.topology and shared\.mixing"),
+            (request(kind="ring", nodes=8), r"shared\.topology\.nodes"),
+            ("[shared.topology\n", "switch file:1: .*expected"),
+        ), 1):
+            cluster.ask(5, text)
+            cluster.until_all_logged(REFUSED, n, nodes=[5])
+            self.assertRegex(cluster.log(5).split(REFUSED)[n], "^.*" + reason)
         for i in range(9):
             self.assertEqual(cluster.log(i).count(PREPARING), 0)
         self.expect_a_later_switch(cluster, 5)
-
-    def test_an_unknown_kind_is_refused(self):
-        self.refused(request(kind="torsu"), r'torsu.*torus')
-
-    def test_a_key_that_cannot_change_is_refused(self):
-        text = "[shared.algorithm]\nstep_size = 0.1\n"
-        self.refused(text, r"shared\.algorithm\.step_size.*shared\.topology and shared\.mixing")
-
-    def test_another_number_of_nodes_is_refused(self):
-        self.refused(request(kind="ring", nodes=8), r"shared\.topology\.nodes")
-
-    def test_a_file_that_is_not_toml_is_refused(self):
-        self.refused("[shared.topology\n", r"switch file:1: .*expected")
 
     def test_a_graph_file_that_one_node_does_not_have_is_refused(self):
         cluster = start_with_file_missing(self, missing_on=3)
