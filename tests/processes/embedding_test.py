@@ -28,7 +28,8 @@ CONFIG = {"shared.topology.kind": "ring", "shared.topology.nodes": 4}
 
 
 def require(module: str, package: str) -> None:
-    if subprocess.run([PYTHON, "-c", f"import {module}"], capture_output=True).returncode:
+    is_missing = f"import importlib.util; exit(not importlib.util.find_spec({module!r}))"
+    if subprocess.run([PYTHON, "-c", is_missing], capture_output=True).returncode:
         skip(f"{PYTHON} has no {module} (Debian: {package})")
 
 

@@ -3,16 +3,18 @@
 in_place_test.py starts one of them per node. Each writes JSON lines to stdout.
 """
 
+import array
 import json
 import pathlib
 import shutil
 import sys
 import time
 
-import numpy as np
 import starling
 
 PROGRAM, ME, FOLDER = sys.argv[1], int(sys.argv[2]), pathlib.Path(sys.argv[3])
+if PROGRAM != "endless":  # which starts often, and twice as fast without NumPy
+    import numpy as np
 
 
 def tell(**figures):
@@ -77,7 +79,7 @@ def memory():
     def resident(key):
         return 1024 * int(pathlib.Path("/proc/self/status").read_text().split(key)[1].split()[0])
 
-    x = np.ones(25_000_000, np.float32)
+    x = np.ones(12_000_000, np.float32)
     before = resident("VmRSS:")
     with node_of(x) as node:
         x += ME
@@ -178,7 +180,7 @@ def until_stopped():
 
 
 def endless():
-    x = np.zeros(1000)
+    x = array.array("d", [0] * 1000)
     node = node_of(x, state=lambda: f"of node {ME}".encode())
     state = node.joined_state
     tell(start=x[0], step=node.step, state=state and state.decode())
@@ -186,7 +188,7 @@ def endless():
         while not (FOLDER / "stop").exists():
             if (FOLDER / f"leave-{ME}").exists():
                 return tell(code=node.close(leave=True))
-            x += 1
+            x[0] += 1
             node.mix(x)
             tell(step=node.step, x=x[0], ids=node.mean(ME), members=node.members, size=node.size,
                  sent=node.stats()["bytes_sent"])

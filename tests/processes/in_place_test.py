@@ -54,7 +54,7 @@ class InPlace(unittest.TestCase):
         # The default window follows the delay of a link, which a busy machine makes longer. So
         # program_mixing_test.cc checks that window in virtual time.
         for mixer in ("auto", "chebyshev"):
-            keys = {"shared.mixing.acceleration": mixer, "local.link_window": 4 << 20}
+            keys = {"shared.mixing.acceleration": mixer, "local.link_window": 1 << 20}
             for told in self.programs("memory", **keys).start().finish():
                 self.assertLess(told["models"], 1.5, mixer)
                 self.assertAlmostEqual(told["x"], 2.5, delta=0.1)

@@ -5,7 +5,7 @@ import shutil
 import signal
 import unittest
 
-from embedding_test import Programs, require
+from embedding_test import Programs
 from harness import end, label, until
 
 THREE = {"shared.topology.nodes": 3}
@@ -15,7 +15,6 @@ SAVING = {"shared.membership.checkpoint_every": EVERY}
 
 class Replacements(unittest.TestCase):
     def job(self, **keys):
-        require("numpy", "python3-numpy")
         self.run_ = Programs(self, "endless", "in_place_programs.py", **{**THREE, **keys})
         self.starts = 0
         self.start(range(3))

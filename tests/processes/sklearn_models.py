@@ -56,7 +56,7 @@ else:
     one_hot = np.eye(len(classes))[y]
     ridge = np.append(l2 / deviation**2, 0)
     count = len(classes) if len(classes) > 2 else 1
-    model = LogisticRegression(C=1 / (l2 * len(X)), solver="newton-cg", tol=1e-10, max_iter=10000)
+    model = LogisticRegression(C=1 / (l2 * len(X)), solver="newton-cg", tol=1e-10, max_iter=100)
     model.fit(X, y)  # the starting point, good to about 1e-5
     W = np.vstack([model.coef_.T * deviation[:, None], model.intercept_ + model.coef_ @ mean])
     for _ in range(20):

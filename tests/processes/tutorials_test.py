@@ -128,13 +128,14 @@ def mix(i):
     return node.stats()
 print(json.dumps(list(concurrent.futures.ThreadPoolExecutor(8).map(mix, range(8)))))
 """
-VERDICT = """
+VERDICTS = """
 import json, sys, starling
-try:
-    in_place = starling.settings(None, json.loads(sys.argv[1]))["in_place"]
-    print(json.dumps("yes" if in_place else "inside"))
-except starling.Refused:
-    print('"no"')
+def verdict(settings):
+    try:
+        return "yes" if starling.settings(None, settings)["in_place"] else "inside"
+    except starling.Refused:
+        return "no"
+print(json.dumps({name: verdict(keys) for name, keys in json.loads(sys.argv[1]).items()}))
 """
 WAYS_OF_PROGRAMS = {"exact mean": {}, "gossip in step": {"shared.mixing.acceleration": "chebyshev"},
                     "pairwise": {"shared.synchrony.mode": "pairwise"}}
@@ -150,8 +151,7 @@ class Mixing(unittest.TestCase):
         self.assertEqual(hops, int(printed[1]))
         self.assertAlmostEqual(bytes_of_all / (8 * 8 * VALUES) / float(printed[2]), 1, delta=0.01)
 
-    def ask_program(self, program: str, way: str, more: dict):
-        settings = {"shared.topology.nodes": 8, **WAYS_OF_PROGRAMS[way], **more}
+    def ask_program(self, program: str, settings: dict):
         done = subprocess.run([sys.executable, "-c", program, json.dumps(settings)], text=True,
                               cwd=scratch(self), env=environment(sys.executable), check=False,
                               capture_output=True, timeout=patience(60))
@@ -175,20 +175,23 @@ class Mixing(unittest.TestCase):
     def test_the_costs_of_a_program_are_those_that_its_nodes_count(self):
         for way in "exact mean", "gossip in step":
             with self.subTest(way):
-                counted = self.ask_program(ONE_MIX, way, {"shared.topology.kind": "ring"})
+                ring = {"shared.topology.nodes": 8, "shared.topology.kind": "ring"}
+                counted = self.ask_program(ONE_MIX, ring | WAYS_OF_PROGRAMS[way])
                 self.expect_costs("In a program: three ways", way, counted[0]["gossip_steps"],
                                   sum(node["bytes_sent"] for node in counted))
 
     def test_a_program_can_combine_what_the_table_says(self):
         rows = table(page("reference/mixing.md"), "What a program can combine")
         self.assertGreater(len(rows), 4)
+        asked, printed = {}, {}
         for setting, *cells in rows:
             key, value = setting.strip("`").split(" = ")
             for way, cell in zip(WAYS_OF_PROGRAMS, cells, strict=True):
                 if cell:
-                    with self.subTest(setting=setting, way=way):
-                        more = {f"shared.{key}": json.loads(value)}
-                        self.assertEqual(self.ask_program(VERDICT, way, more), cell)
+                    printed[name := f"{way} with {setting}"] = cell
+                    asked[name] = {"shared.topology.nodes": 8, **WAYS_OF_PROGRAMS[way],
+                                   f"shared.{key}": json.loads(value)}
+        self.assertEqual(self.ask_program(VERDICTS, asked), printed)
 
 
 if __name__ == "__main__":

@@ -46,7 +46,7 @@ class ClusterCase(unittest.TestCase):
             path = self.folder / "bin" / program
             path.parent.mkdir(exist_ok=True)
             path.write_text(
-                f'#!/bin/sh\nexec "{sys.executable}" "{HERE / fake}" "$@"\n', encoding="utf-8"
+                f'#!/bin/sh\nexec "{sys.executable}" -S "{HERE / fake}" "$@"\n', encoding="utf-8"
             )
             path.chmod(0o755)
 

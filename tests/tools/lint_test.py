@@ -73,6 +73,7 @@ class SmallProject(unittest.TestCase):
                               stderr=subprocess.STDOUT, check=False)
         self.assertEqual(done.returncode, code, done.stdout)
         self.assertRegex(done.stdout, pattern)
+        return done.stdout
 
     def plant(self, name, text):
         file = self.root / name
@@ -81,10 +82,6 @@ class SmallProject(unittest.TestCase):
         else:
             self.addCleanup(file.unlink)
         file.write_text(text, "utf-8")
-
-    def expect_finding(self, name, text, finding):
-        self.plant(name, text)
-        self.expect(1, rf"{name}:\d+:.*{finding}", ".ci/run")
 
     def release(self):
         """Commits the project. Returns the command that checks what changes afterwards."""
@@ -99,39 +96,43 @@ class SmallProject(unittest.TestCase):
         self.expect(0, r"(?s)all files are checked.*passed; files: 4\n"
                        r".*small .*Passed.*with_torch .*Passed", ".ci/run")
 
-    def test_a_mistake_in_a_source_of_a_unity_build_fails(self):
-        self.expect_finding("node/new.cc", BAD_CPP, "bugprone-integer-division")
+    def test_each_kind_of_mistake_is_found(self):
+        mistakes = {
+            "node/new.cc": (f'#include <cstddef>\n#include "new.h"\n{BAD_CPP}', "integer-division"),
+            "node/new.h": ("std::size_t size();\n", "std"),  # it needs the earlier include
+            "tests/new.h": (BAD_CPP, "integer-division"),  # nobody includes it
+            "tests/other_test.py": (BAD_PYTHON, "F401"),
+            "tools/script": ("#!/usr/bin/env python3\nn: int = ''\n", "assignment"),
+            "tools/other.py": ("def same(x):\n    return x\n", "no-untyped-def"),
+        }
+        for name, (text, _) in mistakes.items():
+            self.plant(name, text)
+        printed = self.expect(1, "FAILED", ".ci/run")
+        for name, (_, finding) in mistakes.items():
+            self.assertRegex(printed, rf"{name}:\d+:.*{finding}")
 
-    def test_a_mistake_in_a_test_header_that_nobody_includes_fails(self):
-        self.expect_finding("tests/new.h", BAD_CPP, "bugprone-integer-division")
-
-    def test_a_header_that_needs_an_earlier_include_fails(self):
-        self.plant("node/new.cc", '#include <cstddef>\n#include "new.h"\n')
-        self.expect_finding("node/new.h", "std::size_t size();\n", "std")
-
-    def test_a_lint_error_in_a_python_test_fails(self):
-        self.expect_finding("tests/other_test.py", BAD_PYTHON, "F401")
-
-    def test_a_type_error_in_a_script_fails(self):
-        self.expect_finding("tools/script", "#!/usr/bin/env python3\nn: int = ''\n", "assignment")
-
-    def test_a_missing_annotation_fails(self):
-        self.expect_finding("tools/other.py", "def same(x):\n    return x\n", "no-untyped-def")
+    def test_a_mistake_in_a_header_fails_also_without_any_other(self):
+        self.plant("tests/new.h", BAD_CPP)
+        self.expect(0, "^", "cmake", "--preset", "release")
+        self.expect(1, "integer-division", "tools/lint", "tests/new.h")
 
     def test_the_types_of_a_library_that_only_some_machines_have_are_not_read(self):
         installed = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        for name, code in (("numpy", 1), ("torch", 0), ("mpi4py", 0), ("transformers", 0)):
+        names = ("numpy", "torch", "mpi4py", "transformers")
+        for name in names:
             (installed / name).mkdir()
             (installed / name / "py.typed").touch()
             (installed / name / "__init__.pyi").write_text("count: str\n", "utf-8")
-            self.plant("tools/new.py", f"import {name}\n\ncount: int = {name}.count\n")
-            self.expect(code, "assignment" if code else "passed",
-                        "env", f"PYTHONPATH={installed}", "tools/lint", "tools/new.py")
+        self.plant("tools/new.py", "".join(f"import {name}\n" for name in names)
+                   + "".join(f"of_{name}: int = {name}.count\n" for name in names))
+        only_numpy = r"\Atools/new.py:5:.*assignment.*\ntools/lint: FAILED"
+        self.expect(1, only_numpy, "env", f"PYTHONPATH={installed}", "tools/lint", "tools/new.py")
 
     def test_a_source_that_has_passed_is_checked_again_if_its_header_changes(self):
-        self.expect(0, "passed", ".ci/run")
+        self.expect(0, "^", "cmake", "--preset", "release")
+        self.expect(0, "passed", "tools/lint", "node/main.cc")
         self.plant("node/old.h", "using Number = int;\n")
-        self.expect(1, r"main.cc:.*bugprone-integer-division", "tools/lint")
+        self.expect(1, r"main.cc:.*bugprone-integer-division", "tools/lint", "node/main.cc")
 
     def test_only_what_differs_from_the_release_is_checked_with_what_includes_it(self):
         self.plant("tools/released.py", BAD_PYTHON)
