@@ -71,6 +71,7 @@ class Help(NewUser):
     def test_the_demo_runs_where_it_cannot_write(self):
         (self.folder / "runs").write_text("mine")
         other = self.environment["TMPDIR"] = scratch(self)
+        self.environment["STARLING_SHARED_OBJECTIVE_L2"] = "1"  # the case above makes all steps
         self.assertIn("converged", self.starling("demo"))
         self.assertEqual((self.folder / "runs").read_text(), "mine")
         self.assertEqual(len(list(other.glob("*/report.html"))), 1)
