@@ -162,22 +162,22 @@ class Between(unittest.TestCase):
         self.assertEqual(far.recv(1), b"")
         self.assertEqual(near.recv(1), b"")
 
-    def test_a_fault_by_bytes_strikes_every_connection(self):
-        counts = []
-        for seed in (1, 1, 2):
-            proxy = self.proxy("every 40kB all reset", seed)
-            lived = []
-            for _ in range(6):
+    def test_a_fault_by_bytes_strikes_every_connection_at_a_byte_that_depends_on_the_seed(self):
+        def ends(seed: int) -> list[int]:
+            proxy, carried = self.proxy("every 4kB all reset", seed), []
+            for resets in range(1, 7):
                 near, far = self.connect()
-                self.send(near, bytes(1_000_000))
-                length = 0
-                with contextlib.suppress(ConnectionResetError):
-                    while more := len(far.recv(1000)):
-                        length += more
-                lived.append(length)
-            counts.append(proxy.report()["total"]["resets"])
-            self.assertTrue(all(length < 1_000_000 for length in lived), lived)
-        self.assertEqual(counts, [6, 6, 6])
+                with self.assertRaises(ConnectionError):
+                    for _ in range(1000):  # one piece at a time, so that no timing matters
+                        near.sendall(bytes(100))
+                        far.recv(100, socket.MSG_WAITALL)
+                self.assertEqual(proxy.report()["total"]["resets"], resets)
+                carried.append(proxy.report()["total"]["bytes"])
+            return carried
+
+        first = ends(1)
+        self.assertEqual(ends(1), first)
+        self.assertNotEqual(ends(2), first)
 
     def flipped(self, seed: int) -> tuple[list[int], int]:
         """The positions of flipped bits, and the number that the proxy reports."""
