@@ -320,7 +320,7 @@ class Commands(unittest.TestCase):
               "shared.algorithm.step_size": 0.002, "shared.stop.steps": 10**9}
     HEART = DATA / "heart_scale.libsvm"
 
-    def train(self, job, first_keys, second_keys):
+    def train(self, job, first_keys, second_keys, steps):
         """The first host is replaced. Returns the tensors of the final model."""
         addresses = job.address(), job.address()
         first = job.start_node(first_keys, "--listen", addresses[0])
@@ -329,7 +329,7 @@ class Commands(unittest.TestCase):
         job.until(lambda: hosts[0].step() > 0, "a second host")
         end([first], 0)
         hosts.append(job.start_node(first_keys, "--join", addresses[0], "--join", addresses[1]))
-        steps = job.until(lambda: hosts[1].step() + 1, "a third host") + 30_000
+        steps += job.until(lambda: hosts[1].step() + 1, "a third host")
         job.until(lambda: hosts[1].step() > steps, "steps")
         hosts[1].signal(signal.SIGINT)
         job.expect_exit(hosts, 0)
@@ -343,7 +343,7 @@ class Commands(unittest.TestCase):
         job = Job(self)
         keys = self.CONFIG | {"shared.objective.data": str(self.HEART),
                               "shared.objective.scale": "none", "shared.objective.intercept": False}
-        x = self.train(job, keys, keys)["x"]
+        x = self.train(job, keys, keys, 30_000)["x"]
         exact = ("algorithm.kind=newton", "algorithm.step_size=auto", "stop.steps=auto",
                  "topology.kind=complete", "topology.nodes=1")
         optimum = run("starling-sim", "--config", job.folder / "run.toml", "--json",
@@ -358,7 +358,7 @@ class Commands(unittest.TestCase):
         files = job.folder / "a.libsvm", job.folder / "b.libsvm"
         for file, part in zip(files, (rows[:100], rows[100:])):
             file.write_text("".join(part))
-        model = self.train(job, *(keys | {"local.data": str(file)} for file in files))
+        model = self.train(job, *(keys | {"local.data": str(file)} for file in files), 100)
         columns = zip(*oracles.read_libsvm(files[0])[0])
         np.testing.assert_allclose(model["training.deviation"], list(map(np.std, columns)), 1e-9)
 

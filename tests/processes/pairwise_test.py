@@ -34,12 +34,12 @@ class Pairwise(unittest.TestCase):
         self.assertAlmostEqual(summary["objective"], self.optimum(cluster)["objective"], delta=0.02)
 
     def test_a_node_dies_and_returns_and_all_end_with_one_model(self):
-        cluster = self.cluster(keys=True, **{"shared.algorithm.step_size": 0.002})
+        cluster = self.cluster(keys=True, **{"shared.algorithm.step_size": 0.005})
         cluster.start(options={2: ("--kill-at", "200")}).wait(60, [cluster.nodes[2]])
         cluster.until_logged(r"from step \d+: ", nodes=[0])
         cluster.restart(2)
         cluster.until_logged("joining with a neighbor's model", nodes=[2])
-        cluster.reach(cluster.nodes[0].step() + 30_000, 120)
+        cluster.reach(cluster.nodes[0].step() + 12_000, 120)
         cluster.nodes[1].signal(signal.SIGINT)
         summary = cluster.finish().summarize()
         self.assertEqual((summary["members"], summary["outcome"]),

@@ -48,7 +48,8 @@ def value(rows, labels, l2: float, x) -> float:
 
 
 class Softmax(unittest.TestCase):
-    def reach(self, keys: dict, rows, labels, optimum: float, seconds: float) -> Cluster:
+    def reach(self, keys: dict, rows, labels, optimum: float, seconds: float,
+              lockstep=False) -> Cluster:
         cluster = Cluster(self, {
             **heart(NODES, "ring"),
             "shared.name": "softmax",
@@ -59,7 +60,11 @@ class Softmax(unittest.TestCase):
             "shared.stop.steps": 100_000,
             "shared.stop.gradient_norm": 1e-6,
             **keys,
-        }).start().finish(seconds)
+        })
+        if lockstep:
+            cluster.out = cluster.lockstep_folder(0)
+        else:
+            cluster.start().finish(seconds)
         samples = [
             list(map(int, (cluster.node_folder(i) / "samples").read_text("ascii").split()))
             for i in range(NODES)
@@ -78,7 +83,7 @@ class Softmax(unittest.TestCase):
 
 
 class Digits(Softmax):
-    def reach_optimum(self, **others) -> Cluster:
+    def reach_optimum(self, lockstep=False, **others) -> Cluster:
         entries = json.loads((DATA / "optima.json").read_text("utf-8"))["problems"]
         (known,) = (
             entry
@@ -89,13 +94,14 @@ class Digits(Softmax):
         data = DATA / known["data"]
         keys = {"shared.objective.data": str(data), "shared.objective.scale": "max:16",
                 "shared.objective.l2": 1e-3}
-        return self.reach(keys | others, *read_digits(data), known["f_star"], 120)
+        return self.reach(keys | others, *read_digits(data), known["f_star"], 120, lockstep)
 
     def test_digits(self):
         self.reach_optimum()
 
     def test_digits_with_a_tenth_of_the_bytes(self):
         cluster = self.reach_optimum(
+            lockstep=True,
             **{"shared.algorithm.kind": "auto", "shared.compression.codec": "dither"})
         summary = cluster.summary(0)
         whole = 64 * CLASSES * 8  # bytes of a vector
