@@ -48,6 +48,16 @@ def printable(text: object, most: int = 2000) -> str:
     return "".join(c if c.isprintable() else "?" for c in str(text)[:most])
 
 
+def _json_of(value: Any) -> bytes:
+    """Which functions of NumPy return its own kind of number depends on its version."""
+    def plain(one: Any) -> Any:
+        if type(one).__module__ != "numpy":
+            raise TypeError(f"a message cannot hold a {type(one).__name__}")
+        return one.tolist()
+
+    return json.dumps(value, default=plain).encode()
+
+
 @dataclasses.dataclass
 class Offer:
     """A call of another site."""
@@ -88,7 +98,7 @@ class Links:
     def ask(self, what: str, addresses: Sequence[int] = (), **request: Any) -> Any:
         if not self._handle:
             raise Ended("the program has closed this Site")
-        text = json.dumps({"what": what, **request}).encode()
+        text = _json_of({"what": what, **request})
         buffers = (ctypes.c_void_p * len(addresses))(*addresses)
         answer = json.loads(library.starling_site_ask(self._handle, text, buffers))
         if isinstance(answer, dict) and "error" in answer:
@@ -101,7 +111,7 @@ class Links:
         return buffer.raw
 
     def send(self, head: Mapping[str, Any], body: bytes = b"") -> None:
-        message = json.dumps(head).encode() + b"\n" + body
+        message = _json_of(head) + b"\n" + body
         buffer = ctypes.create_string_buffer(message)
         self.ask("send", [ctypes.addressof(buffer)], size=len(message))
 
@@ -229,7 +239,7 @@ class Call:
         links.losses = {site: why for site, why in links.losses.items() if site in absent}
         facts = {"must_agree": self.must_agree, "tells": self.tells, "has_failed": bool(error),
                  "abstains": self.abstains}
-        facts = json.loads(json.dumps(facts))  # as the others read them
+        facts = json.loads(_json_of(facts))  # as the others read them
         self._await_offers({"name": self.name, "facts": facts}, error)
         names = {site: offer.name for site, offer in self._offers.items()} | {links.id: self.name}
         self.round = [names[site] for site in sorted(names)]
