@@ -40,7 +40,7 @@ jobs:
       - if: matrix.name == 'release'
         run: apt-get install -y --no-install-recommends bzip2
       - if: matrix.name == 'release'
-        uses: mamba-org/setup-micromamba@v2  # for PyTorch 2
+        uses: mamba-org/setup-micromamba@v2  # for a Python that the newest NumPy supports
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Python programs with a node inside (docs/embedding.md): they average, train, die and return.
 
-The programs run with STARLING_BENCH_TORCH_PYTHON or /usr/bin/python3, and those that need PyTorch
+The programs run with STARLING_BENCH_TORCH_PYTHON or this Python, and those that need PyTorch
 in the Python of torch_environment.py.
 """
 
@@ -21,7 +21,7 @@ sys.path.insert(0, str(ROOT / "tools/bench"))
 
 import training  # noqa: E402 (after the path is set)
 
-PYTHON = os.environ.get("STARLING_BENCH_TORCH_PYTHON", "/usr/bin/python3")
+PYTHON = os.environ.get("STARLING_BENCH_TORCH_PYTHON", sys.executable)
 # True warnings that a busy machine causes.
 BY_TIMING = r"starling: ((this|another) program (waits|has waited)|no start yet:) .*\n"
 CONFIG = {"shared.topology.kind": "ring", "shared.topology.nodes": 4}

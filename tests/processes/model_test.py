@@ -4,8 +4,7 @@
 The rows have raw columns of different scale. The accuracy in summary.json comes from the scaled
 rows of the run, so it checks the conversion to raw rows independently.
 
-NumPy runs in its own process, with /usr/bin/python3. If that Python has no numpy, the test is
-skipped and says so.
+NumPy runs in its own process. If this Python has no numpy, the test is skipped and says so.
 """
 
 import json
@@ -13,11 +12,12 @@ import pathlib
 import random
 import re
 import subprocess
+import sys
 import unittest
 
 from harness import ROOT, Cluster, heart, run, scratch, skip, toml
 
-PYTHON = "/usr/bin/python3"
+PYTHON = sys.executable
 LOGISTIC = {"objective.kind": "logistic", "objective.l2": 1e-3}
 
 # What the page uses of the package safetensors, which Debian 12 does not have.

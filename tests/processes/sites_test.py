@@ -6,8 +6,8 @@ have a header, text labels and missing values.
 """
 
 import json
-import os
 import subprocess
+import sys
 import unittest
 
 from harness import ROOT, run, scratch, skip
@@ -15,7 +15,7 @@ from meet_test import Meeting
 from namespaces_test import Hosts
 from oracles import read_safetensors
 
-PYTHON = os.environ.get("STARLING_SKLEARN_PYTHON", "/usr/bin/python3")
+PYTHON = sys.executable
 L2 = 1e-3
 MODELS = {
     "breast_cancer": ("logistic", L2, 1e-7),

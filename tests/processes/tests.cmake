@@ -114,7 +114,6 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
     starling_process_test(${name}_debian ${script} SLOW PYTORCH
       ENVIRONMENT STARLING_TEST_TORCH_PYTHON=/usr/bin/python3)
   endforeach()
-  starling_process_test(newest newest_test.py SLOW PYTORCH)
   starling_process_test(attach_gossip attach_gossip_test.py PYTORCH)
   starling_process_test(attach_life attach_life_test.py PYTORCH)
   starling_process_test(attach_open attach_open_test.py PYTORCH)
@@ -158,6 +157,14 @@ if(NOT STARLING_SANITIZE)  # sanitizers keep freed memory
   starling_process_test(long_run long_run_test.py)
   starling_process_test(long_run_day long_run_test.py SLOW ARGUMENTS --day)
 endif()
+
+# These run the code of the package and of the examples that uses NumPy or pandas.
+foreach(name examples listed_graphs local_cluster minimize neighbors notebook site site_example
+    site_formula site_hiding site_results)
+  if(TEST processes.${name})
+    set_property(TEST processes.${name} APPEND PROPERTY LABELS numpy)
+  endif()
+endforeach()
 
 # These flood the machine, so they take turns.
 set_tests_properties(processes.flood processes.flood_large processes.hostile

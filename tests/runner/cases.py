@@ -12,6 +12,8 @@ chooses the cases with a label, and --parts names all labels for which ctest has
 A busy machine must not make a healthy node dead. So all nodes inherit an endless limit for silence,
 which outranks their files, but not --set or set=. A killed node is still dead after the default
 grace. Only tests with --timing run with the default limit.
+
+STARLING_TEST_PYTHON names a Python that runs the script instead of this one.
 """
 
 import argparse
@@ -99,6 +101,8 @@ def main():
     parser.add_argument("--timing", action="store_true")
     parser.add_argument("command", nargs=argparse.REMAINDER)
     given = parser.parse_args()
+    if python := os.environ.pop("STARLING_TEST_PYTHON", None):
+        os.execv(python, [python, *sys.argv])
     if not given.timing:
         os.environ.update(ENDLESS_SILENCE)
     # Tests start thousands of Pythons. A shim on the PATH, or compiling each module anew, would

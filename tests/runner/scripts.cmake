@@ -5,6 +5,9 @@
 #   slow      long sweeps                       pytorch   needs PyTorch
 #   servers   needs sshd or promtool            browser   needs Chromium
 #
+# All have the label `python`. Add `numpy` if the test runs our own code for NumPy or pandas, in the
+# package or in an example: CI repeats it with the newest libraries (tools/test --newest).
+#
 # A test with the label `timing` depends on the wall clock. It runs alone, with the default limits.
 function(starling_script name script)
   cmake_parse_arguments(T "" "" "LABELS;PARTS;ARGUMENTS;ENVIRONMENT" ${ARGN})
@@ -18,7 +21,7 @@ function(starling_script name script)
       set(test ${name}.${part})
       set(choice --part ${part})
     endif()
-    set(labels ${T_LABELS} ${part})
+    set(labels python ${T_LABELS} ${part})
     if("timing" IN_LIST labels)
       list(APPEND choice --timing)
     endif()

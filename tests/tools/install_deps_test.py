@@ -83,7 +83,8 @@ class InstallDeps(unittest.TestCase):
     def test_each_optional_group_has_an_option(self):
         groups = {"--tests": "graphviz", "--packages": "lowdown", "--benchmarks": "openmpi-bin",
                   "--fuzz": "clang-14", "--browser": "chromium", "--servers": "prometheus",
-                  "--pytorch": "lightning", "--slow-tests": "python3-torch"}
+                  "--pytorch": "lightning", "--slow-tests": "python3-torch",
+                  "--newest": "statsmodels"}
         absent = list(groups.values())
         self.assertEqual(self.install(self.machine(absent), "--dry-run").stdout, "")
         for option, package in groups.items():
@@ -104,6 +105,13 @@ class InstallDeps(unittest.TestCase):
             done = self.install(folder, "--pytorch")
             self.assertEqual(done.returncode, 0, done.stderr)
         self.assertRegex("\n".join(self.journal_lines()), r"^pip install .* torch==2.*$")
+
+    def test_the_newest_libraries_get_a_new_python_or_a_warning(self):
+        done = self.install(self.machine(), "--newest", "--dry-run")
+        self.assertRegex(done.stdout, r"create .* python=3\S+ pip\n.*pip install .* torch")
+        done = self.install(self.machine(micromamba=False), "--newest")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertIn("only the versions that support your python3", done.stderr)
 
     def test_servers_are_unpacked_and_environments_are_created_once(self):
         folder = self.machine(missing=["openssh-server", "prometheus"])

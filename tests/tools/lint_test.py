@@ -27,8 +27,8 @@ PROJECT = {
         target_precompile_headers(small PRIVATE <coroutine>)
         enable_testing()
         add_test(NAME small COMMAND small)
-        add_test(NAME with_torch COMMAND small)
-        set_tests_properties(with_torch PROPERTIES LABELS pytorch)
+        add_test(NAME with_torch COMMAND sh -c [[echo "$STARLING_TEST_PYTHON" | grep /newest/]])
+        set_tests_properties(with_torch PROPERTIES LABELS "python;pytorch")
     """,
     "node/main.cc": """
         #include <coroutine>

@@ -47,6 +47,17 @@ class Silence(unittest.TestCase):
             self.assertEqual(subprocess.check_output(command, env={}, text=True), limit)
 
 
+class Interpreter(unittest.TestCase):
+    def test_another_python_runs_the_script_and_comes_first_on_the_path(self):
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (python := folder / "python3").symlink_to(os.path.realpath(sys.executable))
+        (script := folder / "script.py").write_text(
+            "import shutil, sys; print(sys.executable, shutil.which('python3'))", "utf-8")
+        done = subprocess.run([sys.executable, RUNNER / "cases.py", script], capture_output=True,
+                              env={"STARLING_TEST_PYTHON": str(python)}, text=True, check=True)
+        self.assertEqual(done.stdout, f"{python} {python}\n")
+
+
 class Report(unittest.TestCase):
     def report(self, tests, **variables):
         """The exit code and the closing lines, for the arguments of cases.py by name."""
