@@ -57,7 +57,7 @@ def value(at: NDArray[Any]) -> float:
 
 best = starling.minimize(lambda at: (value(at), 2 * at), x, None, meet="meet")
 assert_type(best.success, bool)
-assert_type(best.x.shape, tuple[int, ...])
+assert_type(best.x, NDArray[np.floating[Any]])
 starling.minimize(value, [0.0], "run.toml", jac=lambda at: 2 * at)
 starling.minimize(value, x, None)  # type: ignore[arg-type]
 assert_type(starling.__version__, str)

@@ -177,7 +177,7 @@ def run(code: str, data: pd.DataFrame, variables: Mapping[str, Any]) -> Any:
         return factor.eval(state, data)
     except Exception as error:
         cause = (isinstance(error, patsy.PatsyError) and error.__cause__) or error
-        if isinstance(cause, NameError) and getattr(cause, "name", None):
+        if isinstance(cause, NameError) and cause.name:
             raise Refused(f"{code}: the table has no column {cause.name!r}, and the program no "
                           f"such variable{hint_for(cause.name)}") from None
         raise Refused(f"{code}: {cause}") from cause
