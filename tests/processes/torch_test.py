@@ -11,7 +11,7 @@ import subprocess
 import tempfile
 import unittest
 
-from harness import ROOT, run, toml
+from harness import ROOT, patience, run, toml
 from torch_environment import torch_python
 
 STEPS, ETA = 100, 0.05
@@ -71,7 +71,7 @@ def answer_of(script, question):
     """The JSON output of a script in tests/consensus, run by a Python with torch."""
     done = subprocess.run([torch_python(), str(ROOT / "tests/consensus" / script)], text=True,
                           input=json.dumps(question), capture_output=True, check=False,
-                          timeout=120)
+                          timeout=patience(120))
     if done.returncode != 0:
         raise AssertionError(done.stderr)
     return json.loads(done.stdout)

@@ -46,16 +46,22 @@ def cases_of(suite):
 
 
 class TimedResult(unittest.TextTestResult):
-    """Prints the cost of each case. Processor time includes that of its processes."""
+    """Prints the cost of each case. Processor time includes that of its processes.
+
+    It marks a failed case at once, because a timeout of ctest loses the list at the end.
+    """
 
     def startTest(self, test):
         self.began = time.monotonic(), sum(os.times()[:4])
+        self.earlier_faults = len(self.failures) + len(self.errors)
         super().startTest(test)
 
     def stopTest(self, test):
         super().stopTest(test)
         seconds, processor = time.monotonic() - self.began[0], sum(os.times()[:4]) - self.began[1]
-        self.stream.writeln(f"{seconds:6.1f} s, {processor:6.1f} s of processor time: {test.id()}")
+        has_failed = len(self.failures) + len(self.errors) > self.earlier_faults
+        self.stream.writeln(f"{seconds:6.1f} s, {processor:6.1f} s of processor time: {test.id()}"
+                            + " FAILED" * has_failed)
         self.stream.flush()
 
 
