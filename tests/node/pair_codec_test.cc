@@ -9,6 +9,7 @@
 #include <numbers>
 #include <numeric>
 
+#include "node/embedding/values/change_rule.h"
 #include "topology/random.h"
 
 namespace starling::tests::pair_codec {
@@ -225,6 +226,16 @@ TEST(Values, ASumThatIsNotFiniteIsReportedAndNotWritten) {
     EXPECT_FALSE(model.y.add(0.5, type, Model(type, more).values.bytes.data()));
     EXPECT_EQ(model.read(), expected);
   }
+}
+
+TEST(AStatistic, LosesTheRestOfTheValueThatItReplaces) {
+  Model model(bfloat16, {7.9375}), seen(bfloat16, {7.9375}), given(bfloat16, {8});
+  const double quarter_of_a_bit = 1.0 / 128;
+  model.y.add(1, float64, reinterpret_cast<const std::byte*>(&quarter_of_a_bit));
+  ASSERT_EQ(model.read(), Values{7.9375 + quarter_of_a_bit});
+  ChangeRule{.first_statistic = 0}.add(given.values.bytes.data(), seen.values.bytes.data(), 0,
+                                       model.y);
+  EXPECT_EQ(model.read(), Values{8});
 }
 
 }  // namespace starling::tests::pair_codec

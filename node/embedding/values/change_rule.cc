@@ -54,6 +54,7 @@ void ChangeRule::add(const std::byte* x, const std::byte* seen, std::uint64_t be
           y.part(first, count).add(gain, ValueType::float64, change);
         });
   apply_rule(x, seen, y, summed, y.size(), next_statistic, writer_to(y.type(), y.bytes().data()));
+  y.part(summed, y.size() - summed).forget_rest();
 }
 
 void ChangeRule::rebase(const std::byte* x, const FineValues& y, std::uint64_t begin,

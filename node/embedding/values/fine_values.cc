@@ -117,8 +117,10 @@ void FineValues::add_change(const std::byte* x, const std::byte* from) const {
 
 void FineValues::clear() const {
   std::ranges::fill(values_, std::byte{0});
-  std::ranges::fill(rest_, std::byte{0});
+  forget_rest();
 }
+
+void FineValues::forget_rest() const { std::ranges::fill(rest_, std::byte{0}); }
 
 void FineValues::round(std::uint64_t noise) const {
   Piece<float> y;

@@ -31,6 +31,7 @@ class FineValues {
   bool add(double factor, ValueType type_of_d, const std::byte* d) const;
   void add_change(const std::byte* x, const std::byte* from) const;  // y += x - from
   void clear() const;                                                // y = 0
+  void forget_rest() const;  // after writing bytes(), because it belongs to the old values
   // Moves the rest into the values, at random and without a bias.
   void round(std::uint64_t noise) const;
 
