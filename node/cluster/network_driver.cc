@@ -98,8 +98,12 @@ class GradientWorker final : public GradientExecutor {
 }  // namespace
 
 NetworkDriver::NetworkDriver(Network& network, Transport& transport,
-                             std::unique_ptr<GradientExecutor> gradients)
-    : network_(network), transport_(transport), gradients_(std::move(gradients)) {}
+                             std::unique_ptr<GradientExecutor> gradients,
+                             std::function<Instant()> time_unlocked)
+    : network_(network),
+      transport_(transport),
+      gradients_(std::move(gradients)),
+      time_unlocked_(std::move(time_unlocked)) {}
 
 NetworkDriver::NetworkDriver(Network& network, Transport& transport)
     : NetworkDriver(network, transport,
@@ -125,6 +129,12 @@ std::unique_lock<std::mutex> NetworkDriver::lock() {
   }
   last_use_ = transport_.now().count();
   return own;
+}
+
+void NetworkDriver::unlock(Lock& lock) {
+  if (time_unlocked_)
+    for (const Instant end = now() + time_unlocked_(); now() < end;) network_.poll(end - now());
+  lock.unlock();
 }
 
 void NetworkDriver::background_poll() {

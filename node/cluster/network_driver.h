@@ -39,13 +39,15 @@ class GradientExecutor {
 class NetworkDriver {
  public:
   NetworkDriver(Network& network, Transport& transport);
-  // Without a background thread, for simulations.
-  NetworkDriver(Network& network, Transport& transport,
-                std::unique_ptr<GradientExecutor> gradients);
+  // Without a background thread, for simulations. time_unlocked draws for how long that thread
+  // would poll during the next Unlocked; null: such work takes no time.
+  NetworkDriver(Network& network, Transport& transport, std::unique_ptr<GradientExecutor> gradients,
+                std::function<Instant()> time_unlocked = nullptr);
   ~NetworkDriver();
 
   // For the thread of the node. The background thread gives way at once.
   std::unique_lock<std::mutex> lock();
+  void unlock(Lock& lock);
   GradientExecutor& gradients() { return *gradients_; }
   Instant now() const { return transport_.now(); }
 
@@ -58,6 +60,7 @@ class NetworkDriver {
   std::atomic<bool> wanted_{false}, stop_{false};
   std::atomic<std::int64_t> last_use_{0};
   std::unique_ptr<GradientExecutor> gradients_;
+  const std::function<Instant()> time_unlocked_;
   std::thread thread_;
 };
 
@@ -67,7 +70,7 @@ class Unlocked {
  public:
   Unlocked(NetworkDriver& driver, std::unique_lock<std::mutex>& lock)
       : driver_(driver), lock_(lock) {
-    lock_.unlock();
+    driver_.unlock(lock_);
   }
   ~Unlocked() { lock_ = driver_.lock(); }
   Unlocked(const Unlocked&) = delete;

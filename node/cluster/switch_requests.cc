@@ -102,12 +102,13 @@ const Proposal* SwitchRequests::open() const {
   return is_open ? &state_.proposal() : nullptr;
 }
 
-// Rows may move between views, so each view has records of its own. The age of the state grows
-// with each view, also across the restart of a node.
+// Rows may move between views, so each view has records of its own. The age of a view is larger
+// than that of the one before, also across the restart of a node. That of the state does not do: it
+// may have grown while this node prepared, and then equals the age of the next view.
 void SwitchRequests::publish(Prepared record) {
   record.view = member_.started_id;
   record.age = age_of(latest_);
-  record.revision = record.refusal.empty() ? state_.age() : UINT64_MAX;
+  record.revision = record.refusal.empty() ? state_.prepared(member_.self)->age : UINT64_MAX;
   state_.merge_next(member_.self, record);
   member_.network.broadcast_state();
 }
@@ -120,8 +121,8 @@ void SwitchRequests::refuse(const std::string& reason) {
 
 const Prepared* SwitchRequests::record_of(NodeId node) const {
   const std::optional<Prepared>& record = state_.next(node);
-  return record && record->age == age_of(latest_) && record->view == member_.started_id ? &*record
-                                                                                        : nullptr;
+  if (!record || !record->refusal.empty()) return nullptr;
+  return record->age == age_of(latest_) && record->view == member_.started_id ? &*record : nullptr;
 }
 
 std::optional<std::string> SwitchRequests::refusal_of(const Proposal& request) const {

@@ -29,7 +29,7 @@ class SwitchRequests {
   // --- both require open()
   void publish(Prepared record);           // of this node, for the view that runs
   void refuse(const std::string& reason);  // for all nodes
-  // The record of a member for open() in the view that runs; null: it is missing.
+  // The record of a member for open() in the view that runs; null: missing, or a refusal.
   const Prepared* record_of(NodeId node) const;
 
   void wait_for(std::vector<NodeId> nodes);

@@ -88,13 +88,15 @@ class Teller {
   void rewires(double run_s) {
     constexpr double kCalm_s = 22, kMoment_s = 0.3;
     const auto any_node = [&] { return cast_[draw_.below(cast_.size())]; };
+    plan_.speeds.other_work_s = kMoment_s;
     std::vector<double> back_s(cast_.size(), 0);
     for (double at_s = between(2, 4); at_s < run_s - kCalm_s;) {
       if (const NodeId victim = any_node(); draw_.below(3) > 0 && back_s[victim] < at_s) {
         const double away_s = graces_.closed_s * between(0.5, 8);
         kill(victim, at_s, away_s);
         back_s[victim] = at_s + away_s + kMoment_s;
-        at_s += between(0, 2 * away_s);
+        // A return during the preparation changes the view, perhaps for the last time.
+        at_s += draw_.below(2) == 0 ? between(0, 2 * away_s) : away_s - between(0, kMoment_s);
       }
       add(Fault::Kind::change_graph, any_node(), at_s);
       const std::uint64_t pause = draw_.below(4);

@@ -73,6 +73,12 @@ void SimNode::live() {
     };
     ClusterState cluster_state(experiment_.graph, experiment_.removed);
     Network network(std::move(network_setup), cluster_state, transport_);
+    RandomStream work(options_.seed, Purpose::simulation, 1 + options_.self,
+                      0x20000 + options_.start);
+    const auto time_of_other_work = [&] {
+      return std::chrono::duration_cast<Instant>(
+          std::chrono::duration<double>(options_.speeds.other_work_s * work.uniform()));
+    };
     NetworkDriver driver(
         network, transport_,
         std::make_unique<VirtualGradients>(
@@ -80,7 +86,8 @@ void SimNode::live() {
             GradientTimes(options_.speeds, options_.self,
                           RandomStream(options_.seed, Purpose::simulation, 1 + options_.self,
                                        0x10000 + options_.start)),
-            relative_rows));
+            relative_rows),
+        time_of_other_work);
     if (participant_setup.checkpoints)
       participant_setup.checkpoints->on_write = [&](std::uint64_t) {
         // As the thread of the driver does in a process.

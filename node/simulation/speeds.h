@@ -16,6 +16,8 @@ struct Speeds {
   Kind kind = Kind::exponential;
   double gradient_s = 0;          // the mean on a normal node; 0: no time
   std::map<NodeId, double> slow;  // these nodes take this many times as long
+  // The longest time of other work, such as the weights of a view. Frames arrive meanwhile.
+  double other_work_s = 0;
 
   double slowest_gradient_s() const;  // the mean on the slowest node
 

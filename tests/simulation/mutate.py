@@ -69,6 +69,11 @@ BUGS = {
         "repair_.size() + applied_",
         "0",
     ),
+    "record_with_the_age_of_the_next_view": (
+        "node/cluster/switch_requests.cc",
+        "state_.prepared(member_.self)->age",
+        "state_.age()",
+    ),
     "switch_not_announced": (
         "node/cluster/membership/membership.cc",
         "state_.merge_in_force(made)",

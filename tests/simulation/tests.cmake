@@ -374,6 +374,7 @@ function(bug_against_rule name rule)
   simulation_bug(${name} ${ARGN})
   set_property(TEST simulation.finds_${name} PROPERTY PASS_REGULAR_EXPRESSION "${rule}")
 endfunction()
+bug_against_rule(record_with_the_age_of_the_next_view "switches: " rewires 3..3 1..500)
 bug_against_rule(blank_disk_votes "restart: .* although" latecomers 3..7 1..100 ${long_run})
 bug_against_rule(better_checkpoint_deleted "restart: .* not kept" latecomers 3..7 1..100
   ${long_run})
