@@ -59,7 +59,8 @@ def second_half(other):
     print(f"pair {pair} recognizes {correct:.1%} of new images of all digits.")
 
 
-ours, theirs = multiprocessing.Pipe()
-multiprocessing.Process(target=second_half, args=[theirs]).start()
-theirs.close()  # if the other process fails, this one does not wait for it
-first_half(ours)
+if __name__ == "__main__":  # the other process may import this file
+    ours, theirs = multiprocessing.Pipe()
+    multiprocessing.Process(target=second_half, args=[theirs]).start()
+    theirs.close()  # if the other process fails, this one does not wait for it
+    first_half(ours)
