@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <mutex>
+#include <utility>
 
 #include "node/cluster/network/farewell.h"
 #include "node/cluster/network/handshake.h"
