@@ -48,7 +48,7 @@ MAY_DETACH = (
 MAY_UNLOCK = (
     "consensus/objectives/hogwild.cc",  # the locks of all cache lines of a row
     "node/cli/forks.cc",  # the handlers of fork()
-    "node/cluster/network_driver.h",  # Unlocked, the scope for all others
+    "node/cluster/network_driver.cc",  # Unlocked, the scope for all others
 )
 
 # The fields of a contract comment. Each begins its own line.
