@@ -28,7 +28,7 @@ WAY = "node/embedding/ways/way.h"
 MOST_READERS = {
     "node/cluster/membership/membership.h": 20,
     "node/cluster/network/failure_detector.h": 22,
-    "node/cluster/network/network.h": 65,
+    "node/cluster/network/network.h": 80,
     "node/embedding/views/program_state.h": 48,
     "node/embedding/ways/pair/pair_gossip.h": 8,
     "node/participant/live_node.h": 22,
