@@ -326,6 +326,7 @@ class Progress:
 def simulate(jobs: list[Job], at_once: int, speeds: Speeds) -> None:
     """Adds a run to the variant of each job. When this returns or raises, all processes ended."""
     waiting, running, progress = collections.deque(jobs), {}, Progress(len(jobs))
+    started: list[Process] = []  # Ctrl-C may come before a new process is in `running`
     with tempfile.TemporaryDirectory(prefix="starling-") as scratch:
         try:
             while waiting or running:
@@ -333,7 +334,8 @@ def simulate(jobs: list[Job], at_once: int, speeds: Speeds) -> None:
                     job = waiting.popleft()
                     file = pathlib.Path(scratch, str(len(waiting)))
                     with open(file, "wb") as output, open(f"{file}.errors", "wb") as errors:
-                        running[Process(job.command, stdout=output, stderr=errors)] = job, file
+                        process = Process(job.command, started, stdout=output, stderr=errors)
+                    running[process] = job, file
                 with contextlib.suppress(TimeoutError):
                     process = next(as_they_end(list(running), 0.5))
                     job, file = running.pop(process)
@@ -344,7 +346,7 @@ def simulate(jobs: list[Job], at_once: int, speeds: Speeds) -> None:
                     file.unlink()
                 progress.show(len(jobs) - len(waiting) - len(running))
         finally:
-            end(list(running), seconds=0)
+            end(started, seconds=0)
             progress.finish()
 
 
