@@ -10,6 +10,7 @@ from tidy_rules import project_files
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 MANUAL = sorted(ROOT.glob("docs/**/*.md"))
 PAGES = [*sorted(ROOT.glob("*.md")), *MANUAL, ROOT / "data/README.md"]
+FIRST_SCREEN = 40  # lines
 WORDS_OF_AN_HOUR = 13_000
 
 
@@ -71,10 +72,10 @@ class Documents(unittest.TestCase):
             with self.subTest(page=page.name):
                 self.assertEqual(broken_links(page, page.read_text("utf-8")), [])
 
-    def test_the_readme_has_commands_that_install_run_and_test(self):
-        lines = commands(ROOT / "README.md")
+    def test_the_first_screen_of_the_readme_installs_runs_and_tests(self):
+        screen = (ROOT / "README.md").read_text("utf-8").splitlines()[:FIRST_SCREEN]
         for command in "pip install", "starling demo", "tools/quickstart", "tools/test":
-            self.assertTrue(any(line.startswith(command) for line in lines), command)
+            self.assertTrue(any(line.startswith(command) for line in screen), command)
 
     def test_the_index_lists_every_page_and_the_readme_every_guide(self):
         index = ROOT / "docs/index.md"
