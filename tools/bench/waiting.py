@@ -7,8 +7,8 @@ A message takes a tenth of a gradient. Random times give medians of nine runs. T
 brackets come from an independent program. It uses gradients of any age, and so do these runs.
 
 Writes  Markdown tables to stdout. A time is a number of gradients on a normal node.
-Exits   with 1 if bsp is 5 % away from its reference or another mode is 20 % slower than its own,
-        with 2 on a bad option, and otherwise with 0.
+Exits   with 0 if all times are as close to the reference as promised, with 1 if not, with 2 on a
+        bad option.
 """
 
 import json
@@ -79,8 +79,7 @@ def table(programs, title, rows, settings, seeds):
         cells = []
         for (mode, more), reference in zip(MODES.items(), references):
             time = gradients_until_target(programs, options, {**settings, **more}, seeds)
-            excess = time / reference - 1  # only with bsp is a shorter time a fault, too
-            off = (abs(excess) if mode == "bsp" else excess) > CLOSE[mode]
+            off = abs(time / reference - 1) > CLOSE[mode]
             far += off
             cells += [f"{time:.0f}" + " (!)" * off, str(reference)]
         print(f"| {what} | " + " | ".join(cells) + " |", flush=True)
