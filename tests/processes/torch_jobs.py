@@ -19,6 +19,9 @@ from harness import patience, scratch, until
 
 torch.set_num_threads(1)
 torch.optim.SGD([torch.zeros(1)], lr=1).step()  # the first optimizer imports a lot
+# After a fork, PyTorch replaces its thread pool at the first use, without a lock. FSDP can start
+# eight threads of autograd at once, and one then finds no pool and aborts. So use it first.
+os.register_at_fork(after_in_child=lambda: torch.set_num_threads(1))
 
 WAYS = ({}, {"shared.mixing.steps": 1}, {"shared.synchrony.mode": "pairwise"})
 
