@@ -1,6 +1,7 @@
 #include "node/cluster/network_driver.h"
 
 #include <condition_variable>
+#include <exception>
 #include <optional>
 #include <utility>
 
@@ -132,7 +133,7 @@ std::unique_lock<std::mutex> NetworkDriver::lock() {
 }
 
 void NetworkDriver::unlock(Lock& lock) {
-  if (time_unlocked_)
+  if (time_unlocked_ && std::uncaught_exceptions() == 0)
     for (const Instant end = now() + time_unlocked_(); now() < end;) network_.poll(end - now());
   lock.unlock();
 }

@@ -26,7 +26,7 @@ ProgramView::ProgramView(ProgramContext& context, RunParameters parameters)
                                             context.result.switches);
 }
 
-ProgramView::~ProgramView() {
+ProgramView::~ProgramView() noexcept(false) {
   Lock lock = cluster_.driver.lock();
   const bool is_half_done = !exchanges_.empty() && exchanges_.back()->half_done();
   if (!exchanges_.empty()) program_.calls->last_mean.extend(exchanges_.back()->complete_values());

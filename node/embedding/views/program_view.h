@@ -18,7 +18,7 @@ namespace starling::embedding {
 class ProgramView {
  public:
   ProgramView(ProgramContext& context, RunParameters parameters);
-  ~ProgramView();
+  ~ProgramView() noexcept(false);  // the simulator may kill the node while its way computes
   ProgramView(const ProgramView&) = delete;
   ProgramView& operator=(const ProgramView&) = delete;
 
