@@ -179,8 +179,7 @@ int body(const Arguments& arguments) {
     const timespec now{};
     return sigtimedwait(&sighup, nullptr, &now) == SIGHUP;
   };
-  // SIGINT ends the run, SIGTERM the part of this node.
-  options.signal = [caught = catch_signals()] { return static_cast<int>(*caught); };
+  options.end_request = [caught = catch_signals()] { return request_of_signal(*caught); };
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);  // a file at its size limit is a write error
   std::signal(SIGTTOU, SIG_IGN);  // a terminal could stop a node in the background that prints

@@ -11,15 +11,11 @@
 #include "node/cluster/network/neighbor.h"
 #include "node/cluster/network/network.h"
 #include "node/cluster/rare_branch.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
 namespace {
-constexpr Instant kGuestIsGone = std::chrono::seconds(10);
-constexpr Instant kUnusedCopy = std::chrono::minutes(2);  // no guest is that slow
-constexpr Instant kRequestAgain = std::chrono::seconds(2);
-constexpr Instant kNextDonor = std::chrono::seconds(5);
-constexpr Instant kTrainerConnects = std::chrono::seconds(1);
 constexpr std::uint64_t kMaxModelBytes = std::uint64_t{1} << 40;
 constexpr std::uint64_t kMostReserved = 1 << 24;            // on the word of a donor alone
 constexpr std::uint64_t kFirstParts = 8, kMostParts = 512;  // in flight
@@ -75,7 +71,7 @@ void ModelDonor::on_ask(Sessions& sessions, Neighbor& from, std::uint64_t offset
 }
 
 void ModelDonor::add_request(const NetworkUpdate::Ask& request, Instant now) {
-  if (now - used_at_ > kGuestIsGone) unfinished_.clear();
+  if (now - used_at_ > timings.guest_is_gone) unfinished_.clear();
   // A new copy would make a slow guest begin again, so the others share its copy.
   if (model_.empty() || (request.offset == 0 && unfinished_.empty())) needs_copy_ = true;
   if (request.offset == 0) unfinished_.insert(request.from);
@@ -85,7 +81,7 @@ void ModelDonor::add_request(const NetworkUpdate::Ask& request, Instant now) {
 
 // A guest asks again and again until the last part has arrived.
 void ModelDonor::drop_unused_copy(Instant now) {
-  if (now - used_at_ > (unfinished_.empty() ? kGuestIsGone : kUnusedCopy))
+  if (now - used_at_ > (unfinished_.empty() ? timings.guest_is_gone : timings.unused_copy))
     discard(std::exchange(model_, {}));
 }
 
@@ -143,18 +139,18 @@ bool ModelFetch::awaits_trainer(const Network& network, NodeId donor, Instant no
   if (!news || news->counts_of(donor).made > 0) return false;
   if (!first_poll_at_) first_poll_at_ = now;
   const Instant patience = news->made() > 0 ? network.options.grace : Instant(0);
-  return now - *first_poll_at_ < std::clamp(patience, kTrainerConnects, kNextDonor);
+  return now - *first_poll_at_ < std::clamp(patience, timings.trainer_connects, timings.next_donor);
 }
 
 void ModelFetch::poll(Network& network, const std::vector<NodeId>& donors, Instant now) {
   if (complete_ || donors.empty()) return;
   if (!donor_ && awaits_trainer(network, donors[0], now)) return;
   if (!donor_ || std::ranges::count(donors, *donor_) == 0) return begin(donors[0], network, now);
-  if (model_.empty() && now - begun_at_ >= kNextDonor)
+  if (model_.empty() && now - begun_at_ >= timings.next_donor)
     for (const NodeId donor : donors)
       if (rare<"a guest asks a second donor">(!asked_.contains(donor)))
         return begin(donor, network, now);
-  if (now - requested_at_ < kRequestAgain) return;
+  if (now - requested_at_ < timings.ask_again) return;
   requested_at_ = now;
   ask(network, *donor_, model_.size());
 }

@@ -1,6 +1,7 @@
 #include "node/cluster/switching.h"
 
 #include <xxhash.h>
+#include <cmath>
 
 #include <set>
 
@@ -8,6 +9,7 @@
 #include "node/cli/error.h"
 #include "node/cli/invariant.h"
 #include "node/cluster/rare_branch.h"
+#include "node/cluster/timings.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 
@@ -16,8 +18,6 @@ namespace starling::cluster {
 namespace {
 
 constexpr Instant kReadEvery = std::chrono::milliseconds(100);
-// Several calls of both ends fit into this time, also if each runs into its limit.
-constexpr std::chrono::seconds kTimeForNewEdges{30};
 
 std::uint64_t key_of(const Proposal& p) {
   const std::uint64_t order[] = {p.sequence, p.origin};
@@ -146,13 +146,13 @@ std::vector<NodeId> Switching::unconnected_members() const {
         (state_.last_known({u, v}).up() && (!is_own || network.in_session(u + v - self))))
       continue;
     ends.insert({u, v});
-    if (!is_own || member_.now() - *prepared_->records_at < kTimeForNewEdges) continue;
+    if (!is_own || member_.now() - *prepared_->records_at < timings.new_edges) continue;
     rare<"a new edge of a switch does not connect">();
     const std::string error = network.last_error(u + v - self).text;
-    throw SettingsError("nodes " + std::to_string(u) + " and " + std::to_string(v) +
-                        " have not connected within " + std::to_string(kTimeForNewEdges.count()) +
-                        " s" + (error.empty() ? "" : " (" + error + ")") +
-                        "; use a graph without this edge");
+    throw SettingsError(
+        "nodes " + std::to_string(u) + " and " + std::to_string(v) + " have not connected within " +
+        std::to_string(std::lround(in_seconds(timings.new_edges))) + " s" +
+        (error.empty() ? "" : " (" + error + ")") + "; use a graph without this edge");
   }
   ends.erase(self);
   return {ends.begin(), ends.end()};

@@ -24,7 +24,7 @@ struct LocalSettings {
   std::string solver = "gradient";
   double grace = 1, silence_limit = 5, grace_max = 30;
   std::uint64_t link_window = 128 << 20;
-  double start_limit = 60, hold_limit = 60, stall_limit = 3600;
+  double start_limit = 60, hold_limit = 60, stall_limit = 3600, notice = 30;
   std::string data, labels, site;
   std::uint64_t min_rows = 0, min_level_rows = 0;  // 0: not given
   std::string data_store, test_data, test_labels, switch_file, secret_key_file, bind;
@@ -70,6 +70,10 @@ struct LocalSettings {
         "seconds to wait for a neighbor that is alive but sends no vector; 0: no limit. A program "
         "has none by default, except 600 s while others wait at their end")
         .from(0, 1e9);
+    key("notice", notice,
+        "seconds from SIGTERM until the host is gone; a program that leaves hands over its steps "
+        "until 15 s before that, or for the first half")
+        .above(0, kDay);
     key("on_jump", on_jump,
         "in pairwise gossip: a change that makes x 100 times larger; auto: drop in an open job or "
         "with attach, else keep and warn")

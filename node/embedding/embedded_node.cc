@@ -1,6 +1,5 @@
 #include "node/embedding/embedded_node.h"
 
-#include <csignal>
 #include <cstring>
 
 namespace starling::embedding {
@@ -74,7 +73,7 @@ EmbeddedNode::EmbeddedNode(Options options, const void* x) : ProgramNode(std::mo
 }
 
 EmbeddedNode::~EmbeddedNode() {
-  signal_ = SIGKILL;
+  end_request_ = EndRequest::abort;
   slot_.close();
   join();
 }
@@ -121,7 +120,9 @@ EmbeddedNode::Status EmbeddedNode::answer(double value, const void* gradient) {
 // Without its function, the node can make no further step.
 EmbeddedNode::Status EmbeddedNode::close(bool leave, milliseconds limit) {
   if (!std::exchange(closing_, true)) {
-    signal_ = has_function() ? SIGKILL : leave ? SIGTERM : SIGINT;
+    end_request_ = has_function() ? EndRequest::abort
+                   : leave        ? EndRequest::leave
+                                  : EndRequest::stop;
     slot_.close();
   }
   return slot_.wait_for_finish(limit) ? Status::ok : Status::busy;
@@ -175,7 +176,7 @@ int EmbeddedNode::take_steps(const starling_local_steps& steps, void* x) {
     count_step();
   }
   if (!submitted_) submitted_ = ask(x);
-  if (signal_ == SIGKILL) return 1;
+  if (end_request_ == EndRequest::abort) return 1;
   // After close(), the node mixes without steps of its own until all nodes have agreed to end.
   if (submitted_) std::memcpy(x, submitted_, bytes());
   if (options_.precision == STARLING_FLOAT32)

@@ -1,7 +1,6 @@
 #include "node/embedding/mixing_node.h"
 
 #include <cmath>
-#include <csignal>
 #include <utility>
 
 #include "node/cli/error.h"
@@ -28,7 +27,7 @@ MixingNode::MixingNode(Options options, const Extras& extras, const void* x)
 }
 
 MixingNode::~MixingNode() {
-  signal_ = SIGKILL;
+  end_request_ = EndRequest::abort;
   program_.slot.wake_node();
   join();
 }
@@ -46,8 +45,8 @@ MixingNode::Status MixingNode::wait(void* x, std::chrono::milliseconds limit) {
   if (!x) return Status::ok;
   pending_ = false;
   std::optional<Answer> answer = program_.slot.take_answer();
-  if (std::exchange(finishes_, false) && !answer && program_.model_at_stop.owner)
-    answer = {program_.model_at_stop, {}};
+  if (std::exchange(finishes_, false) && !answer && program_.end.model_at_stop.owner)
+    answer = {program_.end.model_at_stop, {}};
   auto call = std::exchange(open_call_, nullptr);
   if (!answer) return call ? name_closers(end_status()) : end_status();
   if (!answer->refusal.empty()) {
@@ -152,7 +151,7 @@ MixingNode::Status MixingNode::start_finish(const void* x, double weight) {
   if (pending_) return why_not_now().value_or(Status::refused);
   const Status status = submit({Kind::finish, 0, 0, options_.dimension, extras_.type}, x, weight);
   // After `starling stop`, the nodes have agreed on a model without their programs.
-  const bool is_stopped = status == Status::ended && !closing_ && program_.model_at_stop.owner;
+  const bool is_stopped = status == Status::ended && !closing_ && program_.end.model_at_stop.owner;
   has_result_ = true;
   pending_ = finishes_ = status == Status::ok || is_stopped;
   return is_stopped ? Status::ok : status;
@@ -216,8 +215,9 @@ MixingNode::Status MixingNode::end_neighbor_call(std::shared_ptr<const NeighborC
 }
 
 MixingNode::Status MixingNode::name_closers(Status status) {
-  if (status == Status::ended && !closing_ && !program_.closers.empty())
-    refuse(name_nodes(program_.closers) + " closed the run and did not make this neighbor call");
+  if (status == Status::ended && !closing_ && !program_.end.closers.empty())
+    refuse(name_nodes(program_.end.closers) +
+           " closed the run and did not make this neighbor call");
   return status;
 }
 
@@ -249,26 +249,20 @@ MixingNode::Status MixingNode::start_import(const std::byte* vectors, const Kept
   return submit([=, this] { import_kept(program_, vectors, counts); });
 }
 
-// If mixes do not wait for slow programs, these still have steps to make when a fast one closes.
 MixingNode::Status MixingNode::close(bool leave, std::chrono::milliseconds limit) {
   if (!std::exchange(closing_, true)) {
-    program_.closed = true;
-    if (!leave && opened_ && !program_.in_lockstep)
-      program_.says_goodbye = true;
-    else
-      signal_ = leave ? SIGTERM : SIGINT;
+    end_request_ = program_.end.close(leave, opened_ && !program_.in_lockstep);
     program_.slot.wake_node();
   }
   if (!program_.slot.wait_for_finish(limit)) return Status::busy;
   // A program far from a mismatch may have completed its last call.
-  if (exit_code() == cli::exit_code(ExitCode::usage)) refuse(program_.mismatch);
+  if (exit_code() == cli::exit_code(ExitCode::usage)) refuse(program_.end.failure());
   return Status::ok;
 }
 
 MixingNode::Status MixingNode::end(std::chrono::milliseconds limit) {
   if (!std::exchange(closing_, true)) {
-    program_.ends_at_once = true;
-    signal_ = SIGINT;
+    end_request_ = program_.end.end_at_once();
     program_.slot.wake_node();
   }
   return close(false, limit);

@@ -81,7 +81,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     result.mixing.step_size = context_ ? context_->start_step_size() : 0;
     if (growth_.deserves_warning()) result.warning = execution::doubt_about_growth(settings);
     if (!settings.privacy.on()) return;
-    // An earlier process of this node may have worked in all steps. See Participant::run().
+    // An earlier process of this node may have worked in all steps. See Participant.
     const auto per_step = static_cast<std::uint64_t>(settings.algorithm.local_steps);
     result.epsilon = privacy_epsilon(settings.privacy, settings.algorithm.batch, options_.samples,
                                      first_step_ * per_step + use_.computed);
@@ -104,7 +104,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     require(answer.refusal.empty(), "all nodes of an algorithm make the same calls");
     if (!context_) return begin(answer.values.bytes);
     if (finishes_) {
-      program_->says_goodbye = true;
+      program_->end.say_goodbye();
       return;
     }
     MixOperation<Real>& mix = *std::exchange(mix_, nullptr);
@@ -136,7 +136,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     }
     const std::uint64_t step = context_->step();
     Vector<Real>& x = context_->state("x");
-    finishes_ = step >= options_.settings.stop.steps || program_->must_finish;
+    finishes_ = step >= options_.settings.stop.steps || program_->end.must_finish();
     if (growth_.explodes() || (finishes_ && growth_.has_grown()))
       throw RunError(execution::why_objective_has_grown(options_.settings));
     if (finishes_) return submit(Kind::finish, x);

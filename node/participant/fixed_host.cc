@@ -105,7 +105,7 @@ void follow_later_book(Process& process, Growth growth) try {
     if (std::ranges::binary_search(following.removed, options.id))
       process.log->warn("the cluster has grown without this node, which asks to join again");
     options.book = await_book(config, options.meet, options.id, following,
-                              [&] { return process.control->signal(); });
+                              [&] { return process.control->end_request(); });
     growth.has_model &= options.book.number == next;
     config = with_nodes(config, options.book.ids);
   }

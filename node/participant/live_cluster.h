@@ -8,7 +8,7 @@
 
 namespace starling::participant {
 
-// The parts of a running node, for a program that needs no Participant.
+// The parts of a running node. The pool must outlive the transport, whose frames refer to it.
 struct LiveCluster {
   const ParticipantOptions& options;
   ClusterState& state;

@@ -60,7 +60,7 @@ struct Run {
     p.awaited = options.awaited;
     p.isolation = options.isolation;
     p.kill_at = options.kill_at;
-    p.signal = [this] { return process.control->signal(); };
+    p.end_request = [this] { return process.control->end_request(); };
     p.switch_command = [this] { return process.control->take_switch(); };
     p.on_switch = [this](const SwitchReport& report) { board.report(report); };
     p.audit = writer(spdlog::level::debug);
@@ -76,6 +76,7 @@ struct Run {
     p.on_view_start = [this, &experiment](const ViewStart& start) {
       begin_view(start, experiment);
     };
+    p.on_state = [this](const char* state) { board.set_membership(state); };
     p.on_waiting = [this] {
       host.use_view(nullptr);
       board.observe(place.state, network);
@@ -97,9 +98,34 @@ struct Run {
     folder.continue_at(was_over && !has_resumed ? 0 : step);
   }
 
+  bool mixes_in_place() const {
+    const HostProgram* const program = process.options.program;
+    return (program && program->run) || process.config.shared.synchrony.pairwise();
+  }
+
+  void log_start(const RunParameters& parameters) const {
+    spdlog::logger& log = *process.log;
+    const std::string& why = parameters.algorithm.reason;
+    log.info("running with {} of {} nodes, algorithm {}{}", parameters.matrix.graph.nodes(),
+             place.state.listed().size(), parameters.algorithm.kind,
+             why.empty() ? "" : " (auto: " + why + ")");
+    if (!parameters.step_doubt.empty()) log.warn("{}", parameters.step_doubt);
+    if (const auto& route = parameters.mix.sum)
+      log.info("exact sums: route {}, gossip steps {}", route->name(), route->steps);
+    log.debug(
+        "running: nodes={} mixing_steps={} contraction={:.4g} step_size={:.6g} smoothness={:.6g} "
+        "strong_convexity={:.6g}",
+        parameters.matrix.graph.nodes(), parameters.mix.steps(), parameters.mix.contraction,
+        parameters.step_size, parameters.constants.smoothness,
+        parameters.constants.strong_convexity);
+    const WeightNote& note = parameters.matrix.note;
+    log.debug("weights={}{}{}", note.rule, note.why.empty() ? "" : ": ", note.why);
+  }
+
   void begin_view(const ViewStart& start, const Experiment& experiment) {
     const NodeFolder& folder = *process.folder;
     host.use_view(&start.view);
+    if (!has_begun && !mixes_in_place()) log_start(start.parameters);
     if (!has_begun) take_over_folder(start.step, experiment);
     const bool is_first = !std::exchange(has_begun, true) && !process.grown;
     if (const auto step = is_first ? unfinished_step(folder.path()) : std::nullopt;
@@ -136,7 +162,7 @@ struct Run {
                   }};
   const JoinHandshake::Stay stay = JoinHandshake::attach(place.join, network, *network.roster);
   NetworkDriver driver{network, place.transport};
-  std::optional<Participant> participant;  // nothing: it mixes in place
+  std::uint64_t last_step = 0;  // of a Participant
 };
 
 void close_ledger(PrivacyLedger& ledger, ParticipantResult& result, const NodeFolder& folder,
@@ -180,26 +206,6 @@ template <class Real>
 ParticipantResult run_participant(const Config& config, const Experiment& experiment, Run& run,
                                   LocalObjective* local, NodeFolder& folder, NodeReport& report,
                                   const HostProgram* program, spdlog::logger& log) {
-  run.participant.emplace(run.participation, run.place.state, run.network, run.driver,
-                          run.place.transport, run.place.pool);
-  const auto joined = run.participant->join(local ? local->objective.get() : nullptr);
-  if (!joined) return run.participant->result_without_view();
-  const RunParameters& parameters = *joined;
-  const Settings& settings = config.shared;
-  const std::string& why = parameters.algorithm.reason;
-  log.info("running with {} of {} nodes, algorithm {}{}", parameters.matrix.graph.nodes(),
-           run.place.state.listed().size(), parameters.algorithm.kind,
-           why.empty() ? "" : " (auto: " + why + ")");
-  if (!parameters.step_doubt.empty()) log.warn("{}", parameters.step_doubt);
-  if (const auto& route = parameters.mix.sum)
-    log.info("exact sums: route {}, gossip steps {}", route->name(), route->steps);
-  log.debug(
-      "running: nodes={} mixing_steps={} contraction={:.4g} step_size={:.6g} smoothness={:.6g} "
-      "strong_convexity={:.6g}",
-      parameters.matrix.graph.nodes(), parameters.mix.steps(), parameters.mix.contraction,
-      parameters.step_size, parameters.constants.smoothness, parameters.constants.strong_convexity);
-  const WeightNote& note = parameters.matrix.note;
-  log.debug("weights={}{}{}", note.rule, note.why.empty() ? "" : ": ", note.why);
   std::size_t num_logged = 0;
   bool estimate_logged = false;
   const auto log_mixing = [&](std::span<const Mismatch> mismatches,
@@ -212,36 +218,38 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
       log.warn("step {}: {}", mismatches[num_logged].step, mismatches[num_logged].what);
   };
   // Only the program knows the objective of its own steps.
-  const bool knows_no_value = settings.objective.kind == "program";
+  const bool knows_no_value = config.shared.objective.kind == "program";
   constexpr double kUnknown = std::numeric_limits<double>::quiet_NaN();
-  ParticipantResult result = run.participant->run<Real>(
-      parameters,
-      [&](ParticipantReport now) {
-        if (knows_no_value) now.progress.objective = kUnknown;
-        log_mixing(now.mismatches, now.estimate);
-        report.update(now);
-        run.board.report(now);
-        if (program) program->on_report(now);
-      },
-      [&](Context<Real>& context, const ParticipantResult& now) {
-        const auto& x = context.state("x");
-        if (program && !now.lost)
-          program->on_end(
-              std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))),
-              now);
-        const bool unfinished = now.lost || now.status == RunStatus::failed;
-        save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
-                         local ? *local : run.participation.own_rows->local(), now,
-                         unfinished ? std::optional(now.reason) : std::nullopt, run.has_resumed,
-                         run.participation.self, folder, log);
-        if (now.lost)
-          return log.info("the last model, of step {}, is in {}", now.steps,
-                          folder.file("model.safetensors"));
-        folder.try_to([&] {
-          write_contraction(folder.file("contraction.safetensors"), context.recorder().records());
-        });
-        folder.append_events(now.events);
-      });
+  const auto tell = [&](ParticipantReport now) {
+    if (knows_no_value) now.progress.objective = kUnknown;
+    log_mixing(now.mismatches, now.estimate);
+    report.update(now);
+    run.board.report(now);
+    if (program) program->on_report(now);
+  };
+  const auto deliver = [&](Context<Real>& context, const ParticipantResult& now) {
+    const auto& x = context.state("x");
+    if (program && !now.lost)
+      program->on_end(
+          std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))), now);
+    const bool unfinished = now.lost || now.status == RunStatus::failed;
+    save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
+                     local ? *local : run.participation.own_rows->local(), now,
+                     unfinished ? std::optional(now.reason) : std::nullopt, run.has_resumed,
+                     run.participation.self, folder, log);
+    if (now.lost)
+      return log.info("the last model, of step {}, is in {}", now.steps,
+                      folder.file("model.safetensors"));
+    folder.try_to([&] {
+      write_contraction(folder.file("contraction.safetensors"), context.recorder().records());
+    });
+    folder.append_events(now.events);
+  };
+  const LiveCluster cluster{run.participation,   run.place.state, run.network, run.driver,
+                            run.place.transport, run.place.pool,  tell,        {}};
+  ParticipantResult result =
+      Participant<Real>(cluster, local ? local->objective.get() : nullptr, run.last_step, deliver)
+          .run();
   result.warning = with_column_names(result.warning, experiment.data, result.progress);
   if (knows_no_value) result.progress.objective = kUnknown;
   const auto& mixing = result.mixing;
@@ -381,7 +389,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
 
   try {
     ParticipantResult result =
-        in_place || config.shared.synchrony.pairwise()
+        run.mixes_in_place()
             ? run_in_place(config, experiment, run, local.get(), folder, report, options, log)
         : config.shared.precision == Precision::float32
             ? run_participant<float>(config, experiment, run, local.get(), folder, report, program,
@@ -392,13 +400,12 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
     return conclude(process, experiment, run, report, result);
   } catch (const std::exception& error) {
     const ExitCode kind = exit_code_of(error);
-    const int signal = process.control->signal();
-    const int code =
-        kind == ExitCode::lost && signal != 0 ? signal_exit_code(signal) : exit_code(kind);
+    const EndRequest request = process.control->end_request();
+    const int code = kind == ExitCode::lost && request != EndRequest::none ? exit_code(request)
+                                                                           : exit_code(kind);
     log.error("{}", error.what());
-    if (const Lock lock = run.driver.lock(); options.signal() != SIGKILL)
-      leave_failed(run.network, run.participation, run.participant ? run.participant->step() : 0,
-                   code, reason_of(error));
+    if (const Lock lock = run.driver.lock(); request != EndRequest::abort)
+      leave_failed(run.network, run.participation, run.last_step, code, reason_of(error));
     report.finish(ParticipantResult{}, run.drops(), code, error.what());
     return NodeEnd{code, error.what()};
   }

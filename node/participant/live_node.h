@@ -33,11 +33,11 @@ struct HostProgram {
 
 struct LiveNodeOptions {
   std::uint32_t id = 0;
-  std::string id_source;                           // "--id", "SLURM_PROCID", for the log
-  std::string out;                                 // the run folder
-  bool progress_lines = false;                     // JSON lines on stdout, several per second
-  std::function<int()> signal = [] { return 0; };  // ParticipantOptions::signal
-  std::function<Config()> reload;                  // reads the configuration again
+  std::string id_source;        // "--id", "SLURM_PROCID", for the log
+  std::string out;              // the run folder
+  bool progress_lines = false;  // JSON lines on stdout, several per second
+  AskForEnd end_request = [] { return EndRequest::none; };
+  std::function<Config()> reload;  // reads the configuration again
   // Whether somebody has asked for that since the last call.
   std::function<bool()> reload_requested = [] { return false; };
   std::string meet;                      // the meeting folder; empty: address book

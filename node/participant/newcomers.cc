@@ -77,7 +77,7 @@ void Newcomers::write_next_book(const Config& running, const std::vector<NodeId>
 }
 
 MeetingBook enter_meeting(const Config& config, const std::string& folder, NodeId id,
-                          const std::function<int()>& signal) {
+                          const AskForEnd& end_request) {
   const NodeId nodes = config.shared.topology.nodes;
   const std::vector<std::uint32_t> books = book_numbers(folder);
   const auto running = books.empty() ? MeetingFolder::running_book(folder, id < nodes ? nodes : 0)
@@ -90,16 +90,16 @@ MeetingBook enter_meeting(const Config& config, const std::string& folder, NodeI
     throw ConfigError("id = " + std::to_string(id) + ": the ids of the running cluster end at " +
                       std::to_string(running->ids - 1) + "; use one of the next");
   if (id >= running->ids) make_experiment(with_nodes(config, id + 1), id);
-  return await_book(config, folder, id, *running, signal);
+  return await_book(config, folder, id, *running, end_request);
 }
 
 MeetingBook await_book(const Config& config, const std::string& folder, NodeId id, MeetingBook book,
-                       const std::function<int()>& signal) {
+                       const AskForEnd& end_request) {
   const auto began = Clock::now();
   for (auto asked_at = began;; std::this_thread::sleep_for(kBetweenRequests)) {
     while (const auto next = book_after(folder, book)) book = *next;
     if (has_id(book, id)) return book;
-    if (signal() != 0)
+    if (end_request() != EndRequest::none)
       throw LostError("stopped by a signal or command before this node could join");
     if (Clock::now() - began > std::chrono::duration<double>(config.local.start_limit))
       throw LostError("start_limit = " + config.values.at("local.start_limit").toml +

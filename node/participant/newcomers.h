@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "node/cli/end_request.h"
 #include "node/discovery/meeting_book.h"
 #include "node/participant/larger_cluster.h"
 
@@ -49,14 +50,13 @@ class Newcomers {
 // The book with which a process begins: that of the running cluster, or else the configured one.
 // Waits for a book with this id, if the cluster runs without it.
 //
-// signal    as in ParticipantOptions
 // Errors    ConfigError if the cluster cannot have this id; as await_book().
 MeetingBook enter_meeting(const Config& config, const std::string& folder, NodeId id,
-                          const std::function<int()>& signal);
+                          const AskForEnd& end_request);
 
 // The latest book from `book` on, as soon as that has this id.
-// Errors    LostError after local.start_limit, after a signal, or if the job has ended.
+// Errors    LostError after local.start_limit, after a request to end, or if the job has ended.
 MeetingBook await_book(const Config& config, const std::string& folder, NodeId id, MeetingBook book,
-                       const std::function<int()>& signal);
+                       const AskForEnd& end_request);
 
 }  // namespace starling::participant

@@ -2,7 +2,6 @@
 
 #include <spdlog/spdlog.h>
 
-#include <csignal>
 #include <utility>
 
 #include "node/cli/error.h"
@@ -10,8 +9,8 @@
 namespace starling::participant {
 
 NodeControl::NodeControl(const Config& config, NodeId id, const std::string& node_folder,
-                         std::function<int()> signal)
-    : signal_(std::move(signal)), files_(node_folder) {
+                         AskForEnd of_owner)
+    : of_owner_(std::move(of_owner)), files_(node_folder) {
   board_.begin_cluster(config, id);
   if (!config.local.web.empty()) {
     page_.emplace(config.local.web, config.local.web_token_file);
@@ -33,11 +32,9 @@ void NodeControl::use_log(spdlog::logger& log) {
   if (page_) log.info("live page: {}", snapshot().web);
 }
 
-int NodeControl::signal() {
-  const int own = signal_();
-  if (own == 0) return requested_;
-  signaled_ = true;
-  return own;
+EndRequest NodeControl::end_request() {
+  const EndRequest own = of_owner_();
+  return own == EndRequest::none ? commanded_.load() : seen_ = own;
 }
 
 std::string NodeControl::take_switch() {
@@ -47,16 +44,19 @@ std::string NodeControl::take_switch() {
 
 NodeStatus NodeControl::snapshot() const {
   NodeStatus status = board_.snapshot();
-  status.stopping = signaled_ || requested_ != 0;
+  const EndRequest request = seen_ == EndRequest::none ? commanded_ : seen_;
+  status.stopping = request != EndRequest::none;
+  if (status.stopping && status.end.reason.empty())
+    status.end = {"closing", request == EndRequest::stop ? "stop" : "leave"};
   return status;
 }
 
 void NodeControl::take_requests() {
   const bool stop = files_.take(OperatorRequest::stop);
-  if ((stop || files_.take(OperatorRequest::leave)) && requested_ == 0) {
+  if ((stop || files_.take(OperatorRequest::leave)) && commanded_ == EndRequest::none) {
     if (log_)
       log_.load()->info("starling stop asks this node to {}", stop ? "stop the run" : "leave");
-    requested_ = stop ? SIGINT : SIGTERM;
+    commanded_ = stop ? EndRequest::stop : EndRequest::leave;
   }
   const auto has_switch = [this] {
     const std::lock_guard lock(mutex_);

@@ -18,16 +18,15 @@ namespace starling::participant {
 // What an operator sees of a live node: `starling status`, `stop`, `switch`, and local.web.
 class NodeControl {
  public:
-  // signal    of the process or the program, as ParticipantOptions::signal
+  // of_owner  the request of the process or the program
   // Errors    ConfigError for local.web; RunError if the folder cannot be written.
-  NodeControl(const Config& config, NodeId id, const std::string& node_folder,
-              std::function<int()> signal);
+  NodeControl(const Config& config, NodeId id, const std::string& node_folder, AskForEnd of_owner);
   ~NodeControl();
 
   void use_log(spdlog::logger& log);  // it must outlive this object
   StatusBoard& board() { return board_; }
-  // That signal, or else the one that `starling stop` stands for. Only for the thread of the node.
-  int signal();
+  // That request, or else that of `starling stop`. Only for the thread of the node.
+  EndRequest end_request();
   std::string take_switch();  // the request of `starling switch`; empty: none
 
  private:
@@ -35,12 +34,11 @@ class NodeControl {
   void answer();  // starling status
   void take_requests();
 
-  std::function<int()> signal_;
+  AskForEnd of_owner_;
   std::atomic<spdlog::logger*> log_{nullptr};
   ControlFiles files_;
   StatusBoard board_;
-  std::atomic<int> requested_{0};
-  std::atomic<bool> signaled_{false};
+  std::atomic<EndRequest> commanded_{EndRequest::none}, seen_{EndRequest::none};
   std::mutex mutex_;
   std::string switch_;  // until the node takes it
   std::optional<WebPage> page_;

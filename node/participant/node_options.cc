@@ -119,6 +119,7 @@ ParticipantOptions participant_options(const Config& config, const Experiment& e
     options.rows_limit_s = LocalSettings().hold_limit;
   options.name = site_name(with_id(config.local.site, id));
   options.grace_s = config.local.grace;
+  options.notice_s = config.local.notice;
   options.stall_limit_s = config.local.stall_limit;
   if (const std::string& file = config.local.switch_file; !file.empty())
     options.switch_request = [file] { return request_in(file); };

@@ -116,7 +116,7 @@ Host::Place OpenHost::enter(Experiment& experiment, const Resumption& resumption
   if (!sockets_) sockets_.emplace(where_to_listen(config_), options_with_token(config_));
   if (!join_) join_.emplace(*sockets_, join_options());
   const Entry& entry = join_->enter(open_checkpoints(resumption, config_).get(),
-                                    [this] { return process_.control->signal(); });
+                                    [this] { return process_.control->end_request(); });
   process_.log->info("this host {} as node {}", entry.founds ? "begins an open job" : "joins",
                      entry.slot);
   move_rows_to_slot(experiment, entry.slot);

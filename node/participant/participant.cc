@@ -1,7 +1,5 @@
 #include "node/participant/participant.h"
 
-#include <csignal>
-
 #include "node/cli/error.h"
 #include "node/cluster/membership/waits.h"
 #include "node/participant/kept_tuning.h"
@@ -23,71 +21,27 @@ std::string divergence(std::optional<NodeId> first, NodeId self) {
 
 }  // namespace
 
-std::string ended_before_joining(const NeighborDone& neighbor) {
-  return "the run has ended (" + neighbor.done.status + " at step " +
-         std::to_string(neighbor.done.step) + ", says node " + std::to_string(neighbor.from) +
-         ") before this node could join";
-}
+template <class Real>
+Participant<Real>::Participant(const LiveCluster& parts, Objective* own, std::uint64_t& step,
+                               Deliver deliver)
+    : NodeLife(parts), own_(own), step_(step), deliver_(std::move(deliver)) {}
 
-Participant::Participant(ParticipantOptions options, ClusterState& state, Network& network,
-                         NetworkDriver& driver, Transport& transport, Pool& pool)
-    : options_(std::move(options)),
-      state_(state),
-      network_(network),
-      driver_(driver),
-      transport_(transport),
-      pool_(pool) {}
+template <class Real>
+Participant<Real>::~Participant() = default;
 
-double Participant::elapsed() const {
+template <class Real>
+double Participant<Real>::elapsed() const {
   return std::chrono::duration<double>(transport_.now() - started_at_).count();
 }
 
-Objective& Participant::objective_in(const View& view) {
+template <class Real>
+Objective& Participant<Real>::objective_in(const View& view) {
   if (options_.own_rows) return options_.own_rows->objective();
   return options_.adoption ? options_.adoption->objective(view.members, view.paces) : *own_;
 }
 
-std::optional<Start> Participant::agree(const MayHaveEnded& may_have_ended) {
-  std::optional<Start> start = membership_.agree(may_have_ended);
-  if (start && options_.checkpoints)
-    options_.checkpoints->set_tuning(tuning_to_store(member_.settings, start->parameters));
-  return start;
-}
-
-std::optional<RunParameters> Participant::join(Objective* own) {
-  own_ = own;
-  {
-    const auto lock = driver_.lock();
-    started_at_ = transport_.now();
-    if (const auto& grown = options_.grown) {
-      started_at_ -= grown->elapsed;
-      member_.local = {true, grown->step, grown->model, {}};
-      if (grown->agreement.complete())
-        state_.merge_statement(state_.graph().nodes(), grown->agreement.revision,
-                               grown->agreement.text());
-      network_.set_has_model();
-    }
-    network_.start();
-  }
-  if (options_.checkpoints && !options_.grown)
-    member_.local.snapshots = options_.checkpoints->held();
-  std::optional<Start> start = agree([](const DoneBody&) { return false; });
-  if (const auto* const neighbor = member_.exit_by<NeighborDone>())
-    throw LostError(ended_before_joining(*neighbor));
-  if (!start) return std::nullopt;
-  if (!member_.has_all(member_.view)) options_.log("starting with " + describe_members(member_));
-  step_ = start->step;
-  load_checkpoint(*start);
-  return std::move(start->parameters);
-}
-
-ParticipantResult Participant::result_without_view() const {
-  ParticipantResult result;
-  result.next = member_.exit;
-  return result;
-}
-
-std::vector<double> Participant::samples_of_members() {
+template <class Real>
+std::vector<double> Participant<Real>::samples_of_members() {
   const auto lock = driver_.lock();
   std::vector<double> samples;
   for (const NodeId i : member_.view.members)
@@ -95,193 +49,175 @@ std::vector<double> Participant::samples_of_members() {
   return samples;
 }
 
-void Participant::load_checkpoint(Start& start) {
-  if (!options_.checkpoints) return;
-  if (start.checkpoint) {
-    Snapshot snapshot = options_.checkpoints->read(*start.checkpoint);
-    if (start.exact) {
-      options_.log("resuming at step " + std::to_string(start.step) + ", exactly");
-      snapshot_ = std::move(snapshot);
-      const auto tuning = options_.checkpoints->tuning(*start.checkpoint);
-      if (tuning &&
-          keep_tuning(*tuning, member_.settings, samples_of_members(), start.parameters)) {
-        options_.checkpoints->set_tuning(*tuning);
-        options_.log("keeping the mixing and the step size of the checkpoint");
-      }
-    } else {
-      options_.log("beginning at step " + std::to_string(start.step) +
-                   " with this node's model of step " + std::to_string(start.checkpoint->step));
-      member_.local.model = model_in(std::move(snapshot));
-    }
-  }
-  options_.checkpoints->forget_after(start.step);
-}
-
-// The gradient reads the vectors of the last view. The others must know why the record is late.
-void Participant::finish_gradient() {
-  const auto lock = driver_.lock();
-  network_.heartbeats.set_busy(true);
-  while (!driver_.gradients().poll()) network_.poll(milliseconds(100));
-  network_.heartbeats.set_busy(false);
-}
-
-// Discards the algorithm and its mixes, keeps x, and waits for the next view. Returns false if the
-// node is done instead.
 template <class Real>
-bool Participant::next_view(std::unique_ptr<ViewRun<Real>>& view, RunTotals& totals) {
-  ViewRun<Real>& last = *view;
-  if (member_.exit) {
-    if (!member_.exit_by<Growth>()) return false;
-    last.executor().detach();
-    member_.local = last.local_state();
-    return false;
+void Participant<Real>::load_checkpoint(Start& start) {
+  if (!options_.checkpoints || !start.checkpoint) return;
+  Snapshot snapshot = options_.checkpoints->read(*start.checkpoint);
+  if (!start.exact) {
+    options_.log("beginning at step " + std::to_string(start.step) +
+                 " with this node's model of step " + std::to_string(start.checkpoint->step));
+    member_.local.model = model_in(std::move(snapshot));
+    return;
   }
-  if (last.executor().computing()) finish_gradient();
-  last.executor().detach();
-  member_.local = last.local_state();
-  const View before = member_.view;
-  std::optional<Start> agreed =
-      agree([&last](const DoneBody& done) { return last.may_have_ended(done); });
-  if (!agreed) return false;
-  Start& start = *agreed;
-  totals.gossip_steps += last.context().gossip_steps();
-  totals.sums += last.context().fit().sums;
-  totals.result.gradient_use += last.executor().gradient_use();
-  options_.log("from step " + std::to_string(start.step) + ": " + describe_change(member_, before) +
-               "; mixing_steps=" + std::to_string(start.parameters.mix.steps()) +
-               " step_size=" + std::to_string(start.parameters.step_size));
+  options_.log("resuming at step " + std::to_string(start.step) + ", exactly");
+  snapshot_ = std::move(snapshot);
+  const auto tuning = options_.checkpoints->tuning(*start.checkpoint);
+  if (tuning && keep_tuning(*tuning, member_.settings, samples_of_members(), start.parameters)) {
+    options_.checkpoints->set_tuning(*tuning);
+    options_.log("keeping the mixing and the step size of the checkpoint");
+  }
+}
+
+template <class Real>
+bool Participant<Real>::run_view(Start start, const View* before) {
+  if (options_.checkpoints)
+    options_.checkpoints->set_tuning(tuning_to_store(member_.settings, start.parameters));
   step_ = start.step;
+  if (before) {
+    gossip_steps_ += view_->context().gossip_steps();
+    sums_ += view_->context().fit().sums;
+    result_.gradient_use += view_->executor().gradient_use();
+    options_.log("from step " + std::to_string(step_) + ": " + describe_change(member_, *before) +
+                 "; mixing_steps=" + std::to_string(start.parameters.mix.steps()) +
+                 " step_size=" + std::to_string(start.parameters.step_size));
+  } else {
+    if (!member_.has_all(member_.view)) options_.log("starting with " + describe_members(member_));
+    load_checkpoint(start);
+    last_step_ = transport_.now();
+  }
   if (options_.checkpoints) options_.checkpoints->forget_after(step_);
-  view = std::make_unique<ViewRun<Real>>(*this, std::move(start.parameters), start.step,
-                                         member_.local.model, totals);
-  return true;
+  view_ = std::make_unique<ViewRun<Real>>(*this, std::move(start.parameters), step_,
+                                          member_.local.model);
+  return view_->run();
+}
+
+// Discards the algorithm and its mixes, and keeps x.
+template <class Real>
+void Participant<Real>::leave_view() {
+  if (member_.exit_by<NeighborDone>()) return;
+  // The gradient reads the vectors of this view. The others must know why the record is late.
+  if (!member_.exit && view_->executor().computing()) {
+    const auto lock = driver_.lock();
+    network_.heartbeats.set_busy(true);
+    while (!driver_.gradients().poll()) network_.poll(milliseconds(100));
+    network_.heartbeats.set_busy(false);
+  }
+  view_->executor().detach();
+  member_.local = view_->local_state();
 }
 
 template <class Real>
-void Participant::grow(ViewRun<Real>& view, ParticipantResult& result,
-                       const Deliver<Real>& deliver) {
-  Growth& growth = *member_.exit_by<Growth>();
+bool Participant<Real>::may_have_ended(const DoneBody& done) {
+  return view_ && view_->may_have_ended(done);
+}
+
+template <class Real>
+bool Participant<Real>::end_after(const std::exception& error) {
+  if (!view_) return false;
+  view_->executor().detach();
+  result_.lost = true;
+  result_.steps = step_;
+  result_.reason = error.what();
+  deliver_result();
+  return false;
+}
+
+template <class Real>
+void Participant<Real>::grow(Growth& growth) {
   growth.has_model = true;
-  growth.model =
-      std::move(member_.local.model);  // between two views, it may have received a newer one
-  growth.elapsed = transport_.now() - started_at_;
-  result.status = RunStatus::left;
-  result.steps = step_;
-  result.lost = true;
-  result.reason = "it was saved when the cluster grew or shrank";
-  result.progress = view.runner().progress();
-  deliver(view.context(), result);
-  send_done(view, result, true);
-  result.next = std::move(growth);
+  growth.model = std::move(member_.local.model);  // between two views, it may have got a newer one
+  result_.status = RunStatus::left;
+  result_.steps = step_;
+  result_.lost = true;
+  result_.reason = "it was saved when the cluster grew or shrank";
+  result_.progress = view_->runner().progress();
+  deliver_(view_->context(), result_);
+  send_done(true);
 }
 
 template <class Real>
-ParticipantResult Participant::run(const RunParameters& parameters,
-                                   const std::function<void(const ParticipantReport&)>& report,
-                                   const Deliver<Real>& deliver) {
-  RunTotals totals;
-  totals.last_step = transport_.now();
-  ParticipantResult& result = totals.result;
-  auto view =
-      std::make_unique<ViewRun<Real>>(*this, parameters, step_, member_.local.model, totals);
-  std::exception_ptr lost;
-  const auto keep_model_after = [&](const std::exception& error) {
-    view->executor().detach();
-    lost = std::current_exception();
-    result.lost = true;
-    result.steps = step_;
-    result.reason = error.what();
-  };
-  try {
-    while (!view->run(report) && next_view<Real>(view, totals)) {
-    }
-  } catch (const LostError& error) {
-    if (options_.signal() == SIGKILL) throw;
-    keep_model_after(error);
-  } catch (const SettingsError& error) {  // they do not suit the graph of a later view
-    keep_model_after(error);
-  }
-  if (member_.exit_by<Growth>()) {
-    grow(*view, result, deliver);
-    return std::move(result);
-  }
+void Participant<Real>::conclude() {
+  if (!view_) return;  // it follows a later address book instead
+  if (Growth* const growth = member_.exit_by<Growth>()) return grow(*growth);
+  Runner<Real>& runner = view_->runner();
   if (const auto* const neighbor = member_.exit_by<NeighborDone>()) {
     const DoneBody& done = neighbor->done;
-    result.ended_by_neighbor = true;
-    result.status = status_of(done.status);
-    result.steps = step_;
-    result.reason = done.reason;
+    result_.ended_by_neighbor = true;
+    result_.status = status_of(done.status);
+    result_.steps = step_;
+    result_.reason = done.reason;
     options_.log("node " + std::to_string(neighbor->from) + " has ended the run (" + done.status +
                  " at step " + std::to_string(done.step) +
                  "), and this node cannot finish its last round");
-  } else if (!lost) {
-    result.status = view->runner().status();
-    result.steps = view->runner().progress().step;
-    if (result.status == RunStatus::failed)
-      result.reason = view->runner().mixing_failed()
-                          ? view->runner().mismatches().back().what
-                          : divergence(view->executor().first_non_finite(), options_.self);
+  } else {
+    result_.status = runner.status();
+    result_.steps = runner.progress().step;
+    if (result_.status == RunStatus::failed)
+      result_.reason = runner.mixing_failed()
+                           ? runner.mismatches().back().what
+                           : divergence(view_->executor().first_non_finite(), options_.self);
   }
-  result.wall_seconds = elapsed();
-  result.is_out_of_time = view->runner().piggyback().requests & Piggyback::kOutOfTime;
-  result.gossip_steps = totals.gossip_steps;
-  result.gossip_steps += view->context().gossip_steps();
-  result.gradient_use += view->executor().gradient_use();
-  result.events = view->executor().events();
+  deliver_result();
+  if (options_.checkpoints && result_.status == RunStatus::converged)
+    options_.checkpoints->forget_all();
+  send_done(result_.ended_by_neighbor);
+  if (runner.piggyback().stopper > 0) report_stop();
+}
+
+template <class Real>
+void Participant<Real>::deliver_result() {
+  result_.wall_seconds = elapsed();
+  result_.is_out_of_time = view_->runner().piggyback().requests & Piggyback::kOutOfTime;
+  result_.gossip_steps = gossip_steps_;
+  result_.gossip_steps += view_->context().gossip_steps();
+  result_.gradient_use += view_->executor().gradient_use();
+  result_.events = view_->executor().events();
   if (member_.settings.privacy.on()) {
     // An earlier process of this node may have worked in all steps before the first view. A live
     // node replaces this estimate by the count in its PrivacyLedger.
     const std::uint64_t earlier =
-        result.views[0].step * static_cast<std::uint64_t>(member_.settings.algorithm.local_steps);
-    result.epsilon = privacy_epsilon(member_.settings.privacy, member_.settings.algorithm.batch,
-                                     options_.samples, earlier + result.gradient_use.computed);
+        result_.views[0].step * static_cast<std::uint64_t>(member_.settings.algorithm.local_steps);
+    result_.epsilon = privacy_epsilon(member_.settings.privacy, member_.settings.algorithm.batch,
+                                      options_.samples, earlier + result_.gradient_use.computed);
   }
-  result.progress = view->runner().progress();
-  result.mixing = view->runner().mixing();
-  result.mixing.sums += totals.sums;
-  result.algorithm = view->runner().algorithm();
-  if (const std::string& note = view->context().fit().note; !note.empty() && !lost)
-    (result.status == RunStatus::failed ? result.reason : result.warning) = note;
-  deliver(view->context(), result);
-  if (lost || (result.status != RunStatus::converged && result.status != RunStatus::failed))
-    view->save_last_model(result.steps);
-  if (lost) std::rethrow_exception(lost);
-  if (options_.checkpoints && result.status == RunStatus::converged)
-    options_.checkpoints->forget_all();
-  send_done(*view, result, result.ended_by_neighbor);
-  if (view->runner().piggyback().stopper > 0) report_stop();
-  return result;
+  result_.progress = view_->runner().progress();
+  result_.mixing = view_->runner().mixing();
+  result_.mixing.sums += sums_;
+  result_.algorithm = view_->runner().algorithm();
+  if (const std::string& note = view_->context().fit().note; !note.empty() && !result_.lost)
+    (result_.status == RunStatus::failed ? result_.reason : result_.warning) = note;
+  deliver_(view_->context(), result_);
+  if (result_.lost ||
+      (result_.status != RunStatus::converged && result_.status != RunStatus::failed))
+    view_->save_last_model(result_.steps);
 }
 
 template <class Real>
-void Participant::send_done(ViewRun<Real>& view, ParticipantResult& result, bool abandon) {
+void Participant<Real>::send_done(bool abandon) {
   const auto lock = driver_.lock();
-  const int code = result.status == RunStatus::budget   ? 3
-                   : result.status == RunStatus::failed ? 1
-                                                        : 0;
+  const int code = result_.status == RunStatus::budget   ? 3
+                   : result_.status == RunStatus::failed ? 1
+                                                         : 0;
   // A sum has needed all members, and so have as many steps as there are members.
-  if (result.mixing.sums == 0 && result.steps < result.views[0].step + member_.view.size())
+  if (result_.mixing.sums == 0 && result_.steps < result_.views[0].step + member_.view.size())
     let_neighbors_begin(network_, options_);
-  const std::string status(code == 1 ? kFailedTogether : to_string(result.status));
-  const DoneBody done{result.steps, code, status, result.reason};
+  const std::string status(code == 1 ? kFailedTogether : to_string(result_.status));
+  const DoneBody done{result_.steps, code, status, result_.reason};
   const auto meanwhile = [&] {
-    view.executor().advance();
+    view_->executor().advance();
     // The neighbors leave a view that has changed, so they would never take its last frames.
     if (state_.view_with_leavers(member_.self, member_.started_counters).id != member_.view.id)
       network_.farewell.begin(done, true);
   };
-  const auto is_hurried = [this] { return options_.signal() != 0; };
-  send_done_and_wait(network_, options_, done, abandon, is_hurried, meanwhile);
-  if (result.status != RunStatus::left && !is_hurried()) {
-    cluster_.spread_end();
-    send_done_and_wait(network_, options_, done, true, is_hurried);
-  }
-  result.bytes_sent = network_.data_bytes();
-  result.control_bytes_sent = network_.control_bytes();
+  say_goodbye(done, abandon, true, meanwhile);
+  if (result_.status == RunStatus::left || options_.is_asked_to_end()) return;
+  cluster_.spread_end();
+  say_goodbye(done, true, true);
 }
 
 // The request travels with the vectors, where any member can write. So only signed names count.
-void Participant::report_stop() {
+template <class Real>
+void Participant<Real>::report_stop() {
   const auto lock = driver_.lock();
   for (const NodeId i : member_.view.members)
     if (state_.wishes(i).stop)
@@ -289,11 +225,7 @@ void Participant::report_stop() {
   options_.audit("a member has asked all nodes to stop, and its signature has not arrived");
 }
 
-template ParticipantResult Participant::run<float>(
-    const RunParameters&, const std::function<void(const ParticipantReport&)>&,
-    const Deliver<float>&);
-template ParticipantResult Participant::run<double>(
-    const RunParameters&, const std::function<void(const ParticipantReport&)>&,
-    const Deliver<double>&);
+template class Participant<float>;
+template class Participant<double>;
 
 }  // namespace starling::participant

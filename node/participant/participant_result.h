@@ -27,7 +27,8 @@ struct ParticipantReport {
   std::vector<std::string> notices = {};           // the latest further warnings for a program
   std::optional<std::uint64_t> job_progress = {};  // of programs: the steps of all of them
   std::optional<LastMeanHosts> last_mean = {};     // after `finish`
-  std::uint64_t token = 0;                         // its fingerprint, in an open job
+  const char *end_phase = "training", *end_reason = "";  // JobEnd
+  std::uint64_t token = 0;                               // its fingerprint, in an open job
 };
 
 struct ParticipantResult {
@@ -60,8 +61,5 @@ struct ParticipantResult {
   std::optional<LastMeanHosts> last_mean;
   std::optional<Exit> next;  // a Growth or a Move: the node goes on in another cluster
 };
-
-// The reason of a node that learns about the end of the run before its first view.
-std::string ended_before_joining(const NeighborDone& neighbor);
 
 }  // namespace starling::participant

@@ -84,7 +84,7 @@ Process::Process(Config given, LiveNodeOptions how)
     : config(std::move(given)),
       options(std::move(how)),
       folder_id(take_folder(config, options, folder)) {
-  control.emplace(config, options.id, folder->path(), options.signal);
+  control.emplace(config, options.id, folder->path(), options.end_request);
 }
 
 Process::~Process() {

@@ -202,7 +202,7 @@ void ProgramNode::run() {
     LiveNodeOptions live;
     live.meet = options_.meet;
     live.out = options_.out.empty() ? "runs/" + config.shared.name : options_.out;
-    live.signal = [this] { return signal_.load(); };
+    live.end_request = [this] { return end_request_.load(); };
     MeetingBook& book = live.book = {{config.shared.topology.nodes, {}}};
     if (!live.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id)) {
       live.id = options_.id ? *options_.id : identity.id->number;
@@ -211,7 +211,7 @@ void ProgramNode::run() {
       book = enter_meeting(config, live.meet, live.id, [&] {
         if (std::chrono::steady_clock::now() - began > kNotableWait)
           note_long_wait("no start yet: the running cluster has not admitted this node");
-        return waiting.control->signal();
+        return waiting.control->end_request();
       });
     }
     if (book.ids != config.shared.topology.nodes) config = with_nodes(config, book.ids);

@@ -84,8 +84,8 @@ class ProgramNode {
   void set_failure(const NodeEnd& end);  // before the program can see the end
 
   const Options options_;
-  std::atomic<int> signal_{0};  // ParticipantOptions::signal
-  bool closing_ = false;        // of the program's thread
+  std::atomic<EndRequest> end_request_{EndRequest::none};
+  bool closing_ = false;  // of the program's thread
 
  private:
   Config load_for_run() const;

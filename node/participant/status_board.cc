@@ -65,6 +65,7 @@ void StatusBoard::report(const ParticipantReport& report) {
   const std::lock_guard lock(mutex_);
   status_.figures = figures_of(report.progress);
   status_.progress = report.job_progress;
+  status_.end = {report.end_phase, report.end_reason};
   const TransferCounts transfers = report.transfers.value_or(TransferCounts{});
   status_.steps_per_pass = transfers.steps_per_pass;
   status_.pass_limited_by = transfers.pass_limited_by;
@@ -103,6 +104,11 @@ void StatusBoard::set_checkpoint(std::uint64_t step, bool is_new) {
   const std::lock_guard lock(mutex_);
   status_.checkpoint_step = step;
   if (is_new) status_.checkpoint_seconds = seconds();
+}
+
+void StatusBoard::set_membership(const char* state) {
+  const std::lock_guard lock(mutex_);
+  status_.membership = state;
 }
 
 void StatusBoard::set_web(const std::string& url) {

@@ -23,6 +23,7 @@ class StatusBoard {
   void report(const SwitchReport& report);
   void add_event(const std::string& text);
   void set_checkpoint(std::uint64_t step, bool is_new);
+  void set_membership(const char* state);
   void set_web(const std::string& url);
   // Requires  the lock of the network driver.
   void observe(const ClusterState& state, const Network& network);

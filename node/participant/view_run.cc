@@ -30,18 +30,16 @@ std::vector<double> optimum_of(const Settings& settings, Objective& objective) {
 }  // namespace
 
 template <class Real>
-Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
-                                    std::uint64_t first_step, std::span<const std::byte> x,
-                                    RunTotals& totals)
+ViewRun<Real>::ViewRun(Participant<Real>& node, RunParameters parameters, std::uint64_t first_step,
+                       std::span<const std::byte> x)
     : node_(node),
-      totals_(totals),
       objective_(node.objective_in(node.member_.view)),
       settings_(node.member_.settings),
       parameters_(std::move(parameters)),
       executor_(settings_, parameters_, node.member_.view, node.options_.self, objective_,
-                node.network_, node.driver_, node.pool_),
+                node.network_, node.driver_, node.parts_.pool),
       context_(parameters_, objective_.dimension(),
-               chunk_values(settings_, objective_, sizeof(Real)), node.pool_, executor_),
+               chunk_values(settings_, objective_, sizeof(Real)), node.parts_.pool, executor_),
       runner_(
           settings_, parameters_, node.member_.rank(), context_, optimum_of(settings_, objective_),
           [this](std::uint64_t step) { before_step(step); }, nullptr, first_step) {
@@ -71,26 +69,26 @@ Participant::ViewRun<Real>::ViewRun(Participant& node, RunParameters parameters,
     if (made) on_switched();
     return switching_.next();
   });
-  totals.result.views.push_back({node.member_.view.members, first_step});
+  node.result_.views.push_back({node.member_.view.members, first_step});
   node.options_.on_view_start(
       {node.member_.view, parameters_, first_step,
        std::as_bytes(std::span<const Real>(model.data(), bytes / sizeof(Real))), settings_,
        resumed ? &*resumed : nullptr});
   const Constants constants = constants_of(objective_);
   const auto lock = node.driver_.lock();
-  switching_.begin_view(parameters_, constants, first_step, totals.result.switches);
+  switching_.begin_view(parameters_, constants, first_step, node.result_.switches);
 }
 
 // A cluster that starts again has all nodes, and knows of no switch.
 template <class Real>
-bool Participant::ViewRun<Real>::has_configured_graph() const {
+bool ViewRun<Real>::has_configured_graph() const {
   return node_.member_.has_all(node_.member_.view) && node_.state_.applied() == 0;
 }
 
 // Only in a view of all nodes, because an exact restart needs a checkpoint of all nodes. The steps
 // of two nodes differ by at most the diameter, so this number of snapshots includes a common one.
 template <class Real>
-void Participant::ViewRun<Real>::write_checkpoints() {
+void ViewRun<Real>::write_checkpoints() {
   const std::uint64_t every = settings_.membership.checkpoint_every;
   if (!node_.options_.checkpoints || every == 0 || !has_configured_graph()) return;
   const std::uint64_t distance =
@@ -107,52 +105,52 @@ void Participant::ViewRun<Real>::write_checkpoints() {
 // graph or interval than the configured one, without common steps, and if one was due between
 // views.
 template <class Real>
-void Participant::ViewRun<Real>::save_model_if_due(std::uint64_t step) {
+void ViewRun<Real>::save_model_if_due(std::uint64_t step) {
   Checkpoints* const disk = node_.options_.checkpoints.get();
   const std::uint64_t every = settings_.membership.checkpoint_every;
   if (!disk || every == 0) return;
   const bool runner_writes =
       has_configured_graph() && runner_.mismatches().empty() && !settings_.synchrony.parcels();
   const std::uint64_t newest = disk->held().empty() ? 0 : disk->held().back().step;
-  if (step / every <= newest / every || (runner_writes && step != totals_.result.views.back().step))
+  if (step / every <= newest / every || (runner_writes && step != node_.result_.views.back().step))
     return;
   save_model(step);
 }
 
 // A run that has made all its steps keeps its exact checkpoints, for a larger budget.
 template <class Real>
-void Participant::ViewRun<Real>::save_last_model(std::uint64_t step) {
+void ViewRun<Real>::save_last_model(std::uint64_t step) {
   const Checkpoints* const disk = node_.options_.checkpoints.get();
   if (!disk || step >= settings_.stop.steps || !context_.state("x").allFinite()) return;
   if (step > (disk->held().empty() ? 0 : disk->held().back().step)) save_model(step);
 }
 
 template <class Real>
-void Participant::ViewRun<Real>::save_model(std::uint64_t step) {
+void ViewRun<Real>::save_model(std::uint64_t step) {
   const auto x = model_bytes();
   node_.options_.checkpoints->write({step, {{"x", {x.begin(), x.end()}}}, {}}, kModelOnly,
                                     kModelsKept);
 }
 
 template <class Real>
-std::span<const std::byte> Participant::ViewRun<Real>::model_bytes() {
+std::span<const std::byte> ViewRun<Real>::model_bytes() {
   const auto& x = context_.state("x");
   return std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size())));
 }
 
 template <class Real>
-LocalState Participant::ViewRun<Real>::local_state() {
+LocalState ViewRun<Real>::local_state() {
   const auto bytes = model_bytes();
   return {true, node_.step_, {bytes.begin(), bytes.end()}, {}};
 }
 
 template <class Real>
-void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
+void ViewRun<Real>::before_step(std::uint64_t step) {
   const auto& options = node_.options_;
   if (options.kill_at && *options.kill_at == step) std::raise(SIGKILL);
   const Instant now = node_.transport_.now();
-  if (step > 0) totals_.result.step_times.add(seconds_between(totals_.last_step, now));
-  totals_.last_step = now;
+  if (step > 0) node_.result_.step_times.add(seconds_between(node_.last_step_, now));
+  node_.last_step_ = now;
   node_.step_ = step;
   node_.member_.set_step(step);
   if (node_.isolated_ != options.isolation.covers(step)) {
@@ -176,7 +174,7 @@ void Participant::ViewRun<Real>::before_step(std::uint64_t step) {
 
 // All members have made this switch. A node that left the view earlier makes it at its next start.
 template <class Real>
-void Participant::ViewRun<Real>::on_switched() {
+void ViewRun<Real>::on_switched() {
   const std::uint64_t step = node_.step_ = runner_.progress().step;
   node_.member_.set_step(step);
   const auto lock = node_.driver_.lock();
@@ -184,10 +182,9 @@ void Participant::ViewRun<Real>::on_switched() {
 }
 
 template <class Real>
-void Participant::ViewRun<Real>::report_progress(
-    const std::function<void(const ParticipantReport&)>& report) {
+void ViewRun<Real>::report_progress() {
   const Instant now = node_.transport_.now();
-  CostShares gossip_steps = totals_.gossip_steps;
+  CostShares gossip_steps = node_.gossip_steps_;
   gossip_steps += context_.gossip_steps();
   ParticipantReport current{runner_.progress(),  node_.elapsed(),
                             data_bytes_,         gossip_steps,
@@ -195,13 +192,13 @@ void Participant::ViewRun<Real>::report_progress(
                             watch_.seconds(now), runner_.mismatches(),
                             runner_.estimate(),  executor_.gradient_use().mean_age()};
   current.progress.step = node_.step_;
-  report(current);
+  node_.parts_.report(current);
   reported_step_ = node_.step_;
   reported_at_ = now;
 }
 
 template <class Real>
-bool Participant::ViewRun<Real>::may_have_ended(const DoneBody& done) {
+bool ViewRun<Real>::may_have_ended(const DoneBody& done) {
   const StopSettings& stop = settings_.stop;
   const Piggyback& known = runner_.piggyback();
   const RunStatus status = status_of(done.status);
@@ -213,20 +210,20 @@ bool Participant::ViewRun<Real>::may_have_ended(const DoneBody& done) {
           ? runner_.progress().step >= stop.steps && !(known.requests & Piggyback::kStepsLeft)
           : node_.step_ + node_.member_.view.size() >= stop.steps;
   const bool out_of_time = stop.seconds > 0 && node_.elapsed() > stop.seconds;
-  return last_step || out_of_time || node_.options_.signal() != 0 ||
+  return last_step || out_of_time || node_.options_.is_asked_to_end() ||
          (known.requests & (Piggyback::kStop | Piggyback::kOutOfTime)) != 0;
 }
 
 template <class Real>
-BeatBody Participant::ViewRun<Real>::status() {
+BeatBody ViewRun<Real>::status() {
   const Instant now = node_.transport_.now();
   watch_.wait_for(executor_.waiting_for(), now);
   return {node_.step_, watch_.peer(), watch_.seconds(now),
-          executor_.computing() ? seconds_between(totals_.last_step, now) : 0};
+          executor_.computing() ? seconds_between(node_.last_step_, now) : 0};
 }
 
 template <class Real>
-bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantReport&)>& report) {
+bool ViewRun<Real>::run() {
   const auto& options = node_.options_;
   const StopSettings& stop = settings_.stop;
   const auto may_have_ended = [this](const DoneBody& done) { return this->may_have_ended(done); };
@@ -234,17 +231,17 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
     runner_.advance();
     if (is_halted_) return false;
     if (node_.step_ != reported_step_ || node_.transport_.now() - reported_at_ > milliseconds(200))
-      report_progress(report);
-    const int signal = options.signal();
-    if (signal == SIGKILL) throw LostError("this node has ended at once");
-    const bool leaves = signal == SIGTERM &&
+      report_progress();
+    const EndRequest request = options.end_request();
+    if (request == EndRequest::abort) throw LostError("this node has ended at once");
+    const bool leaves = request == EndRequest::leave &&
                         (options.others_wait || (node_.cluster_.quorum().can_spare(options.self) &&
                                                  !node_.cluster_.is_only_listener()));
-    if (signal != 0) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
+    if (request != EndRequest::none) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
     if (stop.seconds > 0 && node_.elapsed() > stop.seconds) runner_.request(Piggyback::kOutOfTime);
     if (finished()) break;
     auto lock = node_.driver_.lock();
-    if (signal != 0 && !leaves) node_.member_.sign_stop();
+    if (request != EndRequest::none && !leaves) node_.member_.sign_stop();
     switching_.poll(lock);
     if (row_pace_) publish_pace();
     const CostShares before = std::exchange(data_bytes_, node_.network_.data_bytes());
@@ -257,7 +254,7 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
     node_.network_.own.status = status();
     watch_.require_progress(node_.transport_.now());
     if (const auto text =
-            watch_.name_long_wait("this node", node_.transport_.now(), totals_.notable_wait))
+            watch_.name_long_wait("this node", node_.transport_.now(), node_.notable_wait_))
       options.name_wait(*text);
     name_pause();
     if (excludes_broken_member()) return false;
@@ -268,7 +265,8 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
     if (node_.membership_.changed(may_have_ended)) return false;
     if (executor_.advance()) watch_.reset();
   }
-  if (runner_.status() != RunStatus::left || this_node_leaves()) return true;
+  if (runner_.status() != RunStatus::left || options.end_request() == EndRequest::leave)
+    return true;
   node_.step_ = runner_.progress().step;
   node_.membership_.expect_departure();
   return false;
@@ -277,9 +275,9 @@ bool Participant::ViewRun<Real>::run(const std::function<void(const ParticipantR
 // A node with steps of its own stands still after the last one, and while the target is tested. Its
 // neighbors still answer then, so no single wait is long.
 template <class Real>
-void Participant::ViewRun<Real>::name_pause() {
+void ViewRun<Real>::name_pause() {
   if (!settings_.synchrony.parcels() || executor_.computing() || named_step_ == node_.step_ ||
-      node_.transport_.now() - totals_.last_step <= kNotableWait)
+      node_.transport_.now() - node_.last_step_ <= kNotableWait)
     return;
   const bool is_last = node_.step_ + 1 >= settings_.stop.steps;
   if (!is_last && (watch_.peer() || runner_.ended() || settings_.stop.gradient_norm == 0)) return;
@@ -291,8 +289,8 @@ void Participant::ViewRun<Real>::name_pause() {
 // A step of many mixes may take minutes although no single wait is long. In the first step of a
 // view, that looks like a hang. The line is true only if a vector has just been sent.
 template <class Real>
-void Participant::ViewRun<Real>::name_long_step() {
-  if (settings_.synchrony.parcels() || node_.step_ != totals_.result.views.back().step ||
+void ViewRun<Real>::name_long_step() {
+  if (settings_.synchrony.parcels() || node_.step_ != node_.result_.views.back().step ||
       named_step_ == node_.step_)
     return;
   const std::chrono::duration<double> computed(executor_.gradient_use().seconds);
@@ -303,7 +301,7 @@ void Participant::ViewRun<Real>::name_long_step() {
 }
 
 template <class Real>
-bool Participant::ViewRun<Real>::excludes_broken_member() {
+bool ViewRun<Real>::excludes_broken_member() {
   if (const auto source = executor_.source_of_nan()) {
     if (*source == node_.options_.self)
       throw RunError(
@@ -317,7 +315,7 @@ bool Participant::ViewRun<Real>::excludes_broken_member() {
 }
 
 template <class Real>
-void Participant::ViewRun<Real>::publish_pace() {
+void ViewRun<Real>::publish_pace() {
   const Pace& known = node_.state_.pace(node_.options_.self);
   const auto now = row_pace_->news(executor_.gradient_use(), known.picoseconds);
   if (!now) return;
@@ -328,7 +326,7 @@ void Participant::ViewRun<Real>::publish_pace() {
 // If nodes leave, every member stays in the view until its neighbors have everything that they need
 // to finish the agreement round.
 template <class Real>
-bool Participant::ViewRun<Real>::finished() {
+bool ViewRun<Real>::finished() {
   if (!runner_.ended()) return false;
   const auto lock = node_.driver_.lock();
   if (runner_.status() == RunStatus::converged && node_.cluster_.holds_result()) {
@@ -339,12 +337,7 @@ bool Participant::ViewRun<Real>::finished() {
          node_.membership_.neighbors_finished(executor_.streams());
 }
 
-template <class Real>
-bool Participant::ViewRun<Real>::this_node_leaves() const {
-  return node_.options_.signal() == SIGTERM;
-}
-
-template class Participant::ViewRun<float>;
-template class Participant::ViewRun<double>;
+template class ViewRun<float>;
+template class ViewRun<double>;
 
 }  // namespace starling::participant

@@ -8,16 +8,16 @@ namespace starling::participant {
 
 // One view on this node: the algorithm with everything that it needs.
 template <class Real>
-class Participant::ViewRun {
+class ViewRun {
  public:
   // x: the model of this node, as bytes; empty: the start value of the objective.
-  ViewRun(Participant& node, RunParameters parameters, std::uint64_t first_step,
-          std::span<const std::byte> x, RunTotals& totals);
+  ViewRun(Participant<Real>& node, RunParameters parameters, std::uint64_t first_step,
+          std::span<const std::byte> x);
   // After this, the background thread sends no frames that refer to the context.
   ~ViewRun() { executor_.detach(); }
 
   // Returns true at the end of the run, and false if the view has changed or the node is done.
-  bool run(const std::function<void(const ParticipantReport&)>& report);
+  bool run();
 
   NetworkExecutor<Real>& executor() { return executor_; }
   Context<Real>& context() { return context_; }
@@ -36,9 +36,8 @@ class Participant::ViewRun {
   void save_model(std::uint64_t step);
   void before_step(std::uint64_t step);
   void on_switched();
-  void report_progress(const std::function<void(const ParticipantReport&)>& report);
+  void report_progress();
   bool finished();
-  bool this_node_leaves() const;
   void name_pause();
   void name_long_step();
   bool excludes_broken_member();
@@ -46,8 +45,7 @@ class Participant::ViewRun {
   void publish_pace();
   BeatBody status();
 
-  Participant& node_;
-  RunTotals& totals_;
+  Participant<Real>& node_;
   Objective& objective_;
   const Settings settings_;  // at the start of the view
   RunParameters parameters_;

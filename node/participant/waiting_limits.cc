@@ -2,20 +2,17 @@
 
 #include <algorithm>
 #include <cmath>
-#include <csignal>
 #include <string>
 #include <utility>
 
 #include "node/cli/error.h"
 #include "node/cluster/network/network.h"
+#include "node/cluster/timings.h"
 
 namespace starling::participant {
 
 namespace {
 
-// How long a node that was asked to end waits for a neighbor, and one that must end at once.
-constexpr Instant kLastWait = std::chrono::seconds(10), kLastMoment = std::chrono::seconds(1);
-constexpr Instant kPollForDone = std::chrono::milliseconds(50);
 constexpr Instant kShortPoll = std::chrono::milliseconds(20);
 
 }  // namespace
@@ -49,9 +46,10 @@ double NeighborWatch::seconds(Instant now) const {
 }
 
 void NeighborWatch::require_progress(Instant now) {
-  if (options_.signal() == 0) return;
-  if (!signaled_at_) signaled_at_ = now;
-  if (peer_ && now - std::max({*signaled_at_, since_, network_.heartbeats.moved_at()}) > kLastWait)
+  if (!options_.is_asked_to_end()) return;
+  if (!asked_at_) asked_at_ = now;
+  if (peer_ &&
+      now - std::max({*asked_at_, since_, network_.heartbeats.moved_at()}) > timings.last_wait)
     throw LostError("stopped by a signal while waiting for node " + std::to_string(*peer_));
 }
 
@@ -63,25 +61,9 @@ void NeighborWatch::expel_if_stalled(Instant now) const {
     network_.expel(*peer_, "it has sent only heartbeats for local.stall_limit");
 }
 
-void send_done_and_wait(Network& network, const ParticipantOptions& options, const DoneBody& done,
-                        bool abandon, const std::function<bool()>& is_hurried,
-                        const std::function<void()>& meanwhile) {
-  const Transport& transport = network.transport;
-  network.farewell.begin(done, abandon);
-  for (Instant since = transport.now(); !network.farewell.is_over(); meanwhile()) {
-    const Instant now = transport.now();
-    if (!is_hurried()) since = now;
-    if (options.signal() == SIGKILL
-            ? now - since > kLastMoment
-            : now - std::max(since, network.heartbeats.moved_at()) > kLastWait)
-      return;
-    network.poll(kPollForDone);
-  }
-}
-
 void let_neighbors_begin(Network& network, const ParticipantOptions& options) {
   const Instant since = network.transport.now();
-  while (network.gossip.is_ahead_of_a_neighbor() && options.signal() == 0 &&
+  while (network.gossip.is_ahead_of_a_neighbor() && !options.is_asked_to_end() &&
          network.transport.now() - since < std::chrono::duration<double>(options.grace_s))
     network.poll(kShortPoll);
 }

@@ -1,7 +1,6 @@
 #pragma once
 
 #include <chrono>
-#include <functional>
 #include <optional>
 
 #include "node/cluster/membership/options.h"
@@ -37,16 +36,9 @@ class NeighborWatch {
   Network& network_;
   std::optional<NodeId> peer_;
   Instant since_{0}, named_after_ = kNotableWait;
-  std::optional<Instant> signaled_at_;
+  std::optional<Instant> asked_at_;
 };
 
-// Sends DONE, and waits until the neighbors have it.
-//
-// is_hurried  whether to give up after some seconds in which no vector has traveled
-// meanwhile   is called after each poll
-void send_done_and_wait(
-    Network& network, const ParticipantOptions& options, const DoneBody& done, bool abandon,
-    const std::function<bool()>& is_hurried, const std::function<void()>& meanwhile = [] {});
 // A node that has not begun cannot tell the end of a neighbor from a start that has failed. So the
 // end waits for it, at most for the grace.
 void let_neighbors_begin(Network& network, const ParticipantOptions& options);

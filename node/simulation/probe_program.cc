@@ -54,7 +54,7 @@ void ProbeProgram::take(const Answer& answer, ProgramState& program) {
   if (asked_ == Kind::mix)
     record_.results.push_back({view_, step, XXH3_64bits(x_.data(), x_.size() * sizeof x_[0])});
   if (asked_ == Kind::finish) {
-    program.says_goodbye = true;
+    program.end.say_goodbye();
   } else if (asked_ == Kind::mix && step % kMixesPerMean == 0) {
     const double value = draw_.uniform();
     ask(Kind::mean, metric_ = {value, 1 - value}, program);

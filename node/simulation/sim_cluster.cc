@@ -180,7 +180,7 @@ void SimCluster::watch_step(NodeId i, const StepStart& start) {
   if (options_.on_step) options_.on_step(i, start, seconds());
   if (!target_ || !target_->enter(i, nodes_[i]->ending().views.back(), start, seconds())) return;
   for (const auto& node : nodes_)
-    if (node && !node->ended()) node->signal(SIGINT);
+    if (node && !node->ended()) node->ask(EndRequest::stop);
 }
 
 SimOutcome SimCluster::run() {
@@ -340,7 +340,7 @@ void SimCluster::apply(const Fault& f) {
         if (each && !each->ended()) each->transport().freeze(until);
       return;
     case Kind::leave:
-      if (node) node->signal(SIGTERM);
+      if (node) node->ask(EndRequest::leave);
       return;
     case Kind::kill:
     case Kind::power_off:

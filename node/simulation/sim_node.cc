@@ -30,9 +30,9 @@ void SimNode::kill(bool silent) {
   transport_.kill();
 }
 
-void SimNode::signal(int number) {
-  signal_ = number;
-  if (number == SIGTERM && !ending_.signaled_s) {
+void SimNode::ask(EndRequest request) {
+  request_ = request;
+  if (request == EndRequest::leave && !ending_.signaled_s) {
     ending_.signaled_s = seconds_since_start();
     ending_.signaled_step = step_;
   }
@@ -53,7 +53,7 @@ void SimNode::live() {
     participant_setup.mask_secret = proof_of(options_.instance, std::to_string(options_.self));
     options_.customize(network_setup, participant_setup);
     note_start(participant_setup);
-    participant_setup.signal = [this] { return static_cast<int>(signal_); };
+    participant_setup.end_request = [this] { return request_; };
     participant_setup.on_view_start = [this](const ViewStart& view) { begins(view); };
     participant_setup.on_waiting = [this] { in_view_ = false; };
     participant_setup.log =
@@ -93,20 +93,22 @@ void SimNode::live() {
         // As the thread of the driver does in a process.
         while (events_.now() < disk_hangs_until_) network.poll(std::chrono::milliseconds(100));
       };
-    Participant participant(participant_setup, cluster_state, network, driver, transport_, pool_);
+    const auto report = [this](const ParticipantReport& now) { note(now); };
+    const LiveCluster cluster{participant_setup, cluster_state, network, driver,
+                              transport_,        pool_,         report,  {}};
+    std::uint64_t step = 0;
     try {
       if (mixes_in_place(config_.shared))
-        mix_in_place(
-            {participant_setup, cluster_state, network, driver, transport_, pool_, {}, {}});
+        mix_in_place(cluster);
       else if (config_.shared.precision == Precision::float32)
-        take_part<float>(participant);
+        take_part<float>(cluster, step);
       else
-        take_part<double>(participant);
+        take_part<double>(cluster, step);
       conclude();
     } catch (const std::exception& error) {
       ending_.code = exit_code(exit_code_of(error));
       ending_.reason = error.what();
-      leave_failed(network, participant_setup, participant.step(), ending_.code, reason_of(error));
+      leave_failed(network, participant_setup, step, ending_.code, reason_of(error));
     }
     ending_.drops = network.drops();
     if (adoption) ending_.rows = adoption->rows();
@@ -178,25 +180,22 @@ void SimNode::begins(const ViewStart& view) {
 }
 
 template <class Real>
-void SimNode::take_part(Participant& participant) {
-  const auto parameters = participant.join(config_.local.data.empty() ? objective_ : nullptr);
-  if (!parameters) return void(ending_.result = participant.result_without_view());
-  ending_.result = participant.run<Real>(
-      *parameters, [this](const ParticipantReport& now) { note(now); },
-      [this](Context<Real>& context, const ParticipantResult&) {
-        const auto& x = context.state("x");
-        const auto bytes =
-            std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size())));
-        ending_.model.assign(bytes.begin(), bytes.end());
-        if (config_.shared.synchrony.parcels())
-          for (const auto& [name, value] : context.states())
-            ending_.states[name].assign(value.data(), value.data() + value.size());
-        ending_.mixes = std::move(context.recorder().records());
-      });
+void SimNode::take_part(const LiveCluster& cluster, std::uint64_t& step) {
+  const auto deliver = [this](Context<Real>& context, const ParticipantResult&) {
+    const auto& x = context.state("x");
+    const auto bytes =
+        std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size())));
+    ending_.model.assign(bytes.begin(), bytes.end());
+    if (config_.shared.synchrony.parcels())
+      for (const auto& [name, value] : context.states())
+        ending_.states[name].assign(value.data(), value.data() + value.size());
+    ending_.mixes = std::move(context.recorder().records());
+  };
+  Objective* const own = config_.local.data.empty() ? objective_ : nullptr;
+  ending_.result = Participant<Real>(cluster, own, step, deliver).run();
 }
 
 void SimNode::mix_in_place(LiveCluster cluster) {
-  cluster.report = [this](const ParticipantReport& now) { note(now); };
   cluster.save = [this](std::span<const std::byte> x, const ParticipantResult&, const auto&) {
     ending_.model.assign(x.begin(), x.end());
   };

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <csignal>
 #include <functional>
 #include <map>
 #include <memory>
@@ -17,10 +16,6 @@
 #include "node/simulation/sim_disk.h"
 #include "node/simulation/speeds.h"
 #include "topology/random.h"
-
-namespace starling::participant {
-class Participant;
-}
 
 namespace starling::simulation {
 
@@ -135,8 +130,7 @@ class SimNode {
   void start() { fiber_.resume(); }
   // Like kill -9, or like a power failure if silent.
   void kill(bool silent);
-  // SIGTERM: the node leaves the cluster. SIGINT: it stops the run.
-  void signal(int number);
+  void ask(EndRequest request);
   // Until then, it sends only heartbeats once it has written a checkpoint.
   void hang_disk(Instant until) { disk_hangs_until_ = until; }
   bool ended() const { return fiber_.done(); }
@@ -157,7 +151,7 @@ class SimNode {
   std::shared_ptr<OwnRows> read_own_rows() const;
   double seconds_since_start() const;
   template <class Real>
-  void take_part(Participant& participant);
+  void take_part(const LiveCluster& cluster, std::uint64_t& step);
   void mix_in_place(LiveCluster cluster);
   void note(const ParticipantReport& now);
   void conclude();
@@ -175,7 +169,7 @@ class SimNode {
   SimEnding ending_;
   std::shared_ptr<OwnRows> own_rows_;  // null: all nodes read the same data
   bool silent_ = false, in_view_ = false;
-  volatile std::sig_atomic_t signal_ = 0;
+  EndRequest request_ = EndRequest::none;
   std::uint64_t step_ = 0, bytes_sent_ = 0;
   std::optional<NodeId> waiting_for_;
   Instant moved_at_{0}, disk_hangs_until_{0};

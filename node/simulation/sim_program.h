@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cinttypes>
-#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <deque>
@@ -92,20 +91,13 @@ class SimProgram {
                        std::as_bytes(std::span(lent_)),
                        weight});
   }
-  void signal(int number) {
-    signal_ = number;
+  // looks: as from another thread, the node sees it only after it has looked so many more times.
+  void ask(EndRequest request, int looks = 0) {
+    request_ = request;
+    blind_looks_ = looks;
     state.slot.wake_node();
   }
-  // As from another thread: the node sees it only after it has looked so many more times.
-  void signal_after(int looks, int number) {
-    blind_looks_ = looks;
-    signal(number);
-  }
-  void close() {  // as MixingNode::close()
-    state.closed = true;
-    state.says_goodbye = !state.in_lockstep;
-    signal(state.in_lockstep ? SIGINT : 0);
-  }
+  void close() { ask(state.end.close(false, !state.in_lockstep)); }
   void kill(bool silent = false) {
     silent_ = silent;
     if (started_ && !ended()) transport_.kill();
@@ -163,10 +155,10 @@ class SimProgram {
     options.self = self;
     options.join = open;
     options.checkpoints = disk;
-    options.signal = [this] {
-      if (blind_looks_ == 0) return signal_;
+    options.end_request = [this] {
+      if (blind_looks_ == 0) return request_;
       --blind_looks_;
-      return 0;
+      return EndRequest::none;
     };
     options.log = options.warn = [this](const std::string& text) { note(text); };
     if (logs_links) options.audit = options.log;
@@ -195,7 +187,8 @@ class SimProgram {
     join->instance = new_instance();
     join->warn = [this](const std::string& text) { note(text); };
     for (JoinHandshake open(transport_, *join);; note("moves")) {
-      const Entry& entry = entries.emplace_back(open.enter(disk.get(), [this] { return signal_; }));
+      const Entry& entry =
+          entries.emplace_back(open.enter(disk.get(), [this] { return request_; }));
       has_ignored_member |= entry.founds && !state.opened && world_.counter.has_been_answered(id_);
       note((entry.founds ? "founds as " : "joins as ") + std::to_string(entry.slot));
       if (ParticipantResult result = take_part(&open); !result.next) return result;
@@ -221,7 +214,8 @@ class SimProgram {
   Pool& pool_ = world_.pools.emplace_back();
   Fiber fiber_;
   SimTransport transport_;
-  int signal_ = 0, blind_looks_ = 0;
+  EndRequest request_ = EndRequest::none;
+  int blind_looks_ = 0;
   bool started_ = false, silent_ = false;
 };
 

@@ -62,6 +62,10 @@ struct NodeStatus {
   NodeId id = 0, nodes = 0;
   Phase phase = Phase::starting;
   bool stopping = false;
+  std::string membership = "outside";  // Membership::State
+  struct End {                         // as JobEnd names them
+    std::string phase = "training", reason;
+  } end;
   double seconds = 0;
   std::uint64_t views = 0;         // that this node has started
   std::vector<NodeId> members;     // ascending: the nodes that this one can reach

@@ -153,29 +153,23 @@ class ThreadCluster {
     ClusterState state(graph_);
     Network network(network_options, state, *transports_[self]);
     NetworkDriver driver(network, *transports_[self]);
-    Participant participant(options, state, network, driver, *transports_[self], *pools_[self]);
+    const LiveCluster parts{options,       state,        network, driver, *transports_[self],
+                            *pools_[self], [](auto&) {}, {}};
+    std::uint64_t step = 0;
+    const auto deliver = [&](auto& context, auto&) {
+      outcome.model = bytes_of(context.state("x"));
+    };
     try {
-      const RunParameters parameters = participant.join(&objective).value();
       outcome.result = settings_.precision == Precision::float32
-                           ? live<float>(participant, parameters, outcome)
-                           : live<double>(participant, parameters, outcome);
+                           ? Participant<float>(parts, &objective, step, deliver).run()
+                           : Participant<double>(parts, &objective, step, deliver).run();
     } catch (const std::exception& error) {
       outcome.error = error.what();
       const Lock lock = driver.lock();
-      leave_failed(network, options, participant.step(), 4, reason_of(error));
+      leave_failed(network, options, step, 4, reason_of(error));
     }
     outcome.drops = network.drops();
     return outcome;
-  }
-
-  template <class Real>
-  static ParticipantResult live(Participant& participant, const RunParameters& parameters,
-                                Outcome& outcome) {
-    return participant.run<Real>(
-        parameters, [](const ParticipantReport&) {},
-        [&](Context<Real>& context, const ParticipantResult&) {
-          outcome.model = bytes_of(context.state("x"));
-        });
   }
 
  public:

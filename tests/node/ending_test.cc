@@ -81,15 +81,16 @@ TEST(Ending, AHostThatIsCutOffAtAnyMomentHasTheModelOfTheOthersOrFails) {
   }
 }
 
-TEST(Ending, AHostThatEndsBetweenAnyTwoLooksAtItsSignalStopsNoOther) {
+TEST(Ending, AHostThatEndsBetweenAnyTwoLooksAtItsRequestStopsNoOther) {
   for (const std::string& way : kWaysOfMixing)
-    for (const int signal : {SIGKILL, SIGTERM})
+    for (const EndRequest request : {EndRequest::abort, EndRequest::leave})
       for (int looks = 0; looks < 12; ++looks) {
         OpenJob job(1, {way});
         gather(job, 3);
-        job.processes[2].program->signal_after(looks, signal);
+        job.processes[2].program->ask(request, looks);
         job.run(5);
-        EXPECT_EQ(job.living().size(), 2u) << way << ", signal " << signal << ", look " << looks;
+        EXPECT_EQ(job.living().size(), 2u)
+            << way << ", request " << static_cast<int>(request) << ", look " << looks;
       }
 }
 
@@ -143,7 +144,7 @@ TEST(Ending, BothSidesOfASplitWarnAndNameTheOther) {
   run_to_end(job);
   for (const Process& process : job.processes) {
     EXPECT_TRUE(has_said(process, "may have gone on with another model")) << job.logs();
-    const LastMeanHosts hosts = process.program->state.last_mean.value();
+    const LastMeanHosts hosts = process.program->state.end.hosts.value();
     EXPECT_EQ(hosts.present.size(), 2u);
     ASSERT_EQ(hosts.missing.size(), 2u);
     EXPECT_NE(hosts.missing[0].why, "ended");
@@ -195,7 +196,7 @@ TEST(Ending, AHostThatLeavesHandsOverItsLastStep) {
   leaver.x.back() = 1;
   leaver.asked = OpenJob::Kind::mix;
   leaver.program->ask(OpenJob::Kind::mix, leaver.x);
-  leaver.program->signal(SIGTERM);
+  leaver.program->ask(EndRequest::leave);
   ASSERT_TRUE(job.run_until([&] { return !leaver.lives(); }, 10));
   const auto& kept = job.processes[0].program->state.model->values.bytes;
   EXPECT_EQ(SimProgram::values_in(kept).back(), 0.5);
@@ -208,7 +209,7 @@ TEST(Ending, TheLastMemberWaitsUntilItsReplacementHasTheModel) {
     gather(job, 1);
     const Process& heir = job.start({0});
     ASSERT_TRUE(job.run_until([&] { return !heir.program->entries.empty(); }, 10));
-    job.processes[0].program->signal(SIGTERM);
+    job.processes[0].program->ask(EndRequest::leave);
     ASSERT_TRUE(job.run_until([&] { return !job.processes[0].lives(); }, 14)) << job.logs();
     EXPECT_GE(job.finish()[0], static_cast<double>(job.processes[0].steps)) << job.logs();
   }

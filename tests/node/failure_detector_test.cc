@@ -360,7 +360,7 @@ TEST(Flapping, InAnOpenJobOnlyTheDeathsOfOneHostCount) {
   const auto kill = [](SimProgram& program) { program.kill(); };
   EXPECT_TRUE(keeps_out(kill, true));
   EXPECT_FALSE(keeps_out(kill, false)) << "other hosts with the same address";
-  EXPECT_FALSE(keeps_out([](SimProgram& program) { program.signal(SIGTERM); }, true));
+  EXPECT_FALSE(keeps_out([](SimProgram& program) { program.ask(EndRequest::leave); }, true));
 }
 
 }  // namespace

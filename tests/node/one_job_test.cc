@@ -134,7 +134,7 @@ TEST(JobClock, ALoopThatLeavesOneHostAloneGetsAWarning) {
 TEST(JobClock, AStopReachesAllFromANodeThatWaitsAtItsEnd) {
   GossipJob job(on(3, {kPairwise}), 1, uneven_links());
   job.continues = [](const Process& p) { return p.id != 0; };
-  job.world.after(2, [&] { job.newest(0).program->signal(SIGINT); });
+  job.world.after(2, [&] { job.newest(0).program->ask(EndRequest::stop); });
   job.run(20);
   EXPECT_LT(job.world.seconds(), 4);
   for (const Process& process : job.processes) EXPECT_EQ(process.program->end, "stopped");

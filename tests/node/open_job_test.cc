@@ -495,7 +495,9 @@ TEST(OpenJob, TheLastMeanHasAllHostsUpToOneValueAndTheSurvivorsFromThereOn) {
       job.world.events.step();
       for (const Process& process : job.processes) {
         const auto& state = process.program->state;
-        if (!state.makes_last_mean || at_rest.contains(process.host)) continue;
+        if (state.end.phase() != embedding::JobEnd::Phase::averaging ||
+            at_rest.contains(process.host))
+          continue;
         std::vector<double>& values = at_rest[process.host] = std::vector<double>(job.size);
         std::memcpy(values.data(), state.model->values.bytes.data(), sizeof(double) * job.size);
       }

@@ -160,7 +160,7 @@ class Job {
       return program.close();
     }
     const bool done = program.step >= process.mixes;
-    if (done && process.leaves) return program.signal(SIGTERM);
+    if (done && process.leaves) return program.ask(EndRequest::leave);
     const bool metric = process.asked == Kind::mix && (program.step % 4 == 0) &&
                         !(plan_.skips && draw_.below(3) == 0);
     process.asked = metric ? Kind::mean : done ? Kind::finish : Kind::mix;
@@ -245,9 +245,9 @@ TEST(ProgramFaults, HalfOfThoseWhoStayContinueOnlyWithTheLowestOfThem) {
     SimProgram::World world({"shared.topology.nodes=3", "local.hold_limit=5"}, 1, uneven_links());
     std::deque<SimProgram> programs;
     const auto react = [&](SimProgram& program, const Values& x) {
-      if (program.id() == 0 && program.step == 5) return program.signal(SIGTERM);
+      if (program.id() == 0 && program.step == 5) return program.ask(EndRequest::leave);
       if (program.id() == dead && program.step == 20) return program.kill();
-      if (program.step == 40) return program.signal(SIGINT);
+      if (program.step == 40) return program.ask(EndRequest::stop);
       program.ask(Kind::mix, x);
     };
     for (NodeId i = 0; i < 3; ++i) programs.emplace_back(world, i, Values(3), react);

@@ -154,7 +154,7 @@ std::pair<std::vector<Values>, std::vector<double>> mix_once(SimProgram::World& 
         std::make_unique<SimProgram>(world, i, Values(size), [&, i](SimProgram& program, Values x) {
           if (program.step == 1) {
             results[i] = x;
-            return world.after(1, [&program] { program.signal(SIGINT); });
+            return world.after(1, [&program] { program.ask(EndRequest::stop); });
           }
           for (std::size_t k = 0; k < size; ++k) x[k] = std::sin(static_cast<double>(i + k));
           program.ask(Collective::Kind::mix, x);

@@ -31,7 +31,7 @@ void compute_for(milliseconds time) {
 }
 
 // One node that mixes one vector.
-class End {
+class End : Workload {
  public:
   End(NodeId self, const Graph& graph, Transport& transport,
       const std::vector<std::string>& endpoints)
@@ -40,12 +40,17 @@ class End {
         transport_(transport),
         network_(network_options(self, endpoints), state_, transport),
         driver_(network_, transport),
-        participant_(participant_options(self), state_, network_, driver_, transport, pool_),
+        options_(participant_options(self)),
         objective_(make_bowl(settings_, self, kChunk * kChunks)) {}
 
   // Mixes the vector 0, 1, 2, ... Writing each chunk takes this time.
   void mix(milliseconds per_chunk) {
-    const RunParameters parameters = participant_.join(&objective_).value();
+    Member member{options_, *this, state_, network_, driver_};
+    FixedCluster cluster(member);
+    Membership membership(member, cluster);
+    if (const auto lock = driver_.lock()) network_.start();
+    const RunParameters parameters =
+        membership.agree([](auto&) { return false; }).value().parameters;
     NetworkExecutor<double> executor(settings_, parameters, state_.view(self_), self_, objective_,
                                      network_, driver_, pool_);
     Context<double> context(parameters, kChunk * kChunks, kChunk, pool_, executor);
@@ -74,6 +79,7 @@ class End {
   double last = 0;
 
  private:
+  Constants constants(const View&) override { return constants_of(objective_); }
   static NetworkOptions network_options(NodeId self, const std::vector<std::string>& endpoints) {
     NetworkOptions options;
     options.self = self;
@@ -95,7 +101,7 @@ class End {
   Transport& transport_;
   Network network_;
   NetworkDriver driver_;
-  Participant participant_;
+  const ParticipantOptions options_;
   Objective objective_;
 };
 

@@ -2,8 +2,6 @@
 
 #include "node/embedding/calls/slicer.h"
 
-#include <csignal>
-
 #include "node/embedding/ways/pair/pass_gauge.h"
 #include "tests/node/open_job.h"
 
@@ -135,7 +133,7 @@ TEST(RestingHost, ReadsWhatALeaverHasHandedOverBeforeItRests) {
   };
   job.start_hosts(2);
   job.run(5);
-  job.processes[1].program->signal(SIGTERM);
+  job.processes[1].program->ask(EndRequest::leave);
   job.run(5);
   const auto& last = job.processes[0];
   ASSERT_TRUE(last.program->state.slicer.rests()) << job.logs();
@@ -160,7 +158,7 @@ TEST(SlicedProgram, ThatLeavesHandsOverEachValue) {
       ASSERT_NEAR(least_of(job.processes[leaver].x), 1, 0.01) << job.logs();
       steps = true;
       ASSERT_TRUE(job.run_until([&] { return !steps; }, 1));
-      job.processes[leaver].program->signal(SIGTERM);
+      job.processes[leaver].program->ask(EndRequest::leave);
       job.run(10);
       EXPECT_FALSE(job.processes[leaver].lives());
       EXPECT_GT(least_of(job.finish()), 1.5) << leaver;
@@ -219,10 +217,10 @@ TEST(SlicedProgram, LosesNoStepThroughAStop) {
       before += process.x.back() / hosts;
       for (double& value : process.x) value += 100;
     }
-    job.processes[0].program->signal(SIGINT);
+    job.processes[0].program->ask(EndRequest::stop);
     ASSERT_TRUE(job.run_until([&] { return job.living().empty(); }, 5)) << job.logs();
     for (const auto& process : job.processes) {
-      const auto model = SimProgram::values_in(process.program->state.model_at_stop.bytes);
+      const auto model = SimProgram::values_in(process.program->state.end.model_at_stop.bytes);
       ASSERT_EQ(model.size(), job.size) << job.logs();
       EXPECT_NEAR(model.back(), before + 100, 1) << hosts;
     }
@@ -235,7 +233,7 @@ TEST(SlicedProgram, ThatMakesNoStepDelaysAStopOnlyForAWhile) {
   job.run(3);
   job.step_s = 1000;
   job.run(1);
-  only.program->signal(SIGINT);
+  only.program->ask(EndRequest::stop);
   ASSERT_TRUE(job.run_until([&] { return job.living().empty(); }, 12)) << job.logs();
   EXPECT_NE(job.logs().find("older than its own"), std::string::npos) << job.logs();
 }

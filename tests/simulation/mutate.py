@@ -41,7 +41,7 @@ BUGS = {
     ),
     "silence_before_draining": (
         "node/cluster/network/network.cc",
-        "paused > kPaused",
+        "paused > timings.own_pause",
         "false",
     ),
     "session_taken_for_resumed": (

@@ -39,6 +39,11 @@ void print_progress(std::ostream& out, const Json& state) {
     out << ", objective " << objective.get<double>();
   if (const Json step = state.value("checkpoint_step", Json()); step.is_number())
     out << ", checkpoint " << step;
+  if (const std::string part = text_of(state.value("membership", Json("running")));
+      part != "running")
+    out << ", membership " << part;
+  if (const std::string why = text_of(state.value("end_reason", Json(""))); !why.empty())
+    out << ", " << text_of(state.at("end_phase")) << " (" << why << ")";
   const char* before =
       state.at("missing_nodes").size() == 1 ? "; without node " : "; without nodes ";
   for (const Json& node : state.at("missing_nodes")) out << std::exchange(before, ", ") << node;

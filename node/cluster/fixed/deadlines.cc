@@ -6,12 +6,12 @@
 #include "node/cluster/model_transfer.h"
 #include "node/cluster/network/neighbor.h"
 #include "node/cluster/network/network.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
 namespace {
-constexpr double kGrowthLimit_s = 60, kShortWait_s = 60;
-constexpr double kTimeToRejoin_s = 10;  // after the last refusal
+constexpr double kShortWait_s = 60;
 }  // namespace
 
 // A neighbor that fails before the first view ends a start that needs all nodes. If it had begun
@@ -38,15 +38,15 @@ void Deadlines::poll(const NetworkUpdate& update) {
 void Deadlines::check(const View& view) {
   report(view);
   check_requests_to_stop(view);
-  check_signal(member_, view);
+  check_request(member_, view);
   const double waited = member_.waited_s();
   if (waited > options_.start_limit_s) quorum_.give_up_restarts();
   // The others are running, and will let this node in again.
-  if (kept_out_at_ && member_.seconds_since(*kept_out_at_) < kTimeToRejoin_s &&
-      waited < kLeastExcuse_s)
+  if (kept_out_at_ && member_.seconds_since(*kept_out_at_) < in_seconds(timings.rejoin) &&
+      waited < in_seconds(timings.least_excuse))
     return;
   if (!member_.local.has_model) return check_start_limit(view);
-  if (options_.grown && !member_.has_begun() && waited < kGrowthLimit_s) return;
+  if (options_.grown && !member_.has_begun() && waited < in_seconds(timings.growth)) return;
   const double for_restart =
       quorum_.awaits_restart(view, member_.local.step) ? options_.start_limit_s : 0;
   check_hold_limit(member_, view, std::max(for_restart, options_.hold_limit_s),
@@ -87,7 +87,7 @@ void Deadlines::check_requests_to_stop(const View& view) {
       stoppers_.erase(i);
     else if (stoppers_.insert(i).second && quorum_.lacks_nodes(view))
       asking = i;
-  if (!asking || options_.signal() != 0) return;
+  if (!asking || options_.is_asked_to_end()) return;
   member_.network.flush();
   throw LostError("stopped by a signal or command at node " + std::to_string(*asking) +
                   " while the run was waiting");

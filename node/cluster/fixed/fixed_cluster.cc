@@ -5,6 +5,7 @@
 #include "consensus/execution/derive_parameters.h"
 #include "node/cluster/membership/start_plan.h"
 #include "node/cluster/membership/waits.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
@@ -84,8 +85,6 @@ bool FixedCluster::may_start(const View& view, std::span<const Prepared> records
 
 // Whether a better model than those of the members is known to be elsewhere.
 bool FixedCluster::awaits_model(const View& view, std::span<const Prepared> records) {
-  // The neighbor that has just given its model is about to connect again.
-  constexpr Instant kRejoinLimit = std::chrono::seconds(10);
   if (std::ranges::any_of(records, &Prepared::has_run)) return false;
   const StartRule rule = rule_for(member_, records, false);
   bool has_checkpoint = false;
@@ -106,7 +105,8 @@ bool FixedCluster::awaits_model(const View& view, std::span<const Prepared> reco
   // A guest of a program has only its state, and gets the model in the view.
   const bool in_place = member_.workload.mixes_in_place();
   if (has_guests && in_place && !has_checkpoint) return true;
-  if (member_.fetched_at && member_.now() - *member_.fetched_at < kRejoinLimit)
+  // The neighbor that has just given its model is about to connect again.
+  if (member_.fetched_at && member_.now() - *member_.fetched_at < timings.rejoin)
     return view.size() == 1 || in_place;
   return !has_guests && !has_checkpoint && !state_.start_overdue() &&
          quorum_.has_run(member_.missing_in(view));

@@ -1,19 +1,13 @@
 #include "node/cluster/fixed/paths.h"
 
-#include <csignal>
-
 #include "node/cluster/membership/waits.h"
 #include "node/cluster/model_transfer.h"
 #include "node/cluster/network/neighbor.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
 namespace {
-// By then, both ends of an edge have tried it.
-constexpr Instant kEdgeOverdue = std::chrono::seconds(10);
-// A call goes on when the next one begins, so slow links need no longer pause.
-constexpr double kLongestRepairPause_s = 1;
-constexpr Instant kTimeForLastCalls = std::chrono::seconds(3);  // it delays the exit
 constexpr Instant kPollForLastCalls = std::chrono::milliseconds(50);
 }  // namespace
 
@@ -29,7 +23,7 @@ void Paths::repair(const View& view) {
 
 bool Paths::is_call_due() const {
   return member_.seconds_since(repaired_at_) >=
-         std::min(member_.options.grace_s, kLongestRepairPause_s);
+         std::min(member_.options.grace_s, in_seconds(timings.repair_pause));
 }
 
 void Paths::call_next(const std::function<bool(NodeId)>& is_wanted) {
@@ -75,8 +69,8 @@ void Paths::spread_departure() { call_before_exit(&Paths::uninformed_nodes, "thi
 void Paths::call_before_exit(std::set<NodeId> (Paths::*wanted)() const, const char* news) {
   const Instant began = member_.now();
   std::set<NodeId> nodes = (this->*wanted)();
-  while (!nodes.empty() && member_.options.signal() != SIGKILL &&
-         member_.now() - began < kTimeForLastCalls) {
+  while (!nodes.empty() && member_.options.end_request() != EndRequest::abort &&
+         member_.now() - began < timings.last_calls) {
     if (is_call_due()) call_next([&](NodeId i) { return nodes.contains(i); });
     network_.poll(kPollForLastCalls);
     nodes = (this->*wanted)();
@@ -97,7 +91,7 @@ void Paths::find(const View& view) {
   const auto cuts_off = [&](const Edge& edge) {
     return cannot_connect(edge) && view.holds(edge.u) != view.holds(edge.v);
   };
-  if (member_.now() - member_.wait.since > kEdgeOverdue ||
+  if (member_.now() - member_.wait.since > timings.connect ||
       (member_.has_met_all && !member_.has_all(view)) ||
       (view.members[0] == member_.self && std::ranges::any_of(state_.edges(), cuts_off)))
     repair(view);
@@ -107,7 +101,7 @@ bool Paths::has_first_graph(const View& view) const {
   if (!member_.has_all(view)) return false;
   const bool complete = state_.complete();
   if (member_.needs_whole_graph()) return complete;
-  return member_.now() - incomplete_at_ > kEdgeOverdue ||
+  return member_.now() - incomplete_at_ > timings.connect ||
          std::ranges::none_of(state_.edges(), [&](const Edge& edge) {
            const bool up = state_.last_known(edge).up();
            return state_.is_repair_edge(edge.u, edge.v) ? up && complete
@@ -135,7 +129,7 @@ void Paths::report_detours(const View& view, bool edges_are_overdue) {
       const bool has_worked = state_.edge(e).counter > 1;
       if (has_worked && member_.local.has_model) continue;  // the log has its failure
       if (!edges_are_overdue && !cannot_connect({u, v})) {
-        edges_due_at_ = member_.now() + kEdgeOverdue;
+        edges_due_at_ = member_.now() + timings.connect;
         continue;
       }
       has_news |= reported_edges_.insert({u, v}).second;

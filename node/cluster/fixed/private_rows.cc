@@ -5,6 +5,7 @@
 
 #include "node/cluster/membership/waits.h"
 #include "node/cluster/network/network.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
@@ -47,7 +48,7 @@ double PrivateRows::limit_s(const View& view) const {
 
 // A node that never came has had its start_limit.
 bool PrivateRows::holds_result() {
-  if (!rows_ || member_.masks_sums() || options_.signal() != 0 ||
+  if (!rows_ || member_.masks_sums() || options_.is_asked_to_end() ||
       !member_.network.farewell.endings().empty())
     return false;
   std::vector<NodeId> lost = member_.missing_in(member_.view);
@@ -66,14 +67,13 @@ bool PrivateRows::holds_result() {
 // After an outage that has held everybody, the nodes dial again at different moments. The pause
 // between two calls is at most as long as the outage.
 bool PrivateRows::awaits_slower_dialers(const View& view, std::span<const Prepared> records) const {
-  constexpr Instant kLongestRedial = std::chrono::seconds(7);  // of a Dialer, with its jitter
   const auto has_gone_on = [this](const Prepared& p) {
     return p.step > member_.step + member_.num_ids;
   };
   if (std::ranges::includes(view.members, member_.view.members) ||
       std::ranges::any_of(records, has_gone_on))
     return false;
-  Instant pause = std::min(member_.wait.too_few_at - member_.wait.since, kLongestRedial);
+  Instant pause = std::min(member_.wait.too_few_at - member_.wait.since, timings.redial);
   if (const std::chrono::duration<double> stall(options_.stall_limit_s); stall.count() > 0)
     pause = std::min(pause, std::chrono::duration_cast<Instant>(stall / 2));
   return member_.now() < member_.wait.too_few_at + pause;

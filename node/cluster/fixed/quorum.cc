@@ -2,6 +2,7 @@
 
 #include "consensus/execution/requirements.h"
 #include "node/cluster/membership/start_rule.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
@@ -90,8 +91,6 @@ bool Quorum::lacks_founder(std::span<const NodeId> present) const {
 
 // Founders that have not arrived here may still be a majority of the earlier cluster.
 bool Quorum::awaits_founders() const {
-  // For members that follow a moment later. Without this wait, each would cause a view of its own.
-  constexpr Instant kLateFounders = std::chrono::seconds(5);
   if (!options_.grown || member_.has_begun()) return false;
   const Growth& grown = *options_.grown;
   const auto is_absent = [this](NodeId i) { return state_.samples(i) == 0; };
@@ -99,7 +98,8 @@ bool Quorum::awaits_founders() const {
   std::erase_if(arrived, is_absent);
   if (needs_all_nodes() && lacks_founder(arrived)) return true;
   if (!is_majority(arrived, grown.founders) && min_nodes_ == 0) return true;
-  return member_.now() - created_at_ < kLateFounders &&
+  // For members that follow a moment later. Without this wait, each would cause a view of its own.
+  return member_.now() - created_at_ < timings.late_founders &&
          std::ranges::any_of(grown.followers, is_absent);
 }
 

@@ -4,8 +4,8 @@
 
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/requirements.h"
-#include "node/cluster/membership/waits.h"
 #include "node/cluster/network/network.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
@@ -16,16 +16,16 @@ double Member::seconds_since(Instant moment) const {
 // Records wait behind the vectors of the last view, a guest fetches x, and a member finishes its
 // gradient. A member may lie about these, so they excuse no more than it could stall in a view.
 double Member::idle_seconds(Instant since) const {
-  const double stall = workload.mixes_in_place() ? kLeastExcuse_s : options.stall_limit_s;
+  const double least = in_seconds(timings.least_excuse);
+  const double stall = workload.mixes_in_place() ? least : options.stall_limit_s;
   const std::chrono::duration<double> moved = network.heartbeats.moved_at() - since;
   double excused = std::max(moved.count(), 0.0);
-  if (stall > 0) excused = std::min(excused, std::max(stall, kLeastExcuse_s));
+  if (stall > 0) excused = std::min(excused, std::max(stall, least));
   return seconds_since(since) - excused;
 }
 
 bool Member::has_waited_for_answers() const {
-  constexpr double kAnswerLimit_s = 5;
-  return idle_seconds(wait.asked_at) >= options.grace_s + kAnswerLimit_s;
+  return idle_seconds(wait.asked_at) >= options.grace_s + in_seconds(timings.answer);
 }
 
 std::vector<NodeId> Member::missing_in(const View& some) const {

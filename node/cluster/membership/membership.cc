@@ -16,6 +16,8 @@ namespace starling::cluster {
 namespace {
 
 constexpr Instant kLongestPoll = std::chrono::milliseconds(50);
+constexpr const char* kStateNames[] = {"outside", "fetching", "gathering", "preparing",
+                                       "holding", "sharing",  "running",   "done"};
 
 std::string unconfirmed(const DoneBody& done) {
   return "it says that the run has ended (" + done.status + " at step " +
@@ -50,6 +52,7 @@ std::optional<Start> Membership::agree(const MayHaveEnded& may_have_ended) {
       const State before = std::exchange(state, step(state, attempt));
       if (state <= before) break;
     }
+    member_.options.on_state(kStateNames[static_cast<int>(state)]);
     if (state == State::running) return begin_view(attempt);
     if (state == State::done) return std::nullopt;
   }

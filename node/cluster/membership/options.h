@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "consensus/execution/switch_report.h"
+#include "node/cli/end_request.h"
 #include "node/cluster/network/options.h"
 #include "node/cluster/network_driver.h"
 #include "node/experiment/adoption.h"
@@ -72,10 +73,10 @@ struct ParticipantOptions {
   NodeId self = 0;
   std::shared_ptr<const Schedule> schedule;  // of a changing graph; null: the graph is static
   std::uint64_t samples = 1;                 // of this node
-  double start_limit_s = 60, hold_limit_s = 60, grace_s = 1;
+  double start_limit_s = 60, hold_limit_s = 60, grace_s = 1, notice_s = 30;
   double stall_limit_s = 0;            // 0: none
   std::optional<double> rows_limit_s;  // for the private rows of a lost node; nothing: hold_limit_s
-  bool others_wait = false;  // for this node after SIGTERM, even if they cannot go on without it
+  bool others_wait = false;  // for this node if it leaves, even if they cannot go on without it
   std::string name;          // Wishes::name
   // The current request for another graph or other weights (switching.h); empty: none.
   // Errors    RunError or ConfigError if it is unreadable.
@@ -93,7 +94,8 @@ struct ParticipantOptions {
   }
   std::function<void(const ViewStart&)> on_view_start = [](const ViewStart&) {};
   std::function<void()> on_waiting = [] {};  // for the next view; called with the driver's lock
-  JoinHandshake* join = nullptr;             // null: the cluster is fixed
+  std::function<void(const char*)> on_state = [](const char*) {};  // Membership::State, by name
+  JoinHandshake* join = nullptr;                                   // null: the cluster is fixed
   // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
   std::function<void(std::string_view)> store_events;
   std::shared_ptr<Adoption> adoption;  // null: the run continues without data of lost nodes
@@ -105,9 +107,8 @@ struct ParticipantOptions {
   }
   std::shared_ptr<Checkpoints> checkpoints;  // null: none
   std::string mask_secret;                   // for MaskKeys; empty: exact sums travel without masks
-  // The last signal, or 0. SIGTERM makes this node leave, and SIGKILL ends it without a word to the
-  // others. Any other signal stops the whole run.
-  std::function<int()> signal = [] { return 0; };
+  AskForEnd end_request = [] { return EndRequest::none; };
+  bool is_asked_to_end() const { return end_request() != EndRequest::none; }
   // The digest of the later address book that this node has read, 0: none; and whom that removes.
   std::function<std::uint64_t()> admits = [] { return 0; };
   std::function<std::vector<NodeId>()> removes = [] { return std::vector<NodeId>(); };

@@ -1,12 +1,12 @@
 #include "node/cluster/membership/waits.h"
 
-#include <csignal>
 #include <tuple>
 #include <utility>
 
 #include "node/cluster/model_transfer.h"
 #include "node/cluster/network/neighbor.h"
 #include "node/cluster/network/network.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
@@ -136,13 +136,13 @@ void name_long_wait(Member& member, const View& view, bool lacks_nodes) {
   member.options.name_wait(text);
 }
 
-void check_signal(Member& member, const View& view) {
-  const int signal = member.options.signal();
-  if (signal == 0) return;
+void check_request(Member& member, const View& view) {
+  const EndRequest request = member.options.end_request();
+  if (request == EndRequest::none) return;
   if (!member.local.has_model) throw LostError("stopped by a signal or command before the start");
-  // A view that starts soon can still handle the signal.
+  // A view that starts soon can still handle the request.
   if (member.waited_s() < 2 * member.options.grace_s) return;
-  if (signal != SIGTERM && signal != SIGKILL) {
+  if (request == EndRequest::stop) {
     member.sign_stop();
     member.network.flush();
   }
@@ -151,12 +151,11 @@ void check_signal(Member& member, const View& view) {
 }
 
 void check_hold_limit(const Member& member, const View& view, double limit_s, bool lacks_nodes) {
-  constexpr double kTimeToAgree_s = 10;
   const double grace_s = member.options.grace_s;
   // If no node is missing yet, give the other ends time to report whether a node or an edge failed.
   const double settling = view.size() < member.view.size() ? 0 : grace_s / 2;
   // With enough nodes, members agree within moments. A longer wait is an error, too.
-  const double agreement = lacks_nodes ? 0 : 2 * grace_s + kTimeToAgree_s;
+  const double agreement = lacks_nodes ? 0 : 2 * grace_s + in_seconds(timings.agreement);
   if (member.idle_seconds(member.wait.since) > limit_s + settling + agreement)
     throw WithReason<LostError>(describe_lost(member, view));
 }

@@ -6,8 +6,6 @@
 
 namespace starling::cluster {
 
-inline constexpr double kLeastExcuse_s = 600;  // that moving vectors give to a wait
-
 std::string list_of(const std::vector<NodeId>& nodes);  // "node 3", "nodes 3, 4"
 std::string in_words(double seconds);
 std::string describe_missing(const Member& member, const View& view);
@@ -17,7 +15,7 @@ std::string describe_members(const Member& member);  // the same, compared with 
 
 void name_long_wait(Member& member, const View& view, bool lacks_nodes);
 // Errors    LostError, from these two.
-void check_signal(Member& member, const View& view);
+void check_request(Member& member, const View& view);
 void check_hold_limit(const Member& member, const View& view, double limit_s, bool lacks_nodes);
 
 }  // namespace starling::cluster

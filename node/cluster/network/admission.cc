@@ -3,11 +3,11 @@
 #include <algorithm>
 
 #include "node/cluster/network/failure_detector.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
 namespace {
-constexpr Instant kChangesSpan = std::chrono::seconds(20);
 constexpr int kMostDoublings = 6;  // of the pause after an expulsion
 }  // namespace
 
@@ -19,7 +19,7 @@ Instant Admission::expel(Instant now) {
 
 bool Admission::count(Change change, std::size_t edges, Instant now) {
   Changes& changes = changes_[static_cast<std::size_t>(change)];
-  if (now - changes.since > kChangesSpan) changes = {changes.most, now, 0};
+  if (now - changes.since > timings.changes_span) changes = {changes.most, now, 0};
   if (++changes.count <= changes.most + edges) return true;
   changes = {changes.most, now, 0};
   return false;

@@ -2,24 +2,20 @@
 
 #include <algorithm>
 
-namespace starling::cluster {
+#include "node/cluster/timings.h"
 
-namespace {
-constexpr Instant kMinBackoff = std::chrono::milliseconds(50),
-                  kMaxBackoff = std::chrono::seconds(5);
-constexpr Instant kHandshakeTimeout = std::chrono::seconds(8);
-}  // namespace
+namespace starling::cluster {
 
 // Pauses between attempts double. While the edge is up, attempts and pauses stay short, so that
 // another connection can save it within the grace.
 ConnectionId Dialer::dial(Transport& transport, const std::string& endpoint, bool up, Instant grace,
                           double jitter) {
   dialing_ = transport.dial(endpoint);
-  const Instant most = up ? grace / 8 : kMaxBackoff;
-  backoff_ = std::clamp(2 * backoff_, kMinBackoff, std::max(kMinBackoff, most));
+  const Instant most = up ? grace / 8 : timings.most_backoff;
+  backoff_ = std::clamp(2 * backoff_, timings.least_backoff, std::max(timings.least_backoff, most));
   const Instant now = dialed_at_ = transport.now();
   opened_at_.reset();
-  dial_ends_ = now + (up ? std::min(kHandshakeTimeout, grace / 2) : kHandshakeTimeout);
+  dial_ends_ = now + (up ? std::min(timings.handshake, grace / 2) : timings.handshake);
   redial_at_ = now + std::chrono::duration_cast<Instant>(backoff_ * (0.75 + 0.5 * jitter));
   return dialing_;
 }

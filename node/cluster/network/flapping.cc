@@ -3,17 +3,15 @@
 #include <algorithm>
 #include <utility>
 
+#include "node/cluster/timings.h"
+
 namespace starling::cluster {
 
 namespace {
 constexpr int kLossesOfAFlapper = 2, kMostLosses = 8;  // the longest pause is 256 s
-constexpr Instant kShortestPause = std::chrono::seconds(4);
-// A node that fails connects once more, to say why.
-constexpr Instant kOneLoss = std::chrono::seconds(1);
 constexpr int kGracesPerLoss = 20, kCalmPerSilence = 10;
 // A second silent node alone prolongs a change of the view by one limit of silence.
 constexpr int kSilencesOfALongChange = 2;
-constexpr Instant kPatienceLasts = std::chrono::minutes(10);
 }  // namespace
 
 int Flapping::recent_losses(const Record& record, Instant now) const {
@@ -38,12 +36,12 @@ void Flapping::excuse(NodeId node) { records_.erase(node); }
 std::optional<Instant> Flapping::note_loss(NodeId node, Instant now) {
   if (!is_present(node)) return std::nullopt;
   Record& record = records_[node];
-  const bool is_new = record.losses == 0 || now - record.lost_at >= kOneLoss;
+  const bool is_new = record.losses == 0 || now - record.lost_at >= timings.one_loss;
   record.losses = std::min(recent_losses(record, now) + (is_new ? 1 : 0), kMostLosses);
   record.is_present = false;
   if (is_new) record.lost_at = now;
   if (!allows_pauses_ || record.losses < kLossesOfAFlapper) return std::nullopt;
-  record.pause = kShortestPause * (1 << (record.losses - kLossesOfAFlapper));
+  record.pause = timings.least_exclusion * (1 << (record.losses - kLossesOfAFlapper));
   return record.pause;
 }
 
@@ -61,7 +59,7 @@ void Flapping::admit_all() {
 void Flapping::note_change_of_view(Instant duration, Instant now) {
   if (duration <= kSilencesOfALongChange * silence_) return;
   patience_ = std::max(2 * duration, now < patient_until_ ? patience_ : Instant(0));
-  patient_until_ = now + kPatienceLasts;
+  patient_until_ = now + timings.patience_lasts;
 }
 
 Instant Flapping::used_patience(const Record& record, Instant now) {

@@ -8,14 +8,10 @@
 #include "node/cluster/network/state_gossip.h"
 #include "node/cluster/rare_branch.h"
 #include "node/cluster/signatures.h"
+#include "node/cluster/timings.h"
 #include "topology/random.h"
 
 namespace starling::cluster {
-
-namespace {
-constexpr Instant kPeerIsLate = std::chrono::seconds(2);
-constexpr Instant kAfterRefusal = std::chrono::milliseconds(500);
-}  // namespace
 
 // --- calls of this node
 
@@ -30,7 +26,8 @@ bool Handshake::may_dial(const Neighbor& n) const {
   if (n.retired || n.done || ends) return false;
   // On a full line, only a call shows soon whether the process behind a closed connection is gone.
   const bool is_urgent = heartbeats_.is_line_full() && n.detector.seems_gone();
-  const Instant late = is_urgent ? std::min(kPeerIsLate, options_.grace / 2) : kPeerIsLate;
+  const Instant late =
+      is_urgent ? std::min(timings.peer_is_late, options_.grace / 2) : timings.peer_is_late;
   return !options_.listens(options_.self) || n.detector.silent_for(sessions_.polled_at) > late;
 }
 
@@ -129,7 +126,7 @@ void Handshake::on_welcome(Neighbor& n, const DecodedFrame& frame) {
 }
 
 void Handshake::on_refusal(Neighbor& n, const Refusal& refusal) {
-  n.dialer.redial_at(sessions_.transport.now() + kAfterRefusal);
+  n.dialer.redial_at(sessions_.transport.now() + timings.after_refusal);
   roster_.on_refusal(n, refusal);
 }
 

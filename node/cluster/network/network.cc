@@ -4,12 +4,11 @@
 
 #include "node/cluster/model_transfer.h"
 #include "node/cluster/network/neighbor.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
 
 namespace {
-// After a longer gap between two polls, this node did not run.
-constexpr Instant kPaused = std::chrono::milliseconds(600);
 constexpr int kMostProbes = 200;  // per second
 // Such drops are part of every change of the view.
 constexpr const char* kOfAnotherView = "a DATA frame of another view";
@@ -33,7 +32,7 @@ void Network::poll(Instant timeout) {
   // because this node has only just begun to read their frames.
   const Instant paused = transport.now() - polled_at - wait;
   polled_at = transport.now();
-  if (paused > kPaused) {
+  if (paused > timings.own_pause) {
     update.paused += paused;
     for (Neighbor& n : *this) {
       n.detector.exclude(paused, polled_at);

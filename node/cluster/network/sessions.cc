@@ -63,6 +63,11 @@ std::optional<Instant> Sessions::last_heard_if_alive(NodeId peer) const {
   return n->detector.last_frame_at();
 }
 
+std::optional<Instant> Sessions::refuses_since(NodeId peer) const {
+  const Neighbor* const n = find(peer);
+  return n ? n->detector.refuses_since() : std::nullopt;
+}
+
 // --- connections
 
 Neighbor* Sessions::at(ConnectionId connection) const {

@@ -36,6 +36,7 @@ class Sessions {
   Instant last_data_at(NodeId peer) const;
   // The time of its last frame. Nothing: it has ended, or is known to be dead.
   std::optional<Instant> last_heard_if_alive(NodeId peer) const;
+  std::optional<Instant> refuses_since(NodeId peer) const;  // as FailureDetector
 
   // --- connections
   Neighbor* at(ConnectionId connection) const;

@@ -5,13 +5,9 @@
 #include "node/cli/error.h"
 #include "node/cluster/membership/options.h"
 #include "node/cluster/network/sessions.h"
+#include "node/cluster/timings.h"
 
 namespace starling::cluster {
-
-namespace {
-// A first host that starts again gives the members this time to find it.
-constexpr Instant kTimeToBeFound = std::chrono::milliseconds(1500);
-}  // namespace
 
 void Founding::begin_wait(Instant now) {
   since_ = now;
@@ -58,8 +54,8 @@ bool Founding::decide(Model model, Instant now) const {
   // A host that is ahead, or says "wait", renews the limit.
   const Instant waited = now - std::max(since_, met_better_at_.value_or(since_));
   if (is_willing(model))
-    return may_found(model, now) && waited >= kTimeToBeFound &&
-           (seeds_.all_have_answered() || now - since_ > kLongestJoinCall);
+    return may_found(model, now) && waited >= timings.to_be_found &&
+           (seeds_.all_have_answered() || now - since_ > timings.join_call);
   if (waited <= start_limit_) return false;
   const std::string text =
       "start_limit = " + in_whole_seconds(start_limit_) + " has passed: " + reason_to_wait(now);

@@ -48,6 +48,4 @@ class Founding {
   std::string refusal_of_job_;  // that has several hosts, or has had this address
 };
 
-inline constexpr Instant kLongestJoinCall = std::chrono::seconds(12);
-
 }  // namespace starling::cluster

@@ -9,6 +9,7 @@
 #include "node/cluster/leader.h"
 #include "node/cluster/membership/options.h"
 #include "node/cluster/rare_branch.h"
+#include "node/cluster/timings.h"
 #include "node/files/program_snapshot.h"
 
 namespace starling::cluster {
@@ -16,13 +17,6 @@ namespace starling::cluster {
 namespace {
 
 constexpr Instant kLookEvery = std::chrono::milliseconds(20);
-// Each call of a newcomer may cost a slot, so the next one waits a little for its answer.
-constexpr Instant kHeadStart = std::chrono::milliseconds(500);
-// After a longer poll, this host did not run. Answers may have come meanwhile, so it reads first.
-constexpr Instant kPausedPoll = std::chrono::seconds(1);
-// A partition calls at most this often, however many hosts it has; and one host at most this often.
-constexpr Instant kBetweenCallsOfPartition = std::chrono::milliseconds(30);
-constexpr Instant kBetweenCallsOfHost = std::chrono::milliseconds(250);
 // Each newcomer fetches a model, so their number at most doubles that of the members.
 constexpr std::size_t kLeastNewcomers = 4, kSlotsInInvitation = 32;
 constexpr std::uint32_t kMostSlotDoublings = 6;
@@ -80,7 +74,7 @@ std::uint64_t JoinHandshake::draw() {
 
 // --- outside
 
-const Entry& JoinHandshake::enter(const Checkpoints* disk, const std::function<int()>& signal) {
+const Entry& JoinHandshake::enter(const Checkpoints* disk, const AskForEnd& end_request) {
   if (!(has_stood_ && options_.keeps_model)) {
     standing_ = {.descent = {options_.token}};
     if (disk && !disk->held().empty()) {
@@ -93,10 +87,12 @@ const Entry& JoinHandshake::enter(const Checkpoints* disk, const std::function<i
   seeds_.hurry();
   founding_.begin_wait(now());
   for (Instant listens_until = now(); !next_;) {
-    if (signal() != 0) throw LostError("stopped by a signal or command before the start");
+    if (end_request() != EndRequest::none)
+      throw LostError("stopped by a signal or command before the start");
     const Instant before = now();
     transport_.poll(kLookEvery, *this);
-    if (now() - before > kPausedPoll) listens_until = now() + kHeadStart;
+    // If this host did not run, answers may have come meanwhile, so it reads first.
+    if (now() - before > timings.long_own_pause) listens_until = now() + timings.head_start;
     if (now() < listens_until) continue;
     call();
     if (next_) break;
@@ -194,7 +190,7 @@ void JoinHandshake::call() {
   if (at - looked_at_ < kLookEvery) return;
   looked_at_ = at;
   std::erase_if(calls_, [&](const auto& entry) {
-    if (at - entry.second.since < kLongestJoinCall) return false;
+    if (at - entry.second.since < timings.join_call) return false;
     seeds_.fail(entry.second.address, {"no answer in time"});
     transport_.close(entry.first);
     return true;
@@ -203,9 +199,10 @@ void JoinHandshake::call() {
   if (roster_) seeds_.follow(*state_, roster_->missing());
   if (roster_) count_losses();
   const auto hosts = static_cast<Instant::rep>(roster_ ? state_->listed().size() : 0);
-  const Instant pause = roster_ ? std::max(kBetweenCallsOfHost, hosts * kBetweenCallsOfPartition)
+  const Instant pause = roster_
+                            ? std::max(timings.calls_of_host, hosts * timings.calls_of_partition)
                         : calls_.empty() ? Instant(0)
-                                         : kHeadStart;
+                                         : timings.head_start;
   if (at - dialed_at_ < pause) return;
   dialed_at_ = at;
   if (const auto address = seeds_.take()) calls_[transport_.dial(*address)] = {*address, at};
@@ -405,7 +402,7 @@ void JoinHandshake::poll(Instant timeout, TransportEvents& events) {
 
 // After a sleep, the calls of many members arrive at once. Each would offer this host a slot.
 bool JoinHandshake::takes_turn(ConnectionId connection) {
-  if (caller_ != 0 && now() - called_at_ < kHeadStart) {
+  if (caller_ != 0 && now() - called_at_ < timings.head_start) {
     rare<"several members call one host at once">();
     return false;
   }

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "node/cli/end_request.h"
 #include "node/cluster/network/flapping.h"
 #include "node/cluster/open/founding.h"
 #include "node/cluster/open/slot_roster.h"
@@ -58,10 +59,10 @@ class JoinHandshake final : public Transport, TransportEvents {
   };
   JoinHandshake(Transport& transport, Options options);
 
-  // Waits until this host has a slot. disk: null if it has none. signal: as in ParticipantOptions.
+  // Waits until this host has a slot. disk: null if it has none.
   // Errors    ConfigError for another token or configuration; LostError after start_limit or a
-  //           signal, or if the job has ended.
-  const Entry& enter(const Checkpoints* disk, const std::function<int()>& signal);
+  //           request to end, or if the job has ended.
+  const Entry& enter(const Checkpoints* disk, const AskForEnd& end_request);
   const Entry& entry() const { return entry_; }
   std::uint64_t token() const { return options_.token; }
   // When this host has last heard of a partition that is ahead, since it has entered.

@@ -16,12 +16,12 @@ bool OpenJob::wants_view(Lock& lock, const View& view) {
   const auto has_model = [this](NodeId i) { return state_.slot(i).has_model; };
   if (!member_.local.has_model || std::ranges::none_of(view.members, has_model)) {
     // It waits as long as a member answers. Otherwise it loses its slot, and joins again.
-    check_signal(member_, view);
+    check_request(member_, view);
     return join_.entry().founds;
   }
   tell_of_members(lock, view);
   const auto has_prepared = [&](NodeId i) { return member_.has_prepared(i, view); };
-  const bool is_wanted = member_.workload.wants_view() || options_.signal() != 0 ||
+  const bool is_wanted = member_.workload.wants_view() || options_.is_asked_to_end() ||
                          std::ranges::any_of(view.members, has_prepared);
   if (!is_wanted) member_.wait.since = member_.now();
   return is_wanted;
@@ -29,7 +29,7 @@ bool OpenJob::wants_view(Lock& lock, const View& view) {
 
 void OpenJob::check_limits(const View& view) {
   name_long_wait(member_, view, false);
-  check_signal(member_, view);
+  check_request(member_, view);
   if (member_.local.has_model) check_hold_limit(member_, view, options_.hold_limit_s, false);
 }
 

@@ -5,6 +5,8 @@
 #include <tuple>
 #include <utility>
 
+#include "node/cluster/timings.h"
+
 namespace starling::cluster {
 
 namespace {
@@ -12,11 +14,8 @@ namespace {
 // Three random edges per host give a spectral gap of about 1/4, for any number of hosts.
 constexpr std::size_t kDialedEdges = 3, kEnoughEdges = 2 * kDialedEdges, kMostChosen = 12;
 constexpr Instant kTendEvery = std::chrono::milliseconds(50);
-constexpr Instant kOwnPause = std::chrono::seconds(1);  // after a longer gap, this host did not run
 // A host whose neighbors have all died needs a grace to notice that, and one to dial others.
 constexpr int kGracesUntilGone = 3;
-// Long enough to try a few addresses that do not answer.
-constexpr Instant kTimeToConnect = std::chrono::seconds(10);
 constexpr int kMostRetryDoublings = 6;
 
 }  // namespace
@@ -25,7 +24,7 @@ bool Overlay::is_due(Instant now) const { return now - tended_at_ >= kTendEvery;
 
 void Overlay::tend(const Moment& moment) {
   if (began_at_ == Instant(0)) began_at_ = renewed_at_ = donor_at_ = moment.now;
-  if (moment.now - std::exchange(tended_at_, moment.now) > kOwnPause) {
+  if (moment.now - std::exchange(tended_at_, moment.now) > timings.long_own_pause) {
     absences_.clear();
     donor_at_ = moment.now;
   }
@@ -49,7 +48,7 @@ void Overlay::vacate(const Moment& moment) {
     Absence& absence = absences_.try_emplace(i, Absence{moment.now, slot.revision}).first->second;
     if (std::exchange(absence.revision, slot.revision) != slot.revision) absence.since = moment.now;
     const Instant patience =
-        kGracesUntilGone * moment.grace + (slot.has_model ? Instant(0) : kTimeToConnect);
+        kGracesUntilGone * moment.grace + (slot.has_model ? Instant(0) : timings.connect);
     if (moment.now - absence.since > patience) state_.merge_slot(i, {slot.incarnation, true});
   }
 }
@@ -57,8 +56,8 @@ void Overlay::vacate(const Moment& moment) {
 void Overlay::await_model(const Moment& moment) {
   if (std::ranges::any_of(moment.sessions, [this](NodeId i) { return state_.slot(i).has_model; }))
     donor_at_ = moment.now;
-  is_stranded_ = moment.now - donor_at_ > kTimeToConnect + moment.grace;
-  if (moment.now - renewed_at_ < kTimeToConnect / kGracesUntilGone) return;
+  is_stranded_ = moment.now - donor_at_ > timings.connect + moment.grace;
+  if (moment.now - renewed_at_ < timings.connect / kGracesUntilGone) return;
   renewed_at_ = moment.now;
   Slot own = state_.slot(self_);
   ++own.revision;
@@ -72,13 +71,13 @@ void Overlay::choose(const Moment& moment) {
     auto& [slot, since] = *choice;
     if (moment.sessions.contains(slot)) since = moment.now;
     hopeful += moment.now - since < moment.grace ? 1 : 0;
-    if (moment.now - since < kTimeToConnect + moment.grace) {
+    if (moment.now - since < timings.connect + moment.grace) {
       ++choice;
       continue;
     }
     Failures& failures = failures_[slot];
     failures.retry_at =
-        moment.now + kTimeToConnect * (1 << std::min(failures.count++, kMostRetryDoublings));
+        moment.now + timings.connect * (1 << std::min(failures.count++, kMostRetryDoublings));
     choice = chosen_.erase(choice);
   }
   if (hopeful >= kDialedEdges || moment.sessions.size() >= kEnoughEdges) return;

@@ -5,6 +5,7 @@
 #include <tuple>
 #include <utility>
 
+#include "node/cluster/timings.h"
 #include "topology/text.h"
 
 namespace starling::cluster {
@@ -12,18 +13,9 @@ namespace starling::cluster {
 namespace {
 
 constexpr Instant kBetweenLookUps = std::chrono::milliseconds(250);
-constexpr Instant kFirstPause = std::chrono::milliseconds(300);
-constexpr Instant kLongestSeedPause = std::chrono::seconds(30),
-                  kLongestHurriedPause = std::chrono::seconds(1);
 // A first host that starts again trains alone until a member calls it. So the pause of a given
 // address is only this fraction of the time for which it has failed. Other pauses double.
 constexpr int kFailingTimePerPause = 16;
-// Another host may take over an address, or share it behind a load balancer.
-constexpr Instant kRestPerHost = std::chrono::seconds(2);
-// A hub or a load balancer leads to another host at each call, so one refusal says little. A failed
-// handshake may also be that of a host that is just starting or ending.
-constexpr Instant kDoubtAboutSettings = 5 * kFirstPause / 2,
-                  kDoubtAboutToken = std::chrono::seconds(5);
 constexpr std::size_t kMostMissed = 16;
 
 }  // namespace
@@ -71,8 +63,9 @@ SeedAddresses::Seed* SeedAddresses::end_call(const std::string& address, std::st
   const Instant wanted = !has_failed     ? Instant(0)
                          : seed.is_given ? (now - *seed.fails_since) / kFailingTimePerPause
                                          : 2 * seed.pause;
-  seed.pause = std::clamp(wanted, kFirstPause,
-                          hurries_ && seed.is_given ? kLongestHurriedPause : kLongestSeedPause);
+  seed.pause =
+      std::clamp(wanted, timings.first_seed_pause,
+                 hurries_ && seed.is_given ? timings.hurried_seed_pause : timings.most_seed_pause);
   seed.due_at = now + seed.pause;
   seed.said = std::move(said);
   return &seed;
@@ -88,7 +81,7 @@ void SeedAddresses::answer(const std::string& address, const std::string& what) 
 
 void SeedAddresses::refuse(const std::string& address, const std::string& why) {
   if (Seed* const seed = end_call(address, "it refuses this host: " + why, true))
-    note_refusal(*seed, address + " refuses this host: " + why, kDoubtAboutSettings);
+    note_refusal(*seed, address + " refuses this host: " + why, timings.doubt_about_settings);
 }
 
 void SeedAddresses::fail(const std::string& address, const Closure& closure) {
@@ -103,14 +96,14 @@ void SeedAddresses::fail(const std::string& address, const Closure& closure) {
                  address +
                      " refuses this host: its job has another token, or no member runs behind "
                      "that port; give all hosts the same STARLING_TOKEN",
-                 kDoubtAboutToken);
+                 timings.doubt_about_token);
 }
 
 void SeedAddresses::drop(const std::string& address) {
   const auto found = seeds_.find(address);
   if (found == seeds_.end()) return;
   found->second.is_own = true;
-  found->second.due_at = transport_.now() + kRestPerHost;
+  found->second.due_at = transport_.now() + timings.rest_per_host;
 }
 
 void SeedAddresses::rest(const std::string& address, std::uint64_t incarnation, NodeId hosts) {
@@ -119,7 +112,7 @@ void SeedAddresses::rest(const std::string& address, std::uint64_t incarnation, 
   if (!found->second.is_given) return void(seeds_.erase(found));
   found->second.has_led_to_member = true;
   found->second.incarnation = incarnation;
-  found->second.due_at = transport_.now() + hosts * kRestPerHost;
+  found->second.due_at = transport_.now() + hosts * timings.rest_per_host;
 }
 
 void SeedAddresses::follow(const ClusterState& state, std::span<const NodeId> missing) {

@@ -11,6 +11,7 @@ namespace starling::embedding {
 
 void Calls::accept(const Request& request) {
   pending_ = {request, lend(request.values), model_.mixes()};
+  end_.accept(request.collective.kind);
   if (request.collective.is_of_model()) weight_ = request.weight;
   answer_missed_call();
 }
@@ -39,7 +40,7 @@ std::string Calls::describe() const {
 
 void Calls::answer_with_model(const Payload& instead) {
   const Collective what = end_call().collective;
-  has_finished_ = what.kind == Kind::finish;
+  end_.note_answer(what.kind);
   stale_values_ -= std::min(stale_values_, what.count);
   answer_ = {instead.owner ? instead : model_.part_of(model_.values, what), {}};
   seen_part_ = what;
@@ -124,7 +125,7 @@ void Calls::commit(const Exchange::Outcome& outcome) {
   const bool has_mean = what.kind == Kind::mean && !what.is_refusal();
   latest_mean_ = has_mean ? std::exchange(next_mean_, {}) : Storage();
   if (what.kind == Kind::mix) last_mean.keep_first(0);
-  holds_last_mean_ = what.kind == Kind::finish && asked_for(what);
+  end_.set(JobEnd::Phase::confirming, what.kind == Kind::finish && asked_for(what));
   if (what.kind == Kind::mean && asked_for(what))
     has_mean ? answer_with_mean(outcome.weight) : refuse();
 }
@@ -140,7 +141,7 @@ History Calls::history() const {
   History now = model_.history;
   now.holds_mean = latest_mean_.owner ? 1 : 0;
   now.last_mean_values = last_mean.complete();
-  now.has_finished = has_finished_ && follows_last_mean() ? 1 : 0;
+  now.has_finished = end_.has_finished() && follows_last_mean() ? 1 : 0;
   now.waiting = encode_label({wish().value_or(Collective{})});
   return now;
 }
@@ -151,7 +152,7 @@ void Calls::catch_up(const History& own, const History& leader, Storage mean) {
   // A node that has begun the last collective, and only lacks its result, was not absent.
   if (leader.collectives > own.collectives + (pending_ ? 1 : 0)) missed_mark_ = leader.mark;
   const Collective last = decode_label(std::as_bytes(std::span(leader.last)))->collective;
-  holds_last_mean_ &= last.kind == Kind::finish;
+  if (last.kind != Kind::finish) end_.set(JobEnd::Phase::confirming, false);
   answer_missed_call();
   Pending* const mix = pending(Kind::mix);
   if (model_.mixes() > own.mixes + (mix ? 1 : 0)) fall_behind();
@@ -160,7 +161,7 @@ void Calls::catch_up(const History& own, const History& leader, Storage mean) {
   // A mix that names its step is answered only when the model has passed that step.
   if (!missed_collectives || !asked_for(last) || (mix && model_.step())) return;
   if (last.kind == Kind::finish)
-    holds_last_mean_ = true;
+    end_.set(JobEnd::Phase::confirming, true);
   else if (last.is_refusal())
     refuse();
   else if (last.kind == Kind::mean && latest_mean_.owner)

@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 
+#include "node/embedding/calls/job_end.h"
 #include "node/embedding/calls/last_mean.h"
 #include "node/embedding/calls/request_slot.h"
 #include "node/embedding/calls/shared_model.h"
@@ -21,9 +22,6 @@ inline std::uint64_t most_mean_values(std::uint64_t dimension) {
 //
 // Means are equal in every way of mixing, so this class makes them. A mix only waits here, until
 // the Way answers it. Neighbor calls are no collectives (counted_calls.h).
-//
-// A member may complete the last mean, and be cut off before the others do. They would then make
-// another one. So `finish` gets its answer only when all members are known to have the result.
 //
 // Each call must pair with the same call of the other members, also after an absence. So the node
 // answers a call that the others have made meanwhile.
@@ -42,7 +40,7 @@ class Calls {
       collective.late = collective.kind == Kind::mix;
     }
   };
-  explicit Calls(SharedModel& model) : model_(model) {}
+  Calls(SharedModel& model, JobEnd& end) : model_(model), end_(end) {}
 
   // --- the call
   void accept(const Request& request);  // may answer it at once
@@ -65,8 +63,7 @@ class Calls {
   void refuse();  // the members have named different values
   bool has_answer() const { return answer_.has_value(); }
   Answer take_answer();
-  Payload whole_model();                               // the answer to a program that begins
-  bool has_finished() const { return has_finished_; }  // and the program has not mixed since
+  Payload whole_model();  // the answer to a program that begins
   // The program has replaced the model by that of an earlier run.
   void continue_run();
 
@@ -79,7 +76,7 @@ class Calls {
   LastMean last_mean;
   bool follows_last_mean() const;  // no other collective has been made since
   // The model is the result for which the program waits, but other members may still lack it.
-  bool holds_last_mean() const { return holds_last_mean_; }
+  bool holds_last_mean() const { return end_.phase() == JobEnd::Phase::confirming; }
 
   // --- the start of a view
   History history() const;
@@ -90,20 +87,20 @@ class Calls {
 
  private:
   Pending end_call() {
-    holds_last_mean_ = false;
+    end_.end_call();
     return *std::exchange(pending_, std::nullopt);
   }
   void answer_with_mean(double weight);
   void answer_missed_call();
 
   SharedModel& model_;
+  JobEnd& end_;
   std::optional<Pending> pending_;
   std::optional<Answer> answer_;
   std::optional<Collective> seen_part_;  // of the model in the answer
   std::shared_ptr<const void> lease_ = std::make_shared<char>();
   double weight_ = 1;
   std::uint64_t stale_values_ = 0;
-  bool has_finished_ = false, holds_last_mean_ = false;
   Storage latest_mean_, next_mean_;
   std::uint64_t missed_mark_ = 0;  // the others have made the means up to this one without it
 };

@@ -16,7 +16,7 @@ class InnerProgram {
   // Called once, when the first view has been agreed. All nodes return the same values.
   virtual Storage start_values() = 0;
   virtual void use(const View&, const RunParameters&) {}  // of each view and each switch
-  // Whether it calls `finish` as soon as ProgramState::must_finish is set.
+  // Whether it calls `finish` as soon as JobEnd::must_finish() says so.
   virtual bool ends_with_mean() const { return false; }
   // Takes the answer of the node and the result of its work, and continues as far as it can.
   virtual void advance(ProgramState& program) = 0;

@@ -5,6 +5,7 @@
 
 #include "node/cli/error.h"
 #include "node/cluster/open/open_job.h"
+#include "node/cluster/timings.h"
 #include "node/embedding/views/program_context.h"
 #include "node/embedding/views/program_role.h"
 #include "node/files/program_snapshot.h"
@@ -12,14 +13,6 @@
 namespace starling::embedding {
 
 namespace {
-
-// A host that is cut off gives the others this time to come back, before its `finish` fails.
-constexpr Instant kTimeToReunite = std::chrono::seconds(20);
-// A host that has lost all its neighbors gets this time to dial others. The end waits only once, or
-// hosts that keep dying would hold it.
-constexpr Instant kTimeToDial = std::chrono::seconds(3);
-// Each newcomer costs a view. While hosts die at the end, their replacements must not add to that.
-constexpr Instant kClosedAfterLoss = std::chrono::seconds(5);
 
 // A program goes on when its host moves to another partition. It keeps its own counts, and gets the
 // model of that partition like a process that joins.
@@ -98,14 +91,14 @@ class OpenRole final : public ProgramRole {
     follow_hosts();
     const Calls& calls = *program_.calls;
     const auto& loss = program_.attendance.loss_at_end();
-    const bool is_ending = program_.makes_last_mean || calls.last_mean.complete() > 0 ||
-                           calls.holds_last_mean() ||
-                           (loss && member_.now() - *loss < kClosedAfterLoss);
+    const bool averages = program_.end.phase() == JobEnd::Phase::averaging;
+    const bool is_ending = averages || calls.last_mean.complete() > 0 || calls.holds_last_mean() ||
+                           (loss && member_.now() - *loss < timings.closed_after_loss);
     const std::size_t present = program_.attendance.present();
     const bool needs_hosts = present == 1 || present < member_.settings.membership.min_nodes;
     join_.stand({true, program_.clock->progress(),
-                 calls.has_finished() || program_.stop_at.has_value(),
-                 program_.makes_last_mean || (is_ending && !needs_hosts), program_.needs_view()});
+                 program_.end.has_finished() || program_.end.stops(),
+                 averages || (is_ending && !needs_hosts), program_.needs_view()});
   }
 
   bool awaits_hosts(ProgramContext& context, std::size_t present) override {
@@ -135,9 +128,10 @@ class OpenRole final : public ProgramRole {
   bool may_report_success(ProgramContext& context) override {
     follow_hosts();
     if (program_.attendance.view_id() != member_.view.id) return false;  // the next view decides
+    // The end waits only once for hosts that dial, or hosts that keep dying would hold it.
     if (program_.attendance.expects_host(member_.state)) {
       expects_since_ = expects_since_.value_or(member_.now());
-      if (member_.now() - *expects_since_ < kTimeToDial) return false;
+      if (member_.now() - *expects_since_ < timings.new_neighbors) return false;
     }
     const auto since = std::max(program_.attendance.cut_off_at(), join_.met_rival_at());
     if (member_.view.size() > 1 || member_.stops) return true;
@@ -210,7 +204,7 @@ class OpenRole final : public ProgramRole {
 
   Instant time_to_reunite() const {
     const std::chrono::duration<double> limit(member_.options.hold_limit_s);
-    return limit < kTimeToReunite ? std::chrono::duration_cast<Instant>(limit) : kTimeToReunite;
+    return limit < timings.reunion ? std::chrono::duration_cast<Instant>(limit) : timings.reunion;
   }
 
   // They must neither lead a view, nor be overwritten.

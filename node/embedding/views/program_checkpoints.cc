@@ -38,7 +38,7 @@ std::span<const std::byte> state_in(const Snapshot& snapshot, const std::string&
 
 Snapshot snapshot_of(const ProgramState& program) {
   const SharedModel& model = *program.model;
-  const std::size_t hosts = program.calls->has_finished() ? 0 : program.attendance.present();
+  const std::size_t hosts = program.end.has_finished() ? 0 : program.attendance.present();
   const std::uint64_t other_hosts = std::max<std::size_t>(hosts, 1) - 1;
   Snapshot snapshot{model.mixes(),
                     {{"model", {}}},

@@ -1,12 +1,12 @@
 #include "node/embedding/views/program_context.h"
 
 #include <algorithm>
-#include <csignal>
 #include <utility>
 
 #include "node/cli/error.h"
 #include "node/cli/invariant.h"
 #include "node/cluster/network/network.h"
+#include "node/cluster/timings.h"
 #include "node/embedding/views/inner_program.h"
 #include "node/embedding/views/program_checkpoints.h"
 
@@ -15,8 +15,6 @@ namespace starling::embedding {
 namespace {
 
 constexpr std::size_t kMostNotices = 4;
-
-double seconds_in(Instant span) { return std::chrono::duration<double>(span).count(); }
 
 // Members whose collectives name a step are fewer mixes apart than there are members. So these
 // checkpoints include a common one.
@@ -27,22 +25,28 @@ std::size_t checkpoints_to_keep(const SharedModel& model, const Settings& settin
 
 }  // namespace
 
-double ProgramContext::elapsed() const { return seconds_in(now() - started_at); }
+double ProgramContext::elapsed() const { return in_seconds(now() - started_at); }
 
 // No member completes the last collective before all have begun it.
 bool ProgramContext::may_have_ended(const DoneBody& done) const {
   return status_of(done.status) == RunStatus::stopped &&
-         (program.stop_at || program.says_goodbye || role.believes_any_stop());
+         (end.stops() || end.says_goodbye() || role.believes_any_stop());
 }
 
-bool ProgramContext::departs_at(int signal) const {
-  return signal == SIGKILL || (signal == SIGTERM && !program.stop_at && role.kind().may_leave());
+bool ProgramContext::departs_at(EndRequest request) const {
+  return request == EndRequest::abort ||
+         (request == EndRequest::leave && !end.stops() && role.kind().may_leave());
 }
 
+// After its handover, the node needs time to say goodbye and to save its model.
 bool ProgramContext::leaves() {
-  if (cluster.options.signal() == 0 && program.handover.has_begun())
-    program.handover.look(program.way->has_handed_over() && !role.awaits_heir(), now());
-  if (!member.exit && departs_at(cluster.options.signal())) {
+  if (!cluster.options.is_asked_to_end() && end.hands_over()) {
+    const auto notice =
+        std::chrono::round<Instant>(std::chrono::duration<double>(cluster.options.notice_s));
+    end.follow_handover(program.way->has_handed_over() && !role.awaits_heir(),
+                        std::max(notice / 2, notice - timings.last_wait * 3 / 2), now());
+  }
+  if (!member.exit && departs_at(cluster.options.end_request())) {
     if (!role.kind().may_leave()) throw LostError("this node has ended at once");
     member.exit = Departure{};
   }
@@ -51,39 +55,41 @@ bool ProgramContext::leaves() {
 
 void ProgramContext::look_for_end(const Wish& seen) {
   look_for_hang(seen);
-  // Another thread sets the signal. One that came after leaves() would look like a stop for all.
-  const bool is_asked = cluster.options.signal() != 0;
+  // A request to leave that came just after leaves() would look like a stop for all. So ask first.
+  const bool is_asked = cluster.options.is_asked_to_end();
   if (leaves()) return;
   const bool is_late = settings.stop.seconds > 0 && elapsed() > settings.stop.seconds;
   if (is_asked) member.sign_stop();
-  if (program.runs_algorithm())
-    program.must_finish |= is_asked || is_late;
-  else if (is_asked || is_late)
-    program.end_at(program.closed && !is_late ? program.model->step().value_or(0) : 0,
-                   is_late ? 0 : program.neighbor_calls.count());
+  if ((is_asked || is_late) && program.runs_algorithm())
+    end.demand_finish();
+  else if (is_late)
+    end.stop_at(JobEnd::Cause::budget, 0);
+  else if (is_asked)
+    end.stop_at(JobEnd::Cause::stop, end.is_closed() ? program.model->step().value_or(0) : 0,
+                program.neighbor_calls.count());
   note_stop(seen);
 }
 
 // Programs also meet in the closing channel before their first step.
 void ProgramContext::look_for_hang(const Wish& seen) {
   if (program.inner || !program.opened || member.exit) return;
-  const bool holds_end = seen && seen->is_of_end() && !program.waits() && !program.closed &&
+  const bool holds_end = seen && seen->is_of_end() && !program.waits() && !end.is_closed() &&
                          (seen->kind != Kind::mean || program.clock->news()->made() > 0);
-  const auto why = program.hang.look(holds_end, program.clock->own().steps, now());
+  const auto why = end.hang.look(holds_end, program.clock->own().steps, now());
   if (!why) return;
   if (!role.kind().may_leave()) throw LostError(*why);
-  program.why_left_out = *why;
+  end.fail(JobEnd::Cause::hang, *why);
   member.exit = Departure{};
 }
 
 bool ProgramContext::is_stopped_by_command() const {
-  const int signal = cluster.options.signal();
-  return signal != 0 && !departs_at(signal) && !program.closed && !program.ends_at_once &&
+  const EndRequest request = cluster.options.end_request();
+  return request != EndRequest::none && !departs_at(request) && !end.is_own_request() &&
          !program.inner && !program.has_mean_of_stop();
 }
 
 void ProgramContext::note_stop(const Wish& seen) {
-  if (is_a(seen, Kind::stop)) program.end_at(seen->step, seen->begin);
+  if (is_a(seen, Kind::stop)) end.stop_at(JobEnd::Cause::stop, seen->step, seen->begin);
 }
 
 // The objective of a node with rows of its own exists only when the members have agreed.
@@ -161,7 +167,7 @@ void ProgramContext::open_program(Lock& lock) {
 void ProgramContext::take_request(Lock& lock) {
   const auto request = program.slot.take_request();
   if (!request) return;
-  program.hang.note_call();
+  end.hang.note_call();
   if (request->call) return program.neighbor_calls.accept(request->call);
   Calls& calls = *program.calls;
   if (request->access) {
@@ -197,7 +203,7 @@ Laggards ProgramContext::own_laggards() const {
 void ProgramContext::end_mix(Lock& lock, const Laggards& of_all) {
   const SharedModel& model = *program.model;
   const Instant before = std::exchange(last_mix_at, now());
-  result.step_times.add(seconds_in(last_mix_at - before));
+  result.step_times.add(in_seconds(last_mix_at - before));
   member.set_step(model.mixes());
   program.advice.end_mix(last_mix_at, of_all);
   other_call = of_all.other_call;
@@ -250,7 +256,7 @@ void ProgramContext::notify(const std::string& text) {
 }
 
 void ProgramContext::name_long_wait(Instant now) {
-  if (program.opened && !program.waits() && !program.closed) return;  // it does not wait
+  if (program.opened && !program.waits() && !end.is_closed()) return;  // it does not wait
   const char* const who = program.inner ? "this node" : "this program";
   if (const auto text = watch.name_long_wait(who, now, program.notable_wait))
     cluster.options.name_wait(*text);
@@ -271,7 +277,9 @@ void ProgramContext::report() {
   now.advice = result.advice;
   now.lone_training = program.lone_training;
   now.notices = program.notices;
-  now.last_mean = program.last_mean;
+  now.last_mean = end.hosts;
+  now.end_phase = end.name_of_phase();
+  now.end_reason = end.name_of_cause();
   now.token = program.job.token;
   now.job_progress = program.clock->progress();
   if (other_call > 0)

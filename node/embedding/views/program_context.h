@@ -21,10 +21,12 @@ struct ProgramContext {
   Member& member;
   Membership& membership;
   ProgramRole& role;
+  ParticipantResult& result;
+  const Instant& started_at;
+  JobEnd& end = program.end;
   Settings& settings = member.settings;
   LocalState& local = member.local;
-  ParticipantResult result = {};
-  Instant started_at{0}, last_mix_at{0}, reported_at{0};
+  Instant last_mix_at = now(), reported_at{0};
   NeighborWatch watch{cluster.options, cluster.network};
   SealCheck seal = {};
   bool has_start = false;        // see take_start()
@@ -35,11 +37,11 @@ struct ProgramContext {
   Instant now() const { return cluster.driver.now(); }
   double elapsed() const;
   bool may_have_ended(const DoneBody& done) const;
-  bool departs_at(int signal) const;  // alone; any other signal stops all members
-  // Whether this node is done. A signal makes it depart.
+  bool departs_at(EndRequest request) const;  // alone; else the request stops all members
+  // Whether this node is done. A request makes it depart.
   // Errors    LostError if the node must end at once, and the others need it.
   bool leaves();
-  // Notes a signal, the limit of time, or a stop that this node has seen. It may then be done.
+  // Notes a request, the limit of time, or a stop that this node has seen. It may then be done.
   void look_for_end(const Wish& seen);
   void note_stop(const Wish& seen);
   void look_for_hang(const Wish& seen);

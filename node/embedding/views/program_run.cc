@@ -1,26 +1,26 @@
 #include "node/embedding/views/program_run.h"
 
-#include <csignal>
 #include <utility>
 
 #include "node/cli/error.h"
-#include "node/cluster/membership/membership.h"
+#include "node/cluster/timings.h"
 #include "node/config/in_place.h"
 #include "node/embedding/views/program_checkpoints.h"
 #include "node/embedding/views/program_view.h"
+#include "node/participant/node_life.h"
 
 namespace starling::embedding {
 
 namespace {
 
-class ProgramRun final : Workload {
+class ProgramRun final : NodeLife {
  public:
   ProgramRun(const LiveCluster& cluster, ProgramState& program);
   ~ProgramRun() override;
   ProgramRun(const ProgramRun&) = delete;
   ProgramRun& operator=(const ProgramRun&) = delete;
 
-  ParticipantResult run();
+  ParticipantResult run() { return live(membership_); }
 
  private:
   Constants constants(const View& view) override {
@@ -47,33 +47,34 @@ class ProgramRun final : Workload {
     program_.way->use_members(lock, view, std::move(known));
   }
 
-  std::optional<RunParameters> join();
-  std::optional<RunParameters> next_view();
-  std::optional<Start> agree();
+  bool run_view(Start start, const View* before) override;
+  void leave_view() override;
+  bool may_have_ended(const DoneBody& done) override { return context_.may_have_ended(done); }
+  bool has_model_of_run() const override { return program_.opened; }
+  bool end_after(const std::exception& error) override;
+  void conclude() override;
+
   void resume(const Start& start);
-  void leave();
-  void save(const std::string& failure = {});
-  void announce_departure();
+  void depart();
+  void save(const std::string& failure);
   void send_done(RunStatus status, bool abandon);
 
-  const LiveCluster& cluster_;
   ProgramState& program_;
-  const ParticipantOptions& options_ = cluster_.options;
-  Member member_{options_, *this, cluster_.state, cluster_.network, cluster_.driver};
+  JobEnd& end_ = program_.end;
   const std::unique_ptr<ProgramRole> role_ = ProgramRole::make(member_, program_);
   Membership membership_{member_, role_->kind()};
-  ProgramContext context_{cluster_, program_, member_, membership_, *role_};
+  ProgramContext context_{parts_, program_, member_, membership_, *role_, result_, started_at_};
   LocalState& local_ = member_.local;
   bool ends_with_all_ = false;
 };
 
 ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
-    : cluster_(cluster), program_(program) {
+    : NodeLife(cluster), program_(program) {
   role_->enter(context_);
   program.way->enter(context_);
-  context_.result.algorithm = {options_.settings.algorithm.kind, options_.settings.algorithm.why};
+  result_.algorithm = {options_.settings.algorithm.kind, options_.settings.algorithm.why};
   program_.slot.attach(&cluster.transport);
-  const auto lock = cluster_.driver.lock();
+  const auto lock = driver_.lock();
   cluster.network.gossip.news = program.clock->news();
   const Framing framing = context_.framing();
   const Post::Options post{&cluster.network, framing.chunk_bytes, framing.hashes,
@@ -84,7 +85,7 @@ ProgramRun::ProgramRun(const LiveCluster& cluster, ProgramState& program)
 
 ProgramRun::~ProgramRun() {
   program_.slot.attach(nullptr);
-  const auto lock = cluster_.driver.lock();
+  const auto lock = driver_.lock();
   program_.way->leave();
   program_.neighbor_calls.disconnect();
   program_.newest_values.disconnect();
@@ -118,16 +119,6 @@ std::optional<std::vector<std::byte>> ProgramRun::copy_for_guests(std::span<cons
   return program_.slot.take_state();  // MixingNode has sealed it
 }
 
-std::optional<Start> ProgramRun::agree() {
-  auto start =
-      membership_.agree([this](const DoneBody& done) { return context_.may_have_ended(done); });
-  if (!start) return start;
-  program_.is_outdated = start->is_outdated;
-  // The view may end before it has begun. The next one must not take the checkpoints for too new.
-  if (!program_.opened && !has_own_pace()) local_.step = start->step;
-  return start;
-}
-
 void ProgramRun::resume(const Start& start) {
   // The view compares the files. None of them replaces the model of a running majority.
   if (has_own_pace()) {
@@ -148,104 +139,57 @@ void ProgramRun::resume(const Start& start) {
   options_.checkpoints->forget_after(start.step);
 }
 
-std::optional<RunParameters> ProgramRun::join() {
-  {
-    const auto lock = cluster_.driver.lock();
-    context_.started_at = context_.last_mix_at = cluster_.transport.now();
-    if (options_.grown) {
-      context_.started_at -= options_.grown->elapsed;
-      local_ = {true, options_.grown->step, {}, {}};
-    }
-    if (local_.has_model) cluster_.network.set_has_model();
-    cluster_.network.start();
-  }
-  if (options_.checkpoints && !local_.has_model) local_.snapshots = options_.checkpoints->held();
-  std::optional<Start> start = agree();
-  if (!start) return std::nullopt;
-  context_.take_start();
-  if (options_.checkpoints && !program_.opened) resume(*start);
-  role_->begin_view(context_, *start, nullptr);
-  return std::move(start->parameters);
+bool ProgramRun::run_view(Start start, const View* before) {
+  program_.is_outdated = start.is_outdated;
+  // The view may end before it has begun. The next one must not take the checkpoints for too new.
+  if (!program_.opened && !has_own_pace()) local_.step = start.step;
+  if (!before) context_.take_start();
+  if (!before && options_.checkpoints && !program_.opened) resume(start);
+  role_->begin_view(context_, start, before);
+  ProgramView view(context_, std::move(start.parameters));
+  ends_with_all_ = view.run();
+  if (ends_with_all_) send_done(RunStatus::stopped, false);
+  return ends_with_all_;
 }
 
-std::optional<RunParameters> ProgramRun::next_view() {
-  if (member_.exit) return std::nullopt;
-  const View before = member_.view;
+void ProgramRun::leave_view() {
   if (program_.opened) local_ = {true, program_.model->mixes(), {}, {}};
   local_.has_model = true;
   local_.is_guest = program_.model->history.has_model == 0;
   if (!local_.is_guest) local_.snapshots.clear();
-  std::optional<Start> start = agree();
-  if (!start) return std::nullopt;
-  role_->begin_view(context_, *start, &before);
-  return std::move(start->parameters);
 }
 
-// Tells the neighbors why this node is done. A host that moves just hangs up.
-void ProgramRun::leave() {
-  if (const auto* const neighbor = member_.exit_by<NeighborDone>()) {
-    if (!program_.opened) throw LostError(ended_before_joining(*neighbor));
-    return send_done(RunStatus::stopped, true);
-  }
-  if (Growth* const growth = member_.exit_by<Growth>())
-    growth->elapsed = cluster_.transport.now() - context_.started_at;
-  const bool departs = member_.exit_by<Departure>();
-  if (const auto lock = cluster_.driver.lock(); departs && role_->awaits_heir()) {
-    context_.notify(
-        "the last member leaves before a newcomer has the model; the run folder has it");
-    context_.report();
-  }
-  if (departs) announce_departure();
-  if (!member_.exit_by<Move>()) send_done(RunStatus::left, true);
-  if (!departs)
-    context_.result.next = member_.exit;
-  else if (options_.signal() == SIGKILL)
-    throw LostError("this node has ended at once");
+bool ProgramRun::end_after(const std::exception& error) {
+  const bool has_all_it_needs = end_.is_closed() && end_.has_finished();
+  has_all_it_needs ? send_done(RunStatus::stopped, true) : save(error.what());
+  return has_all_it_needs;
 }
 
-ParticipantResult ProgramRun::run() {
-  try {
-    for (auto parameters = join(); parameters; parameters = next_view()) {
-      ProgramView view(context_, std::move(*parameters));
-      if (!view.run()) continue;
-      ends_with_all_ = true;
-      send_done(RunStatus::stopped, false);
-      break;
-    }
-  } catch (const LostError& error) {
-    if (options_.signal() == SIGKILL) throw;
-    // After the last mean, a program that closes has missed only the goodbye of the others.
-    if (!program_.closed || !program_.calls->has_finished()) {
-      save(error.what());
-      throw;
-    }
-    send_done(RunStatus::stopped, true);
-  }
-  if (member_.exit) leave();
-  if (context_.result.next) return std::move(context_.result);
-  if (!program_.mismatch.empty()) {
-    save(program_.mismatch);
-    throw ConfigError(program_.mismatch);
-  }
-  save(program_.why_left_out);
-  if (!program_.why_left_out.empty()) throw LostError(program_.why_left_out);
-  return std::move(context_.result);
+// A host that moves to another partition just hangs up.
+void ProgramRun::conclude() {
+  if (member_.exit_by<Move>()) return;
+  if (member_.exit_by<Growth>()) return send_done(RunStatus::left, true);
+  if (member_.exit_by<NeighborDone>()) send_done(RunStatus::stopped, true);
+  if (member_.exit_by<Departure>()) depart();
+  save(end_.failure());
+  if (end_.cause() == JobEnd::Cause::mismatch) throw ConfigError(end_.failure());
+  if (!end_.failure().empty()) throw LostError(end_.failure());
 }
 
 void ProgramRun::save(const std::string& failure) {
   const SharedModel& model = *program_.model;
-  ParticipantResult& result = context_.result;
+  ParticipantResult& result = result_;
   const bool are_equal =
       program_.has_mean_of_stop() ||
-      (program_.stopped_after && !program_.way->has_own_models() && !model.history.spoiled);
-  if (are_equal && failure.empty()) program_.model_at_stop = model.values;
+      (end_.commanded_after() && !program_.way->has_own_models() && !model.history.spoiled);
+  if (are_equal && failure.empty()) end_.model_at_stop = model.values;
   result.steps = result.progress.step = model.mixes();
   result.wall_seconds = context_.elapsed();
-  result.has_last_mean = program_.calls->has_finished();
+  result.has_last_mean = end_.has_finished();
   // A program that closes signs a stop, too. An algorithm makes its last mean also after a stop.
   const bool has_finished = result.has_last_mean && !program_.inner;
-  result.has_own_end = !program_.stopped_after && (has_finished || program_.closers.empty());
-  if (result.has_last_mean || are_equal) result.last_mean = program_.last_mean;
+  result.has_own_end = !end_.commanded_after() && (has_finished || end_.closers.empty());
+  if (result.has_last_mean || are_equal) result.last_mean = end_.hosts;
   Payload values = program_.way->conclude(result);
   if (const auto* const finish = program_.calls->pending(Kind::finish))
     values = {finish->values, nullptr};
@@ -261,71 +205,65 @@ void ProgramRun::save(const std::string& failure) {
     values = wide;
   }
   if (program_.opened && !result.views.empty() && (size_of(model.type) > 2 || may_be_only_copy))
-    cluster_.save(values.bytes, result, failure);
+    parts_.save(values.bytes, result, failure);
   context_.write_last_checkpoint(ends_with_all_);
 }
 
-// For a moment, this node still passes on the same news of nodes that leave with it.
-void ProgramRun::announce_departure() {
-  constexpr Instant kMoment = std::chrono::milliseconds(100);
-  const auto lock = cluster_.driver.lock();
-  member_.leaves = true;
-  member_.publish_wishes();
-  for (const Instant begin = cluster_.transport.now(); cluster_.transport.now() < begin + kMoment;)
-    cluster_.network.poll(kMoment / 4);
-  role_->spread_departure();
+void ProgramRun::depart() {
+  {
+    const auto lock = driver_.lock();
+    if (role_->awaits_heir()) {
+      context_.notify(
+          "the last member leaves before a newcomer has the model; the run folder has it");
+      context_.report();
+    }
+    member_.leaves = true;
+    member_.publish_wishes();
+    for (const Instant until = transport_.now() + timings.departure; transport_.now() < until;)
+      network_.poll(timings.departure / 4);
+    role_->spread_departure();
+  }
+  send_done(RunStatus::left, true);
+  if (options_.end_request() == EndRequest::abort) throw LostError("this node has ended at once");
 }
 
 void ProgramRun::send_done(RunStatus status, bool abandon) {
-  const auto lock = cluster_.driver.lock();
-  Network& network = cluster_.network;
-  program_.closers = member_.view.members;
-  std::erase_if(program_.closers, [this](NodeId i) { return !cluster_.state.wishes(i).stop; });
-  ParticipantResult& result = context_.result;
-  send_done_and_wait(network, options_,
-                     {program_.model->mixes(), 0, std::string(to_string(status)), ""}, abandon,
-                     [] { return true; });
-  result.status = status;
-  result.bytes_sent = network.data_bytes();
-  result.control_bytes_sent = network.control_bytes();
+  const auto lock = driver_.lock();
+  end_.closers = member_.view.members;
+  std::erase_if(end_.closers, [this](NodeId i) { return !state_.wishes(i).stop; });
+  say_goodbye({program_.model->mixes(), 0, std::string(to_string(status)), ""}, abandon, false);
+  result_.status = status;
 }
 
 }  // namespace
 
 void ProgramState::prepare(const Config& config, NodeId node, ValueType type, Storage start) {
   model.emplace(SharedModel{type, std::move(start)});
-  calls.emplace(*model);
+  calls.emplace(*model, end);
   way = names_pairwise(config)          ? make_pair_way(config, *model, *calls)
         : config.shared.mixing.robust() ? make_robust_way(config, *model, *calls)
                                         : make_exact_way(config, node, *model, *calls);
   in_lockstep = !model->moves_alone();
   clock = JobClock::make(node, in_lockstep);
   const bool has_own_limit = !config.values.at("local.stall_limit").by_default;
-  hang = HangWatch(has_own_limit ? config.local.stall_limit : HangWatch::kDefaultLimit_s);
+  end.hang = HangWatch(has_own_limit ? config.local.stall_limit : HangWatch::kDefaultLimit_s);
   if (codes_changes(config.shared)) advice.rule_out_pairwise();
-}
-
-// A program that is in another call has made all its neighbor calls before the end.
-Wish ProgramState::stop() const {
-  const std::uint64_t made = neighbor_calls.count();
-  if (!stop_at || (made < stop_calls && !calls->wish() && !says_goodbye)) return std::nullopt;
-  return Collective{Kind::stop, 0, std::min(made, stop_calls)}.at(*stop_at);
 }
 
 bool ProgramState::runs_algorithm() const { return inner && inner->ends_with_mean(); }
 
 bool ProgramState::needs_view() const {
   const Wish wish = calls->wish();
-  return !way->has_own_pace() || (wish && wish->kind != Kind::mix) || stop_at || says_goodbye ||
-         neighbor_calls.waits();
+  return !way->has_own_pace() || (wish && wish->kind != Kind::mix) || end.stops() ||
+         end.says_goodbye() || neighbor_calls.waits();
 }
 
 ParticipantResult run_program(const LiveCluster& cluster, ProgramState& program) {
   ParticipantOptions options = cluster.options;
-  options.signal = [&] {
-    const int signal = cluster.options.signal();
-    if (!program.opened || !program.is_member || signal == 0) return signal;
-    return program.handover.screen(signal, cluster.transport.now());
+  options.end_request = [&] {
+    const EndRequest request = cluster.options.end_request();
+    if (!program.opened || !program.is_member) return request;
+    return program.end.screen(request, cluster.transport.now());
   };
   const LiveCluster screened{options,           cluster.state, cluster.network, cluster.driver,
                              cluster.transport, cluster.pool,  cluster.report,  cluster.save};

@@ -5,10 +5,9 @@
 
 namespace starling::embedding {
 
-// The life of a node whose program mixes in place: it joins the cluster, serves the program in one
-// view after the other, and leaves. Participant does the same for a node that runs an algorithm.
+// The NodeLife of a node whose program mixes in place.
 //
-// Errors    as Participant.
+// Errors    as NodeLife.
 ParticipantResult run_program(const LiveCluster& cluster, ProgramState& program);
 // If the cluster grows, the model of an inner program continues in Growth::model.
 ParticipantResult run_inner_program(const LiveCluster& cluster, const Config& config,

@@ -1,14 +1,11 @@
 #pragma once
 
-#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
 
-#include "node/embedding/calls/handover.h"
-#include "node/embedding/calls/hang_watch.h"
 #include "node/embedding/calls/job_clock.h"
 #include "node/embedding/calls/lone_training.h"
 #include "node/embedding/calls/slicer.h"
@@ -35,24 +32,16 @@ struct ProgramState {
   bool runs_algorithm() const;
   bool needs_view() const;                                                // pairwise mixes do not
   bool waits() const { return calls->wish() || neighbor_calls.waits(); }  // the program
-  // after_calls: each program may still make this many neighbor calls in all.
-  void end_at(std::uint64_t step, std::uint64_t after_calls = 0) {
-    stop_at = std::min(step, stop_at.value_or(step));
-    stop_calls = std::min(after_calls, stop_calls);
-  }
-  // The stop that this node wants. Nothing: no end is due, or its program still makes calls.
-  Wish stop() const;
+  Wish stop() const { return end.wanted_stop(neighbor_calls.count(), calls->wish().has_value()); }
   // In pairwise gossip, the nodes have made a last mean because a command has stopped the run.
   bool has_mean_of_stop() const {
-    return stopped_after && model->history.collectives > *stopped_after &&
+    return model->history.collectives > end.commanded_after().value_or(UINT64_MAX) &&
            calls->follows_last_mean();
   }
 
-  RequestSlot slot;  // also for the program
-  // These two are also for the program. It has closed the run; and it waits until the others do.
-  std::atomic<bool> closed{false}, says_goodbye{false};
-  std::atomic<bool> ends_at_once{false};  // by its own call, and so without a common model
-  bool in_lockstep = true;                // all programs make the same mixes
+  RequestSlot slot;  // these two are also for the program
+  JobEnd end;
+  bool in_lockstep = true;  // all programs make the same mixes
   std::optional<SharedModel> model;
   std::optional<Calls> calls;
   CountedCalls neighbor_calls;
@@ -65,11 +54,8 @@ struct ProgramState {
   std::string lone_training;         // its warning
   std::vector<std::string> notices;  // the latest warnings that the program should pass on
   Attendance attendance;
-  Handover handover;
-  HangWatch hang;
-  std::optional<LastMeanHosts> last_mean;  // of the latest one
-  struct Job {                             // what a checkpoint says of an open job
-    std::uint64_t token = 0;               // its fingerprint; 0: the cluster is fixed
+  struct Job {                // what a checkpoint says of an open job
+    std::uint64_t token = 0;  // its fingerprint; 0: the cluster is fixed
     Descent descent = {};
   } job;
   struct FileStamp {
@@ -80,7 +66,6 @@ struct ProgramState {
   std::optional<FileStamp> file;        // of the checkpoint that this process has read
   Instant notable_wait = kNotableWait;  // NeighborWatch::name_long_wait()
   InnerProgram* inner = nullptr;        // null: the program has a thread of its own
-  bool must_finish = false;  // in pairwise gossip: the run ends, and the last mean is due
   std::optional<double>
       start_weight;  // of this node, if the run begins with the mean of different start values
   bool gives_state = false;  // the program has something for processes that join
@@ -92,19 +77,9 @@ struct ProgramState {
   bool is_outdated = false;  // as in Start
   bool opened = false;       // the program has its first model
   bool is_member = false;    // the model is that of the cluster, and the program counts for it
-  bool makes_last_mean = false;
   // In an open job: the program has just replaced the model by one of this progress; 0: it has not.
   std::uint64_t loaded_progress = 0;
-  // Some member has asked to end the run, at this Collective::step.
-  std::optional<std::uint64_t> stop_at;
-  std::uint64_t stop_calls = UINT64_MAX;       // ... and after this many neighbor calls
-  std::optional<std::uint64_t> stopped_after;  // by a command, after so many collectives
-  // The model that all members have after that. The program reads it after the end; or none.
-  Payload model_at_stop;
-  std::string why_left_out;     // not empty: this node leaves, and fails
   std::string mismatched_call;  // in which the program waited when its node noticed a mismatch
-  std::string mismatch;         // not empty: the run fails, because a neighbor call did not match
-  std::vector<NodeId> closers;  // who has ended the run; the program reads it after the end
 };
 
 }  // namespace starling::embedding

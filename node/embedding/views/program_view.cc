@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "node/cluster/membership/membership.h"
+#include "node/cluster/timings.h"
 #include "node/embedding/calls/call_mismatch.h"
 #include "node/embedding/views/inner_program.h"
 #include "node/embedding/views/view_sync.h"
@@ -14,7 +15,6 @@ namespace {
 
 constexpr Instant kLongestPoll = std::chrono::milliseconds(100);
 constexpr Instant kReportEvery = std::chrono::milliseconds(200);
-constexpr Instant kBetweenVotes = std::chrono::milliseconds(500);
 
 }  // namespace
 
@@ -32,6 +32,7 @@ ProgramView::~ProgramView() noexcept(false) {
   if (!exchanges_.empty()) program_.calls->last_mean.extend(exchanges_.back()->complete_values());
   exchanges_.clear();
   program_.way->end_view(is_half_done, lock);
+  program_.end.set(JobEnd::Phase::averaging, false);
   context_.watch.reset();
 }
 
@@ -105,7 +106,7 @@ bool ProgramView::confirm_last_mean(Lock& lock) {
     wait(nullptr, kLongestPoll, lock);
     if (is_over()) return false;
   }
-  program_.last_mean = context_.role.end_last_mean(context_);
+  program_.end.hosts = context_.role.end_last_mean(context_);
   if (calls.holds_last_mean()) calls.answer_with_model();
   context_.answer(lock);
   return true;
@@ -138,9 +139,9 @@ bool ProgramView::serve(Lock& lock) {
   const Exchange::Outcome& outcome = *made;
   const Kind kind = outcome.collective.kind;
   if (kind == Kind::stop && outcome.weight > 0) {
-    program_.stopped_after = model_.history.collectives;
+    program_.end.note_command(model_.history.collectives);
     if (!program_.way->has_own_pace()) {
-      program_.last_mean = context_.role.end_last_mean(context_);
+      program_.end.hosts = context_.role.end_last_mean(context_);
       context_.report();
       return false;
     }
@@ -171,14 +172,14 @@ void ProgramView::serve_neighbors(const Exchange& exchange, Way::Pause& pause, L
   calls.receive();
   if (!serves_) return;
   const Wish wish = program_.calls->holds_last_mean() ? Wish() : program_.calls->wish();
-  const Other other = !wish ? (program_.says_goodbye ? Other::mean : Other::nothing)
+  const Other other = !wish ? (program_.end.says_goodbye() ? Other::mean : Other::nothing)
                       : wish->kind != Kind::mix ? Other::mean
                       : model_.moves_alone()    ? Other::nothing
                                                 : Other::mix;
   if (const std::optional<std::string> refusal = calls.advance(other, model_.mixes())) {
     context_.watch.reset();
     context_.report();
-    pause.most = program_.stop_at ? Instant(0) : pause.most;
+    pause.most = program_.end.stops() ? Instant(0) : pause.most;
     const Unlocked unlocked(cluster_.driver, lock);
     program_.slot.answer({{}, *refusal});
   }
@@ -200,15 +201,16 @@ void ProgramView::serve_neighbors(const Exchange& exchange, Way::Pause& pause, L
 void ProgramView::name_mismatch(Lock& lock) {
   const std::string other = !program_.mismatched_call.empty() ? program_.mismatched_call
                             : program_.calls->wish()          ? program_.calls->describe()
-                            : program_.closed                 ? "close"
+                            : program_.end.is_closed()        ? "close"
                                                               : "not yet in this call";
   context_.answer(lock);  // a mean that the others have completed
-  program_.end_at(0);
-  program_.mismatch = "the calls of the nodes do not match, so the run ends";
+  const std::string text = "the calls of the nodes do not match, so the run ends";
+  program_.end.fail(JobEnd::Cause::mismatch, text);
+  program_.end.stop_at(JobEnd::Cause::mismatch, 0);
   const std::string calls =
       compare_calls(program_.neighbor_calls.describe_mismatch().value_or(other),
                     context_.view().members, together(lock));
-  if (!calls.empty()) program_.mismatch += ": " + calls;
+  if (!calls.empty()) program_.end.fail(JobEnd::Cause::mismatch, text + ": " + calls);
 }
 
 Exchange& ProgramView::open(Exchange::Rules rules) {
@@ -276,8 +278,7 @@ void ProgramView::watch_neighbor(const Link* missing) {
   watch.wait_for(missing, now);
   network_.own.status = {model_.mixes(), watch.peer(), watch.seconds(now), 0};
   // After close(), programs that are behind still make their steps and their neighbor calls.
-  if (!program_.stop_at || *program_.stop_at + program_.stop_calls == 0)
-    watch.require_progress(now);
+  if (!program_.end.lets_programs_catch_up()) watch.require_progress(now);
   watch.expel_if_stalled(now);
   context_.name_long_wait(now);
 }
@@ -306,7 +307,7 @@ std::uint64_t ProgramView::vote(std::uint64_t mixes) {
 bool ProgramView::wants_vote(const Wish& seen) {
   const Instant now = context_.now();
   if (!is_a(seen, Kind::vote) && (now < next_vote_at_ || vote(model_.mixes()) == 0)) return false;
-  next_vote_at_ = now + kBetweenVotes;
+  next_vote_at_ = now + timings.between_votes;
   return true;
 }
 

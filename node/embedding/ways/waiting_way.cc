@@ -8,7 +8,6 @@ namespace starling::embedding {
 
 // Shorter delays of a program come from the scheduler of the system.
 constexpr Instant kLeastPatience = std::chrono::milliseconds(20);
-constexpr Instant kTimeForWish = std::chrono::seconds(3);
 
 namespace {
 
@@ -68,24 +67,17 @@ void WaitingWay::begin_waiting() {
   deadline_.reset();
 }
 
-// A program that closes signs a stop, too, but its wish follows, and says when.
-void WaitingWay::look_for_signed_stop() {
-  ProgramState& program = context_->program;
-  const auto has_signed = [this](NodeId i) { return context_->cluster.state.wishes(i).stop; };
-  if (program.stop_at || std::ranges::none_of(context_->view().members, has_signed))
-    return stop_signed_at_.reset();
-  stop_signed_at_ = stop_signed_at_.value_or(context_->now());
-  if (context_->now() - *stop_signed_at_ > kTimeForWish) program.end_at(0);
-}
-
 Wish WaitingWay::or_end(Wish wish, const Wish& seen) {
   ProgramState& program = context_->program;
   const std::uint64_t step = model_.step().value_or(0);
   context_->look_for_end(seen);
-  if (!wish && !is_a(seen, Kind::stop)) look_for_signed_stop();
+  const auto has_signed = [this](NodeId i) { return context_->cluster.state.wishes(i).stop; };
+  if (!wish && !is_a(seen, Kind::stop))
+    program.end.follow_signed_stop(std::ranges::any_of(context_->view().members, has_signed),
+                                   context_->now());
   if (model_.mixes() >= context_->settings.stop.steps)
-    program.end_at(step, program.neighbor_calls.count());
-  if (!wish && program.says_goodbye) wish = {Kind::goodbye};
+    program.end.stop_at(JobEnd::Cause::budget, step, program.neighbor_calls.count());
+  if (!wish && program.end.says_goodbye()) wish = {Kind::goodbye};
   const bool mixes_no_more = wish ? wish->kind != Kind::mix : program.neighbor_calls.waits();
   const Wish stop = program.stop();
   if (stop && (step >= stop->step || mixes_no_more)) return stop;

@@ -51,13 +51,12 @@ class WaitingWay : public Way {
 
  private:
   void rebase_last_change();
-  void look_for_signed_stop();
 
   Wish writes_model_;   // the open collective, if its output is the model
   Storage next_model_;  // its output otherwise
   double patience_ = 1;
   std::uint64_t bound_ = 0, missed_ = 0;  // mixes in a row
-  std::optional<Instant> deadline_, stop_signed_at_;
+  std::optional<Instant> deadline_;
 };
 
 }  // namespace starling::embedding

@@ -1,6 +1,5 @@
 #include "node/participant/site/site_fit.h"
 
-#include <csignal>
 #include <sstream>
 
 #include "node/data/disclosure.h"
@@ -16,7 +15,7 @@ SiteFit::SiteFit(SiteLinks& links, Config config, NodeId self, std::uint64_t run
   options.id = self;
   options.id_source = "--id";
   options.out = out;
-  options.signal = [this] { return signal_.load(); };
+  options.end_request = [this] { return end_request_.load(); };
   config.local.data = table_.name;
   config.values["local.data"] = {toml_quoted(table_.name), "a table in memory", table_.name};
   thread_ = quiet_thread([this, &links, config = std::move(config), run, options] {
@@ -29,7 +28,7 @@ SiteFit::~SiteFit() {
   thread_.join();
 }
 
-void SiteFit::abandon() { signal_ = SIGKILL; }
+void SiteFit::abandon() { end_request_ = EndRequest::abort; }
 
 std::optional<SiteFit::End> SiteFit::wait(Instant timeout) const {
   if (end_.wait_for(timeout) != std::future_status::ready) return {};

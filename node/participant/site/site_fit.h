@@ -38,7 +38,7 @@ class SiteFit {
           const LiveNodeOptions& options);
 
   const ColumnTable table_;
-  std::atomic<int> signal_{0};
+  std::atomic<EndRequest> end_request_{EndRequest::none};
   std::promise<End> promise_;
   const std::shared_future<End> end_ = promise_.get_future();
   std::thread thread_;

@@ -1,7 +1,6 @@
 #include "node/simulation/open/open_hosts.h"
 
 #include <algorithm>
-#include <csignal>
 #include <utility>
 
 #include "topology/text.h"
@@ -42,7 +41,7 @@ std::string HostProcess::name() const {
 }
 
 SimProgram::Values HostProcess::result() const {
-  const embedding::Payload& stopped = program->state.model_at_stop;
+  const embedding::Payload& stopped = program->state.end.model_at_stop;
   return last.empty() && stopped.owner ? SimProgram::values_in(stopped.bytes) : last;
 }
 
@@ -80,11 +79,11 @@ void OpenHosts::apply(const HostEvent& event) {
   }
   if (!process) return;
   if (event.kind == Kind::freeze) return process->program->freeze(event.for_s);
-  if (event.kind == Kind::stop) return process->program->signal(SIGINT);
+  if (event.kind == Kind::stop) return process->program->ask(EndRequest::stop);
   if (event.kind == Kind::hang) return void(process->hangs = true);
   process->is_told_to_end = true;
   if (event.kind == Kind::leave)
-    process->program->signal(SIGTERM);
+    process->program->ask(EndRequest::leave);
   else
     process->program->kill(event.kind == Kind::power_off);
 }

@@ -1,14 +1,13 @@
 #include "node/embedding/ways/pair/pair_way.h"
 
-#include <csignal>
 #include <utility>
+
+#include "node/cluster/timings.h"
 
 namespace starling::embedding {
 
 namespace {
 constexpr Instant kSlowTransfer = std::chrono::milliseconds(500);  // and a codec would help
-// A neighbor that has got the signal waits only 10 s for this node (waiting_limits.cc).
-constexpr Instant kTimeForLastSteps = std::chrono::seconds(7);
 }  // namespace
 
 PairWay::PairWay(const Config& config, SharedModel& model, Calls& calls, JumpGuard::Rule on_jump)
@@ -64,15 +63,15 @@ void PairWay::advance_between_views(Lock& lock, bool enough_are_present) {
 }
 
 bool PairWay::must_keep_model() const {
-  return rests_ || calls_.holds_last_mean() || context_->program.has_mean_of_stop();
+  return rests() || calls_.holds_last_mean() || context_->program.has_mean_of_stop();
 }
 
 // A program that passes slices has steps that its node has not seen.
 bool PairWay::has_handed_over() {
   if (!gossip_ || must_keep_model()) return true;
   const ProgramState& program = context_->program;
-  const bool owes_steps = program.slicer.is_used() && !program.closed &&
-                          (!stops_since_ || program.slicer.awaits_whole());
+  const bool owes_steps = program.slicer.is_used() && !program.end.is_closed() &&
+                          (!program.end.asked_for_last_steps_at() || program.slicer.awaits_whole());
   return !owes_steps && !program.slot.has_request() && gossip_->is_idle();
 }
 
@@ -89,11 +88,11 @@ void PairWay::serve_program(Lock& lock, bool may_mix) {
   guard_->watch(members_, y(), context_->now());
   // An algorithm that cannot leave ends the run instead, and needs this answer to reach `finish`.
   const bool has_last_call =
-      program.handover.has_begun() && !program.slicer.awaits_whole() && !program.must_finish;
+      program.end.hands_over() && !program.slicer.awaits_whole() && !program.end.must_finish();
   if (!calls_.pending(Kind::mix) || stops() || has_last_call) return;
   // Each program has its own steps, so the run ends when all have made them.
-  if (model_.mixes() >= context_->settings.stop.steps) program.says_goodbye = true;
-  if (program.says_goodbye) return;
+  if (model_.mixes() >= context_->settings.stop.steps) program.end.say_goodbye();
+  if (program.end.says_goodbye()) return;
   // Whatever holds the program might wait for its next call, or for the state that follows a rest.
   const bool may_hold = !program.slicer.awaits_whole() && !ends_rest_;
   if (may_hold && (gossip().holds_program() || awaits_hosts())) return;
@@ -109,12 +108,9 @@ void PairWay::serve_program(Lock& lock, bool may_mix) {
 
 void PairWay::guide_slices() {
   ProgramState& program = context_->program;
-  const bool ends = program.stop_at || program.handover.has_begun();
-  if (ends && !stops_since_) {
-    stops_since_ = context_->now();
-    program.slicer.ask_for_whole();
-  }
-  if (program.handover.has_begun()) gossip().insist();
+  const bool ends = program.end.stops() || program.end.hands_over();
+  if (program.end.asks_for_last_steps(context_->now())) program.slicer.ask_for_whole();
+  if (program.end.hands_over()) gossip().insist();
   const bool is_last_mix = model_.mixes() + 1 >= context_->settings.stop.steps;
   if (is_last_mix) program.slicer.ask_for_whole();
   program.slicer.observe(is_alone() && !ends && !is_last_mix, gauge_.line());
@@ -124,11 +120,12 @@ void PairWay::guide_slices() {
 // A stop keeps the steps that no slice has carried yet, if the program passes them in time.
 bool PairWay::stops() const {
   const ProgramState& program = context_->program;
-  if (!program.stop_at || !program.slicer.is_used()) return program.stop_at.has_value();
-  if (!stops_since_) return must_keep_model();  // else guide_slices() comes next
+  if (!program.end.stops() || !program.slicer.is_used()) return program.end.stops();
+  const std::optional<Instant>& asked_at = program.end.asked_for_last_steps_at();
+  if (!asked_at) return must_keep_model();  // else guide_slices() comes next
   const bool may_pass =
-      program.slot.has_request() || (program.slicer.awaits_whole() && !program.closed);
-  return !may_pass || context_->now() - *stops_since_ > kTimeForLastSteps;
+      program.slot.has_request() || (program.slicer.awaits_whole() && !program.end.is_closed());
+  return !may_pass || context_->now() - *asked_at > timings.last_steps;
 }
 
 void PairWay::measure_pass(const Collective& part) {
@@ -144,7 +141,7 @@ void PairWay::measure_pass(const Collective& part) {
 // The neighbor whose reply would let the program go on; null: the program is not held.
 const Link* PairWay::holder() {
   const ProgramState& program = context_->program;
-  if (!gossip_ || !calls_.pending(Kind::mix) || program.stop_at || program.says_goodbye ||
+  if (!gossip_ || !calls_.pending(Kind::mix) || program.end.stops() || program.end.says_goodbye() ||
       !gossip_->holds_program())
     return nullptr;
   const std::optional<std::size_t> j = gossip_->most_overdue();
@@ -193,37 +190,40 @@ void PairWay::scale_received(double factor) {
 // request, and one of them does.
 void PairWay::look_for_stop() {
   const ClusterState& state = context_->cluster.state;
-  if (const int signal = context_->cluster.options.signal(); signal != 0 && signal != SIGTERM)
+  if (const EndRequest request = context_->cluster.options.end_request();
+      request == EndRequest::stop || request == EndRequest::abort)
     context_->look_for_end(std::nullopt);
   if (std::exchange(seen_version_, state.version()) == state.version()) return;
   ProgramState& program = context_->program;
   for (const NodeId i : context_->view().members)
-    if (state.wishes(i).stop && !program.runs_algorithm()) program.end_at(0);
+    if (state.wishes(i).stop && !program.runs_algorithm())
+      program.end.stop_at(JobEnd::Cause::stop, 0);
 }
 
 Wish PairWay::choose(ProgramView& view, const Wish& seen) {
   ProgramState& program = context_->program;
   context_->look_for_end(seen);
   if (context_->member.exit) return std::nullopt;
-  program.must_finish |= is_a(seen, Kind::settle);
+  if (is_a(seen, Kind::settle)) program.end.demand_finish();
   context_->other_call = seen.value_or(Collective{}).other_call();
   if (is_stopped_) return end_of_gossip();
   if (gossip().is_paused()) return gossip().most_overdue() ? Wish() : Collective{Kind::vote};
   // A process that joins after the last mean must not make the others wait for a second one.
-  if (program.says_goodbye && calls_.has_finished() && !program.stop_at)
+  if (program.end.says_goodbye() && program.end.has_finished() && !program.end.stops())
     return Collective{Kind::stop, 0, program.neighbor_calls.count()};
   if (stops()) return program.stop();
   if (view.wants_vote(seen)) return Collective{Kind::vote};
   const Wish wish = calls_.wish();
   if (is_a(wish, Kind::mean)) return wish;
   if (is_a(wish, Kind::finish))
-    return rests_ || context_->role.may_finish(*context_) ? end_of_gossip() : std::nullopt;
-  return program.says_goodbye && gossip().settle() ? Wish(Collective{Kind::goodbye}) : std::nullopt;
+    return rests() || context_->role.may_finish(*context_) ? end_of_gossip() : std::nullopt;
+  return program.end.says_goodbye() && gossip().settle() ? Wish(Collective{Kind::goodbye})
+                                                         : std::nullopt;
 }
 
 Wish PairWay::end_of_gossip() {
   if (!gossip().settle()) return std::nullopt;
-  if (!rests_) return Collective{Kind::settle};
+  if (!rests()) return Collective{Kind::settle};
   return Collective{Kind::finish, 0, 0, model_.dimension(), model_.type};
 }
 
@@ -240,10 +240,10 @@ Transfer PairWay::transfer(const Collective& what) {
 void PairWay::commit(const Exchange::Outcome& outcome) {
   is_stopped_ = outcome.collective.kind == Kind::stop ||
                 (is_stopped_ && outcome.collective.kind == Kind::settle);
-  context_->program.makes_last_mean = rests_ = outcome.collective.kind == Kind::settle;
+  context_->end.set(JobEnd::Phase::averaging, outcome.collective.kind == Kind::settle);
   const SwitchVotes& votes = outcome.votes;
   gossip().pause(!gossip().is_paused() && votes.least != 0 && votes.least == votes.most);
-  if (rests_) {
+  if (rests()) {
     gossip().forget_requests();
     y().round(noise_of({context_->cluster.options.self, model_.mixes()}));
     // The answer to `finish` replaces all that the program has seen.
@@ -291,7 +291,7 @@ void PairWay::end_view(bool, Lock& lock) {
     const Unlocked unlocked(context_->cluster.driver, lock);
     restore_seen();
   }
-  context_->program.makes_last_mean = rests_ = is_stopped_ = false;
+  is_stopped_ = false;
   if (gossip_) gossip_->pause(false);
 }
 

@@ -65,6 +65,7 @@ class PairWay : public Way {
  private:
   PairGossip& gossip();
   FineValues y();
+  bool rests() const { return context_->end.phase() == JobEnd::Phase::averaging; }
   bool must_keep_model() const;
   void look_for_stop();
   void advise_codec();
@@ -88,10 +89,8 @@ class PairWay : public Way {
   std::unique_ptr<ViewPeers> peers_;  // these two last as long as the cluster
   std::optional<PairGossip> gossip_;
   PassGauge gauge_;
-  std::optional<Instant> stops_since_;
   bool knows_weight_ = false;  // the program has given one
-  bool rests_ = false;         // during the last mean
-  bool lacks_seen_ = false;    // ... when model_.seen has no values, and so no pages
+  bool lacks_seen_ = false;    // during the last mean, model_.seen has no values, and so no pages
   bool ends_rest_ = false;     // the latest call has brought the steps of one (slicer.h)
   bool is_stopped_ = false;    // by a command, so the last mean needs no program
 };
