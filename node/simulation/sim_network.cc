@@ -319,7 +319,7 @@ ConnectionId SimTransport::dial(const std::string& endpoint) {
 
 void SimTransport::close(ConnectionId connection) {
   std::erase_if(inbox_, [&](const Arrival& a) { return a.connection == connection; });
-  network_.close(connection);
+  if (!killed_) network_.close(connection);  // after a power cut, no destructor would run
 }
 
 bool SimTransport::send(ConnectionId connection, std::span<const std::byte> head,
