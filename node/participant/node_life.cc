@@ -1,6 +1,7 @@
 #include "node/participant/node_life.h"
 
 #include "node/cluster/timings.h"
+#include "node/participant/waiting_limits.h"
 
 namespace starling::participant {
 
@@ -57,9 +58,11 @@ void NodeLife::say_goodbye(const DoneBody& done, bool abandon, bool is_patient,
     const Instant now = transport_.now();
     const EndRequest request = options_.end_request();
     if (is_patient && request == EndRequest::none) since = now;
-    if (request == EndRequest::abort
-            ? now - since > timings.last_moment
-            : now - std::max(since, network_.heartbeats.moved_at()) > timings.last_wait)
+    // Moving vectors prolong the wait, unless this host will soon be gone and nobody needs them.
+    const bool is_hurried =
+        request == EndRequest::abort || (request == EndRequest::leave && abandon);
+    const Instant began = is_hurried ? since : std::max(since, network_.heartbeats.moved_at());
+    if (now - began > (request == EndRequest::abort ? timings.last_moment : last_wait_of(options_)))
       break;
     network_.poll(kPollForDone);
   }

@@ -49,7 +49,7 @@ void NeighborWatch::require_progress(Instant now) {
   if (!options_.is_asked_to_end()) return;
   if (!asked_at_) asked_at_ = now;
   if (peer_ &&
-      now - std::max({*asked_at_, since_, network_.heartbeats.moved_at()}) > timings.last_wait)
+      now - std::max({*asked_at_, since_, network_.heartbeats.moved_at()}) > last_wait_of(options_))
     throw LostError("stopped by a signal while waiting for node " + std::to_string(*peer_));
 }
 
@@ -59,6 +59,13 @@ void NeighborWatch::expel_if_stalled(Instant now) const {
       now - std::max(since_, network_.last_data_at(*peer_));
   if (waited.count() > (network_.last_beat(*peer_).waiting_for ? 2 : 1) * options_.stall_limit_s)
     network_.expel(*peer_, "it has sent only heartbeats for local.stall_limit");
+}
+
+Instant last_wait_of(const ParticipantOptions& options) {
+  const std::chrono::duration<double> share(options.notice_s / 3);
+  return options.end_request() == EndRequest::leave && share < timings.last_wait
+             ? std::chrono::round<Instant>(share)
+             : timings.last_wait;
 }
 
 void let_neighbors_begin(Network& network, const ParticipantOptions& options) {

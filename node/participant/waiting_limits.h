@@ -39,6 +39,8 @@ class NeighborWatch {
   std::optional<Instant> asked_at_;
 };
 
+// For a neighbor, once this node is asked to end. A short notice must leave time to save the model.
+Instant last_wait_of(const ParticipantOptions& options);
 // A node that has not begun cannot tell the end of a neighbor from a start that has failed. So the
 // end waits for it, at most for the grace.
 void let_neighbors_begin(Network& network, const ParticipantOptions& options);

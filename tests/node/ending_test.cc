@@ -1,5 +1,8 @@
 // The end of an open job, in virtual time.
 
+#include <ranges>
+#include <set>
+
 #include "tests/node/open_job.h"
 
 namespace starling::tests {
@@ -148,6 +151,129 @@ TEST(Ending, BothSidesOfASplitWarnAndNameTheOther) {
     EXPECT_EQ(hosts.present.size(), 2u);
     ASSERT_EQ(hosts.missing.size(), 2u);
     EXPECT_NE(hosts.missing[0].why, "ended");
+  }
+}
+
+TEST(Ending, OnlyHostsThatMayHaveAnotherModelCauseThatWarning) {
+  for (const std::string& way : kWaysOfMixing)
+    for (const double between_s : {0, 60}) {
+      OpenJob job(1, {way});
+      gather(job, 4);
+      for (const NodeId host : {2, 3}) {
+        job.processes[host].program->kill(true);
+        if (between_s > 0) job.run(between_s);
+      }
+      job.run(30);
+      job.finish();
+      EXPECT_EQ(job.processes[0].program->state.end.hosts.value().missing.size(), 2u);
+      EXPECT_EQ(has_said(job.processes[0], "another model"), between_s == 0) << job.logs();
+    }
+}
+
+TEST(Ending, HostsThatCannotCallEachOtherDoNotSucceedAlone) {
+  for (const std::string& way : kWaysOfMixing)
+    for (const NodeId hosts : {3, 5})
+      for (const bool leaves : {false, true})
+        for (const double before_end_s : {0, 2, 100}) {
+          OpenJob job(1, {way});
+          for (NodeId host = 1; host < hosts; ++host) job.world.network.add_firewall(host);
+          gather(job, hosts);
+          leaves ? job.processes[0].program->ask(EndRequest::leave)
+                 : job.processes[0].program->kill();
+          job.run(before_end_s);
+          run_to_end(job);
+          std::set<OpenJob::Values> models;
+          for (const Process& process : job.processes | std::views::drop(1))
+            if (!process.program->end.starts_with("this host is alone"))
+              models.insert(process.last);
+          EXPECT_LE(models.size(), before_end_s == 0 ? 1u : 0u) << job.logs();
+        }
+}
+
+TEST(Ending, ALoneHostFailsAfterAnySilentLossUnlessAProcessHasTakenThatPlace) {
+  for (const double return_after_s : {-1.0, 1.0, 20.0}) {
+    OpenJob job(1);
+    gather(job, 3);
+    job.processes[2].program->kill(true);
+    job.run(std::max(return_after_s, 0.0));
+    job.origin_of = [](NodeId) { return 2; };
+    if (return_after_s > 0) job.start({0});
+    job.run(60);
+    for (Process* process : job.living())
+      if (process->host != 0) process->program->ask(EndRequest::leave);
+    job.run(5);
+    run_to_end(job);
+    const std::string& end = job.processes[0].program->end;
+    EXPECT_TRUE(end.starts_with(return_after_s < 0 ? "this host is alone" : "stopped")) << end;
+  }
+}
+
+TEST(Ending, AmongHostsOfOneOriginEachLaterProcessMakesUpForOneLoss) {
+  for (const std::string& way : kWaysOfMixing)
+    for (NodeId replaced = 0; replaced <= 3; ++replaced) {
+      OpenJob job(1, {way});
+      job.origin_of = [](NodeId) { return 7; };
+      gather(job, 5);
+      for (const NodeId host : {2, 3, 4}) {
+        job.run(2);
+        job.processes[host].program->kill();
+        job.run(2);
+        if (host < 2 + replaced) job.start({0});
+        ASSERT_TRUE(job.run_until([&] { return job.is_whole(); }, 3)) << job.logs();
+      }
+      job.finish();
+      EXPECT_EQ(job.processes[0].program->state.end.hosts.value().missing.size(), 3 - replaced);
+      EXPECT_EQ(job.logs().find("again and again"), std::string::npos) << job.logs();
+    }
+}
+
+TEST(Ending, ASecondFinishWaitsAndWarnsLikeTheFirst) {
+  OpenJob job(1);
+  job.closes = false;
+  gather(job, 2);
+  for (int round = 0; round < 2; ++round) {
+    job.cut({0}, {1}, 12);
+    job.total = 0;
+    const auto has_result = [](const Process& one) { return !one.last.empty(); };
+    ASSERT_TRUE(job.run_until([&] { return std::ranges::all_of(job.processes, has_result); }, 60));
+    EXPECT_TRUE(has_said(job.processes[0], "it waits up to 20 s")) << round << job.logs();
+    job.total = UINT64_MAX;
+    for (Process& process : job.processes) {
+      process.program->log.clear();
+      process.program->ask(*(process.asked = OpenJob::Kind::mix), std::exchange(process.last, {}));
+    }
+    job.run(100);
+  }
+}
+
+TEST(Ending, ThePhasesOfAFinishComeInTheirOrder) {
+  for (const std::string& way : kWaysOfMixing) {
+    OpenJob job(1, {way}, line_of(5e4));
+    job.size = 40'000;
+    gather(job, 2);
+    const embedding::JobEnd& end = job.processes[0].program->state.end;
+    std::vector<std::string> seen;
+    for (job.total = 0; !job.living().empty(); job.world.events.step())
+      if (const auto now = std::string(end.name_of_phase()) + " " + end.name_of_cause();
+          seen.empty() || seen.back() != now)
+        seen.push_back(now);
+    EXPECT_EQ(seen,
+              (std::vector<std::string>{"training ", "settling finish", "averaging finish",
+                                        "confirming finish", "closing finish", "closing close"}));
+  }
+}
+
+TEST(Ending, TheHandoverUsesTheNoticeAndEndsWithinIt) {
+  for (const auto& [notice_s, handover_s] : {std::pair(6, 3), {30, 15}, {120, 105}}) {
+    OpenJob job(1, {"local.notice=" + std::to_string(notice_s)}, line_of(1e4));
+    job.size = 400'000;  // 320 s on this link
+    gather(job, 1);
+    const Process& heir = job.start({0});
+    ASSERT_TRUE(job.run_until([&] { return !heir.program->entries.empty(); }, 10));
+    const double began_s = job.world.seconds();
+    job.processes[0].program->ask(EndRequest::leave);
+    ASSERT_TRUE(job.run_until([&] { return !job.processes[0].lives(); }, notice_s)) << job.logs();
+    EXPECT_GE(job.world.seconds() - began_s, handover_s);
   }
 }
 

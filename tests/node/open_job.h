@@ -51,7 +51,7 @@ class OpenJob {
         [this, &process](SimProgram&, const Values& answer) { react(process, answer); });
     JoinHandshake::Options& options = process.program->join.emplace();
     options.address = address_of(at);
-    options.origin = at;
+    options.origin = origin_of(at);
     for (const NodeId other : join) options.seeds.push_back(address_of(other));
     options.may_found = join.empty();
     options.start_limit = seconds_of(world.config.local.start_limit);
@@ -133,6 +133,7 @@ class OpenJob {
   double step_s = 0.05;
   std::uint64_t total = std::numeric_limits<std::uint64_t>::max();  // the progress of the end
   std::function<bool(const Process&)> asks_for_mean = [](const Process&) { return false; };
+  std::function<std::uint32_t(NodeId)> origin_of = [](NodeId host) { return host; };
   bool closes = true;             // after finish
   std::uint64_t most_values = 0;  // of a slice; 0: a mix passes the whole model
   std::function<void(Process&)> change = [](Process& p) { p.x[p.host % p.x.size()] += 1; };

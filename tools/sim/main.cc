@@ -42,6 +42,7 @@ CliProgram describe() {
       {"soak", "MINUTES", "run random configurations and faults; shrink those that fail"},
       {"open-jobs", "", "run random open jobs with faults, for --seeds or --soak"},
       {"scenario", "FILE|TEXT", "run one open job with these starts and faults"},
+      {"vary-timings", "", "network: each seed draws other durations for the protocol"},
       {"first-failure", "", "network: stop after the first violation"},
       {"trace", "FILE", "network: write the events of the last seed, for chrome://tracing"},
       {"programs", "", "network: the nodes are programs that check the results of their mixes"},
@@ -91,7 +92,8 @@ int run(const Arguments& arguments) {
     if (is_pairwise && given)
       throw ConfigError("--executor lockstep: pairwise gossip depends on time; use network");
     if (is_pairwise) return run_network(arguments);
-    std::vector<std::string> names{"faults", "seeds", "trace", "first-failure", "programs"};
+    std::vector<std::string> names{"faults",        "seeds",    "trace",
+                                   "first-failure", "programs", "vary-timings"};
     for (const CliOption& option : Conditions::options()) names.emplace_back(option.name);
     for (const std::string& name : names)
       if (arguments.has(name)) throw ConfigError("--" + name + ": only with --executor network");

@@ -32,6 +32,7 @@ std::pair<std::uint64_t, std::uint64_t> range(const std::string& option, const s
 // This command line without --seeds, --trace, --out and --json, quoted for a shell.
 std::string replay_command(const Arguments& arguments) {
   std::string command = arguments.has("programs") ? "starling-sim --programs" : "starling-sim";
+  if (arguments.has("vary-timings")) command += " --vary-timings";
   for (const char* name : {"config", "executor", "faults", "speeds", "slow", "compute-time",
                            "latency", "bandwidth", "deaths", "nodes", "seed", "set"})
     for (const std::string& value : arguments.values(name)) {
@@ -63,9 +64,9 @@ int run_without_config(const Arguments& arguments, SeedsOptions options) {
   const std::string why = scenario                ? ": --scenario has the whole run"
                           : arguments.has("soak") ? ": --soak draws its own runs"
                                                   : ": --open-jobs draws its own runs";
-  std::vector<std::string> others{"config", "set",      "faults",       "nodes",   "seed",
-                                  "speeds", "slow",     "compute-time", "latency", "bandwidth",
-                                  "deaths", "programs", "curve",        "out",     "trace"};
+  std::vector<std::string> others{
+      "config",  "set",       "faults", "nodes",    "seed",  "speeds", "slow",  "compute-time",
+      "latency", "bandwidth", "deaths", "programs", "curve", "out",    "trace", "vary-timings"};
   if (scenario) others.insert(others.end(), {"soak", "open-jobs", "seeds"});
   for (const std::string& name : others)
     if (arguments.has(name)) throw ConfigError("--" + name + why + "; remove one of the two");
@@ -107,6 +108,7 @@ int run_network(const Arguments& arguments) {
     options.nodes.first = options.nodes.second = configuration(arguments).shared.topology.nodes;
   options.trace = arguments.value("trace");
   options.conditions = Conditions::read(arguments);
+  options.varies_timings = arguments.has("vary-timings");
   options.curve = arguments.has("curve");
   options.replay = replay_command(arguments);
   const bool one = options.first == options.last;

@@ -12,6 +12,7 @@
 #include "node/config/in_place.h"
 #include "node/files/file.h"
 #include "node/simulation/probe_program.h"
+#include "node/simulation/varied_timings.h"
 #include "node/simulation/verdict.h"
 #include "tools/sim/simulated_run.h"
 #include "tools/sim/tally.h"
@@ -233,6 +234,8 @@ class Seeds {
                                graces_of(config), steps);
     if (options_.faults) plan.faults = given_faults(setup.cluster->experiment.graph);
     options_.conditions.apply_to(plan);
+    std::optional<VariedTimings> varied;
+    if (options_.varies_timings) varied.emplace(seed);
     std::optional<SimulatedRun> run;
     if (wants_summary_) run.emplace(*setup.cluster, out_);
     const bool traced = options_.trace && seed == options_.last;

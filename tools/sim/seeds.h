@@ -20,7 +20,8 @@ struct SeedsOptions {
   const FaultRecipe* recipe = nullptr;
   std::optional<std::string> faults;  // for read_faults(), instead of random ones
   Conditions conditions;
-  bool curve = false;  // run_seed() adds `curve` to the summary (TimedCurve)
+  bool varies_timings = false;  // by each seed
+  bool curve = false;           // run_seed() adds `curve` to the summary (TimedCurve)
   std::uint64_t first = 1, last = 1;
   std::optional<std::string> trace;  // file for the events of the last seed, in Chrome's format
   bool json = false, first_failure = false;  // first_failure: stop after the first violation

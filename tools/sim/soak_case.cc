@@ -230,6 +230,7 @@ JudgedSeed SoakCase::run(const volatile std::sig_atomic_t* signal) const try {
   options.recipe = find_fault_recipe(preset);
   if (!faults.empty()) options.faults = joined_faults(*this);
   options.first = options.last = seed;
+  options.varies_timings = varies_timings();
   options.signal = signal;
   return judge_seed(options);
 } catch (const std::exception& error) {
@@ -240,6 +241,7 @@ std::string SoakCase::command() const {
   std::string text = "starling-sim --executor network --seeds " + std::to_string(seed) +
                      " --nodes " + std::to_string(nodes) + " --faults '" +
                      (faults.empty() ? preset : joined_faults(*this)) + "'";
+  if (varies_timings()) text += " --vary-timings";
   if (programs) text += " --programs";
   for (const auto* list : {&problem, &settings})
     for (const std::string& setting : *list) {

@@ -19,6 +19,7 @@ struct SoakCase {
   std::string preset;
   std::vector<std::string> faults;  // beside the delays of the seed; empty: those of the preset
 
+  bool varies_timings() const { return seed % 3 == 0; }
   bool changes_book() const { return preset == "growth" || removes_node(); }
   bool removes_node() const { return preset == "books" || preset == "backups"; }
   // Whether Starling accepts the settings, also for the cluster before a growth.

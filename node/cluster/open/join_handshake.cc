@@ -228,7 +228,14 @@ void JoinHandshake::count_losses() {
         state_->wishes(i).left || std::ranges::any_of(state_->graph().neighbors(i), [&](NodeId j) {
           return state_->edge(state_->edge_index(i, j)).cause == Cause::left;
         });
-    if (!has_left) flapping_.note_loss(member.origin, now());
+    // Containers of one image have one origin. Then losses say nothing about the next of them.
+    // One other member with this origin may be the replacement of the lost one.
+    const auto has_origin = [origin = member.origin](auto& one) {
+      return one.second.origin == origin;
+    };
+    const bool is_shared =
+        member.origin == options_.origin || std::ranges::count_if(members_, has_origin) > 1;
+    if (!has_left && !is_shared) flapping_.note_loss(member.origin, now());
   }
 }
 

@@ -1,9 +1,12 @@
 #include "node/embedding/views/attendance.h"
 
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
+#include "node/cluster/network/network.h"
 #include "node/cluster/slot.h"
+#include "node/cluster/timings.h"
 
 namespace starling::embedding {
 
@@ -31,61 +34,107 @@ Evidence evidence_on(NodeId lost, const std::vector<NodeId>& neighbors, const Cl
 
 }  // namespace
 
-void Attendance::follow(const ClusterState& state, NodeId self, bool at_end, Instant now) {
-  if (std::exchange(version_, state.version()) == state.version()) return;
+// The last evidence stays, because the network forgets a host when its slot is free.
+void Attendance::follow(const ClusterState& state, const Network& network, bool at_end,
+                        Instant now) {
+  if (std::exchange(version_, state.version()) != state.version())
+    follow_members(state, network.options, at_end, now);
+  for (Missing& one : missing_) {
+    if (!state.slot(one.host.id).belongs_to(one.incarnation)) continue;
+    one.heard_at = network.last_heard_if_alive(one.host.id);
+    // A router may have refused all calls to a living host. So only new refusals show a death.
+    const auto refuses_since = network.refuses_since(one.host.id);
+    if (one.host.why == "absent" && refuses_since >= one.lost_by - network.options.grace)
+      one.may_go_on = false;
+  }
+}
+
+void Attendance::follow_members(const ClusterState& state, const NetworkOptions& limits,
+                                bool at_end, Instant now) {
+  self_ = limits.self;
   if (std::exchange(generation_, state.generation()) != state.generation())
-    view_ = state.view(self);
-  self_ = self;
+    view_ = state.view(self_);
   std::map<std::uint64_t, Present> absent = std::exchange(present_, {});
   for (const NodeId i : view_.members) {
     const Slot& slot = state.slot(i);
-    if (!slot.has_model && i != self) continue;  // a newcomer cannot go on alone
+    if (!slot.has_model && i != self_) continue;  // a newcomer cannot go on alone
     const std::uint64_t key = slot.incarnation * kSlots + i;
-    Present& one = present_[key] = {slot.origin, slot.incarnation, {i, slot.address}};
+    Present& one = present_[key] = {slot.origin, slot.incarnation, {i, slot.address}, now};
+    if (const auto before = absent.extract(key))
+      std::tie(one.since, one.is_return) =
+          std::pair(before.mapped().since, before.mapped().is_return);
     for (const NodeId rank : view_.graph.neighbors(view_.rank(i)))
       one.neighbors.push_back(view_.members[rank]);
-    absent.erase(key);
   }
   for (auto& [key, one] : absent) {
     const Evidence seen = evidence_on(one.host.id, one.neighbors, state, view_);
     if (seen.has_left && !at_end) continue;
     // A process that one neighbor has seen end may have finished while another heard nothing.
     const bool is_silent = seen.is_silent && !seen.has_left;
-    if (is_silent && present_.size() == 1) cut_off_at_ = now;
+    const bool has_ended = !is_silent && (seen.has_ended || seen.has_left);
     if (at_end) loss_at_end_ = now;
-    miss(std::move(one), is_silent                         ? "silent"
-                         : seen.has_ended || seen.has_left ? "ended"
-                                                           : "absent");
+    miss({std::move(one), now, now - (is_silent ? limits.silence() : limits.grace), !has_ended,
+          at_end || present_.size() == 1},
+         is_silent   ? "silent"
+         : has_ended ? "ended"
+                     : "absent");
   }
-  if (present_.size() > 1) cut_off_at_.reset();
-  std::erase_if(missing_, [this](const Present& lost) {
-    return std::ranges::any_of(present_,
-                               [&](auto& one) { return one.second.origin == lost.origin; });
-  });
+  if (present_.size() > 1) moved_at_.reset();
+  forget_returned();
 }
 
+// It has met a partition that is ahead. If it does not get in, that one may still go on.
 void Attendance::leave_partition(Instant now) {
-  // It has met a partition that is ahead. If it does not get in, that one may still go on.
-  if (!present_.empty()) cut_off_at_ = now;
+  if (!present_.empty()) moved_at_ = now;
   for (auto& [key, one] : std::exchange(present_, {}))
-    if (one.host.id != self_) miss(std::move(one), "absent");
+    if (one.host.id != self_) miss({std::move(one), now, now, true}, "absent");
   version_ = generation_ = std::nullopt;
 }
 
-void Attendance::follow_doubts(const ClusterState& state,
-                               const std::function<std::optional<Instant>(NodeId)>& heard_at) {
-  for (Present& one : missing_)
-    if (state.slot(one.host.id).belongs_to(one.incarnation)) one.heard_at = heard_at(one.host.id);
-}
-
-void Attendance::miss(Present one, const char* why) {
+void Attendance::miss(Missing one, const char* why) {
   if (missing_.size() == kMostMissing) missing_.pop_front();
   one.host.why = why;
   missing_.push_back(std::move(one));
 }
 
+// First the hosts that are back themselves, so that they do not count for others of their origin.
+void Attendance::forget_returned() {
+  for (const bool is_same_host : {true, false})
+    std::erase_if(missing_, [&](const Missing& lost) {
+      for (auto& [key, one] : present_)
+        if (!one.is_return && one.host.id != self_ && one.origin == lost.origin &&
+            (!is_same_host || one.incarnation == lost.incarnation) && one.since > lost.since &&
+            one.since >= lost.lost_by)
+          return one.is_return = true;
+      return false;
+    });
+}
+
+std::optional<Instant> Attendance::in_doubt_since() const {
+  std::optional<Instant> latest = moved_at_;
+  for (const Missing& one : missing_)
+    if (one.may_go_on) latest = std::max(latest, {one.missed_at});
+  return latest;
+}
+
+// A host that is cut off alone fails at its end, so it has no other model. But hosts that were lost
+// together may have each other. A host may take a cut in one direction at the end for our death.
+// And after a cut between two hosts, both may have found newcomers.
+std::vector<LastMeanHosts::Host> Attendance::may_have_other_model() const {
+  std::vector<LastMeanHosts::Host> found;
+  for (const Missing& one : missing_) {
+    const auto is_company = [&](const Missing& other) {
+      return &other != &one && other.may_go_on &&
+             std::chrono::abs(other.missed_at - one.missed_at) < timings.reunion;
+    };
+    if (one.may_go_on && (one.is_rival || std::ranges::any_of(missing_, is_company)))
+      found.push_back(one.host);
+  }
+  return found;
+}
+
 bool Attendance::expects_host(const ClusterState& state) const {
-  const auto expected = std::ranges::count_if(missing_, [&](const Present& one) {
+  const auto expected = std::ranges::count_if(missing_, [&](const Missing& one) {
     return one.host.why == "absent" && state.slot(one.host.id).belongs_to(one.incarnation);
   });
   return expected >= std::ssize(present_);
@@ -94,14 +143,14 @@ bool Attendance::expects_host(const ClusterState& state) const {
 LastMeanHosts Attendance::hosts() const {
   LastMeanHosts all;
   for (const auto& [key, one] : present_) all.present.push_back(one.host);
-  for (const Present& one : missing_) all.missing.push_back(one.host);
+  for (const Missing& one : missing_) all.missing.push_back(one.host);
   std::ranges::sort(all.present, {}, &LastMeanHosts::Host::id);
   return all;
 }
 
 std::vector<LastMeanHosts::Host> Attendance::heard_since(Instant moment) const {
   std::vector<LastMeanHosts::Host> found;
-  for (const Present& one : missing_)
+  for (const Missing& one : missing_)
     if (one.heard_at >= moment) found.push_back(one.host);
   return found;
 }

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -12,29 +11,34 @@
 #include "node/participant/last_mean_hosts.h"
 #include "node/transport/transport.h"
 
+namespace starling::cluster {
+class Network;
+struct NetworkOptions;
+}  // namespace starling::cluster
+
 namespace starling::embedding {
 
 // Which hosts of an open job this one has lost, and how.
 //
 // A job has no majority, so each partition can make a last mean of its own. A host that has seen
 // the other processes end knows that it has the only model. One that has lost them by silence, or
-// during its own pause, cannot know that. So it must remember its losses until its end, across
-// views and partitions. A host counts as back when a process with its Slot::origin is.
+// together with the hosts between them, cannot know that. So it must remember its losses until its
+// end, across views and partitions.
+//
+// A host counts as back when a process with its Slot::origin has come after the loss. Containers of
+// one image may all have the same origin, so each such process makes up for only one loss.
 class Attendance {
  public:
   // Call it again and again while this host is a member. at_end: its program waits there, so it
   // also misses a host that leaves in good order.
-  void follow(const ClusterState& state, NodeId self, bool at_end, Instant now);
+  void follow(const ClusterState& state, const Network& network, bool at_end, Instant now);
   void leave_partition(Instant now);  // its hosts may not follow
-  // Call it after follow(). It asks when each missing host was last heard, if that may still live.
-  // The last answer stays, because the network forgets a host when its slot is free.
-  void follow_doubts(const ClusterState& state,
-                     const std::function<std::optional<Instant>(NodeId)>& heard_at);
 
   std::size_t present() const { return present_.size(); }  // with this one
   std::uint64_t view_id() const { return view_.id; }       // that these hosts would have
-  // Since when this host is alone, if silence has made it so.
-  const std::optional<Instant>& cut_off_at() const { return cut_off_at_; }
+  // The latest loss of a host that may have gone on without this one; nothing: none may have.
+  std::optional<Instant> in_doubt_since() const;
+  std::vector<LastMeanHosts::Host> may_have_other_model() const;
   const std::optional<Instant>& loss_at_end() const { return loss_at_end_; }  // the latest one
   // Whether hosts that were lost only with their neighbors still have their slots, and may be
   // dialing. Fewer than the present ones do not count, so that they cannot delay most of a job.
@@ -47,17 +51,27 @@ class Attendance {
     std::uint32_t origin = 0;
     std::uint64_t incarnation = 0;
     LastMeanHosts::Host host;
-    std::vector<NodeId> neighbors = {};    // whose edges to it were up last
-    std::optional<Instant> heard_at = {};  // of a missing one that may live
+    Instant since{0};
+    bool is_return = false;              // of a missing one
+    std::vector<NodeId> neighbors = {};  // whose edges to it were up last
   };
-  void miss(Present one, const char* why);
+  struct Missing : Present {
+    Instant missed_at{0}, lost_by{0};  // it was gone for a while before this host has noticed it
+    bool may_go_on = false;
+    bool is_rival = false;                 // even without company, it may end with another model
+    std::optional<Instant> heard_at = {};  // if it may still live
+  };
+  void follow_members(const ClusterState& state, const NetworkOptions& limits, bool at_end,
+                      Instant now);
+  void miss(Missing one, const char* why);
+  void forget_returned();
 
   std::map<std::uint64_t, Present> present_;  // by incarnation and slot
-  std::deque<Present> missing_;               // the latest ones
+  std::deque<Missing> missing_;               // the latest ones
   View view_;
   NodeId self_ = 0;
   std::optional<std::uint64_t> version_, generation_;  // of the state
-  std::optional<Instant> cut_off_at_, loss_at_end_;
+  std::optional<Instant> moved_at_, loss_at_end_;
 };
 
 // "node 2 (silent), node 5 (ended)"

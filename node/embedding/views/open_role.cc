@@ -130,10 +130,10 @@ class OpenRole final : public ProgramRole {
     if (program_.attendance.view_id() != member_.view.id) return false;  // the next view decides
     // The end waits only once for hosts that dial, or hosts that keep dying would hold it.
     if (program_.attendance.expects_host(member_.state)) {
-      expects_since_ = expects_since_.value_or(member_.now());
-      if (member_.now() - *expects_since_ < timings.new_neighbors) return false;
+      waits_.for_hosts_since = waits_.for_hosts_since.value_or(member_.now());
+      if (member_.now() - *waits_.for_hosts_since < timings.new_neighbors) return false;
     }
-    const auto since = std::max(program_.attendance.cut_off_at(), join_.met_rival_at());
+    const auto since = std::max(program_.attendance.in_doubt_since(), join_.met_rival_at());
     if (member_.view.size() > 1 || member_.stops) return true;
     if (!since) return !awaits_host_that_hung_up(context);
     const std::string lost = describe_missing_hosts(program_.attendance.hosts().missing);
@@ -142,7 +142,7 @@ class OpenRole final : public ProgramRole {
         (lost.empty() ? "it has met a part that was ahead" : "it has lost " + lost);
     if (member_.now() - *since > time_to_reunite())
       throw LostError(text + "; x keeps its values, and the run folder has them");
-    if (!std::exchange(has_named_doubt_, true)) {
+    if (!std::exchange(waits_.has_named_doubt, true)) {
       context.notify(text + "; it waits up to " + in_whole_seconds(time_to_reunite()) +
                      " for them");
       context.report();
@@ -153,12 +153,12 @@ class OpenRole final : public ProgramRole {
   LastMeanHosts end_last_mean(ProgramContext& context) override {
     follow_hosts();
     LastMeanHosts hosts = program_.attendance.hosts();
-    const auto may_live = [](const LastMeanHosts::Host& host) { return host.why != "ended"; };
+    const std::string rivals = describe_missing_hosts(program_.attendance.may_have_other_model());
+    waits_ = {};
     if (!hosts.missing.empty())
-      context.notify("the last mean lacks " + describe_missing_hosts(hosts.missing) +
-                     (std::ranges::any_of(hosts.missing, may_live)
-                          ? "; a host that has not ended may have gone on with another model"
-                          : ""));
+      context.notify(
+          "the last mean lacks " + describe_missing_hosts(hosts.missing) +
+          (rivals.empty() ? "" : "; " + rivals + " may have gone on with another model"));
     else if (hosts.present.size() == 1 && program_.file && program_.file->other_hosts > 0)
       context.notify(
           "this host has finished alone, from a checkpoint of a job with further hosts; if those "
@@ -184,17 +184,15 @@ class OpenRole final : public ProgramRole {
  private:
   void follow_hosts() {
     const Wish wish = program_.calls->wish();
-    program_.attendance.follow(member_.state, member_.self, wish && wish->is_of_end(),
+    program_.attendance.follow(member_.state, member_.network, wish && wish->is_of_end(),
                                member_.now());
-    program_.attendance.follow_doubts(
-        member_.state, [this](NodeId id) { return member_.network.last_heard_if_alive(id); });
   }
 
   // A router may reset a connection and then drop all packets, and each end sees a death. So both
   // leave time to meet again. They do not fail after it, since many dead hosts refuse no call.
   bool awaits_host_that_hung_up(ProgramContext& context) {
     const auto hosts = program_.attendance.heard_since(member_.now() - time_to_reunite());
-    if (!hosts.empty() && !std::exchange(has_named_hang_up_, true)) {
+    if (!hosts.empty() && !std::exchange(waits_.has_named_hang_up, true)) {
       context.notify("this host waits up to " + in_whole_seconds(time_to_reunite()) + " for " +
                      describe_missing_hosts(hosts) + ", since a broken link looks the same");
       context.report();
@@ -223,8 +221,11 @@ class OpenRole final : public ProgramRole {
   ProgramState& program_;
   JoinHandshake& join_ = *member_.options.join;
   OpenJob job_{member_, join_};
-  std::optional<Instant> too_few_since_, expects_since_;
-  bool has_named_doubt_ = false, has_named_hang_up_ = false;
+  std::optional<Instant> too_few_since_;
+  struct Waits {  // of the present `finish`
+    std::optional<Instant> for_hosts_since;
+    bool has_named_doubt = false, has_named_hang_up = false;
+  } waits_;
 };
 
 }  // namespace

@@ -288,6 +288,7 @@ void ProgramView::show_last_mean(Instant now) {
   const std::uint64_t made = exchanges_.back()->complete_values();
   const std::uint64_t values = made + program_.calls->last_mean.complete();
   if (std::exchange(values_of_last_mean_, values) == values || made == 0) return;
+  if (!program_.calls->holds_last_mean()) program_.end.set(JobEnd::Phase::averaging, true);
   context_.watch.reset();
   shown_at_ = shown_at_.value_or(now);
   if (now - *shown_at_ < kNotableWait) return;

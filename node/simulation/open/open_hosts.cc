@@ -140,7 +140,8 @@ void OpenHosts::start(const HostEvent& event) {
 
   auto& join = process.program->join.emplace(join_options_of(world.config, ""));
   join.address = address_of_host(host);
-  join.origin = host;
+  join.origin = scenario_.has_one_origin ? 0 : host;
+  if (event.is_behind_nat) world.network.add_firewall(host);
   join.token = is_foreign_ ? kOtherToken : kOwnToken;
   for (const NodeId other : event.joins) join.seeds.push_back(address_of_host(other));
   join.may_found = event.listens;

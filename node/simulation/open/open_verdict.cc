@@ -6,6 +6,7 @@
 
 #include "node/config/in_place.h"
 #include "node/simulation/open/open_hosts.h"
+#include "node/simulation/varied_timings.h"
 #include "topology/text.h"
 
 namespace starling::simulation {
@@ -188,12 +189,14 @@ class OpenJudge {
       if (process.is_right() && !process.is_told_to_end) staying.push_back(&process);
     if (std::ranges::none_of(staying, [](const HostProcess* one) { return one->start.listens; }))
       return "no host that listens is left";
+    const auto calls = [](const HostProcess& one, const HostProcess& other) {
+      return !other.start.is_behind_nat && std::ranges::count(one.start.joins, other.host()) > 0;
+    };
     std::vector<const HostProcess*> reached{staying[0]};
     for (std::size_t next = 0; next < reached.size(); ++next)
       for (const HostProcess* other : staying)
         if (std::ranges::count(reached, other) == 0 &&
-            (std::ranges::count(other->start.joins, reached[next]->host()) > 0 ||
-             std::ranges::count(reached[next]->start.joins, other->host()) > 0))
+            (calls(*other, *reached[next]) || calls(*reached[next], *other)))
           reached.push_back(other);
     return reached.size() < staying.size() ? "some hosts have no address of the others" : "";
   }
@@ -219,18 +222,20 @@ class OpenJudge {
     const auto has_given_up = [&](const HostProcess& process) {
       return has_failed(process) && process.program->end.starts_with("start_limit");
     };
-    if (std::ranges::any_of(hosts_.processes, has_given_up) &&
-        std::ranges::any_of(hosts_.processes,
-                            [this](const auto& one) { return has_outlived_job(one); })) {
-      verdict_.exemption = "the last member has died while a host that listens was joining";
-      return false;
-    }
+    const bool is_job_gone = std::ranges::any_of(
+        hosts_.processes, [this](const auto& one) { return has_outlived_job(one); });
+    bool is_excused = false;
     for (const HostProcess& process : hosts_.processes)
-      if (has_failed(process))
+      if (is_job_gone && has_given_up(process))
+        is_excused = true;
+      else if (has_failed(process))
         violate(process.program->end.find("configurations differ") == std::string::npos ? "ends"
                                                                                         : "refused",
                 process.name() + " has ended: " + process.program->end);
-    return !verdict_.violations.contains("ends") && !verdict_.violations.contains("refused");
+    if (is_excused)
+      verdict_.exemption = "the last member has died while a host that listens was joining";
+    return !is_excused && !verdict_.violations.contains("ends") &&
+           !verdict_.violations.contains("refused");
   }
 
   bool heals() {
@@ -337,19 +342,25 @@ class OpenJudge {
     return process.program->log.find("may have gone on with another model") != std::string::npos;
   }
 
-  // A lone host cannot tell a power cut from a partition.
+  // A lone host cannot tell a power cut from a partition, and cannot call a host behind NAT.
   bool may_fail_at_end(const HostProcess& process) const {
     const std::string& end = process.program->end;
     if (process.hangs) return end.starts_with("this program has made no call");
-    const auto stays = [](const HostProcess* one) { return !one->is_told_to_end && !one->hangs; };
-    // A host that has had company since a silence has no doubt left.
-    const auto is_silent = [this](const HostEvent& event) {
-      return (event.phase == Phase::finish || members_.size() == 1) &&
+    const auto could_be_company = [&](const HostProcess* one) {
+      return one != &process && !one->is_told_to_end && !one->hangs &&
+             !(one->start.is_behind_nat && process.start.is_behind_nat);
+    };
+    // A host that is among the members again leaves no doubt.
+    const auto leaves_doubt = [&](const HostEvent& event) {
+      const bool is_back = std::ranges::count(members_, event.hosts[0], &HostProcess::host) > 0;
+      if (event.is_behind_nat) return event.hosts[0] != process.host();
+      return (event.phase == Phase::finish || members_.size() == 1 || !is_back) &&
              (event.kind == Kind::power_off || event.kind == Kind::partition ||
               event.kind == Kind::freeze);
     };
-    return end.starts_with("this host is alone") && std::ranges::count_if(members_, stays) == 1 &&
-           std::ranges::any_of(scenario_.events, is_silent);
+    return end.starts_with("this host is alone") &&
+           std::ranges::none_of(members_, could_be_company) &&
+           std::ranges::any_of(scenario_.events, leaves_doubt);
   }
 
   void check_calm_steps(const HostProcess& process) {
@@ -380,6 +391,10 @@ class OpenJudge {
 
 }  // namespace
 
-OpenVerdict judge_open_job(const Scenario& scenario) { return OpenJudge(scenario).judge(); }
+OpenVerdict judge_open_job(const Scenario& scenario) {
+  std::optional<VariedTimings> varied;
+  if (scenario.varies_timings) varied.emplace(scenario.seed);
+  return OpenJudge(scenario).judge();
+}
 
 }  // namespace starling::simulation

@@ -38,6 +38,7 @@ struct HostEvent {
   std::vector<NodeId> joins = {};
   Flaw flaw = Flaw::none;
   Disk disk = Disk::kept;
+  bool is_behind_nat = false;  // from then on, no call to this host gets an answer
 };
 
 // All that decides how a simulated open job runs. As text, it keeps its meaning when the random
@@ -50,6 +51,8 @@ struct Scenario {
   std::uint64_t seed = 1;                     // of the jitter, and of what the hosts draw
   bool has_slices = false;                    // as programs with a large model
   bool has_notes = false;                     // as programs with a sampler
+  bool has_one_origin = false;                // as containers of one image
+  bool varies_timings = false;                // by the seed
   std::vector<HostEvent> events;
 };
 

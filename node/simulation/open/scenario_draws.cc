@@ -38,6 +38,9 @@ class ScenarioDraw {
     if (scenario_.events.back().phase != Phase::finish && with(0.3)) draw_two_stalls_in_finish();
     if (scenario_.events.back().phase != Phase::finish && starts_.size() == 2 && with(0.5))
       draw_resets_and_stall_in_finish();
+    scenario_.has_one_origin = with(0.15);
+    scenario_.varies_timings = with(0.25);
+    if (with(0.2)) draw_nats();
     std::ranges::stable_sort(scenario_.events, {},
                              [](const HostEvent& e) { return std::pair(e.phase, e.at_s); });
     return std::move(scenario_);
@@ -87,6 +90,15 @@ class ScenarioDraw {
         event.joins.push_back(other);
       starts_.push_back(event);
       start(host, together || host == 0 ? between(0, 0.2) : between(0, kTrouble_s / 2));
+    }
+  }
+
+  // Most hosts without `listen` get no calls, so their links may all depend on one host.
+  void draw_nats() {
+    for (const HostEvent& first : starts_) {
+      if (first.listens || !with(0.8)) continue;
+      for (HostEvent& event : scenario_.events)
+        event.is_behind_nat |= event.kind == Kind::start && event.hosts == first.hosts;
     }
   }
 

@@ -48,6 +48,7 @@ std::string statement_of(const HostEvent& event) {
   if (has_duration(event.kind)) text += " " + shortest(event.for_s);
   if (event.kind != HostEvent::Kind::start) return text;
   if (event.listens) text += " listen";
+  if (event.is_behind_nat) text += " nat";
   if (!event.joins.empty()) text += " join " + list_of_hosts(event.joins);
   if (event.for_s != kUsualStep_s) text += " step " + shortest(event.for_s);
   for (const std::string& word :
@@ -74,6 +75,10 @@ class StatementReader {
       scenario.has_slices = true;
     } else if (takes("notes")) {
       scenario.has_notes = true;
+    } else if (takes("one-origin")) {
+      scenario.has_one_origin = true;
+    } else if (takes("vary-timings")) {
+      scenario.varies_timings = true;
     } else if (takes("at")) {
       scenario.events.push_back(event());
     } else {
@@ -151,6 +156,8 @@ class StatementReader {
     for (;;) {
       if (takes("listen"))
         event.listens = true;
+      else if (takes("nat"))
+        event.is_behind_nat = true;
       else if (takes("join"))
         event.joins = hosts();
       else if (takes("step"))
@@ -173,6 +180,8 @@ std::string text_of(const Scenario& scenario) {
                      shortest(scenario.delay_s) + "; rate " + shortest(scenario.bytes_per_s);
   if (scenario.has_slices) text += "; slices";
   if (scenario.has_notes) text += "; notes";
+  if (scenario.has_one_origin) text += "; one-origin";
+  if (scenario.varies_timings) text += "; vary-timings";
   for (const std::string& setting : scenario.settings) text += "; set " + setting;
   for (const HostEvent& event : scenario.events) text += "; " + statement_of(event);
   return text;
