@@ -59,7 +59,7 @@ std::int64_t time_of(const struct stat& status) {
 }  // namespace
 
 MeetingFolder::MeetingFolder(std::string path, std::uint32_t self, std::uint32_t nodes,
-                             bool encrypt, std::optional<MeetingBook> book)
+                             bool encrypt, std::optional<MeetingBook> book, const std::string& job)
     : path_(std::move(path)), self_(self), nodes_(nodes), book_(std::move(book)) {
   const auto refuse = [&](const std::string& what) {
     throw ConfigError(std::string(kOption) + " = \"" + printable(path_) + "\": " + what);
@@ -71,13 +71,17 @@ MeetingFolder::MeetingFolder(std::string path, std::uint32_t self, std::uint32_t
   if (::stat(path_.c_str(), &status) != 0)
     refuse(std::string("cannot create this folder: ") + std::strerror(errno));
   if (!S_ISDIR(status.st_mode)) refuse("this is not a folder");
-  if (!encrypt) return;
-  if (status.st_uid != ::geteuid())
+  if (encrypt && status.st_uid != ::geteuid())
     refuse("the folder belongs to another user, who could join the run; use a folder of your own");
-  if ((status.st_mode & (S_IWGRP | S_IWOTH)) != 0)
+  if (encrypt && (status.st_mode & (S_IWGRP | S_IWOTH)) != 0)
     refuse("other users can write to this folder and join the run; run chmod go-w on it");
-  own_ = make_key_pair();
-  refuse_running();
+  if (encrypt) {
+    own_ = make_key_pair();
+    refuse_running();
+  }
+  job_.emplace(path_, job, book_ && book_->number > 0);
+  // Without a key, a stranger at an old port would count as this node. So a run must exist.
+  if (!encrypt && job_->finds_begun_run()) refuse_running();
 }
 
 void MeetingFolder::publish(const std::string& endpoint) const {

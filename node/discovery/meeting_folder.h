@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "node/config/config.h"
+#include "node/discovery/launcher_job.h"
 #include "node/discovery/meeting_book.h"
 #include "node/transport/curve.h"
 
@@ -18,6 +19,7 @@ namespace starling::discovery {
 //                   [earlier]: its keys of earlier starts, whose signatures stay valid
 //                   book, book_number: its cluster, if that may grow (meeting_book.h)
 //   ended-without-<i>   an empty file: a job has ended while node i was missing
+//   jobs.lock       keeps two jobs of a launcher apart (launcher_job.h)
 //
 // Each node replaces its own file when it starts, and reads the others again when the folder
 // changes. These rules keep files of earlier starts harmless:
@@ -36,9 +38,11 @@ class MeetingFolder {
   // Creates the folder if it does not exist.
   //
   // book    of a cluster that may grow. A node ignores the files of nodes that have another one.
-  // Errors  ConfigError: it is no folder, or others may write to it; node `self` is running.
+  // job     from launcher_job()
+  // Errors  ConfigError: it is no folder, or others may write to it; node `self` is running;
+  //         another job is starting.
   MeetingFolder(std::string path, std::uint32_t self, std::uint32_t nodes, bool encrypt,
-                std::optional<MeetingBook> book = {});
+                std::optional<MeetingBook> book = {}, const std::string& job = {});
 
   // The latest book with which some process is running. Does not ask the nodes of a first book with
   // `known` ids.
@@ -54,6 +58,8 @@ class MeetingFolder {
   // usable file has no address.
   std::optional<std::vector<NodeAddress>> changes();
 
+  // The run has begun, so tasks of other jobs may join it. Returns a warning, or an empty text.
+  std::string note_start() { return job_->note_start(); }
   // A job has ended with these members, ascending.
   void note_end(const std::vector<std::uint32_t>& members) const;
   // This node begins a view. If all its members have missed the end of a job, they would train
@@ -91,6 +97,7 @@ class MeetingFolder {
   std::uint32_t self_, nodes_;
   std::optional<MeetingBook> book_;
   std::optional<KeyPair> own_;
+  std::optional<JobLock> job_;
   std::int64_t changed_at_ = -1;  // of the folder, when it was read last
   std::uint64_t unchanged_ = 0;   // calls since
   std::vector<NodeFile> files_;   // by node; empty before the first reading
