@@ -88,7 +88,8 @@ class Site {
            : sources.sites.empty() ? require_id({}, identity, nodes)
                                    : owner_of_secret(config_))
               .number;
-    const KeyBook keys = links_.emplace(config_, id_, meet_).keys();
+    const std::string job = identity.id ? launcher_job(identity.id->source) : "";
+    const KeyBook keys = links_.emplace(config_, id_, meet_, job).keys();
     std::map<NodeId, std::string> names;
     for (const NodeAddress& node : config_.nodes) names[node.id] = node.name;
     return {{"id", id_},

@@ -20,7 +20,8 @@ Host::Place FixedHost::enter(Experiment& experiment, const Resumption&) {
   const bool in_place = options_.program && options_.program->run;
   if (!options_.meet.empty())
     meeting_.emplace(options_.meet, id, experiment.nodes(), config_.shared.security != "none",
-                     in_place ? std::optional(options_.book) : std::nullopt);
+                     in_place ? std::optional(options_.book) : std::nullopt,
+                     launcher_job(options_.id_source));
   if (meeting_ && in_place) newcomers_.emplace(options_.meet, id, options_.book);
   const auto keys = lent_ ? lent_->keys : meeting_ ? meeting_->keys({}) : key_book(config_, id);
   const std::string booked = meeting_ || lent_ ? "" : listen_address(config_, id);
@@ -71,6 +72,8 @@ NetworkOptions FixedHost::network_of(const std::optional<KeyBook>& signers) cons
 }
 
 void FixedHost::use_view(const View* view) {
+  if (meeting_ && view && view->id != 0)
+    if (const std::string text = meeting_->note_start(); !text.empty()) process_.warn(text);
   if (!newcomers_) return;
   if (view) meeting_->require_open_job(view->members);
   if (!view || view->id != 0) newcomers_->set_view(view ? view->members : std::vector<NodeId>());

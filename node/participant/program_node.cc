@@ -206,6 +206,7 @@ void ProgramNode::run() {
     MeetingBook& book = live.book = {{config.shared.topology.nodes, {}}};
     if (!live.meet.empty() && !why_not_in_place(config.shared) && (options_.id || identity.id)) {
       live.id = options_.id ? *options_.id : identity.id->number;
+      if (!options_.id) const JobLock only_checks(live.meet, launcher_job(identity.id->source));
       Process waiting(config, live);
       const auto began = std::chrono::steady_clock::now();
       book = enter_meeting(config, live.meet, live.id, [&] {

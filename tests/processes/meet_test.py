@@ -7,12 +7,40 @@ import pathlib
 import re
 import shutil
 import signal
+import sys
 import tomllib
 import unittest
 
-from harness import DATA, Cluster, Node, heart, programs, run, skip, toml
+from built_package import FOLDER
+from harness import DATA, Cluster, Node, heart, programs, run, skip, toml, until
 
 STEPS = {"shared.stop.steps": 60}
+SRUN = "SLURM_PROCID={rank} SLURM_JOB_ID={job} SLURM_STEP_ID=0"
+LAUNCHERS = (
+    SRUN,
+    "SLURM_PROCID={rank} SLURM_JOB_ID=7 SLURM_STEP_ID={job}",
+    "RANK={rank} TORCHELASTIC_RUN_ID={job}",
+    "RANK={rank} TORCHELASTIC_RUN_ID=none MASTER_PORT=2950{job}",
+    "RANK={rank} TORCHELASTIC_RUN_ID=none GROUP_WORLD_SIZE=1 SLURM_JOB_NUM_NODES=1 "
+    "SLURM_JOB_ID={job}",
+    "OMPI_COMM_WORLD_RANK={rank} PMIX_NAMESPACE={job}",
+    "PMIX_RANK={rank} PMIX_NAMESPACE={job}",
+    "PMI_RANK={rank} PMI_JOBID=7.{job}",
+    "PMI_RANK={rank} SLURM_JOB_ID={job}",
+    "JOB_COMPLETION_INDEX={rank} HOSTNAME=sweep-{job}-{rank}",
+)
+PROGRAM = """
+import array, time, starling
+x = array.array("d", [0])
+keys = {"local.bind": "tcp://127.0.0.1:*", "local.start_limit": 600}
+with starling.Node(None, x, meet="meet", set=keys) as node:
+    node.mix(x)
+    print("begun", flush=True)
+    while node.size < 3:
+        time.sleep(0.02)
+        node.mix(x)
+    node.finish(x)
+"""
 
 
 class Meeting(Cluster):
@@ -188,6 +216,96 @@ class Launchers(unittest.TestCase):
         cluster.run_with("sh", "-c", loop, "sh")
         cluster.write_config("config.toml", [], **{"shared.topology.nodes": size})
         cluster.expect_models(cluster.lockstep(0))
+
+
+class TwoJobs(unittest.TestCase):
+    """Jobs of a launcher share a meeting folder by mistake, or on purpose."""
+
+    def begin(self, nodes: int = 2, **keys) -> Meeting:
+        keys |= {"local.bind": "tcp://127.0.0.1:*", "local.start_limit": 600.0}
+        self.cluster = Meeting(self, heart(nodes, "complete", **keys))
+        return self.cluster
+
+    def task(self, job: int, rank: int, variables: str = SRUN, *options) -> Node:
+        cluster = self.cluster
+        command = ["env", *variables.format(job=job, rank=rank).split(),
+                   programs() / "starling-node", "--config", cluster.config_file, "--progress=json",
+                   "--meet", cluster.meet, "--out", cluster.folder / f"job-{job}", *options]
+        return Node(rank, command, cluster.folder / f"task-{job}-{rank}", cluster.processes)
+
+    def expect_refusal(self, task: Node, why: str) -> None:
+        self.assertEqual(self.cluster.wait(60, [task]), {task.id: 2})
+        self.assertIn(why, task.errors())
+
+    def test_the_first_job_keeps_the_folder_and_the_next_one_gets_it_afterwards(self):
+        for variables in LAUNCHERS:
+            with self.subTest(variables):
+                cluster = self.begin(**STEPS)
+                first = self.task(1, 0, variables)
+                until((cluster.meet / "node-0.toml").exists, 60, "the first task")
+                self.expect_refusal(self.task(2, 1, variables), "another job is starting")
+                cluster.nodes = {0: first, 1: self.task(1, 1, variables)}
+                cluster.finish()
+                cluster.nodes = {i: self.task(2, i, variables) for i in (0, 1)}
+                cluster.finish()
+                self.assertNotIn("another job", cluster.nodes[0].errors())
+
+    def test_of_jobs_that_come_at_once_only_one_stays(self):
+        cluster = self.begin(6)
+        tasks = [self.task(i, i) for i in range(6)]
+        until(lambda: [task.poll() for task in tasks].count(2) == 5, 60, "five refusals")
+        until(lambda: len(list(cluster.meet.glob("node-*.toml"))) == 1, 60, "one file")
+
+    def test_a_job_that_was_killed_before_its_start_is_not_in_the_way(self):
+        cluster = self.begin(**STEPS)
+        first = self.task(1, 0)
+        until((cluster.meet / "node-0.toml").exists, 60, "the first task")
+        first.signal(signal.SIGKILL)
+        cluster.nodes = {i: self.task(2, i) for i in (0, 1)}
+        cluster.finish()
+
+    def test_other_jobs_replace_lost_tasks_of_a_run_but_no_living_one(self):
+        for security in ({}, {"shared.security": "none"}):
+            cluster = self.begin(3, **security, **{"local.hold_limit": 600.0})
+            cluster.nodes = {i: self.task(1, i) for i in range(3)}
+            cluster.reach(5)
+            self.expect_refusal(self.task(2, 1), "node 1 is already running")
+            for i in (1, 2):
+                cluster.nodes[i].signal(signal.SIGKILL)
+            cluster.nodes |= {i: self.task(2 + i, i) for i in (1, 2)}
+            cluster.reach(cluster.nodes[0].step() + 5)
+            self.assertIn("shares its run with tasks of another job", cluster.nodes[1].errors())
+            cluster.nodes[0].signal(signal.SIGINT)
+            cluster.finish()
+
+    def test_programs_of_a_larger_job_join_a_run_but_not_its_start(self):
+        cluster = self.begin()
+
+        def program(job: int, rank: int, tasks: int) -> Node:
+            command = ["env", "-C", cluster.folder, f"PYTHONPATH={FOLDER}", f"SLURM_NTASKS={tasks}",
+                       *SRUN.format(job=job, rank=rank).split(), sys.executable, "-c", PROGRAM]
+            return Node(rank, command, cluster.folder / f"task-{job}-{rank}", cluster.processes)
+
+        first = program(1, 0, 2)
+        until((cluster.meet / "node-0.toml").exists, 60, "the first task", cluster.messages)
+        early = program(2, 2, 3)
+        self.assertEqual(cluster.wait(60, [early]), {2: 1})
+        self.assertRegex(early.errors(), "Refused: .* another job is starting")
+        cluster.nodes = {0: first, 1: program(1, 1, 2)}
+        until(first.stdout.read_text, 60, "the start", cluster.messages)
+        cluster.nodes[2] = program(3, 2, 3)
+        cluster.finish()
+        self.assertIn("tasks of another job", cluster.messages())
+
+    def test_one_run_may_span_jobs_if_the_user_gives_the_ids(self):
+        cluster = self.begin(**STEPS)
+        cluster.nodes = {i: self.task(i, i, SRUN, "--id", i) for i in (0, 1)}
+        cluster.finish()
+        torchrun = ("RANK={rank} TORCHELASTIC_RUN_ID=none GROUP_WORLD_SIZE=2 SLURM_JOB_NUM_NODES=1 "
+                    "SLURM_JOB_ID={job} MASTER_ADDR=name-{rank}")
+        for variables in (SRUN + " STARLING_ID={rank}", torchrun):
+            cluster.nodes = {i: self.task(i, i, variables) for i in (0, 1)}
+            cluster.finish()
 
 
 if __name__ == "__main__":

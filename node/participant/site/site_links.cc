@@ -34,13 +34,15 @@ std::thread quiet_thread(std::function<void()> job) {
   return thread;
 }
 
-SiteLinks::SiteLinks(const Config& config, NodeId self, const std::string& meet)
+SiteLinks::SiteLinks(const Config& config, NodeId self, const std::string& meet,
+                     const std::string& job)
     : self_(self),
       silence_limit_(
           std::max(3 * kSiteBeat, std::chrono::duration_cast<Instant>(
                                       std::chrono::duration<double>(config.local.grace_max)))) {
   if (!meet.empty())
-    meeting_.emplace(meet, self, config.shared.topology.nodes, config.shared.security != "none");
+    meeting_.emplace(meet, self, config.shared.topology.nodes, config.shared.security != "none",
+                     std::nullopt, job);
   const auto keys = meeting_ ? meeting_->keys({}) : key_book(config, self);
   if (!keys) throw ConfigError("a Site needs keys for its masks: use sites= or meet=, with keys");
   keys_ = *keys;
@@ -180,6 +182,7 @@ void SiteLinks::serve() try {
     const auto nodes = ticks && meeting_ ? meeting_->changes() : std::nullopt;
     const std::lock_guard lock(mutex_);
     if (nodes) follow_meeting(*nodes);
+    if (meeting_ && std::ranges::all_of(peers_, is_connected)) meeting_->note_start();
     if (ticks && !leaves_at_) tend(now);
     if (ticks) tick_at = now + kSiteTick / 2;
     for (Outgoing& frame : std::exchange(outbox_, {})) {

@@ -45,8 +45,9 @@ class SiteLinks final : private TransportEvents {
   };
 
   // meet      the meeting folder; empty: the address book
+  // job       from launcher_job()
   // Errors    ConfigError, also without keys; TransportError.
-  SiteLinks(const Config& config, NodeId self, const std::string& meet);
+  SiteLinks(const Config& config, NodeId self, const std::string& meet, const std::string& job);
   ~SiteLinks() override;  // waits a moment until the others have all messages
   SiteLinks(const SiteLinks&) = delete;
   SiteLinks& operator=(const SiteLinks&) = delete;
