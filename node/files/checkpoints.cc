@@ -244,6 +244,12 @@ void CheckpointFolder::store(const Snapshot& snapshot, std::uint64_t view) {
       throw RunError("cannot rename " + file.path + ": " + error.message());
     return true;
   });
+  if (std::error_code ignored; std::filesystem::create_directories(folder_, ignored)) {
+    on_failure(folder_ + " was deleted during the run; this node makes it again");
+    holds({});
+    found_.clear();
+    stored_agreement_.clear();
+  }
   if (stored_agreement_ != agreement()) write_agreement(folder_, agreement());
   stored_agreement_ = agreement();
   const std::string record = record_text(record_);

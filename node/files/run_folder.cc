@@ -264,7 +264,12 @@ void NodeFolder::write_summary(std::string_view json) const {
   try_to([&] { write_file_atomically(file("summary.json"), with_newline(json)); });
 }
 
-std::string NodeFolder::file(std::string_view name) const { return joined(path_, name); }
+// The folder may have been deleted during the run, and the result still needs a place.
+std::string NodeFolder::file(std::string_view name) const {
+  std::error_code ignored;  // the write reports it
+  std::filesystem::create_directories(path_, ignored);
+  return joined(path_, name);
+}
 
 namespace {
 
