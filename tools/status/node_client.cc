@@ -95,6 +95,12 @@ std::string only_active_run() {
   for (const auto& entry : fs::directory_iterator("runs", ignored))
     if (!std::ranges::all_of(nodes_in(entry, ignored), &NodeClient::is_over))
       active.push_back(entry.path());
+  // A link to one of them, as slurm.sbatch makes for each job, is no further run.
+  for (const std::string& folder : std::vector(active))
+    if (!fs::is_symlink(folder, ignored))
+      std::erase_if(active, [&](const std::string& other) {
+        return other != folder && fs::equivalent(other, folder, ignored);
+      });
   if (active.size() == 1) return active[0];
   if (active.empty()) throw ConfigError("no node is running in runs/; give the run folder");
   std::ranges::sort(active);
