@@ -6,6 +6,9 @@
 #   kubectl create secret generic starling --from-file=keys
 #   kubectl apply -f kubernetes.yaml
 #   kubectl cp starling-0:/run/starling results    # after the run
+# Each pod has a volume, so the run continues after a drain or a rollout, and stays finished after
+# its end. For a new run:
+#   kubectl delete -f kubernetes.yaml && kubectl delete pvc -l app=starling
 apiVersion: v1
 kind: Service
 metadata:
@@ -33,8 +36,8 @@ spec:
     spec:
       automountServiceAccountToken: false  # so no pod can ask for the other keys
       securityContext: {runAsNonRoot: true, runAsUser: 7000, runAsGroup: 7000, fsGroup: 7000}
-      # The node is an init container: Kubernetes starts it again until it exits with 0.
-      initContainers:
+      terminationGracePeriodSeconds: 40
+      containers:
         - name: node
           image: registry.example/starling:0.5.0
           env:
@@ -47,18 +50,37 @@ spec:
           command:
             - sh
             - -c
-            # A used budget (3) and `starling stop` (130) are ends, too. The shell passes SIGTERM on.
+            # The shell passes SIGTERM on. After the end of the run, the pod only keeps its results.
+            # Exit code 0 alone is no end: all nodes stop if the run cannot spare a pod that goes.
             - |
               trap 'kill -TERM $!; wait $!; exit $?' TERM
-              starling-node "$@" &
+              is_over() {
+                test -e /run/starling/ended || grep -qsE \
+                  '^  "ending": "(converged|all steps done|target missed)' /run/starling/node-*/summary.json
+              }
+              if ! is_over; then
+                starling-node "$@" &
+                wait $!
+                code=$?
+                case $code in 3 | 130) ;; *) is_over || exit $code ;; esac
+              fi
+              touch /run/starling/ended
+              sleep infinity &
               wait $!
-              code=$?
-              case $code in 3 | 130) exit 0 ;; *) exit $code ;; esac
             - node
           args: [--config, /etc/starling/run.toml, --out, /run/starling]
           ports:
             - containerPort: 7000
-          securityContext: &restricted
+          readinessProbe:  # a rollout or a drain goes on when this pod has the model again
+            exec:
+              command:
+                - sh
+                - -c
+                - |
+                  test -e /run/starling/ended ||
+                    starling status /run/starling --json | grep -q '"phase": *"running"'
+            timeoutSeconds: 15
+          securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
             seccompProfile: {type: RuntimeDefault}
@@ -68,17 +90,25 @@ spec:
               mountPath: /etc/starling-key/node.secret
               subPathExpr: node-$(STARLING_ID).secret
             - {name: results, mountPath: /run/starling}
-      containers:
-        - name: results
-          image: registry.example/starling:0.5.0
-          command: [sleep, infinity]
-          securityContext: *restricted
-          volumeMounts:
-            - {name: results, mountPath: /run/starling}
       volumes:
         - name: config
           configMap: {name: starling}
         - name: keys
           secret: {secretName: starling, defaultMode: 0440}
-        - name: results
-          emptyDir: {}
+  volumeClaimTemplates:  # the checkpoints and the results outlive a pod
+    - metadata:
+        name: results
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 1Gi}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: starling
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels: {app: starling}

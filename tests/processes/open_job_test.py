@@ -2,12 +2,14 @@
 """Open jobs on real processes: hosts know one address and the token, and share no folder."""
 
 import json
+import os
 import pathlib
 import random
 import re
 import shutil
 import signal
 import socket
+import subprocess
 import sys
 import time
 import unittest
@@ -271,36 +273,47 @@ class Namespaces(Hosts):
                   "a job without its first host")
         self.assertEqual(job.finish()["entries"][stranger.id], 0)
 
-    def test_a_deployment_of_kubernetes_is_scaled_by_its_replicas_alone(self):
+    def test_the_pods_of_kubernetes_are_scaled_by_their_replicas_alone_and_resume(self):
         _, yaml = load("yaml")
         text = (ROOT / "examples/deploy/kubernetes-open.yaml").read_text()
-        files, service, deployment = yaml.safe_load_all(text)
-        template = deployment["spec"]["template"]
-        node, = template["spec"]["initContainers"]
+        files, service, pods, _ = yaml.safe_load_all(text)
+        template = pods["spec"]["template"]
+        node, = template["spec"]["containers"]
         self.assertEqual(service["spec"]["selector"], template["metadata"]["labels"])
         self.assertEqual([variable["name"] for variable in node["env"]], ["STARLING_TOKEN"])
         job = Job(self)
         (job.folder / "run.toml").write_text(files["data"]["run.toml"])
-        words = [word.replace("/etc/starling", str(job.folder)).replace("/run/starling", "run")
-                 for word in node["args"]]
+        path = ["env", f"PATH={programs().absolute()}:{os.environ['PATH']}"]
+        check = node["readinessProbe"]["exec"]["command"]
+        words, probe = (
+            [*path, *(word.replace("/etc/starling", str(job.folder)).replace("/run/starling", "run")
+                      for word in command)]
+            for command in (node["command"] + node["args"], check))
         names = job.folder / "names"
         with_names = ["sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', names]
 
         def status_of(pod):
             return run("starling", "status", pod.disk / "run").stdout
 
+        def start(side, disk=None):
+            return job.launch([*words, "--progress=json"], disk=disk,
+                              before=["ip", "netns", "exec", self.names[side], *with_names])
+
+        def is_ready(pod):
+            return subprocess.run(probe, cwd=pod.disk, capture_output=True).returncode == 0
+
         def scale_to(sides):
             names.write_text("".join(f"{ADDRESSES[side]} {service['metadata']['name']}\n"
                                      for side in sides))
             for pod in job.living():
                 if pod.id not in sides:
-                    pod.signal(signal.SIGTERM)
+                    pod.popen.terminate()
             for side in range(len(job.hosts), sides.stop):
-                job.launch([programs().absolute() / node["command"][0], *words, "--progress=json"],
-                           before=["ip", "netns", "exec", self.names[side], *with_names])
+                start(side)
             job.until(lambda: len(job.living()) == len(sides) and all(
                 f" {len(sides)} of {len(sides)} nodes" in status_of(pod) for pod in job.living()),
                 f"a job of {len(sides)} pods")
+            job.until(lambda: all(map(is_ready, job.living())), "ready pods")
 
         scale_to(range(2))
         scale_to(range(4))
@@ -308,11 +321,21 @@ class Namespaces(Hosts):
         scale_to(range(3, 4))
         scale_to(range(3, 5))
         self.assertRegex("".join(map(status_of, job.living())), r"node 0 \(id \d in the job\): ")
-        job.hosts[4].signal(signal.SIGINT)
+        disks = {side: job.hosts[side].disk for side in (3, 4)}
+        for pod in job.living():  # a drain of all machines
+            pod.popen.terminate()
         job.expect_exit(job.hosts, 0)
-        self.assertGreater(job.hosts[4].step(), before)
-        self.assertEqual(*(oracles.read_model(pod.disk / "run/node-0/model.safetensors")
-                           for pod in job.hosts[3:]))
+        self.assertFalse(is_ready(job.hosts[4]))
+        last = [start(*place) for place in disks.items()]
+        job.until(lambda: all(" 2 of 2 nodes" in status_of(pod) for pod in last), "both pods again")
+        run("starling", "stop", disks[4] / "run")
+        job.until(lambda: all((disk / "run/ended").exists() for disk in disks.values()), "the end")
+        summary = json.loads((disks[4] / "run/node-0/summary.json").read_text())
+        self.assertGreater(summary["views"][0]["step"], 0)
+        self.assertGreater(last[1].step(), before)
+        self.assertEqual(*(oracles.read_model(disk / "run/node-0/model.safetensors")
+                           for disk in disks.values()))
+        self.assertEqual([(pod.poll(), is_ready(pod)) for pod in last], [(None, True)] * 2)
 
 
 class Commands(unittest.TestCase):
