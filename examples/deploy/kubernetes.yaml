@@ -64,9 +64,9 @@ spec:
                 code=$?
                 case $code in 3 | 130) ;; *) is_over || exit $code ;; esac
               fi
+              trap 'exit 0' TERM
               touch /run/starling/ended
-              sleep infinity &
-              wait $!
+              while sleep 1; do :; done
             - node
           args: [--config, /etc/starling/run.toml, --out, /run/starling]
           ports:

@@ -179,6 +179,7 @@ class Restarts(unittest.TestCase):
         every = CONFIG["shared"]["membership"]["checkpoint_every"]
         keys = {"shared.membership.checkpoint_every": every}
         self.cluster = Cluster(self, heart(2, "path", **keys))
+        self.addCleanup(end, self.cluster.processes, 30)  # SIGKILL would end only the shells
         self.disks = [self.cluster.folder / f"disk-{i}" for i in range(2)]
         self.folders = [disk / f"node-{i}" for i, disk in enumerate(self.disks)]
 

@@ -282,6 +282,7 @@ class Namespaces(Hosts):
         self.assertEqual(service["spec"]["selector"], template["metadata"]["labels"])
         self.assertEqual([variable["name"] for variable in node["env"]], ["STARLING_TOKEN"])
         job = Job(self)
+        self.addCleanup(end, job.hosts, 30)  # SIGKILL would end only the shells
         (job.folder / "run.toml").write_text(files["data"]["run.toml"])
         path = ["env", f"PATH={programs().absolute()}:{os.environ['PATH']}"]
         check = node["readinessProbe"]["exec"]["command"]
