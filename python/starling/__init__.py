@@ -11,21 +11,23 @@ starling.run() starts a whole cluster on this host, for a function of yours.
 
 import array
 import atexit
+import contextlib
 import ctypes
 import json
 import logging
+import math
 import numbers
 import os
 import pathlib
 import shutil
-import signal
+import socket
 import sys
 import tempfile
 import time
 import weakref
 from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple, Optional, Union
 
-from . import _job, _library
+from . import _job, _library, _signals
 from ._library import Vector, library
 from ._notes import Notes
 from ._speeds import SPEED, Measured, Speed, UnequalSpeeds
@@ -36,6 +38,7 @@ __version__ = library.starling_version().decode()
 
 _PAUSE = 200  # milliseconds in C before Python can handle Ctrl-C
 _ADVICE_EVERY = 2.0  # seconds between two looks for the advice of a node
+_WAIT_AT_END = 0.25  # of local.notice; the rest is for the handover, and for the program to save
 
 
 class Ended(Exception):
@@ -48,6 +51,10 @@ class Lost(Exception):
 
 class Refused(ValueError):
     """A mistake in the configuration or in a call."""
+
+
+class _MustLeave(Exception):
+    """After SIGTERM, this host cannot wait any longer for the others to reach their end."""
 
 
 _ERRORS = {_library.REFUSED: Refused, _library.LOST: Lost, _library.ENDED: Ended,
@@ -120,10 +127,14 @@ class Node:
     _advice_due = 0.0
     _passed_on: Mapping[str, Any] = {}
     _loops = False  # over steps()
+    _total = math.inf  # of that loop
     _has_mixed = False  # in this pass of that loop
+    _has_called = False  # it has traded values in any call since the pass before
     _mix_weight = 1.0  # of the latest mix
     _counts_passes = False
-    _has_finished = False
+    _patience_at_end: Optional[float] = None  # seconds, while this host waits at its end
+    _leaves_at: Optional[float] = None  # the time at which that wait ends, after SIGTERM
+    _calls_neighbors = False  # the latest call was a neighbor call that waits
     _gain, _statistics = 0.0, 0  # as in starling_set_changes()
     # Hosts with `join` may each found a job for a moment, and then all have the id 0 and no steps.
     _origin: tuple[int, ...] = ()
@@ -156,25 +167,30 @@ class Node:
         )
         self._kind, self._in_flight, self._links_of_rounds = x.kind, None, {}
         self._rounds_of_tags = _graph_watch.RoundsOfTags()
+        if not _signals.watch_sigterm():
+            _warn("SIGTERM will go unnoticed, because another thread than the main one has "
+                  "imported starling; import it there, or call close(leave=True) after the signal")
         self._node = library.starling_open(options, x.address)
         if not self._node:
             raise MemoryError
         # Without close(), the other nodes continue without this one.
-        self._free = weakref.finalize(self, library.starling_free, self._node)
+        self._free = weakref.finalize(self, _free_node, self._node)
         self._free.atexit = False
         _open_nodes.add(self)
         self._notes = Notes(self._node, lambda free=self._free: free.alive)
-        self._unequal = UnequalSpeeds()
+        self._unequal, self._gaps, self._named_gaps = UnequalSpeeds(), _job.Gaps(), set()
         try:
             self._wait(x)
         except BaseException:
             self._destroy()
             raise
-        if more.get("sites") and "shared.topology.file" not in _settings_of(options):
+        values = _settings_of(options)
+        self._notice = float(values.get("local.notice", 30))
+        if more.get("sites") and "shared.topology.file" not in values:
             self._configuration[1]["shared.topology.nodes"] = self.size
         self._configuration[1].update({f"local.{name}": os.fsdecode(more[name])
                                        for name in ("listen", "join") if more.get(name)})
-        if more.get("join") or _settings_of(options).get("local.join"):
+        if more.get("join") or values.get("local.join"):
             self._origin = (int.from_bytes(os.urandom(8), "big"),)
         self._choose_seed()
         self._pass_on_advice(at_once=True)
@@ -249,28 +265,82 @@ class Node:
         Gossip in step has no such model, and raises Ended.
         stats()["last_mean"] names the hosts that the result contains, and the missing ones.
 
+        After SIGTERM, it waits for a quarter of local.notice. If the others have not finished by
+        then, this node leaves and warns, and x is unchanged.
+
         Errors  Ended; Lost if the job may have gone on without this host. x is unchanged.
         """
+        try:
+            # If the others make another neighbor call instead, finish() would end the run for all.
+            if self._calls_neighbors and _signals.has_sigterm() and self.progress < self._total:
+                raise _MustLeave
+            with self._waiting_at_end():
+                self._finish(x, weight)
+        except _MustLeave:
+            _warn(_LEAVES_EARLY)
+            self.close(leave=True)
+
+    def _finish(self, x: Any, weight: Any) -> None:
         self._require_x()
         vector = _vector(x, self._kind)
         weight = self._use_weight(self._speed.weight if _is_speed(weight) else weight)
+        self._tell_gap()
         self._start(library.starling_start_finish, vector, vector.address, weight)
         self._wait(vector)
-        self._has_finished = True
         self._pass_on_advice(at_once=True)
+        self._name_gaps()
+
+    @contextlib.contextmanager
+    def _waiting_at_end(self) -> Iterator[None]:
+        """After SIGTERM, the others may train on for hours, or they may all have got the signal and
+        come in a moment. So a call in this block waits for a while, and then raises _MustLeave."""
+        self._patience_at_end, self._leaves_at = _WAIT_AT_END * self._notice, None
+        try:
+            yield
+        finally:
+            self._patience_at_end = None
+
+    def _require_time(self) -> None:
+        if self._patience_at_end is not None and _signals.has_sigterm():
+            self._leaves_at = self._leaves_at or time.monotonic() + self._patience_at_end
+            if time.monotonic() >= self._leaves_at:
+                raise _MustLeave
 
     def steps(self, total: float) -> Iterator[int]:
         """Yields `progress` until the job has made `total` steps, on all hosts together.
 
         So hosts of any speed end at about the same time. A pass without a mix is a step, too.
+        If a host has made unusually many of those in a row, finish() and close() warn.
         """
+        self._end_gap()
         self._loops, self._has_mixed = True, False
         if self._free.alive:
             library.starling_begin_steps(self._node)
-        return _job.loop(_checked(_job.checked_total, total), lambda: self.progress,
-                         lambda: self._check(_library.OK), self._count_pass)
+        self._total = _checked(_job.checked_total, total)
+        return _job.loop(self._total, lambda: self.progress, lambda: self._check(_library.OK),
+                         self._count_pass)
+
+    def _end_gap(self) -> None:
+        if self._has_called:
+            self._gaps.end()
+        self._has_called = False
+
+    def _tell_gap(self) -> None:
+        if self._loops and self._free.alive and (passes := self._gaps.odd_one(self.progress)):
+            self._notes.tell(gap=f"{passes} passes of node.steps() on {socket.gethostname()}")
+
+    def _name_gaps(self) -> None:
+        for id, note in self._notes.hear().notes.items() if self._loops else ():
+            if "gap" in note and id not in self._named_gaps:
+                self._named_gaps.add(id)
+                _warn(f"node {id} has made no mix during {note['gap']}, and they count for the "
+                      f"progress of {self.progress}; if it has skipped its batches, the model "
+                      "lacks these steps")
 
     def _count_pass(self) -> None:
+        if not self._has_called:
+            self._gaps.add_pass()
+        self._end_gap()
         self._counts_passes |= not self._has_mixed
         self._has_mixed = False
         if self._counts_passes and self._free.alive:
@@ -435,19 +505,25 @@ class Node:
         """Ends the run on all nodes. With `leave`, the others continue without this node.
 
         Where mixes do not wait for slow programs, this waits until all have closed. With `end`, the
-        run ends at once in every mode.
+        run ends at once in every mode. After SIGTERM, this node leaves, unless `end` is given.
 
         Returns  the exit code: 0 for success, and 1 if an exception has left the `with` block
         Errors   Refused if the neighbor calls of the nodes differ, and no earlier call has said so
         """
         if leave and end:
             raise Refused("close(leave=True, end=True): choose one of them")
+        return self._close(lambda: leave or _signals.has_sigterm(), end)
+
+    def _close(self, leaves: Callable[[], bool], end: bool) -> int:
         if self._free.alive:
+            self._patience_at_end = None  # a signal handler may close the node during finish()
             self._before_end()
+            self._tell_gap()
             while (library.starling_end(self._node, _PAUSE) if end
-                   else library.starling_close(self._node, leave, _PAUSE)) == _library.BUSY:
+                   else library.starling_close(self._node, leaves(), _PAUSE)) == _library.BUSY:
                 self._while_waiting()
             self._pass_on_advice(at_once=True)
+            self._name_gaps()
             text = library.starling_error(self._node).decode()
             self._release(library.starling_exit_code(self._node))
             if self._exit_code == _library.REFUSED and text not in ("", self._last_error):
@@ -471,7 +547,11 @@ class Node:
         _open_nodes.discard(self)
 
     def _abort(self) -> None:
-        """Ends this node at once. The others continue without it."""
+        """Ends this node at once, or after SIGTERM leaves. The others continue without it."""
+        if self in _open_nodes and _signals.has_sigterm():
+            with contextlib.suppress(Exception):  # it would hide the error that has led here
+                Node.close(self, leave=True)
+            self._exit_code = 1
         if self in _open_nodes:
             self._release(1, status="failed")
         elif self._free.alive:  # after a fork, asking for figures could wait for a lock forever
@@ -479,20 +559,21 @@ class Node:
             self._exit_code = 1
             self._destroy()
 
-    def _may_be_told_to_leave(self) -> bool:
-        """Python does not tell whether the handler of a spot notice has ended the program."""
-        return not self._has_finished and callable(signal.getsignal(signal.SIGTERM))
-
     def __enter__(self):
         return self
 
     def __exit__(self, kind, error, trace):
         if kind is None or issubclass(kind, Ended):
             self.close()
-        elif isinstance(error, SystemExit) and not error.code and self._may_be_told_to_leave():
+        elif not _signals.has_sigterm():
+            self._abort()
+        elif isinstance(error, SystemExit) and not error.code:
             self.close(leave=True)
         else:
+            with contextlib.suppress(Exception):  # it would hide the error of the program
+                self.close(leave=True)
             self._abort()
+            self._exit_code = 1
 
     @property
     def id(self):
@@ -571,6 +652,7 @@ class Node:
         self._check(_library.OK)
         self._check(function(self._node, *arguments))
         self._in_flight = owner  # the node reads these values until the mix is complete
+        self._has_called, self._calls_neighbors = True, False
 
     def _wait(self, vector, may_miss=False):
         self._check(_library.OK)
@@ -579,6 +661,7 @@ class Node:
         wait = library.starling_wait
         while (status := wait(self._node, vector.address, _PAUSE)) == _library.BUSY:
             self._while_waiting()
+            self._check(_library.OK)  # a signal handler may have closed the node
         self._in_flight = None
         if may_miss and status == _library.MISSED:
             return False
@@ -587,6 +670,7 @@ class Node:
         return True
 
     def _while_waiting(self) -> None:
+        self._require_time()
         self._give_state()
         self._pass_on_advice()
 
@@ -604,7 +688,7 @@ class Node:
         if text := self._advice_on_speeds():
             new.append(text)
         for text in new:
-            logging.getLogger("starling").warning("starling: %s", text)
+            _warn(text)
 
     def _advice_on_speeds(self) -> Optional[str]:
         """For a job in which no program gives a weight."""
@@ -622,16 +706,34 @@ class Node:
 
 
 _open_nodes = weakref.WeakSet()
+_LEAVES_EARLY = ("this host has received SIGTERM, and leaves before the others have finished; its "
+                 "model is not the final one of the job")
+
+
+def _warn(text: str) -> None:
+    logging.getLogger("starling").warning("starling: %s", text)
+
+
+def _free_node(node: int) -> None:
+    """The program has dropped an open node, for example by a return from its function."""
+    if _signals.has_sigterm():
+        library.starling_close(node, True, -1)
+    library.starling_free(node)
 
 
 @atexit.register
 def _close_at_exit():
-    """A program that ends well closes its nodes. After an uncaught exception or sys.exit(1), the
-    others continue without them."""
+    """A program that ends well closes its nodes. After an uncaught exception or sys.exit(1), and
+    after SIGTERM, the others continue without them."""
     for node in list(_open_nodes):
-        if hasattr(sys, "last_type"):
+        if _signals.has_sigterm():
+            try:
+                node.close(leave=True)
+            finally:
+                node._abort()
+        elif hasattr(sys, "last_type"):
             node._abort()
-        elif node._leaves_at_exit or node._may_be_told_to_leave():
+        elif node._leaves_at_exit:
             Node.close(node, leave=True)
         elif node._in_flight is None and _library.close_at_exit(node._node):
             node._free.detach()

@@ -13,6 +13,7 @@ from typing import Any
 from ._library import library
 
 _IDLE_PASSES, _IDLE_SECONDS = 1000, 10.0
+_ODD_GAP, _GAP_SHARE = 10, 0.05  # times the next longest gap, and of the progress
 Reports = dict[int, dict[str, float]]
 
 
@@ -75,3 +76,30 @@ def loop(total: float, progress: Callable[[], int], check: Callable[[], None],
                 "optimizer", step, passes)
         yield step
         after_pass()
+
+
+class Gaps:
+    """Counts the passes of node.steps() between two calls that trade values.
+
+    A pass without such a call may be a local step, whose change a later mix carries. It may also
+    have trained nothing, because the program has skipped its batch. Only the rhythm tells them
+    apart: a program that mixes in every k-th pass has many gaps of one length.
+    """
+
+    def __init__(self) -> None:
+        self._open = self._ended = 0  # the passes of the present gap, and the gaps before it
+        self._longest = [0, 0]  # of those gaps, in ascending order
+
+    def add_pass(self) -> None:
+        self._open += 1
+
+    def end(self) -> None:
+        self._longest = sorted([*self._longest, self._open])[1:]
+        self._open, self._ended = 0, self._ended + 1
+
+    def odd_one(self, progress: int) -> int:
+        """The length of a gap that is far longer than all others, and matters to the job; or 0."""
+        *_, second, longest = sorted([*self._longest, self._open])
+        may_be_rhythm = longest > self._open and self._ended < 3  # no other full gap to compare
+        is_odd = longest > _ODD_GAP * (second + 1) and longest >= _GAP_SHARE * progress
+        return longest if is_odd and not may_be_rhythm else 0

@@ -258,5 +258,6 @@ def _call(node: Node, start: Any, name: str, tag: object, values: Any, links: Ca
             ctypes.sizeof(NeighborCall), vector.type, vector.size, vector.address, give,
             len(give or ()), take, len(take or ()), name.encode(), flags | more, messages,
             message_count))
+        node._calls_neighbors = not flags & _library.NO_WAIT
         if node._wait(vector, may_miss=missed < _MOST_MISSED):
             return

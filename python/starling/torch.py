@@ -45,7 +45,7 @@ class ModelNode(LeadFront, Node):
         door = Door(self, lambda: self._node, lambda: self._free.alive, lambda: self._check(OK),
                     self._start, self._wait, self._while_waiting, self._marked_mean,
                     self._lent_state, self._abort, self._choose_seed, self._weight_by_speed,
-                    lambda: self._notes)
+                    lambda: self._notes, self._waiting_at_end, self._finish, self._close)
         with team.crew.turn("attach()", door, False) if team.crew else contextlib.nullcontext():
             require_count("every", every)
             require_count("fragments", fragments, every)
@@ -119,6 +119,10 @@ class ModelNode(LeadFront, Node):
 
         leave  do not wait; the others continue without this process
         end    do not wait; the run ends, and optimizer.step() raises Ended in the others
+
+        After SIGTERM, it waits for a quarter of local.notice. If the others still train then, this
+        process leaves and warns, and keeps its own model.
+
         Returns the exit code of starling-node: 0 for success. The optimizer no longer mixes.
         """
         return closing.close(self._host, self._replica, leave, end)
@@ -126,6 +130,7 @@ class ModelNode(LeadFront, Node):
     def _while_waiting(self) -> None:
         if self._host.stream.is_carrier():
             return self._pass_on_advice()
+        self._require_time()
         joining.refuse_other_model(self._host)
         crew = self._host.crew
         if crew and crew.call:

@@ -129,6 +129,46 @@ class Clock(Processes):
         for said in self.run_all(2, work):
             self.assertEqual(said.count("the progress has stayed at 0"), 1, said)
 
+    def test_a_host_that_skips_its_batches_is_named(self):
+        def work(me, keys, skipped):
+            x, said = np.zeros(1), listen()
+            with opened(me, 2, x, keys) as node:
+                for count, _ in enumerate(node.steps(10**9)):
+                    if count == (300 if me else 20):
+                        break
+                    if not (me and count in skipped):
+                        node.mix(x)
+                node.finish(x)
+                until(lambda: len(node._notes.hear().notes.get(1, ())) > 0, 60, "the note")
+                node.mean(0.0)
+            return said()
+
+        for keys in WAYS:
+            for skipped in range(300), range(10, 300), range(10, 290):
+                with self.subTest(keys=keys, skipped=skipped):
+                    for said in self.run_all(2, work, keys, skipped):
+                        self.assertEqual(said.count("has made no mix"), 1, said)
+                        self.assertIn(f"node 1 has made no mix during {len(skipped)} passes", said)
+
+    def test_a_rhythm_of_local_steps_is_not_named(self):
+        def work(me):
+            x, said = np.zeros(1), listen()
+            with opened(me, 2, x, EXACT) as node:
+                for total in 200, 400, 600:  # the mix is between the loops
+                    for _ in node.steps(total):
+                        pass
+                    node.mix(x)
+                node.finish(x)
+            return said()
+
+        self.assertEqual(self.run_all(2, work), ["", ""])
+        for every in 2, 50, 333, 990:
+            for phase in 0, every - 1:
+                gaps = starling._job.Gaps()
+                for count in range(1000):
+                    gaps.end() if count % every == phase else gaps.add_pass()
+                self.assertEqual(gaps.odd_one(2000), 0, (every, phase))
+
     def test_totals(self):
         def work(me):
             x = np.zeros(1)

@@ -12,7 +12,8 @@ from typing import Any
 
 import torch
 
-from .. import Ended, Lost, Node, Refused
+from .. import _LEAVES_EARLY, Ended, Lost, Refused, _MustLeave, _warn
+from .._signals import has_sigterm
 from .host import Host
 from .notices import say
 from .packing import fetched, mapped, tensors_in
@@ -48,7 +49,10 @@ def close(host: Host, replica: Replica, leave: bool, end: bool) -> int:
 
 
 def _end(host: Host, replica: Replica, leave: bool, end: bool, together: bool) -> int:
+    has_agreed = False
     if host.door.is_open():
+        if together:
+            replica.team.share_sigterm()
         if leave:
             host.duties.end(is_chief=False)
         last = all(other.team.closed for other in host.replicas)
@@ -63,8 +67,12 @@ def _end(host: Host, replica: Replica, leave: bool, end: bool, together: bool) -
                 _hand_over(host)
             if agrees:
                 _agree(host, replica, last)
+                has_agreed = True
             if not (last or leave or end):
                 return 0
+        except _MustLeave:
+            _warn(_LEAVES_EARLY)
+            host.duties.end(is_chief=False)
         except Ended:  # nobody waits for this process
             if agrees and not _take_model_of_stop(host, replica):
                 warnings.warn("starling: the run was ended before close(), so the processes "
@@ -76,12 +84,16 @@ def _end(host: Host, replica: Replica, leave: bool, end: bool, together: bool) -
         except BaseException:
             host.door.abort()
             raise
-    return Node.close(host.node, leave=leave, end=end)
+    return host.door.close(lambda: leave or has_sigterm() and not has_agreed, end)
+
+
+def _has_unmixed_steps(host: Host) -> bool:
+    return host.can.is_pairwise and (host.first.rhythm.since > 0 or host.stream.is_in_parts)
 
 
 def _hand_over(host: Host) -> None:
     """Gives the node the steps that no mix has carried. It passes them on before it leaves."""
-    if host.can.is_pairwise and (host.first.rhythm.since > 0 or host.stream.is_in_parts):
+    if _has_unmixed_steps(host):
         with contextlib.suppress(Refused):  # the model is not finite
             host.node.start(host.stream.read(), weight=host.first.weight, copy=False)
 
@@ -93,17 +105,28 @@ def _take_model_of_stop(host: Host, replica: Replica) -> bool:
             "that this host has made alone; save the model of this program instead")
         return host.node.size == 1
     try:
-        host.node.finish(host.stream.read())
+        host.door.finish(host.stream.read(), 1.0)
     except Ended:
         return False
     host.stream.write(last=True)
     return len(host.replicas) == 1 and not replica.side.has_moving_tensors()
 
 
+def _await_others(host: Host) -> int:
+    """Returns the step of the node at which the wait has begun. Errors: _MustLeave."""
+    with host.door.waiting_at_end():
+        host.end_rest()
+        # This host may have to leave while it waits, and the node takes no further steps then.
+        if has_sigterm() and _has_unmixed_steps(host):
+            host.node.mix(host.stream.read(), weight=host.first.weight)
+            host.stream.write()
+        before = host.node.step
+        host.mean(0.0, 1.0)
+    return before
+
+
 def _agree(host: Host, replica: Replica, last: bool) -> None:
-    host.end_rest()
-    before = host.node.step
-    host.mean(0.0, 1.0)
+    before = _await_others(host)
     for other in host.replicas:
         other.missed |= host.node.step != before
     weight = 0.0 if replica.missed else replica.weight
@@ -117,7 +140,7 @@ def _agree(host: Host, replica: Replica, last: bool) -> None:
     if last:
         host.duties.end(replica.side.is_lowest(host.node.id, host.outlook(at_once=True).is_chief))
         # Where mixes wait for nobody, the node carries the last change to the newest model.
-        host.node.finish(host.stream.read(), weight=weight if host.can.waits else replica.weight)
+        host.door.finish(host.stream.read(), weight if host.can.waits else replica.weight)
     elif replica is host.first:
         host.mean(host.stream.read(), weight, 0)
     if replica is host.first:

@@ -8,6 +8,7 @@ import ctypes
 import dataclasses
 import mmap
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager
 from typing import Any
 
 import torch
@@ -51,6 +52,9 @@ class Door:
     choose_seed: Callable[[], None]
     weight_by_speed: Callable[[], float]
     notes: Callable[[], Notes]
+    waiting_at_end: Callable[[], AbstractContextManager[None]]
+    finish: Callable[[Any, float], None]
+    close: Callable[[Callable[[], bool], bool], int]
     has_joined: bool = False
 
     def figures(self) -> dict[str, Any]:

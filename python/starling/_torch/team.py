@@ -14,7 +14,7 @@ from typing import Any, TypeVar, cast
 import torch
 
 from .. import Ended, Lost, Refused
-from .._signals import is_in_handler, later_signals
+from .._signals import has_sigterm, is_in_handler, later_signals, note_sigterm
 from .copies import Copies
 from .door import Door
 from .loan import Loan
@@ -194,6 +194,12 @@ class Team:
         if leave and end:
             raise Refused("close(leave=True, end=True): choose one of them")
         self.training.unhook()
+
+    @_on_all_ranks
+    def share_sigterm(self) -> None:
+        """If one rank has received SIGTERM, the whole replica must leave."""
+        if self.crew and any(has for has, in self._of_ranks([int(has_sigterm())])):
+            note_sigterm()
 
     def leave_peers(self) -> None:
         if self._peers:
