@@ -250,7 +250,8 @@ MixingNode::Status MixingNode::start_import(const std::byte* vectors, const Kept
 }
 
 MixingNode::Status MixingNode::close(bool leave, std::chrono::milliseconds limit) {
-  if (!std::exchange(closing_, true)) {
+  // A program that already waits here for slower ones may be told to leave after all.
+  if (!std::exchange(closing_, true) || (leave && end_request_ == EndRequest::none)) {
     end_request_ = program_.end.close(leave, opened_ && !program_.in_lockstep);
     program_.slot.wake_node();
   }

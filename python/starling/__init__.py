@@ -20,6 +20,7 @@ import numbers
 import os
 import pathlib
 import shutil
+import signal
 import socket
 import sys
 import tempfile
@@ -132,6 +133,7 @@ class Node:
     _has_called = False  # it has traded values in any call since the pass before
     _mix_weight = 1.0  # of the latest mix
     _counts_passes = False
+    _has_finished = False
     _patience_at_end: Optional[float] = None  # seconds, while this host waits at its end
     _leaves_at: Optional[float] = None  # the time at which that wait ends, after SIGTERM
     _calls_neighbors = False  # the latest call was a neighbor call that waits
@@ -185,7 +187,7 @@ class Node:
             self._destroy()
             raise
         values = _settings_of(options)
-        self._notice = float(values.get("local.notice", 30))
+        self._notice = float(values["local.notice"])
         if more.get("sites") and "shared.topology.file" not in values:
             self._configuration[1]["shared.topology.nodes"] = self.size
         self._configuration[1].update({f"local.{name}": os.fsdecode(more[name])
@@ -287,6 +289,7 @@ class Node:
         self._tell_gap()
         self._start(library.starling_start_finish, vector, vector.address, weight)
         self._wait(vector)
+        self._has_finished = True
         self._pass_on_advice(at_once=True)
         self._name_gaps()
 
@@ -559,16 +562,21 @@ class Node:
             self._exit_code = 1
             self._destroy()
 
+    def _may_be_told_to_leave(self) -> bool:
+        """A program with a handler may also learn of its notice in a way that Python cannot see."""
+        return _signals.has_sigterm() or (not self._has_finished
+                                          and callable(signal.getsignal(signal.SIGTERM)))
+
     def __enter__(self):
         return self
 
     def __exit__(self, kind, error, trace):
         if kind is None or issubclass(kind, Ended):
             self.close()
+        elif isinstance(error, SystemExit) and not error.code and self._may_be_told_to_leave():
+            self.close(leave=True)
         elif not _signals.has_sigterm():
             self._abort()
-        elif isinstance(error, SystemExit) and not error.code:
-            self.close(leave=True)
         else:
             with contextlib.suppress(Exception):  # it would hide the error of the program
                 self.close(leave=True)
@@ -733,7 +741,7 @@ def _close_at_exit():
                 node._abort()
         elif hasattr(sys, "last_type"):
             node._abort()
-        elif node._leaves_at_exit:
+        elif node._leaves_at_exit or node._may_be_told_to_leave():
             Node.close(node, leave=True)
         elif node._in_flight is None and _library.close_at_exit(node._node):
             node._free.detach()

@@ -4,6 +4,7 @@ In each step, it adds 1 to its entry of the model, and prints a JSON line. It lo
 in its own folder and in the one above:
 
     notice   it sends the signal, and then takes its way out
+    close    it calls close(), and sends the signal a moment later
     finish   it ends its loop, and calls finish()
     patient  after the signal, finish() waits for as long as a test may take; otherwise for a moment
 """
@@ -82,6 +83,9 @@ class Host:
         for _ in node.steps(1e9):
             if has("finish"):
                 return self.finish(node)
+            if has("close"):
+                threading.Timer(0.5, os.kill, (os.getpid(), signal.SIGTERM)).start()
+                return node.close()
             time.sleep(0.01)
             is_last = has("notice") and not noticed.is_set()
             self.step(node, LARGE_CHANGE if is_last else 1)

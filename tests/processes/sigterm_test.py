@@ -113,6 +113,14 @@ class Decisions(unittest.TestCase):
         job.expect_exit(job.hosts[1:], 1)
         self.assertIn("starling.Ended", job.hosts[1].errors())
 
+    def test_a_host_that_waits_in_close_leaves(self):
+        for mixing in "pairwise", "open":
+            job = SpotJob(self, mixing, "after open", ("with", "with"))
+            job.may_fail.add(job.hosts[0])
+            (job.hosts[0].disk / "close").touch()
+            job.expect_exit(job.hosts[:1], 0)
+            job.go_on_and_finish(job.hosts[1:])
+
     def test_finish_in_place_of_a_neighbor_call_leaves(self):
         job = SpotJob(self, "exact", "after open", ("finish", "with"), call="neighbors")
         job.notify(job.hosts[0], 0)
