@@ -157,7 +157,12 @@ void Participant<Real>::conclude() {
                            ? runner.mismatches().back().what
                            : divergence(view_->executor().first_non_finite(), options_.self);
   }
-  deliver_result();
+  try {
+    deliver_result();
+  } catch (const RunError&) {  // the disk is full, but the neighbors still need their last frames
+    send_done(result_.ended_by_neighbor);
+    throw;
+  }
   if (options_.checkpoints && result_.status == RunStatus::converged)
     options_.checkpoints->forget_all();
   send_done(result_.ended_by_neighbor);

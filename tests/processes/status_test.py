@@ -57,6 +57,7 @@ class Commands(unittest.TestCase):
         cluster.start([0]).until_logged("waiting for")
         said = self.expect(0, "status", cluster.out)
         self.assertIn("waiting at step 0, 1 of 3 nodes; without nodes 1, 2", said)
+        self.assertRegex(said, "\n  membership: (outside|gathering)\n")
         self.assertIn("link to node 1: down", said)
         self.assertIn("before the start", self.expect(0, "stop", cluster.out))
         self.assertEqual(cluster.wait(60), {0: 130})

@@ -39,11 +39,6 @@ void print_progress(std::ostream& out, const Json& state) {
     out << ", objective " << objective.get<double>();
   if (const Json step = state.value("checkpoint_step", Json()); step.is_number())
     out << ", checkpoint " << step;
-  if (const std::string part = text_of(state.value("membership", Json("running")));
-      part != "running")
-    out << ", membership " << part;
-  if (const std::string why = text_of(state.value("end_reason", Json(""))); !why.empty())
-    out << ", " << text_of(state.at("end_phase")) << " (" << why << ")";
   const char* before =
       state.at("missing_nodes").size() == 1 ? "; without node " : "; without nodes ";
   for (const Json& node : state.at("missing_nodes")) out << std::exchange(before, ", ") << node;
@@ -53,6 +48,8 @@ void print_progress(std::ostream& out, const Json& state) {
           << " s)";
   for (const Json& report : state.value("switches", Json::array()))
     if (report.at("state") == "waiting") out << "; " << switch_text(report);
+  if (const std::string why = text_of(state.value("end_reason", Json(""))); !why.empty())
+    out << "; " << text_of(state.at("end_phase")) << " (" << why << ")";
   if (const std::string page = text_of(state.at("web")); !page.empty()) out << "; " << page;
 }
 
@@ -87,6 +84,7 @@ void print_details(std::ostream& out, const Json& state) {
     else
       out << "down" << (error.empty() ? "" : " (" + error + ")");
   }
+  if (state.contains("membership")) out << "\n  membership: " << text_of(state.at("membership"));
   const Json& events = state.at("events");
   for (auto k = events.size() - std::min<std::size_t>(events.size(), 5); k < events.size(); ++k)
     out << "\n  " << state.at("seconds").get<long>() - events[k].at("seconds").get<long>()

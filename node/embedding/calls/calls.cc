@@ -125,6 +125,7 @@ void Calls::commit(const Exchange::Outcome& outcome) {
   const bool has_mean = what.kind == Kind::mean && !what.is_refusal();
   latest_mean_ = has_mean ? std::exchange(next_mean_, {}) : Storage();
   if (what.kind == Kind::mix) last_mean.keep_first(0);
+  end_.set(JobEnd::Phase::averaging, false);
   end_.set(JobEnd::Phase::confirming, what.kind == Kind::finish && asked_for(what));
   if (what.kind == Kind::mean && asked_for(what))
     has_mean ? answer_with_mean(outcome.weight) : refuse();

@@ -159,7 +159,6 @@ void WaitingWay::end_view(bool is_half_done, Lock& lock) {
 void WaitingWay::commit(const Exchange::Outcome& outcome) {
   const Collective& what = outcome.collective;
   waits_since_.reset();
-  context_->end.set(JobEnd::Phase::averaging, false);
   if (what.kind == Kind::mix && !what.is_refusal()) was_uneven_ = outcome.weight != outcome.members;
   if (what.is_of_model()) commit_model(outcome, calls_.asked_for(what));
 }
