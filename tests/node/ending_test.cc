@@ -326,6 +326,17 @@ TEST(Ending, AHostThatLeavesHandsOverItsLastStep) {
   ASSERT_TRUE(job.run_until([&] { return !leaver.lives(); }, 10));
   const auto& kept = job.processes[0].program->state.model->values.bytes;
   EXPECT_EQ(SimProgram::values_in(kept).back(), 0.5);
+  EXPECT_FALSE(has_said(leaver, "had to leave")) << job.logs();
+}
+
+TEST(Ending, AHostThatCannotHandOverItsStepsWarns) {
+  OpenJob job(1, {"local.silence_limit=100"});
+  gather(job, 2);
+  job.processes[0].program->freeze(60);
+  job.run(1);
+  job.processes[1].program->ask(EndRequest::leave);
+  ASSERT_TRUE(job.run_until([&] { return !job.processes[1].lives(); }, 30)) << job.logs();
+  EXPECT_TRUE(has_said(job.processes[1], "had to leave")) << job.logs();
 }
 
 TEST(Ending, TheLastMemberWaitsUntilItsReplacementHasTheModel) {

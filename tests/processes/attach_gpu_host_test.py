@@ -386,7 +386,8 @@ class State(Job):
             before = copies()
             model = nn.ParameterList(torch.ones(size // 32) for _ in range(32))
             optimizer = torch.optim.Adam(model.parameters())
-            keys = {"shared.security": "none"}
+            # A busy machine looks like a long link, on which more frames may be on their way.
+            keys = {"shared.security": "none", "local.link_window": 1 << 20}
             with attach(me, 2, model, optimizer, keys) as node:
                 peaks, first = [], node.optimizer_steps
                 for parameter in model:

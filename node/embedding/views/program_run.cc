@@ -210,6 +210,7 @@ void ProgramRun::save(const std::string& failure) {
 }
 
 void ProgramRun::depart() {
+  bool has_handed_over = true;
   {
     const auto lock = driver_.lock();
     if (role_->awaits_heir()) {
@@ -217,6 +218,7 @@ void ProgramRun::depart() {
           "the last member leaves before a newcomer has the model; the run folder has it");
       context_.report();
     }
+    has_handed_over = program_.way->has_handed_over();
     member_.leaves = true;
     member_.publish_wishes();
     for (const Instant until = transport_.now() + timings.departure; transport_.now() < until;)
@@ -225,6 +227,13 @@ void ProgramRun::depart() {
   }
   send_done(RunStatus::left, true);
   if (options_.end_request() == EndRequest::abort) throw LostError("this node has ended at once");
+  const auto lock = driver_.lock();
+  if (!end_.hands_over() || !has_own_pace() || (has_handed_over && network_.farewell.is_over()))
+    return;
+  context_.notify(
+      "this host had to leave before its neighbors confirmed its latest steps, so only "
+      "its own model may have them; local.notice sets this time");
+  context_.report();
 }
 
 void ProgramRun::send_done(RunStatus status, bool abandon) {

@@ -82,7 +82,7 @@ class StatementReader {
     } else if (takes("at")) {
       scenario.events.push_back(event());
     } else {
-      refuse("set, seed, delay, rate, slices or at");
+      refuse("set, seed, delay, rate, slices, notes, one-origin, vary-timings or at");
     }
     if (position_ < words_.size()) refuse("the end of the statement, not " + quoted_word(next("")));
   }

@@ -16,6 +16,7 @@ class Follower(Front):
     """Has the calls and attributes of ModelNode. Its figures are those of the latest call."""
 
     __enter__, __exit__ = Node.__enter__, Node.__exit__  # they call close(), or _abort()
+    _may_be_told_to_leave, _has_finished = Node._may_be_told_to_leave, False
 
     def __init__(self, team: Team, weight: float) -> None:
         assert team.crew, "a follower has a lead"
