@@ -126,7 +126,8 @@ Membership::State Membership::step_gathering(Attempt& attempt) {
       std::ranges::all_of(view.graph.neighbors(view.rank(member_.self)), has_session) &&
       !member_.samples_of(view).empty() && (attempt.was_allowed || kind_.may_prepare(view)) &&
       (!member_.options.own_rows || kind_.agree_on_data(attempt.lock, view));
-  return is_ready ? State::preparing : State::gathering;
+  // The agreement on the data works without the lock, so the view may be outdated by now.
+  return is_ready && generation_ == state_.generation() ? State::preparing : State::gathering;
 }
 
 Membership::State Membership::step_preparing(Attempt& attempt) {
