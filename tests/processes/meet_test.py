@@ -36,7 +36,7 @@ keys = {"local.bind": "tcp://127.0.0.1:*", "local.start_limit": 600}
 with starling.Node(None, x, meet="meet", set=keys) as node:
     node.mix(x)
     print("begun", flush=True)
-    while node.size < 3:
+    while len(node.members) < 3:
         time.sleep(0.02)
         node.mix(x)
     node.finish(x)
