@@ -24,10 +24,13 @@
 #include "node/status/node_status.h"
 
 using starling::embedding::call;
+using starling::embedding::call_in_place;
+using starling::embedding::copy_text;
 using starling::embedding::JobClock;
 using starling::embedding::Message;
 using starling::embedding::MixingNode;
 using starling::embedding::NeighborCall;
+using starling::embedding::options_of;
 using starling::embedding::ValueType;
 using starling::participant::ProgramNode;
 
@@ -36,14 +39,6 @@ namespace {
 using Status = ProgramNode::Status;
 
 std::string text_of(const char* text) { return text ? text : ""; }
-
-template <class Call>
-int call_in_place(starling_node* node, const char* what, Call function) {
-  return call(node, [&](ProgramNode& any) {
-    return node->in_place ? function(*node->in_place)
-                          : any.refuse(node->obstacle + "does not work with " + what);
-  });
-}
 
 std::string mistake_in(const void* values) {
   if (starling::embedding::is_readable(values)) return "";
@@ -63,11 +58,6 @@ Pointer on_host(Pointer values, std::uint64_t count = 1) {
 // In a child of fork(), its lock could be taken forever.
 JobClock* clock_of(const starling_node* node) {
   return node->in_place && getpid() == node->process ? node->in_place->clock() : nullptr;
-}
-
-size_t copy_text(const std::string& all, char* text, size_t size) {
-  if (size > 0) text[all.copy(text, size - 1)] = '\0';
-  return all.size();
 }
 
 // A program that was built with an older header has a shorter struct.
@@ -158,7 +148,25 @@ std::string error_json(const std::exception& error) {
   return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
-ProgramNode::Options options_of(const starling_options& all) {
+// Empty if the node mixes in place. It also reports the mistakes of a configuration.
+std::string obstacle_of(const ProgramNode::Options& options, bool& is_directed) try {
+  if (options.smoothness > 0) return "a node with a function ";
+  const starling::config::Config config = ProgramNode::load(options);
+  const auto key = starling::config::why_not_in_place(config.shared);
+  is_directed = key == "shared.topology.kind" || key == "shared.topology.file";
+  return key ? shown(config, *key) : "";
+} catch (const std::runtime_error&) {
+  return "";
+}
+
+}  // namespace
+
+size_t starling::embedding::copy_text(const std::string& all, char* text, size_t size) {
+  if (size > 0) text[all.copy(text, size - 1)] = '\0';
+  return all.size();
+}
+
+ProgramNode::Options starling::embedding::options_of(const starling_options& all) {
   ProgramNode::Options options;
   options.config = text_of(all.config);
   for (const char* const* text = all.set; text && *text; ++text) options.set.emplace_back(*text);
@@ -186,19 +194,6 @@ ProgramNode::Options options_of(const starling_options& all) {
         starling::program::Box{side(all.lower, -HUGE_VAL), side(all.upper, HUGE_VAL)});
   return options;
 }
-
-// Empty if the node mixes in place. It also reports the mistakes of a configuration.
-std::string obstacle_of(const ProgramNode::Options& options, bool& is_directed) try {
-  if (options.smoothness > 0) return "a node with a function ";
-  const starling::config::Config config = ProgramNode::load(options);
-  const auto key = starling::config::why_not_in_place(config.shared);
-  is_directed = key == "shared.topology.kind" || key == "shared.topology.file";
-  return key ? shown(config, *key) : "";
-} catch (const std::runtime_error&) {
-  return "";
-}
-
-}  // namespace
 
 starling_node* starling::embedding::open_node(const starling_options& given, const void* x,
                                               const std::string& mistake) try {

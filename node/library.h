@@ -45,6 +45,20 @@ int call(starling_node* node, Call function) {
   }
 }
 
+template <class Call>
+int call_in_place(starling_node* node, const char* what, Call function) {
+  return call(node, [&](ProgramNode& any) {
+    return node->in_place ? function(*node->in_place)
+                          : any.refuse(node->obstacle + "does not work with " + what);
+  });
+}
+
+// As snprintf(): returns the length of the whole text.
+std::size_t copy_text(const std::string& all, char* text, std::size_t size);
+
+// Requires  a struct of this release.
+ProgramNode::Options options_of(const starling_options& all);
+
 // mistake: not empty: the node does not read x, and its first wait is refused with this text.
 starling_node* open_node(const starling_options& options, const void* x,
                          const std::string& mistake);

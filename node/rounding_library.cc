@@ -2,7 +2,8 @@
 // package of the same build calls it, so it is no part of starling.h.
 //
 // PyTorch needs a dozen passes for this stochastic rounding, which took most of the time of a
-// slice. The bits equal those of _rounded() in _torch/tensors.py, which serves all other devices.
+// slice. The bits equal those of _rounded() in _torch/tensors/rounding.py, which serves all other
+// devices.
 
 #include <algorithm>
 #include <bit>

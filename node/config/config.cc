@@ -7,6 +7,7 @@
 
 #include "consensus/objectives/objective.h"
 #include "node/config/address_book.h"
+#include "node/config/given_values.h"
 #include "node/config/old_names.h"
 #include "node/config/open_job.h"
 #include "node/config/options.h"
@@ -114,7 +115,34 @@ void complete_bind(Config& config) {
                       "expected HOST:PORT, with a port up to 65535, or * for any port");
 }
 
+// text_of: gives the text of a key, or "".
+template <class TextOf>
+bool opens_job(TextOf text_of) {
+  return !text_of("local.listen").empty() || !text_of("local.join").empty();
+}
+
 }  // namespace
+
+GivenValues given_values(ConfigSources sources) {
+  Config defaults;
+  const auto table = option_table(defaults, sources.program);
+  FlatToml file = read_file(sources);
+  GivenValues given;
+  given.has_book = !take_address_pattern(file.entries).origin.empty() || !file.nodes.empty();
+  for (const auto& source : {command_line_entries(sources.set),
+                             environment_entries(sources.environment, table), file.entries})
+    for (const RawEntry& entry : with_new_names(source, defaults.warnings)) {
+      // An error would show a token. load_config() refuses it later, and also an unknown key.
+      const Option* const option = find_option(table, entry.key);
+      const bool checks = option && !contains_token(entry.value.text);
+      given.values.try_emplace(entry.key,
+                               checks ? canonical_value(*option, entry) : entry.value.text);
+    }
+  given.is_open = opens_job(
+      [&](const char* key) { return given.values.contains(key) ? given.values.at(key) : ""; });
+  if (given.is_open) given.values.merge(defaults_of_open_job());
+  return given;
+}
 
 std::map<std::string, std::string> environment_of_process() {
   std::map<std::string, std::string> result;
@@ -178,10 +206,9 @@ Config load_config(const ConfigSources& sources) {
     }
   if (!sources.program.empty())
     config.values[kObjectiveKind] = {toml_quoted(sources.program), "the program", sources.program};
-  const auto is_given = [&](const char* key) {
-    return config.values.contains(key) && !config.values.at(key).text.empty();
-  };
-  if (is_given("local.listen") || is_given("local.join")) {
+  if (opens_job([&](const char* key) {
+        return config.values.contains(key) ? config.values.at(key).text : "";
+      })) {
     size.reset();
     for (const auto& [key, text] : defaults_of_open_job())
       config.values.try_emplace(

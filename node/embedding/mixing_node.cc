@@ -87,7 +87,8 @@ MixingNode::Status MixingNode::submit(const Collective& collective, const void* 
     return refuse("a weight does not work with shared.mixing.aggregator: no rule can check it");
   const std::span bytes(static_cast<const std::byte*>(values),
                         collective.count * size_of(collective.type));
-  const double largest = largest_in(collective.type, bytes);
+  const double largest =
+      collective.type == ValueType::bytes ? 0 : largest_in(collective.type, bytes);
   if (const auto at =
           std::isfinite(largest) ? std::nullopt : find_not_finite(collective.type, bytes))
     return refuse("x[" + std::to_string(collective.begin + *at) +
@@ -145,6 +146,14 @@ MixingNode::Status MixingNode::start_mean(const void* values, ValueType type, st
     return refuse("a mean of " + std::to_string(count) + " values: expected from 1 to " +
                   std::to_string(most));
   return submit({Kind::mean, channel, 0, count, type}, values, weight, mark);
+}
+
+MixingNode::Status MixingNode::start_gather(const void* bytes, std::uint64_t count,
+                                            std::uint32_t channel) {
+  if (count == 0 || count > kMostGatheredBytes)
+    return refuse("a gather of " + std::to_string(count) + " bytes: expected from 1 to " +
+                  std::to_string(kMostGatheredBytes));
+  return submit({Kind::mean, channel, Collective::kGathers, count, ValueType::bytes}, bytes, 1);
 }
 
 MixingNode::Status MixingNode::start_finish(const void* x, double weight) {

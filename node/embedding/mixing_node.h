@@ -52,8 +52,13 @@ class MixingNode final : public ProgramNode {
   Status set_changes(double gain, std::uint64_t statistics);
   bool writes_result() const { return pending_ && has_result_; }  // in the next wait()
   bool lacks_steps() const { return program_.slicer.lacks_steps(); }
+  // With the type `bytes`, it is a broadcast from the member that gives a weight.
   Status start_mean(const void* values, ValueType type, std::uint64_t count, double weight,
                     std::uint32_t channel, std::uint64_t mark);
+  // The answer has `count` bytes of each member, in the order of the ids. A member that is in
+  // another call has zeros.
+  Status start_gather(const void* bytes, std::uint64_t count, std::uint32_t channel);
+  std::size_t answer_bytes() const { return program_.slot.answer_bytes(); }
   // A mark for a program that does not number its means; 0: none.
   std::uint64_t next_mark() const { return last_mark_ ? *last_mark_ + 1 : 0; }
   Status start_finish(const void* x, double weight);

@@ -8,7 +8,7 @@ namespace starling::simulation {
 
 namespace {
 
-constexpr std::uint64_t kMixesPerMean = 7;
+constexpr std::uint64_t kMixesPerMean = 7, kMetrics = 3;
 constexpr std::size_t kFirstMultiple = 2;
 constexpr double kTolerance = 1e-9;
 
@@ -46,7 +46,11 @@ void ProbeProgram::advance(ProgramState& program) {
 void ProbeProgram::take(const Answer& answer, ProgramState& program) {
   const std::uint64_t step = program.model->mixes();
   std::vector<double>& values = asked_ == Kind::mean ? metric_ : x_;
-  if (answer.refusal.empty())
+  if (asked_ == Kind::mean) metric_.resize(answer.values.bytes.size() / sizeof(double));
+  const bool may_lack_giver = asked_ == Kind::mean && asked_metric_ == Metric::broadcast;
+  if (may_lack_giver && answer.refusal.starts_with("all members give the weight 0"))
+    metric_ = {1, 0};
+  else if (answer.refusal.empty())
     copy_bytes(answer.values.bytes, std::as_writable_bytes(std::span(values)));
   else if (record_.wrong.empty())
     record_.wrong = "a call was refused: " + answer.refusal;
@@ -56,8 +60,7 @@ void ProbeProgram::take(const Answer& answer, ProgramState& program) {
   if (asked_ == Kind::finish) {
     program.end.say_goodbye();
   } else if (asked_ == Kind::mix && step % kMixesPerMean == 0) {
-    const double value = draw_.uniform();
-    ask(Kind::mean, metric_ = {value, 1 - value}, program);
+    ask_for_metric(static_cast<Metric>(step / kMixesPerMean % kMetrics), program);
   } else if (step >= kMixes) {
     ask(Kind::finish, x_, program);
   } else {
@@ -70,7 +73,7 @@ void ProbeProgram::check(std::uint64_t step) {
     if (!holds && record_.wrong.empty())
       record_.wrong = what + " is wrong after " + std::to_string(step) + " mixes";
   };
-  if (asked_ == Kind::mean) return expect(is_near(metric_[0] + metric_[1], 1), "a mean");
+  if (asked_ == Kind::mean) return expect(is_right_metric(), "a mean, a gather or a broadcast");
   if (!is_linear_) return;
   for (std::size_t b = 0; b < x_.size() / kBlock; ++b) {
     const double* const block = &x_[b * kBlock];
@@ -80,6 +83,34 @@ void ProbeProgram::check(std::uint64_t step) {
       holds &= is_near(block[k], static_cast<double>(b + k) * u);
     expect(holds, "block " + std::to_string(b));
   }
+}
+
+// Each member has given two numbers with the sum 1. In a gather, the first one is its id plus 1.
+bool ProbeProgram::is_right_metric() const {
+  if (asked_metric_ != Metric::gather)
+    return metric_.size() == 2 && is_near(metric_[0] + metric_[1], 1);
+  double latest = 0;
+  for (std::size_t at = 0; at + 1 < metric_.size(); at += 2) {
+    if (metric_[at] == 0 && metric_[at + 1] == 0) continue;  // that member was in another call
+    if (metric_[at] <= latest || metric_[at] + metric_[at + 1] != 1) return false;
+    latest = metric_[at];
+  }
+  return latest > 0 && metric_.size() % 2 == 0;
+}
+
+// In a broadcast, the nodes with an odd id only receive.
+void ProbeProgram::ask_for_metric(Metric metric, ProgramState& program) {
+  const NodeId self = cluster_.options.self;
+  const bool gathers = metric == Metric::gather, receives = metric == Metric::broadcast && self % 2;
+  const double value = gathers ? self + 1 : draw_.uniform();
+  metric_ = {value, (receives ? 2 : 1) - value};
+  const auto bytes = std::as_bytes(std::span(metric_));
+  Collective what{Kind::mean, static_cast<std::uint32_t>(metric),
+                  gathers ? Collective::kGathers : 0, bytes.size(), ValueType::bytes};
+  if (metric == Metric::mean) what = {Kind::mean, 0, 0, metric_.size(), ValueType::float64};
+  asked_ = Kind::mean;
+  asked_metric_ = metric;
+  program.slot.submit({what, bytes, receives ? 0.0 : 1.0});
 }
 
 void ProbeProgram::ask(Kind kind, std::vector<double>& values, ProgramState& program) {

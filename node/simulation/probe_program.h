@@ -20,6 +20,8 @@ namespace starling::simulation {
 // The multiples of u hold only if one linear mix has reached all values of the right block. A
 // codec of pairwise gossip keeps only the sum of the models, so then only the counts are checked.
 //
+// Now and then, the program asks for a mean, a gather or a broadcast, in turn.
+//
 // Requires  float64; no other codec, outer optimizer or robust rule.
 class ProbeProgram final : public InnerProgram {
  public:
@@ -35,9 +37,13 @@ class ProbeProgram final : public InnerProgram {
   void conclude(ParticipantResult&) override {}
 
  private:
+  enum class Metric : std::uint8_t { mean, gather, broadcast };  // also their channels
+
   void take(const Answer& answer, ProgramState& program);
   void check(std::uint64_t step);
+  bool is_right_metric() const;
   void ask(Kind kind, std::vector<double>& values, ProgramState& program);
+  void ask_for_metric(Metric metric, ProgramState& program);
 
   const LiveCluster& cluster_;
   RandomStream draw_;
@@ -45,6 +51,7 @@ class ProbeProgram final : public InnerProgram {
   ProbeRecord& record_;
   std::vector<double> x_, metric_;
   Kind asked_ = Kind::sync;  // sync: for the start value
+  Metric asked_metric_ = Metric::mean;
   std::uint64_t view_ = 0;
   bool works_ = false;
 };

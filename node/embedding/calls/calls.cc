@@ -99,8 +99,9 @@ bool Calls::allows(const Collective& what) const {
     case Kind::finish:
       return what == Collective{Kind::finish, 0, 0, dimension, model_.type};
     case Kind::mean:
-      return what.begin == 0 && what.count > 0 && what.type != ValueType::bytes &&
-             what.count <= most_mean_values(dimension);
+      if (what.gathers())
+        return what.type == ValueType::bytes && what.count > 0 && what.count <= kMostGatheredBytes;
+      return what.begin == 0 && what.count > 0 && what.count <= most_mean_values(dimension);
     case Kind::stop:
       return what == Collective{Kind::stop, 0, what.begin}.at(what.step);
     default:
@@ -111,8 +112,12 @@ bool Calls::allows(const Collective& what) const {
 
 Transfer Calls::transfer(const Collective& what) {
   if (what.kind != Kind::mean || what.is_refusal()) return {what.type};
-  next_mean_ = allocate(what.count * size_of(what.type));
-  Transfer mean{.type = what.type, .count = what.count, .output = next_mean_, .lends_output = true};
+  next_mean_ = allocate(what.count * size_of(what.type) * (what.gathers() ? members_ : 1));
+  Transfer mean{.type = what.type,
+                .count = what.count,
+                .output = next_mean_,
+                .gathers = what.gathers(),
+                .lends_output = !what.gathers()};
   if (asked_for(what)) std::tie(mean.input, mean.weight) = {pending_->input, pending_->weight};
   return mean;
 }
@@ -140,14 +145,15 @@ bool Calls::follows_last_mean() const {
 
 History Calls::history() const {
   History now = model_.history;
-  now.holds_mean = latest_mean_.owner ? 1 : 0;
+  now.mean_bytes = latest_mean_.bytes.size();
   now.last_mean_values = last_mean.complete();
   now.has_finished = end_.has_finished() && follows_last_mean() ? 1 : 0;
   now.waiting = encode_label({wish().value_or(Collective{})});
   return now;
 }
 
-void Calls::catch_up(const History& own, const History& leader, Storage mean) {
+void Calls::catch_up(const History& own, const History& leader, Storage mean, NodeId members) {
+  members_ = members;
   const bool missed_collectives = own.collectives < leader.collectives;
   if (missed_collectives) latest_mean_ = std::move(mean);
   // A node that has begun the last collective, and only lacks its result, was not absent.

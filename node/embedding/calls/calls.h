@@ -17,6 +17,7 @@ namespace starling::embedding {
 inline std::uint64_t most_mean_values(std::uint64_t dimension) {
   return std::max<std::uint64_t>(dimension, 1 << 28);
 }
+inline constexpr std::uint64_t kMostGatheredBytes = 1 << 22;  // of one member
 
 // The call in which the program waits, and its answer. Both outlive views.
 //
@@ -83,7 +84,7 @@ class Calls {
   const Storage& latest_mean() const { return latest_mean_; }
   // Answers what the others have completed. The model has caught up already; `own` is its history
   // before that. mean: received from the leader; empty: this node needs none.
-  void catch_up(const History& own, const History& leader, Storage mean);
+  void catch_up(const History& own, const History& leader, Storage mean, NodeId members);
 
  private:
   Pending end_call() {
@@ -100,6 +101,7 @@ class Calls {
   std::optional<Collective> seen_part_;  // of the model in the answer
   std::shared_ptr<const void> lease_ = std::make_shared<char>();
   double weight_ = 1;
+  NodeId members_ = 1;  // of the view
   std::uint64_t stale_values_ = 0;
   Storage latest_mean_, next_mean_;
   std::uint64_t missed_mark_ = 0;  // the others have made the means up to this one without it

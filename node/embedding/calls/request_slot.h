@@ -58,6 +58,7 @@ class RequestSlot {
     return wait_until(limit, [this] { return finished_; });
   }
   std::optional<Answer> take_answer() { return take(answer_); }
+  std::size_t answer_bytes() const { return read(answer_).value_or(Answer{}).values.bytes.size(); }
   bool ended() const { return read(ended_); }
   void close() {  // no request follows
     change([this] { closed_ = true; });

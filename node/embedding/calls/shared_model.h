@@ -17,7 +17,7 @@ struct History {
   // each member has a model of its own.
   std::uint64_t model = 0;
   std::uint64_t spoiled = 0;     // 1: the model is whole, but may differ from those of the others
-  std::uint64_t holds_mean = 0;  // 1: the latest collective was a mean, and its result is here
+  std::uint64_t mean_bytes = 0;  // of the result that is here, if the latest collective was a mean
   std::uint64_t outdated = 0;    // 1: another member begins this view with a much newer checkpoint
   std::uint64_t mark = 0;        // the highest Request::mark of a mean that has been made
   double last_weight = 0;

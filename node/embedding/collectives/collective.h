@@ -20,7 +20,7 @@ struct Collective {
     sync,     // at the start of a view
     vote,     // on a switch, where no mix is a collective
     mix,      // of the model, or of a part of it
-    mean,     // of other values
+    mean,     // of other values; of bytes, it is a broadcast or a gather
     settle,   // before `finish` in pairwise gossip: no transfer is open
     finish,   // the last mean of the model
     goodbye,  // ends the run when nobody wants anything else
@@ -45,6 +45,10 @@ struct Collective {
     };
     return order(*this) <=> order(other);
   }
+  // Bytes have no mean. All members get those of one member that gives a weight. With this `begin`,
+  // they get those of all members instead, by rank, with zeros for one that is in another call.
+  static constexpr std::uint64_t kGathers = 1;
+  bool gathers() const { return kind == Kind::mean && begin == kGathers; }
   bool counts_mixes() const { return kind == Kind::stop || kind == Kind::mix; }
   bool is_of_model() const { return kind == Kind::mix || kind == Kind::finish; }
   Collective at(std::uint64_t mixes) const {

@@ -67,7 +67,7 @@ class OpenRole final : public ProgramRole {
       one.collectives = elder.collectives;
       one.model = elder.model;
       one.begun = elder.begun;
-      one.holds_mean = 0;
+      one.mean_bytes = 0;
       one.spoiled = 1;
     }
   }

@@ -101,7 +101,7 @@ class Standings {
                                !way_.may_keep(member, leader(), was_absent(member)));
   }
   bool lacks_mean(NodeId rank) const {
-    return leader().holds_mean && all_[rank].collectives < leader().collectives &&
+    return leader().mean_bytes > 0 && all_[rank].collectives < leader().collectives &&
            all_[rank].waiting == leader().last;
   }
   // Where this member continues.
@@ -144,8 +144,8 @@ class Standings {
           .progress = h.collectives,
           .has_ended = h.has_finished != 0,
           .tie_breakers = way_.has_own_models()
-                              ? TieBreakers{h.holds_mean, !h.spoiled, h.progress, h.mixes}
-                              : TieBreakers{h.holds_mean, h.progress, !h.spoiled, h.mixes}};
+                              ? TieBreakers{h.mean_bytes > 0, !h.spoiled, h.progress, h.mixes}
+                              : TieBreakers{h.mean_bytes > 0, h.progress, !h.spoiled, h.mixes}};
     });
     return static_cast<NodeId>(leader_of(claims));
   }
@@ -209,7 +209,10 @@ bool share_mean(const Calls& calls, const Standings& standings, NodeId rank, con
                 Storage& mean) {
   const Collective last = collective_in(standings.leader().last).value_or(Collective{});
   if (last.kind != Kind::mean || !standings.any(&Standings::lacks_mean)) return true;
-  const std::size_t bytes = last.count * size_of(last.type);
+  const std::uint64_t longest_mean = most_mean_values(0) * sizeof(double);
+  // The length of a gather depends on the members of the view in which it was made.
+  const std::size_t bytes = last.gathers() ? std::min(standings.leader().mean_bytes, longest_mean)
+                                           : last.count * size_of(last.type);
   if (standings.lacks_mean(rank)) mean = allocate(bytes);
   const NodeId leader = standings.leader_rank();
   return broadcast(leader, rank == leader, calls.latest_mean(), mean, bytes, perform);
@@ -283,7 +286,7 @@ std::optional<std::vector<std::uint64_t>> synchronize(ProgramContext& context, L
     set_clock(context, standings, own, !state.empty());
     const Unlocked unlocked(context.cluster.driver, lock);
     program.way->catch_up(next, std::move(state));
-    program.calls->catch_up(own, next, std::move(mean));
+    program.calls->catch_up(own, next, std::move(mean), view.size());
   };
   if (!standings.leader().has_model)
     throw LostError("every node that had the model of the run is lost");

@@ -95,6 +95,11 @@ struct ChangeCoder::Messages {
   double total = 0, own_share = 0;  // of the weights
 };
 
+bool ChangeCoder::holds_back(const Config& config) {
+  const Codec codec = make_codec(config.shared.compression, config.shared.seed);
+  return wire_type_of(codec, ValueType::float64) == ValueType::bytes;
+}
+
 ChangeCoder::ChangeCoder(const Config& config, std::uint32_t node, ValueType type,
                          std::size_t dimension, std::size_t threads)
     : node_(node),

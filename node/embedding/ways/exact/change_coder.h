@@ -38,6 +38,8 @@ class ChangeCoder {
   ChangeCoder(const Config& config, std::uint32_t node, ValueType type, std::size_t dimension,
               std::size_t threads = 0);
 
+  // Whether the codec of these settings leaves an error e_i, which a later mix sends.
+  static bool holds_back(const Config& config);
   // The type of a message; bytes: every node needs all messages.
   ValueType wire_type() const { return wire_type_; }
   std::size_t message_bytes(std::size_t count) const;
