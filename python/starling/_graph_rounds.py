@@ -9,13 +9,10 @@ import functools
 import numbers
 import os
 from collections.abc import Callable, Hashable, Sequence
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from . import Refused, _graph_input
 from ._graph_input import Rows
-
-if TYPE_CHECKING:
-    from ._graph import Graph
 
 _BALANCE = 1e-12  # by which the weights that a node takes and gives may differ in a schedule file
 
@@ -35,7 +32,7 @@ def _is_row(row: Any) -> bool:
 
 
 def read(sources: Any, weights: Any,
-         graph_of: Callable[[Any], Graph]) -> tuple[list[Hashable], list[Rows]]:
+         graph_of: Callable[[Any], Any]) -> tuple[list[Hashable], list[Rows]]:
     """The labels, and the W of each round in the shortest period.
 
     graph_of  makes the Graph of one source, with the rule `weights`
@@ -71,7 +68,7 @@ def _labels_of(sources: Any) -> list[Hashable]:
 
 
 def _rounds_of(source: Any, labels: list[Hashable], rule: str | None,
-               graph_of: Callable[[Any], Graph]) -> list[Rows]:
+               graph_of: Callable[[Any], Any]) -> list[Rows]:
     if hasattr(source, "is_multigraph"):
         whole = type(source)()
         whole.add_nodes_from(labels)

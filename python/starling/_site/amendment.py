@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 
-from .result import DESCRIPTION, MODEL
+from .file_names import DESCRIPTION, MODEL
 
 # A node sorts the classes. So for the time of the run, a class with a declared place gets this.
 RANK, RANKS = "(#{:04}) ", re.compile(r"\(#\d{4}\) ")

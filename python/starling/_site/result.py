@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 
 from .. import Refused
 from .._library import own_library
+from .file_names import DESCRIPTION, FORMULA, MODEL, REPORT
 
 if TYPE_CHECKING:
     import pandas
@@ -24,8 +25,6 @@ if TYPE_CHECKING:
     from .prediction import Predictor
 
 VERSION = 1
-MODEL, FORMULA, REPORT = "model.safetensors", "formula.json", "report.html"
-DESCRIPTION = "description.json"
 _REPORT_NICENESS = 10
 
 
