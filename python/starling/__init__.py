@@ -562,18 +562,13 @@ class Node:
             self._exit_code = 1
             self._destroy()
 
-    def _may_be_told_to_leave(self) -> bool:
-        """A program with a handler may also learn of its notice in a way that Python cannot see."""
-        return _signals.has_sigterm() or (not self._has_finished
-                                          and callable(signal.getsignal(signal.SIGTERM)))
-
     def __enter__(self):
         return self
 
     def __exit__(self, kind, error, trace):
         if kind is None or issubclass(kind, Ended):
             self.close()
-        elif isinstance(error, SystemExit) and not error.code and self._may_be_told_to_leave():
+        elif isinstance(error, SystemExit) and not error.code and _may_be_told_to_leave(self):
             self.close(leave=True)
         elif not _signals.has_sigterm():
             self._abort()
@@ -722,6 +717,12 @@ def _warn(text: str) -> None:
     logging.getLogger("starling").warning("starling: %s", text)
 
 
+def _may_be_told_to_leave(node: Node) -> bool:
+    """A program with a handler may also learn of its notice in a way that Python cannot see."""
+    return _signals.has_sigterm() or (not node._has_finished
+                                      and callable(signal.getsignal(signal.SIGTERM)))
+
+
 def _free_node(node: int) -> None:
     """The program has dropped an open node, for example by a return from its function."""
     if _signals.has_sigterm():
@@ -741,7 +742,7 @@ def _close_at_exit():
                 node._abort()
         elif hasattr(sys, "last_type"):
             node._abort()
-        elif node._leaves_at_exit or node._may_be_told_to_leave():
+        elif node._leaves_at_exit or _may_be_told_to_leave(node):
             Node.close(node, leave=True)
         elif node._in_flight is None and _library.close_at_exit(node._node):
             node._free.detach()
@@ -806,9 +807,9 @@ def settings(config: Any, set: Mapping[str, object] = {}, *, id: Optional[int] =
     return _settings_of(_options(config, set, id, type=4, **place))
 
 
-def _settings_of(options: _library.Options) -> dict[str, Any]:
-    text = ctypes.create_string_buffer(library.starling_settings(options, None, 0) + 1)
-    library.starling_settings(options, text, len(text))
+def _settings_of(options: _library.Options, ask: Any = library.starling_settings) -> dict[str, Any]:
+    text = ctypes.create_string_buffer(ask(options, None, 0) + 1)
+    ask(options, text, len(text))
     found: dict[str, Any] = json.loads(text.value)
     if "error" in found:
         raise Refused(found["error"])

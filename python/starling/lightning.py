@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
+from ._callback import CallbackRun, checked_total
 from ._job import seed_of
-from ._torch.copies import checksum_of
-from ._torch.frameworks import Run, checked_total, moves_by_count
-from ._torch.notices import say
-from ._torch.order import reseed
-from ._torch.place import SavedJob
-from ._torch.training import _advance, _position
+from ._torch.launchers.node_setup import SavedJob
+from ._torch.log import say
+from ._torch.loop.data_order import reseed
+from ._torch.optimizers.lr_schedulers import advance, moves_by_count, position_of
+from ._torch.ranks.parameter_check import checksum_of
 
 # Lightning has two packages, and each accepts only its own callbacks.
 if not TYPE_CHECKING and "pytorch_lightning" in sys.modules and "lightning" not in sys.modules:
@@ -133,7 +133,7 @@ class StarlingCallback(Callback):
         self._config, self._total, self._reseed = config, checked_total(total), reseed
         self._options: dict[str, Any] = {"start": 0, **options}
         self._saved: dict[str, Any] | None = None
-        self._run: Run | None = None  # during the training
+        self._run: CallbackRun | None = None  # during the training
         self._schedules: list[tuple[Any, int]] = []  # with their true frequencies
         self._last_state: dict[str, Any] = {}  # from before close(), while it is saved again
         self._loaders: Any = None
@@ -166,21 +166,21 @@ class StarlingCallback(Callback):
         with warnings.catch_warnings():
             if self._schedules and math.isfinite(trainer.num_training_batches):
                 warnings.filterwarnings("ignore", "starling: .* misses any epoch")  # see below
-            run = Run("Lightning", trainer.world_size, module, trainer.optimizers, self._config,
-                      self._options, steps=_steps_of(trainer), saved=lambda _: saved,
-                      total=self._total, limit=_limit_of(trainer), reseed=self._reseed,
-                      shares_epochs=self._shares_epochs, ended=ended)
+            run = CallbackRun("Lightning", trainer.world_size, module, trainer.optimizers,
+                              self._config, self._options, steps=_steps_of(trainer),
+                              saved=lambda _: saved, total=self._total, limit=_limit_of(trainer),
+                              reseed=self._reseed, shares_epochs=self._shares_epochs, ended=ended)
         self._run, self.node = run, run.node
         self._missed_batches = 0
         if run.has_moved:
             self._missed_batches = _move_loops(trainer, self.node.optimizer_steps)
             for schedule, frequency in self._schedules:
                 if schedule.interval == "epoch":
-                    _advance(schedule.scheduler, trainer.current_epoch // frequency)
+                    advance(schedule.scheduler, trainer.current_epoch // frequency)
         self._reorder(trainer, run, saved or {})
         trainer.should_stop |= run.is_done()
 
-    def _reorder(self, trainer: Any, run: Run, saved: dict[str, Any]) -> None:
+    def _reorder(self, trainer: Any, run: CallbackRun, saved: dict[str, Any]) -> None:
         self._loaders = trainer.fit_loop._combined_loader
         order = run.order
         run.change_order(self._loaders.flattened)
@@ -221,7 +221,7 @@ class StarlingCallback(Callback):
                 self._run.follow(schedule.scheduler, frequency)
             elif self._run.has_moved:  # a scheduler cannot go back, so one that is ahead waits
                 count = _steps_of(trainer) if schedule.interval == "step" else trainer.current_epoch
-                is_ahead = _position(schedule.scheduler) > count // frequency
+                is_ahead = position_of(schedule.scheduler) > count // frequency
                 schedule.frequency = _NEVER if is_ahead else frequency
 
     def on_train_batch_end(self, trainer: Any, module: Any, outputs: Any, *_: Any) -> None:

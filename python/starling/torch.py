@@ -5,32 +5,32 @@
     node.close()                                                # one model in all processes
 """
 
-import contextlib
 import functools
 import numbers
 import warnings
 from collections.abc import Sequence
+from contextlib import nullcontext
 from typing import Any
 
 from . import Node, Refused
-from ._library import OK, library
-from ._torch import closing, joining
-from ._torch.door import Door
-from ._torch.follower import Follower
-from ._torch.forming import team_of
-from ._torch.front import LeadFront
-from ._torch.host import Host, open_places
-from ._torch.metrics import Metrics
-from ._torch.place import Place
-from ._torch.replica import Replica, Rhythm, as_list, require_count
-from ._torch.team import Team
-from ._torch.torchrun import hide_launcher, hide_other_hosts
-from ._torch.training import Training
+from ._library import library
+from ._torch.follower_rank import Follower
+from ._torch.host import Host, find_host, open_hosts
+from ._torch.launchers.node_setup import NodeSetup
+from ._torch.launchers.torchrun import hide_launcher, hide_other_hosts
+from ._torch.lead_rank import Lead
+from ._torch.loop.loop_methods import require_count
+from ._torch.mixing.attached_model import AttachedModel
+from ._torch.mixing.schedule import MixSchedule
+from ._torch.node_api import NodeApi
+from ._torch.optimizers.training_state import Training
+from ._torch.ranks.node_sharing import replica_of
+from ._torch.ranks.replica import Replica
 
 __all__ = ["FurtherModel", "ModelNode", "attach", "hide_launcher", "hide_other_hosts"]
 
 
-class ModelNode(LeadFront, Node):
+class ModelNode(Lead, Node):
     """A node that mixes a model after every `every` steps of its optimizer. See attach()."""
 
     _leaves_at_exit = True  # the others may have more batches
@@ -38,42 +38,23 @@ class ModelNode(LeadFront, Node):
     def __init__(self, model: Any, config: Any, every: int, overlap: bool, *, optimizer: Any = (),
                  fragments: int = 1, slow_links: bool = False, weight: Any = 1.0,
                  start: Any = "equal", stateful: Sequence[Any] = (), steps: int | None = None,
-                 formed: tuple[Team, Place] | None = None, **node: Any) -> None:
-        team, place = formed or (
-            Team(as_list(model), Training(as_list(optimizer), as_list(stateful))),
-            Place(config, node, slow_links))
-        door = Door(self, lambda: self._node, lambda: self._free.alive, lambda: self._check(OK),
-                    self._start, self._wait, self._while_waiting, self._marked_mean,
-                    self._lent_state, self._abort, self._choose_seed, self._weight_by_speed,
-                    lambda: self._notes, self._waiting_at_end, self._finish, self._close)
-        with team.crew.turn("attach()", door, False) if team.crew else contextlib.nullcontext():
+                 formed: tuple[Replica, NodeSetup] | None = None, **node: Any) -> None:
+        replica, setup = formed or (
+            Replica(_as_list(model), Training(_as_list(optimizer), _as_list(stateful))),
+            NodeSetup(config, node, slow_links))
+        self._api = api = NodeApi(
+            self, replica.rpc, lambda: self._node, lambda: self._free.alive, self._check,
+            self._start, self._wait, self._while_waiting, self._marked_mean, super()._give_state,
+            self._lent_state, self._abort, self._choose_seed, self._set_changes,
+            self._weight_by_speed, lambda: self._notes, self._waiting_at_end, self._finish,
+            self._close)
+        with api.rpc.turn("attach()", api.abort, api.figures, False) if api.rpc else nullcontext():
             require_count("every", every)
             require_count("fragments", fragments, every)
-            self._replica = Replica(team, Rhythm(int(every), int(fragments)), weight)
-            self._host = host = Host(door, self._replica, place, config, overlap, slow_links, start)
-            self._metrics = Metrics(host)
-            if host.can.means:
-                place.options.update(start=start, state=functools.partial(joining.offered, host))
-            with host.meeting or contextlib.nullcontext():
-                super().__init__(config, host.stream.read(), **place.options)
-            try:
-                if host.can.in_place:
-                    self._set_changes(0.0, host.statistics)
-                with host.at_start():
-                    joining.begin_first(host, start, steps)
-                team.equalize_peers()
-            except BaseException:
-                super().close(leave=True)
-                raise
-        self._begin_mixing(self.after_step)
-        open_places[place.address] = host
-
-    def after_step(self, *_: Any) -> None:
-        """Counts a step, and mixes if that is due. The attached optimizer calls this itself.
-
-        Errors  Ended, Lost, Refused
-        """
-        self._host.after_step()
+            self._host = Host(api, replica, setup, MixSchedule(int(every), int(fragments)),
+                              weight=weight, overlap=overlap, slow_links=slow_links, start=start)
+            first = self._host.open(functools.partial(super().__init__, config), start, steps)
+        self._begin_mixing(first)
 
     def mean(self, value: Any, *, weight: float = 1.0, channel: int = 1) -> Any:
         """The exact mean of a metric over all processes. It waits for a mix that is in flight.
@@ -82,37 +63,30 @@ class ModelNode(LeadFront, Node):
                 tensor or array, which is changed in place and returned
         Errors  Ended, Lost, Refused
         """
-        return self._metrics.mean(value, weight, channel)
+        return self._host.mean(value, weight, channel)
 
     @property
     def progress(self) -> int:
         """The steps of the optimizers of all hosts. All ranks of a replica read the same number."""
-        crew = self._host.crew
-        return crew.figures["progress"] if crew and crew.figures and not crew.call \
-            else max(super().progress, self._host.assumed_progress, self._host.loaded_progress)
+        figures = self._api.common_figures()
+        return figures["progress"] if figures \
+            else max(super().progress, self._host.least_progress())
 
     def _follows_clock(self) -> bool:
-        return any(replica.training.follows_clock for replica in self._host.replicas)
+        return self._host.follows_clock()
 
     def _start(self, function: Any, owner: object, *arguments: Any) -> None:
-        """The program has not asked for a slice in flight, so that must not refuse its calls."""
-        if self._host.slices and not self._host.stream.is_carrier():
-            self._host.stream.receive()
-            if function not in (library.starling_start, library.starling_start_part):
-                self._host.end_rest()
+        self._host.before_call(function in (library.starling_start, library.starling_start_part))
         super()._start(function, owner, *arguments)
 
     def offer_state(self) -> None:
-        self._host.end_rest()
-        self._give_state()
+        self._host.offer_state()
 
     def _give_state(self) -> None:
-        if self._host.admits and not self._host.stream.is_carrier():
-            with self._host.turn("offer_state()", needed=self._host.is_sharded):
-                super()._give_state()
+        self._host.give_state()
 
     def _offer(self, state: Any) -> None:
-        self._check(self._host.door.offer(state))
+        self._api.offer(state)
 
     def close(self, *, leave: bool = False, end: bool = False) -> int:
         """Waits for the processes that still train, and leaves one model in all of them.
@@ -125,28 +99,21 @@ class ModelNode(LeadFront, Node):
 
         Returns the exit code of starling-node: 0 for success. The optimizer no longer mixes.
         """
-        return closing.close(self._host, self._replica, leave, end)
+        return self._host.close(self._model, leave, end)
 
     def _while_waiting(self) -> None:
-        if self._host.stream.is_carrier():
-            return self._pass_on_advice()
-        self._require_time()
-        joining.refuse_other_model(self._host)
-        crew = self._host.crew
-        if crew and crew.call:
-            crew.tell("idle")  # the other ranks may now handle signals
-        if crew and crew.call or not self._host.is_sharded:
-            self._give_state()
+        if not self._host.in_background():
+            self._require_time()
+            self._host.while_waiting()
         self._pass_on_advice()
-        self._metrics.name_lone_call()
 
     def _explained(self, key: str, text: str) -> str:
-        if key == "long_wait" and self._metrics.since is not None:
+        if key == "long_wait" and self._host.waits_in_mean():
             return f"{text}, in node.mean(); all processes must make this call"
         return text
 
     def _before_end(self) -> None:
-        self._host.stream.stop()
+        self._host.before_end()
 
     def _abort(self) -> None:
         if hasattr(self, "_free"):  # attach() may fail before the node opens
@@ -158,36 +125,24 @@ class ModelNode(LeadFront, Node):
 
 
 # Two nodes would wait for each other forever if their processes took turns in different orders.
-class FurtherModel(LeadFront):
+class FurtherModel(Lead):
     """What a second attach() to the same job returns. The first node mixes this model, too.
 
     Attributes such as id, step, mean() and stats() are those of that node.
     """
 
-    def __init__(self, host: Host, replica: Replica, start: str | int) -> None:
-        self._host, self._replica = host, replica
-        joining.begin_further(host, replica, start)
-        self._begin_mixing(self.after_step)
+    def __init__(self, host: Host, node: Node, model: AttachedModel) -> None:
+        self._host, self._first = host, node
+        self._begin_mixing(model)
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
             raise AttributeError(name)
-        return getattr(self._host.node, name)
-
-    def after_step(self, *_: Any) -> None:
-        """Counts a step, and mixes if that is due. The attached optimizer calls this itself.
-
-        Errors  Ended, Lost, Refused
-        """
-        with self._host.turn("a step", assemble=False):
-            if self._replica.note_step():
-                self._team.require_copies()
-                self._replica.side.mix(self.weight)
-                self._replica.rhythm.restart(self._replica.rhythm.mix + 1)
+        return getattr(self._first, name)
 
     def close(self, *, leave: bool = False, end: bool = False) -> int:
         """As ModelNode.close(). The node ends with its last model, or with `leave` or `end`."""
-        return closing.close(self._host, self._replica, leave, end)
+        return self._host.close(self._model, leave, end)
 
     __enter__ = Node.__enter__
 
@@ -195,7 +150,7 @@ class FurtherModel(LeadFront):
         if kind is None:
             self.close()
         else:
-            self._host.node.__exit__(kind, error, trace)
+            self._first.__exit__(kind, error, trace)
 
 
 def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None = None,
@@ -234,45 +189,40 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
                 torchrun needs none of them
     Errors      Refused, Lost; optimizer.step() raises Ended when another node has ended the run
     """
-    place = Place(config, node, slow_links)
+    setup = NodeSetup(config, node, slow_links)
     if every is None:
-        every = place.usual.every
+        every = setup.defaults.every
     require_count("every", every)
     if fragments is None:
-        fragments = min(place.usual.fragments, every)
+        fragments = min(setup.defaults.fragments, every)
     if steps is not None and not (isinstance(steps, numbers.Integral) and steps >= 0):
         raise Refused(f"steps = {steps!r}: expected a whole number from 0 on")
-    if optimizer is not None and not as_list(optimizer):
+    if optimizer is not None and not _as_list(optimizer):
         raise Refused("the list of optimizers is empty")
-    models = as_list(model)
-    training = Training([] if optimizer is None else as_list(optimizer), as_list(stateful))
+    models = _as_list(model)
+    training = Training([] if optimizer is None else _as_list(optimizer), _as_list(stateful),
+                        keeps_steps=bool(own_steps), shares_moments=bool(share_moments))
     if training.optimizers and not training.trains(models):
         warnings.warn("starling: the optimizer has no parameter of the model; make it after "
                       "fully_shard(), or, if it trains master weights, attach a "
                       "torch.nn.ParameterList of those", stacklevel=2)
-    found = open_places.get(place.address)
-    host, crew = (found, found.crew) if isinstance(found, Host) else (None, found)
-    is_further = host or crew and not crew.has_ended
-    team = Team(models, training, crew) if is_further else team_of(models, training, place, group)
-    team.saved_steps, team.keeps_steps = steps, bool(own_steps)
-    team.shares_moments = bool(share_moments)
-    if team.crew and not team.crew.group.leads:
-        follower: Any = Follower(team, weight)
-        open_places[place.address] = team.crew
+    host, rpc = find_host(setup)
+    is_further = host or rpc and not rpc.has_ended
+    replica = Replica(models, training, rpc) if is_further \
+        else replica_of(models, training, setup, group)
+    replica.note_checkpoint(steps)
+    if replica.rpc and not replica.rpc.group.leads:
+        follower: Any = Follower(replica, weight)
+        open_hosts[setup.address] = replica.rpc
         return follower
     if host is None:
-        return ModelNode(model, config, every, overlap or place.usual.overlap,
+        return ModelNode(model, config, every, overlap or setup.defaults.overlap,
                          fragments=fragments, slow_links=slow_links, weight=weight, start=start,
-                         steps=steps, formed=(team, place))
-    with host.turn("attach()", assemble=False):
-        can = host.can
-        simple = can.means and can.plain and can.waits and place.shared == host.place.shared
-        if not simple or overlap or fragments != 1:
-            raise Refused("a second attach() at the place of an open node needs the same settings, "
-                          "without overlap, fragments, codec or outer optimizer; attach both at "
-                          "once: attach([first, second], [first_optimizer, second_optimizer], ...)")
-        team.require_copies()
-        training.steps = steps or 0
-        if start not in ("equal", "mean", *range(host.node.size)):
-            raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')
-        return FurtherModel(host, Replica(team, Rhythm(int(every), 1), weight), start)
+                         steps=steps, formed=(replica, setup))
+    training.steps = steps or 0
+    return FurtherModel(host, *host.attach_further(
+        replica, setup, MixSchedule(int(every), fragments), weight, start, overlap))
+
+
+def _as_list(value: Any) -> list[Any]:
+    return list(value) if isinstance(value, (list, tuple)) else [value]

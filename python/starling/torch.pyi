@@ -5,13 +5,13 @@ from typing import Any, Protocol, TypeAlias, overload
 import torch
 
 from . import Node, _ArrayT, _Number, _Path, _Start, _Weight
-from ._torch.epochs import EpochSampler
 from ._torch.host import Host
-from ._torch.place import Place
-from ._torch.replica import Replica
-from ._torch.team import Team
-from ._torch.torchrun import hide_launcher as hide_launcher
-from ._torch.torchrun import hide_other_hosts as hide_other_hosts
+from ._torch.launchers.node_setup import NodeSetup
+from ._torch.launchers.torchrun import hide_launcher as hide_launcher
+from ._torch.launchers.torchrun import hide_other_hosts as hide_other_hosts
+from ._torch.loop.sampler import EpochSampler
+from ._torch.mixing.attached_model import AttachedModel
+from ._torch.ranks.replica import Replica
 
 __all__ = ["FurtherModel", "ModelNode", "attach", "hide_launcher", "hide_other_hosts"]
 
@@ -49,14 +49,14 @@ class ModelNode(_Attached, Node):
                  optimizer: _Optimizers = ..., fragments: int = 1, slow_links: bool = False,
                  weight: _Weight = 1.0, start: _Start = "equal",
                  stateful: Sequence[_Stateful] = ..., steps: int | None = None,
-                 formed: tuple[Team, Place] | None = None,
+                 formed: tuple[Replica, NodeSetup] | None = None,
                  id: int | None = ..., meet: _Path | None = ..., out: _Path | None = ...,
                  set: Mapping[str, object] = ...) -> None: ...
     def after_step(self, *_: object) -> None: ...
     def close(self, *, leave: bool = False, end: bool = False) -> int: ...
 
 class FurtherModel(_Attached):
-    def __init__(self, host: Host, replica: Replica, start: _Start) -> None: ...
+    def __init__(self, host: Host, node: Node, model: AttachedModel) -> None: ...
     def after_step(self, *_: object) -> None: ...
     def close(self, *, leave: bool = False, end: bool = False) -> int: ...
     def __enter__(self) -> FurtherModel: ...

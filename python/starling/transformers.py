@@ -12,9 +12,9 @@ import torch
 from transformers import Trainer, TrainerCallback
 
 from . import Refused
-from ._torch.frameworks import Run, checked_total
-from ._torch.notices import say
-from ._torch.order import reseed
+from ._callback import CallbackRun, checked_total
+from ._torch.log import say
+from ._torch.loop.data_order import reseed
 
 
 def _checkpoint_of(args: Any, state: Any) -> pathlib.Path:
@@ -87,7 +87,7 @@ class StarlingCallback(TrainerCallback):
         self._config, self._total, self._reseed = config, checked_total(total), reseed
         self._options: dict[str, Any] = {"start": 0, **options}
         self._shares_folder = False
-        self._run: Run | None = None  # during the training
+        self._run: CallbackRun | None = None  # during the training
         self._losses: _Losses | None = None  # if global_step has moved
         self.node: Any = None
 
@@ -97,10 +97,10 @@ class StarlingCallback(TrainerCallback):
     def on_train_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         if self._shares_epochs and state.global_step and not args.ignore_data_skip:
             raise Refused("share_epochs needs ignore_data_skip=True in TrainingArguments to resume")
-        run = Run("Trainer", args.world_size, parts["model"], parts["optimizer"], self._config,
-                  self._options, steps=state.global_step, total=self._total, limit=state.max_steps,
-                  saved=lambda node: _saved_state(args, state, node), reseed=self._reseed,
-                  shares_epochs=self._shares_epochs)
+        run = CallbackRun("Trainer", args.world_size, parts["model"], parts["optimizer"],
+                          self._config, self._options, steps=state.global_step, total=self._total,
+                          limit=state.max_steps, saved=lambda node: _saved_state(args, state, node),
+                          reseed=self._reseed, shares_epochs=self._shares_epochs)
         self._run, self.node = run, run.node
         has_moved = state.global_step != self.node.optimizer_steps
         self._losses = _Losses(self.node.optimizer_steps) if has_moved else None

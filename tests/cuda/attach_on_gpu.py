@@ -56,7 +56,7 @@ def train(host, rank, kind, device, options, folder):
     torch.set_num_threads(1)
     if on_gpu := device.type == "cuda":
         torch.cuda.set_device(device)
-    starling._torch.device.BUCKET_BYTES = 1 << 14
+    starling._torch.tensors.gpu_copies.BUCKET_BYTES = 1 << 14
     torch.manual_seed(1)
     model = torch.nn.Sequential(torch.nn.Linear(64, 256), torch.nn.Tanh(), torch.nn.Linear(256, 8))
     batches = torch.randn(2, STEPS, 32, 64).to(device)

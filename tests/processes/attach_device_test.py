@@ -13,9 +13,9 @@ torch_environment.enter()
 
 import torch  # noqa: E402 (in the Python that has torch)
 from harness import ROOT, patience, skip, until  # noqa: E402
-from starling._torch.device import BUCKET_BYTES  # noqa: E402
-from starling._torch.stream import stream_of  # noqa: E402
-from starling._torch.tensors import Flat, slots_of  # noqa: E402
+from starling._torch.mixing.staging import staging_for  # noqa: E402
+from starling._torch.tensors.flat import Flat, slots_of  # noqa: E402
+from starling._torch.tensors.gpu_copies import BUCKET_BYTES  # noqa: E402
 from torch_jobs import WAYS, Job, attach, network  # noqa: E402
 
 if torch.__version__ < "2":
@@ -151,7 +151,7 @@ class Device(Job):
             mixing = types.SimpleNamespace(wait=lambda _: None)
             node = types.SimpleNamespace(start=lambda *_, **__: mixing)
             door = types.SimpleNamespace(node=node, while_waiting=lambda: None)
-            stream = stream_of(flat, torch.float32, 1, door)
+            stream = staging_for(flat, torch.float32, 1, door)
             stream.send(0, 1.0)
             stream.apply()
             return flat.size, dict(gpu.counts), gpu.all_faults()

@@ -14,7 +14,7 @@ import starling.torch  # noqa: E402 (in the Python that has torch)
 import torch  # noqa: E402
 from harness import until  # noqa: E402
 from sites import Sites  # noqa: E402
-from starling._torch.place import Place  # noqa: E402
+from starling._torch.launchers.node_setup import NodeSetup  # noqa: E402
 from torch_jobs import Job, Replicas, attach, network, sgd, train, values  # noqa: E402
 
 ONE_PEER = {"shared.topology.kind": "hypercube_exchange", "shared.mixing.steps": 1}
@@ -33,13 +33,13 @@ class OpenPlace(Job):
                                          (None, {}, {"STARLING_LOCAL_JOIN": "127.0.0.1:7"}),
                                          (config, {}, {})):
             with self.subTest(options), mock.patch.dict(os.environ, self.LAUNCHER | variables):
-                place = Place(file, options, slow_links=True)
+                place = NodeSetup(file, options, slow_links=True)
                 place.choose_replica(leads=True)
                 self.assertIsNone(place.meeting())
                 self.assertEqual((place.options["id"], place.options["meet"]), (None, None))
                 self.assertNotIn("shared.topology.nodes", place.options["set"])
                 self.assertEqual(place.options["set"]["shared.compression.codec"], "lattice")
-        self.assertFalse(Place(config, {"set": {"local.join": ""}}, slow_links=False).is_open)
+        self.assertFalse(NodeSetup(config, {"set": {"local.join": ""}}, slow_links=False).is_open)
 
     def test_sites_train_under_a_launcher_without_its_store(self):
         sites = Sites(self, 2)

@@ -24,11 +24,12 @@ import torch  # noqa: E402
 import torch.distributed as dist  # noqa: E402
 from harness import skip, until  # noqa: E402
 from starling._library import OK, REFUSED, library  # noqa: E402
-from starling._torch import device, notices  # noqa: E402
-from starling._torch.order import reseed  # noqa: E402
-from starling._torch.packing import pack, unpack  # noqa: E402
-from starling._torch.shares import Share  # noqa: E402
-from starling._torch.training import Training  # noqa: E402
+from starling._torch import log  # noqa: E402
+from starling._torch.loop.data_order import reseed  # noqa: E402
+from starling._torch.optimizers.training_state import Training  # noqa: E402
+from starling._torch.ranks.shard_layout import ShardLayout  # noqa: E402
+from starling._torch.tensors import gpu_copies  # noqa: E402
+from starling._torch.tensors.serialization import pack, unpack  # noqa: E402
 from torch import nn  # noqa: E402
 from torch.nn.parallel import DistributedDataParallel  # noqa: E402
 from torch_jobs import Job, attach, network, refusal, sgd, train  # noqa: E402
@@ -85,7 +86,7 @@ class Shards(Job):
             if host == 0 and ranks > 1:
                 join_ranks(on_device, worker, ranks)
                 mesh = dist.init_device_mesh("cpu", (2, 2), mesh_dim_names=("a", "b"))
-                device.BUCKET_BYTES = 4 * 37  # no row ends with a bucket
+                gpu_copies.BUCKET_BYTES = 4 * 37  # no row ends with a bucket
                 if on_device:
                     counted_device.install_streams()
             model = self.of_all_kinds(mesh)
@@ -112,7 +113,7 @@ class Shards(Job):
             tensor = types.SimpleNamespace(
                 shape=(rows,), device_mesh=mesh, to_local=lambda: own, is_complex=lambda: False,
                 placements=[_StridedShard(0, split_factor=counts[1]), Shard(0)])
-            self.assertEqual(list(Share(tensor).indices[0]), own.tolist(), (rows, counts))
+            self.assertEqual(list(ShardLayout(tensor).indices[0]), own.tolist(), (rows, counts))
 
         for rows, counts in itertools.product([*range(1, 30), 50257], ((3, 2), (4, 2), (2, 3))):
             for coordinate in itertools.product(*map(range, counts)):
@@ -220,7 +221,7 @@ class Waits(Job):
             if found := re.search(r"rank (\d) has waited .* s in (.*) for", record.getMessage()):
                 (self.folder / " ".join(found.groups())).touch()
 
-        notices.LONG_WAIT = 0.1
+        log.LONG_WAIT = 0.1
         logging.getLogger("starling").addFilter(note)
 
     def await_file(self, name):

@@ -20,7 +20,7 @@ import torch  # noqa: E402
 from attach_ranks_test import KINDS, whole, wrapped  # noqa: E402
 from harness import label, scratch, until  # noqa: E402
 from job_test import EXACT, IN_STEP, PAIRWISE, PATIENT, WAYS, listen, tell, wait_for  # noqa: E402
-from starling._torch.slices import LARGE  # noqa: E402
+from starling._torch.mixing.slices import LARGE  # noqa: E402
 from torch.optim import lr_scheduler  # noqa: E402
 from torch_jobs import Job, attach, network, refusal, sgd, train, values  # noqa: E402
 

@@ -17,8 +17,8 @@ import gpu_host  # noqa: E402 (in the Python that has torch)
 import starling.torch  # noqa: E402
 import torch  # noqa: E402
 from harness import ROOT, patience, skip, until  # noqa: E402
-from starling._torch.packing import pack, unpack  # noqa: E402
-from starling._torch.training import Training  # noqa: E402
+from starling._torch.optimizers.training_state import Training  # noqa: E402
+from starling._torch.tensors.serialization import pack, unpack  # noqa: E402
 from torch.optim import lr_scheduler  # noqa: E402
 from torch_jobs import (Job, Replicas, attach, loss_of, network, refusal, sgd, train,  # noqa: E402
                         values)

@@ -21,8 +21,8 @@ from frameworks_test import (LIGHTNING, ROWS, require, wait_for, watch_lightning
                              watch_trainer)
 from harness import label  # noqa: E402
 from job_test import PAIRWISE, WAYS  # noqa: E402
-from starling._torch.duties import chief_of  # noqa: E402
-from starling._torch.slices import LARGE  # noqa: E402
+from starling._torch.loop.chief_and_stop import chief_of  # noqa: E402
+from starling._torch.mixing.slices import LARGE  # noqa: E402
 from torch_jobs import attach, network, place, refusal, sgd, train, values  # noqa: E402
 
 ALONE = {"shared.topology.kind": "path"}
@@ -91,7 +91,7 @@ class Loop(Jobs):
                 self.assertIn("interval = 0", refusal(node.passed, 0))
                 for _ in node.steps(math.inf):
                     train(model, optimizer, me, [0])
-                    seen.append((node._outlook.progress[1], node.passed(10), node.passed(10)))
+                    seen.append((node._job_status.progress[1], node.passed(10), node.passed(10)))
                     if me == 2 and node.progress >= 100:
                         node.stop()
             return seen, node.is_chief, values(model)
@@ -257,19 +257,19 @@ class Callbacks:
         def work(me):
             def pace(node, model):
                 if len(model.seen.losses) == 6:
-                    tell(f"made-{me}", node._latest_outlook().claims[ROWS].blocks)
+                    tell(f"made-{me}", node._latest_status().claims[ROWS].blocks)
                     wait_for(node, lambda: os.path.exists("made-1"))
                     node.stop()
 
-            def begin(node, share=starling._torch.frameworks.share_epochs):
+            def begin(node, share=starling._callback.share_epochs):
                 def heard():
-                    claims, file = node._latest_outlook().claims.get(ROWS), self.folder / "made-0"
+                    claims, file = node._latest_status().claims.get(ROWS), self.folder / "made-0"
                     return file.exists() and claims and claims.blocks == int(file.read_bytes())
 
                 wait_for(node, lambda: me == 0 or heard())
                 return share
 
-            starling._torch.frameworks.share_epochs = lambda node, *rest: begin(node)(node, *rest)
+            starling._callback.share_epochs = lambda node, *rest: begin(node)(node, *rest)
             return self.watch(me, 100, {"share_epochs": True, **place(me, 2, PAIRWISE)}, pace)
 
         first, second = self.run_all(2, work)

@@ -18,7 +18,7 @@ import gpu_host  # noqa: E402 (in the Python that has torch)
 import starling.torch  # noqa: E402
 import torch  # noqa: E402
 from harness import ROOT, run, until  # noqa: E402
-from starling._torch.tensors import Slot  # noqa: E402
+from starling._torch.tensors.flat import Slot  # noqa: E402
 from torch_jobs import Job, network, refusal, train, values  # noqa: E402
 
 gpu_host.install()

@@ -10,7 +10,8 @@ import torch_environment
 torch_environment.enter()
 
 import torch  # noqa: E402 (in the Python that has torch)
-from starling._torch import tensors  # noqa: E402
+from starling._torch.tensors import rounding  # noqa: E402
+from starling._torch.tensors.flat import Flat, slots_of  # noqa: E402
 from torch_jobs import Job, attach, values  # noqa: E402
 
 SIZE, STEPS = 2000, 12
@@ -39,7 +40,7 @@ def progress(tensor, steps):
 def written(dtype, wide, cuts=(), start=0.0, **options):
     model = ones(dtype, size=len(wide))
     model[0].data.fill_(start)
-    flat = tensors.Flat(tensors.slots_of([model], caches=False))
+    flat = Flat(slots_of([model], caches=False))
     for begin, end in zip((0, *cuts), (*cuts, len(wide))):
         flat.write(wide[begin:end], begin, **options)
     return model[0].detach()
@@ -47,7 +48,7 @@ def written(dtype, wide, cuts=(), start=0.0, **options):
 
 class Writing(unittest.TestCase):
     def test_each_value_is_right_on_average_and_becomes_a_neighbor(self):
-        for dtype in tensors.HALF:
+        for dtype in rounding.HALF:
             eps, tiny = torch.finfo(dtype).eps, torch.finfo(dtype).tiny
             low, gap = torch.tensor([(1, eps), (-1, -eps), (2 - eps, eps), (0, tiny * eps),
                                      (0, -tiny * eps)], dtype=torch.float64).T
@@ -58,13 +59,13 @@ class Writing(unittest.TestCase):
                 self.assertLess((ups.mean(0) - share).abs().max(), 0.07)
 
     def test_a_sum_of_two_half_values_is_unbiased(self):
-        for dtype in tensors.HALF:
+        for dtype in rounding.HALF:
             change = torch.full((SIZE,), torch.finfo(dtype).eps / 3, dtype=dtype)
             total = written(dtype, change, start=1, add=1)
             self.assertAlmostEqual(progress(total, 1), 1, delta=0.1)
 
     def test_exact_values_stay_and_finite_ones_do_not_overflow(self):
-        for dtype in tensors.HALF:
+        for dtype in rounding.HALF:
             every = torch.arange(-2**15, 2**15).to(torch.int16).view(dtype)
             result = written(dtype, every.float())
             self.assertTrue(torch.equal(result.isnan(), every.isnan()))
@@ -76,7 +77,7 @@ class Writing(unittest.TestCase):
     def test_pieces_do_not_matter_and_the_generator_is_not_used(self):
         wide, state = torch.linspace(-3, 3, SIZE), torch.get_rng_state()
         whole = written(torch.bfloat16, wide, seed=5)
-        with mock.patch.object(tensors, "_PIECE_ON_HOST", 300):
+        with mock.patch.object(rounding, "_PIECE_ON_HOST", 300):
             for given in (wide, wide.double()):
                 self.assertTrue(
                     torch.equal(written(torch.bfloat16, given, (1, 777), seed=5), whole))
@@ -92,8 +93,8 @@ class Writing(unittest.TestCase):
             given = given.nan_to_num(0.0, torch.inf, -torch.inf)
             for add in (0, 1, -1):
                 found, expected = every.clone(), every.clone()
-                tensors.write_unbiased(found, given, 7, 2**33 + 5, add=add)
-                tensors.write_unbiased(expected, given.double(), 7, 2**33 + 5, add=add)
+                rounding.write_unbiased(found, given, 7, 2**33 + 5, add=add)
+                rounding.write_unbiased(expected, given.double(), 7, 2**33 + 5, add=add)
                 self.assertTrue(torch.equal(found.isnan(), expected.isnan()))
                 self.assertTrue(torch.equal(*(one[~found.isnan()].view(torch.int16)
                                               for one in (found, expected))))
@@ -101,7 +102,7 @@ class Writing(unittest.TestCase):
     def test_autograd_notices_the_change(self):
         weight = torch.ones(3, dtype=torch.bfloat16, requires_grad=True)
         loss = (weight * weight).sum()
-        tensors.write_unbiased(weight.detach(), torch.ones(3), 0, 0, add=1)
+        rounding.write_unbiased(weight.detach(), torch.ones(3), 0, 0, add=1)
         self.assertRaisesRegex(RuntimeError, "inplace", loss.backward)
 
 
@@ -126,7 +127,7 @@ class Mixing(Job):
         """Each process has given a list of tensors."""
         self.assert_one_model(results)
         for tensor in results[0]:
-            if tensor.dtype in tensors.HALF:
+            if tensor.dtype in rounding.HALF:
                 self.assertAlmostEqual(progress(tensor, steps), 1, delta=0.1)
                 if steps > 1:  # with the same noise in each mix, most values would never rise
                     self.assertLess((tensor == 1).float().mean(), 0.3)
@@ -140,20 +141,20 @@ class Mixing(Job):
 
     def test_overlap_keeps_the_progress(self):
         for options in ({"overlap": True}, {"fragments": 2, "every": 2}):
-            _, closed = zip(*self.run_all(3, pushed, tensors.HALF, {}, options))
+            _, closed = zip(*self.run_all(3, pushed, rounding.HALF, {}, options))
             self.assert_progress(closed)
 
     @unittest.skipUnless(CAN_FAKE, "this PyTorch cannot fake a device")
     def test_a_device_rounds_as_the_host_does_and_does_not_wait(self):
         def work(me, options):
-            states = pushed(me, tensors.HALF, {}, options, on_device=me == 1)
+            states = pushed(me, rounding.HALF, {}, options, on_device=me == 1)
             return *states, fake_device.gpu.all_faults()
 
         def blocks(_):
             fake_device.install()
             half, wide = (fake_device.on_device(torch.ones(9, dtype=dtype))
                           for dtype in (torch.bfloat16, torch.float32))
-            tensors.write_unbiased(half, wide, 0, 0, add=1)
+            rounding.write_unbiased(half, wide, 0, 0, add=1)
             return dict(fake_device.gpu.counts)
 
         for options in ({}, {"overlap": True}):
@@ -178,7 +179,7 @@ class Mixing(Job):
 
     def test_close_is_unbiased_and_gives_equal_bits_after_unequal_steps(self):
         def work(me):
-            model = ones(*tensors.HALF)
+            model = ones(*rounding.HALF)
             model.register_buffer("level", torch.ones(SIZE, dtype=torch.bfloat16))
             average = copy.deepcopy(model)
             with attach(me, 3, model, None, every=100, stateful=[average]) as node:
@@ -192,7 +193,7 @@ class Mixing(Job):
 
     def test_close_gives_equal_bits_after_unequal_counts_of_mixes(self):
         def work(me, keys):
-            model = ones(*tensors.HALF)
+            model = ones(*rounding.HALF)
             model.register_buffer("level", torch.ones(SIZE, dtype=torch.bfloat16))
             with attach(me, 3, model, None, keys) as node:
                 for _ in range(2 + 3 * min(me, 1)):
@@ -206,7 +207,7 @@ class Mixing(Job):
 
     def test_a_resumed_job_rounds_as_one_that_never_stopped(self):
         def work(me, steps):
-            model, file = ones(*tensors.HALF), self.folder / f"{me}.pt"
+            model, file = ones(*rounding.HALF), self.folder / f"{me}.pt"
             model.register_buffer("level", torch.ones(SIZE, dtype=torch.bfloat16))
             with attach(me, 3, model, None, overlap=True) as node:
                 if steps.start:

@@ -21,9 +21,9 @@ import starling  # noqa: E402 (in the Python that has torch)
 import torch  # noqa: E402
 from attach_open_test import Hosts, tell  # noqa: E402
 from harness import run, until  # noqa: E402
-from starling._torch import slices  # noqa: E402
-from starling._torch.door import Door  # noqa: E402
-from starling._torch.slices import LARGE  # noqa: E402
+from starling._torch.mixing import slices  # noqa: E402
+from starling._torch.mixing.slices import LARGE  # noqa: E402
+from starling._torch.node_api import NodeApi  # noqa: E402
 from torch_jobs import refusal  # noqa: E402
 
 STEPS = 12
@@ -208,7 +208,7 @@ class Join(Hosts):
 
         def second():
             with mock.patch.object(starling, "_PAUSE", 1), mock.patch.object(
-                    Door, "take_joined_state", side_effect=AssertionError("it has arrived")):
+                    NodeApi, "take_joined_state", side_effect=AssertionError("it has arrived")):
                 return refusal(host, "second", 3, 1)
 
         first = self.start(host, "first", 1, 8 * LARGE)

@@ -17,7 +17,7 @@ torch_environment.enter()
 import starling.torch  # noqa: E402 (in the Python that has torch)
 import torch  # noqa: E402
 from harness import ROOT, until  # noqa: E402
-from starling._torch import packing  # noqa: E402
+from starling._torch.tensors import serialization  # noqa: E402
 from torch import nn  # noqa: E402
 from torch_jobs import (Job, Replicas, attach, loss_of, network, refusal, sgd, train,  # noqa: E402
                         values)
@@ -413,14 +413,54 @@ class Tensors(Job):
                 self.assertLess(growth, 2.5, options)
 
 
+class Bytes(Job):
+    """The gather and the broadcast of the library."""
+
+    def among_three(self, calls, keys={}):
+        def work(me):
+            with attach(me, 3, network(), None, keys) as node:
+                return calls(me, node._api)
+
+        return self.run_all(3, work)
+
+    def test_any_bytes_arrive_as_they_are(self):
+        given = torch.randint(256, (3, 700_001), dtype=torch.uint8)  # also those of NaN
+
+        def calls(me, api):
+            data = given[me].clone()
+            api.broadcast(data, me == 2, 7)
+            return torch.equal(data, given[2]), api.gather(given[me].numpy().tobytes(), 7)
+
+        rows = {me: row.numpy().tobytes() for me, row in enumerate(given)}
+        for keys in ({}, {"shared.synchrony.mode": "pairwise"}, {"shared.mixing.steps": 1}):
+            self.assertTrue(self.among_three(calls, keys) == [(True, rows)] * 3, keys)
+
+    def test_a_host_in_a_later_call_is_left_out(self):
+        def calls(me, api):
+            first = api.gather(bytes([me]), 7) if me != 1 else None
+            return first, api.gather(b"", 8)
+
+        early, late = {0: b"\0", 2: b"\2"}, dict.fromkeys(range(3), b"")
+        self.assertEqual(self.among_three(calls), [(early, late), (None, late), (early, late)])
+
+    def test_calls_that_do_not_fit_are_refused_on_all_hosts(self):
+        def calls(me, api):
+            return (refusal(api.gather, bytes(me), 7), refusal(api.gather, bytes(1 << 22), 7),
+                    refusal(api.broadcast, torch.zeros(3, dtype=torch.uint8), False, 7))
+
+        for texts in self.among_three(calls):
+            for text, expected in zip(texts, ("different sizes", "from 1 to", "has left")):
+                self.assertIn(expected, text)
+
+
 class Packing(unittest.TestCase):
     def test_a_state_ends_with_its_last_reference(self):
         gc.disable()
         self.addCleanup(gc.enable)
-        moment = packing.Distant(torch.Size([2]), torch.float32, lambda: torch.ones(2))
-        data = packing.pack({"moments": [moment]})
-        source = packing.Source([data], len(data))
-        self.assertEqual(packing.unpack(source)["moments"][0].tolist(), [1, 1])
+        moment = serialization.RemoteTensor(torch.Size([2]), torch.float32, lambda: torch.ones(2))
+        data = serialization.pack({"moments": [moment]})
+        source = serialization.ByteReader([data], len(data))
+        self.assertEqual(serialization.unpack(source)["moments"][0].tolist(), [1, 1])
         references = weakref.ref(moment), weakref.ref(source)
         del moment, source
         self.assertEqual([reference() for reference in references], [None, None])
@@ -429,16 +469,16 @@ class Packing(unittest.TestCase):
         tensors = [torch.tensor(2**62 + 1), torch.tensor([1.5, 2]).bfloat16(), torch.zeros(0, 3),
                    torch.tensor([[1j, 2], [3, 4]]).t(), torch.tensor([True])]
         plain = {1: (0.1, float("inf"), None), "at": collections.Counter([5, 5]), (2, "a"): [{3}]}
-        data = packing.pack({"tensors": tensors, "plain": plain, "function": [min]})
-        state = packing.completed(packing.unpack(data), {"function": [max]})
+        data = serialization.pack({"tensors": tensors, "plain": plain, "function": [min]})
+        state = serialization.completed(serialization.unpack(data), {"function": [max]})
         torch.testing.assert_close(state["tensors"], tensors, rtol=0, atol=0)
         self.assertEqual((repr(state["plain"]), state["function"]), (repr(plain), [max]))
 
     def test_damaged_state_is_refused(self):
-        data = packing.pack([torch.ones(3)])
+        data = serialization.pack([torch.ones(3)])
         for damaged in (b"", data[:-1], data[:12], data.replace(b"float32", b"Storage"),
                         data.replace(b"[3]", b"[9]"), data.replace(b"list", b"exec")):
-            self.assertRaises(starling.Refused, packing.unpack, damaged)
+            self.assertRaises(starling.Refused, serialization.unpack, damaged)
 
 
 if __name__ == "__main__":

@@ -11,11 +11,12 @@ import weakref
 
 import torch
 import torch.distributed as dist
-from starling._torch import device, tensors
-from starling._torch.ranks import group_of
-from starling._torch.stream import stream_of
-from starling._torch.team import Crew, Team
-from starling._torch.training import Training
+from starling._torch.mixing.staging import staging_for
+from starling._torch.optimizers.training_state import Training
+from starling._torch.ranks.process_groups import group_of
+from starling._torch.ranks.replica import Replica
+from starling._torch.ranks.rpc import RankRpc
+from starling._torch.tensors import flat, gpu_copies
 from torch.distributed.tensor import DTensor, Replicate, Shard
 from torch.testing._internal.distributed.fake_pg import FakeStore
 from torch.utils._python_dispatch import TorchDispatchMode
@@ -40,8 +41,8 @@ def install_streams(is_on_device=lambda tensor: True):
     """For the rest of this process, these tensors take the path of those on a GPU."""
     api = types.SimpleNamespace(Stream=Nothing, Event=Nothing, current_stream=Nothing,
                                 set_device=Nothing, stream=contextlib.nullcontext)
-    device.api_of = lambda tensor: api if is_on_device(tensor) else None
-    device.pinned_bytes = lambda count: torch.empty(count, dtype=torch.uint8, device="cpu")
+    gpu_copies.api_of = lambda tensor: api if is_on_device(tensor) else None
+    gpu_copies.pinned_bytes = lambda count: torch.empty(count, dtype=torch.uint8, device="cpu")
     torch.Tensor.record_stream = Nothing
 
 
@@ -70,9 +71,9 @@ class Count(TorchDispatchMode):
         self.most = max(self.most, self.held)
 
 
-def _team(kind, rank, orders):
+def _replica(kind, rank, orders):
     install_streams(lambda tensor: tensor.is_meta)
-    tensors._is_dense = lambda tensor: True
+    flat._is_dense = lambda tensor: True
     dist.init_process_group("fake", store=FakeStore(), rank=rank, world_size=RANKS)
     axes = (2, RANKS // 2) if kind == "hsdp" else (RANKS,)
     mesh, placements = dist.init_device_mesh("cpu", axes), [Replicate(), Shard(0)][-len(axes):]
@@ -80,18 +81,18 @@ def _team(kind, rank, orders):
         torch.empty(shape, device="meta") if kind == "ddp" else DTensor.from_local(
             torch.empty(shape[0] // axes[-1], *shape[1:], device="meta"), mesh, placements)
         for shape in SHAPES)
-    crew = Crew(types.SimpleNamespace(group=group_of([model], dist.group.WORLD),
-                                      send=orders.append))
-    crew.call = "a step"
-    return Team([model], Training([], []), crew)
+    rpc = RankRpc(types.SimpleNamespace(group=group_of([model], dist.group.WORLD),
+                                        send=orders.append))
+    rpc.call = "a step"
+    return Replica([model], Training([], []), rpc)
 
 
 def count_orders(kind, orders):
     """On the last rank. Returns the bytes in collectives, and the most on its device."""
-    team = _team(kind, RANKS - 1, [])
+    replica = _replica(kind, RANKS - 1, [])
     with Count() as count:
         for *_, method, arguments in orders:
-            getattr(Team, method).__wrapped__(team, *arguments)
+            getattr(Replica, method).__wrapped__(replica, *arguments)
     return count.moved, count.most
 
 
@@ -105,15 +106,15 @@ def count_mix(kind, overlaps):
     torch.empty_like = lambda like: like.new_empty(like.shape) if like.is_meta else like
     torch.sub = lambda *_, out: out
     orders = []
-    flat = tensors.Flat(_team(kind, 0, orders).slots(caches=False))
+    vector = flat.Flat(_replica(kind, 0, orders).slots(caches=False))
     node = types.SimpleNamespace(start=lambda *_, **__: types.SimpleNamespace(wait=Nothing))
-    stream = stream_of(flat, torch.float32, 1, types.SimpleNamespace(
-        node=node, await_mix=Nothing, while_waiting=Nothing))
+    staging = staging_for(vector, torch.float32, 1, types.SimpleNamespace(
+        node=node, await_answer=Nothing, while_waiting=Nothing))
     # The thread that carries a fragment has its own modes, so this one does its work.
     threading = types.SimpleNamespace(Thread=lambda target, args, daemon: types.SimpleNamespace(
         start=lambda: target(*args), join=Nothing, is_alive=lambda: False))
-    stream.send.__globals__["threading"] = threading
+    staging.send.__globals__["threading"] = threading
     with Count() as count:
-        stream.send(0, 1.0) if overlaps else stream.read()
-        stream.apply() if overlaps else stream.write()
+        staging.send(0, 1.0) if overlaps else staging.read()
+        staging.apply() if overlaps else staging.write()
     return count.moved, count.most, orders

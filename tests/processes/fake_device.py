@@ -10,7 +10,7 @@ import contextlib
 import threading
 
 import torch
-from starling._torch import device as _device
+from starling._torch.tensors import gpu_copies as _device
 
 BLOCKING = {"item", "tolist", "cpu", "numpy", "equal", "nonzero", "__bool__", "__float__"}
 LOCK = threading.RLock()

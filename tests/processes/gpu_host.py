@@ -9,9 +9,9 @@ import functools
 import starling.torch
 import torch
 import torch.distributed as dist
-from starling._torch import device
-from starling._torch.follower import Follower
-from starling._torch.training import Training
+from starling._torch.follower_rank import Follower
+from starling._torch.optimizers.training_state import Training
+from starling._torch.tensors import gpu_copies
 
 CALLS = ("after_step", "mean", "offer_state", "state_dict", "load_state_dict", "close", "follow")
 COLLECTIVES = ("allgather", "allreduce", "barrier", "broadcast", "gather", "recv", "reduce",
@@ -36,7 +36,7 @@ def refusing(function):
         tensors = [one for given in (first, *arguments)
                    for one in (given if isinstance(given, list) else [given])
                    if isinstance(one, torch.Tensor)]
-        if calls and not (tensors and all(map(device.api_of, tensors))):
+        if calls and not (tensors and all(map(gpu_copies.api_of, tensors))):
             raise RuntimeError("No backend type associated with device type cpu")
         return function(first, *arguments, **keywords)
     return collective

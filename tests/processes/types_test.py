@@ -105,7 +105,7 @@ ignore_missing_imports = True
 ; Without numpy its numbers are Any, so overloads seem to overlap. The other test has numpy.
 disable_error_code = misc
 ; The stubs of PyTorch 1 lack most of torch.distributed.
-[mypy-starling._library,starling._torch.ranks,starling._torch.team]
+[mypy-starling._library,starling._torch.ranks.*]
 ignore_errors = True
 """
 ALLOWED = r"starling\._[a-z]\w*\..*"  # private modules, which have no stub

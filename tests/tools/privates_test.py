@@ -6,8 +6,9 @@ import pathlib
 import unittest
 
 PACKAGE = pathlib.Path(__file__).resolve().parents[2] / "python/starling"
-FILES = [*sorted(PACKAGE.glob("_torch/*.py")),
-         *(PACKAGE / f"{name}.py" for name in ("torch", "lightning", "transformers"))]
+FILES = [*sorted(PACKAGE.glob("_torch/**/*.py")),
+         *(PACKAGE / f"{name}.py"
+           for name in ("torch", "_callback", "lightning", "transformers"))]
 # PyTorch and Python have no public name for these.
 FOREIGN = {"_parameters", "_buffers", "_non_persistent_buffers_set", "_version", "_schedulers",
            "_LRScheduler", "_optimizer_step_post_hooks", "_get_default_store", "_getframe",
@@ -39,6 +40,13 @@ class Privates(unittest.TestCase):
         self.assertGreater(len(FILES), 20)
         self.assertEqual([f"{file.name}:{line}: {name}" for file in FILES
                           for line, name in intrusions(file.read_text("utf-8"))], [])
+
+    def test_host_has_no_field_that_another_object_may_use(self):
+        tree = ast.parse((PACKAGE / "_torch/host.py").read_text("utf-8"))
+        fields = {node.attr for node in ast.walk(tree)
+                  if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store)}
+        self.assertGreater(len(fields), 5)
+        self.assertEqual([name for name in fields if not name.startswith("_")], [])
 
     def test_the_rule_refuses_its_examples(self):
         for text in ("node._a", "self._host._a = 1", "f()._a()", "getattr(node, '_a', None)"):

@@ -16,7 +16,7 @@ namespace starling::tools {
 namespace {
 
 constexpr std::size_t kPeriods = 7;
-constexpr double kSlowLinksKeep = 0.05;  // as in python/starling/_torch/place.py
+constexpr double kSlowLinksKeep = 0.05;  // as in python/starling/_torch/defaults.py
 constexpr int kSlowLinksBits = 1;
 
 struct Times {

@@ -92,9 +92,9 @@ class Training:
             loss_of(batch).backward()
             if self._doomed[me] == 1:
                 os.kill(os.getpid(), signal.SIGKILL)
-            earlier = node and node._host.stream._mixing
+            earlier = node and node._host._staging._mixing
             optimizer.step()
-            if self._doomed[me] == 2 and node._host.stream._mixing is not earlier:  # a new mix
+            if self._doomed[me] == 2 and node._host._staging._mixing is not earlier:  # a new mix
                 os.kill(os.getpid(), signal.SIGKILL)
             scheduler.step()
             self._step[me] = step = node.optimizer_steps if node else step + 1

@@ -50,7 +50,7 @@ def members(file: pathlib.Path, kind: ast.ClassDef) -> Iterator[ast.stmt]:
     yield from kind.body
     for base in kind.bases:
         for place, found in definitions(file, ast.unparse(base)):
-            is_private = found.name.startswith("_") or place.parent.name.startswith("_")
+            is_private = found.name.startswith("_") or "_torch" in place.parts
             if is_private and isinstance(found, ast.ClassDef):
                 yield from members(place, found)
 

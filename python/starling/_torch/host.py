@@ -1,343 +1,274 @@
-"""The state of one node that mixes models, and what a step of the first model does.
+"""Builds the parts that serve one node, and passes each call of the program to its part.
 
-The first attach() at a place opens a node, whose vector carries that model. A further model has no
-vector: all its tensors travel as exact means, like the buffers of the first (side.py).
-
-Processes may be in different calls, because one has just joined, or has run out of batches. The
-node then makes a mix before any mean, and a mean of a lower channel before one of a higher. So a
-process that is out of step waits in a high channel while the others work.
+The first attach() with some address opens a node, whose vector carries that model. A further
+attach() with the same address adds a model without a vector: all its tensors are extra tensors.
 """
 
 import contextlib
 import itertools
-import time
 import weakref
-from collections.abc import Iterator, Sequence
-from typing import Any, cast
+from collections.abc import Callable, Container, Mapping, Sequence
+from typing import Any
 
 import torch
 
-from .. import Refused, settings
-from .door import Door
-from .duties import Duties, Outlook
-from .notices import check_every, check_outer_momentum, say
-from .place import Place
-from .replica import Abilities, Replica
-from .sharing import Sharing, sharing_of
-from .side import Side
-from .slices import LARGE, Slices
-from .stream import stream_of
-from .team import Crew
-from .tensors import Flat, Role, Slot
+from .. import Node, Refused
+from .._library_rules import Capabilities
+from .launchers.node_setup import NodeSetup
+from .lifecycle.close import Close
+from .lifecycle.join import Join
+from .lifecycle.resume import Resume
+from .lifecycle.state_dict import StateDict
+from .loop.chief_and_stop import JobStatus, StatusTracker
+from .loop.sampler import Claims
+from .mixing.attached_model import AttachedModel
+from .mixing.collectives import MODELS, Collectives
+from .mixing.extra_tensors import ExtraTensors
+from .mixing.moment_sync import MomentGossip, MomentMeans, MomentSync
+from .mixing.progress import Progress
+from .mixing.schedule import MixSchedule
+from .mixing.setting_warnings import check_every, check_outer_momentum
+from .mixing.slices import Slices, needs_slices
+from .mixing.staging import staging_for
+from .mixing.step import Step
+from .mixing.user_metrics import Metrics
+from .mixing.vector_layout import carries_all, vector_of
+from .node_api import NodeApi
+from .ranks.replica import Replica
+from .ranks.rpc import RankRpc
+from .tensors.flat import Flat, Role, Slot
 
-# The channels of the means. Model k has the channels 2k and 2k + 1.
-MODELS = 16
-ALIGNMENT = 2 * MODELS
-METRICS = ALIGNMENT + 1
-ARRIVAL = 255  # a node knows that a program in this channel may be at its end
-_CALLS_PER_STEP = 1 << 16
-# An evaluator rests between two whole models, since its neighbors must send them.
-_LEAST_REST, _REST_PER_PASS = 0.05, 9
-
-# By Place.address. A rank without a node has only its crew there.
-open_places: "weakref.WeakValueDictionary[object, Host | Crew]" = weakref.WeakValueDictionary()
-
-
-class _Overtaken(Exception):
-    """The others have made the mix of this step without this process."""
-
-
-class Marks:
-    """Numbers the means of a process, so that one that returns can tell which the others have made.
-
-    first  the means before this position concern a step that the others are past in any case
-    """
-
-    def __init__(self) -> None:
-        self.used, self.first, self.calls = False, 0, 0
-
-    def next(self, position: int) -> int | None:
-        """None: this mean is one of those."""
-        self.used, self.calls = True, min(self.calls + 1, _CALLS_PER_STEP - 1)
-        return None if position < self.first else position * _CALLS_PER_STEP + self.calls
-
-    def next_in_run(self, has_stepped: bool) -> int | None:
-        """Where steps are unequal, `calls` counts through the whole run. A process that joins gets
-        it from the middle of a step, so it holds from the first step of that process on."""
-        if self.first and not has_stepped:
-            return None
-        self.used, self.calls = True, self.calls + 1
-        return self.calls
+# By NodeSetup.address. A rank without a node has its RankRpc there instead.
+open_hosts: "weakref.WeakValueDictionary[object, Host | RankRpc]" = weakref.WeakValueDictionary()
 
 
 class Host:
-    """It exists before its node opens, because the node begins with stream.read().
+    """It exists before its node opens, because the node begins with the vector of the model.
 
-    replicas       one for each attach(), beginning with `first`
-    received       for each attach(): what joining.offered() has sent, until it is taken
-    earlier_mixes  those of the run that this one continues
-    statistics     the values at the end of the vector that are no sums of changes
-    admits         whether a process that joins may take the state now
-    is_new         this process has joined, and has not yet averaged its buffers
-    assumed_progress  by attach(steps=...), where the progress of the node cannot shrink. The node
-                   learns it with the first step, since load_state_dict() may know better.
-    loaded_progress  of a model with which this process leads an open job. The node shows it only
-                   when it has left its part, and a step must not tell it to that part before.
-    own_training   what the program had loaded into its optimizers before it joined, until its first
-                   step. load_state_dict() may yet find that its file is ahead of the job.
-    Errors         Refused
+    Errors  Refused
     """
 
-    def __init__(self, door: Door, first: Replica, place: Place, config: Any, overlap: bool,
-                 slow_links: bool, start: str | int) -> None:
-        self.door, self.node, self.crew = door, door.node, first.team.crew
-        self.first, self.place = first, place
-        self.replicas: list[Replica] = []
-        self.received: list[Any] = []
-        self.earlier_mixes, self.in_step, self.admits, self.is_new = 0, False, True, False
-        self.marks, self.assumed_progress = Marks(), 0
-        self.loaded_progress, self.own_training = 0, b""
-        self._is_alone = self.has_opened = False
-        self._overlaps = bool(overlap) or first.rhythm.fragments > 1
-        self.can = Abilities(settings(config, place.options["set"], id=place.options["id"],
-                                      **place.keywords))
-        first.slots = first.team.slots(caches=self.can.carries_all)
-        if not self.can.means:
-            self._refuse_options(slow_links, start)
-        carried, dtype = self.can.carried(first.slots)
+    def __init__(self, api: NodeApi, replica: Replica, setup: NodeSetup, schedule: MixSchedule, *,
+                 weight: Any, overlap: bool, slow_links: bool, start: str | int) -> None:
+        self._api, self._setup = api, setup
+        self._can = can = setup.capabilities()
+        slots = replica.slots(caches=carries_all(can))
+        if schedule.fragments != 1:
+            can.require_in_place("slow_links" if slow_links else "fragments")
+        for name, is_given in (("weight", weight != 1), ("start", start != "equal"),
+                               ("stateful", replica.training.stateful)):
+            if is_given:
+                can.require_means(name)
+        carried, dtype = vector_of(slots, can)
         if not any(slot.is_parameter for slot in carried):
             raise Refused("the model has no parameters that require a gradient")
-        flat = Flat(carried)
-        self.statistics = sum(slot.size for slot in itertools.dropwhile(
+        flat, value_bytes = Flat(carried), torch.finfo(dtype).bits // 8
+        self._statistics = sum(slot.size for slot in itertools.dropwhile(
             lambda slot: slot.role is not Role.STATISTIC, carried))
-        has_slices = self._may_slice(flat.size)
-        self.stream = stream_of(flat, dtype, first.rhythm.fragments, self.door, has_slices)
-        self.stream.mixes = lambda: self.mixes
-        value_bytes = torch.finfo(dtype).bits // 8
-        self.slices = Slices(self.door, self.stream, flat.size, value_bytes,
-                             every=first.rhythm.every, overlaps=overlap,
-                             may_rest=not self.crew) if has_slices else None
-        self._overlaps |= bool(self.slices and self.slices.overlaps)
-        if self.crew:
-            self.crew.may_wait = self._overlaps or not self.can.plain
-        check_outer_momentum(self.can.momentum, self._overlaps or self.can.holds_back)
-        check_every(first.rhythm.every, self.can.is_pairwise)
-        inside = set(carried)
-        self.add(first, [slot for slot in first.slots if self.can.means and slot not in inside],
-                 repr([(slot.shape, slot.size, slot.real_type) for slot in carried]))
-        self.sharing = sharing_of(self, first.team.shares_moments, flat.size * value_bytes)
-        self.duties, self._rests_until = Duties(door, self.can.means), 0.0
-        self.meeting = place.meeting()
+        self._progress = progress = Progress(api, can)
+        self._has_slices = needs_slices(flat.size, schedule, can)
+        self._staging = staging = staging_for(flat, dtype, schedule.fragments, api,
+                                              self._has_slices, lambda: progress.mixes)
+        slices = Slices(api, staging, flat.size, value_bytes, every=schedule.every,
+                        overlaps=overlap, may_rest=not api.rpc) if self._has_slices else None
+        self._overlaps = bool(overlap or schedule.fragments > 1 or slices and slices.overlaps)
+        if api.rpc and (self._overlaps or not can.plain):
+            api.rpc.expect_waits()
+        check_outer_momentum(can.momentum, self._overlaps or can.holds_back)
+        check_every(schedule.every, can.is_pairwise)
+        self._collectives = Collectives(api, can, staging, progress, schedule, lambda: first.weight)
+        self._models: list[AttachedModel] = []
+        first = self._add(replica, schedule, weight, slots, set(carried if can.means else slots),
+                          repr([(slot.shape, slot.size, slot.real_type) for slot in carried]))
+        self._status = StatusTracker(api, can, lambda: first.weight, first.training)
+        parts = (api, can, self._models, staging, self._collectives, progress, self._status)
+        moments = self._moment_sync(first, flat.size * value_bytes)
+        self._step = Step(*parts, slices, self._overlaps, moments)
+        self._metrics, self._states = Metrics(*parts), StateDict(*parts)
+        self._resume = Resume(*parts, setup, self._states)
+        self._join = Join(*parts, setup.saved, self._step, self._states, self._resume)
+        self._close, self._meeting = Close(*parts, self._has_slices), setup.meeting()
 
-    def _may_slice(self, size: int) -> bool:
-        if not self.can.is_pairwise or self.first.rhythm.fragments > 1 or size < LARGE:
-            return False
-        if not self.can.in_place:
-            say("each mix passes the whole model, because these settings run an algorithm inside "
-                "the node; slices need the default way of mixing")
-        return self.can.in_place
+    def _add(self, replica: Replica, schedule: MixSchedule, weight: Any, slots: Sequence[Slot],
+             in_vector: Container[Slot], layout: str) -> AttachedModel:
+        extras = ExtraTensors([slot for slot in slots if slot not in in_vector], layout,
+                              self._collectives, 2 * len(self._models), self._overlaps,
+                              lambda: replica.training.steps)
+        self._models.append(AttachedModel(replica, schedule, weight, slots, extras))
+        return self._models[-1]
 
-    def end_rest(self) -> None:
-        """Before another host may see the model of the node. Requires: no call is waiting."""
-        if self.slices and self.door.lacks_steps():
-            with self.without_joiners():  # their state would need memory at the same time
-                self.stream.give_whole(self.first.weight)
-            self.first.rhythm.mix = self.mixes
+    def _moment_sync(self, model: AttachedModel, model_bytes: int) -> MomentSync:
+        can, node = self._can, self._api.node
+        if not (can.means and can.plain) or can.codec != "none":
+            return MomentSync()
+        if can.waits:
+            return MomentMeans(node, model, self._collectives, self._progress, can.is_open,
+                               model_bytes)
+        # Ranks with a node each must make equal steps, so only exact means may change a moment.
+        return MomentSync() if model.replica.has_peers else MomentGossip(node, model)
 
-    def _refuse_options(self, slow_links: bool, start: str | int) -> None:
-        """For settings without exact means."""
-        if self.first.rhythm.fragments != 1:
-            self.can.require_in_place("slow_links" if slow_links else "fragments")
-        for name, given in (("weight", self.first.weight != 1 or self.first.follows_speed),
-                            ("start", start != "equal"),
-                            ("stateful", self.first.training.stateful)):
-            if given:
-                self.can.require_in_place(name)
-                raise Refused(f"{name} does not work with shared.mixing.aggregator: no rule "
-                              "can check it")
-
-    def add(self, replica: Replica, outside: Sequence[Slot], layout: str) -> None:
-        """Gives the replica a Side for the tensors that the vector does not carry."""
-        channel = 2 * len(self.replicas)
-
-        def mean(values: Any, weight: float, first: bool) -> None:
-            if not (first and self.is_new and replica is self.first and self._fall_in(values)):
-                self.mean(values, weight, channel + first)
-
-        replica.side = Side(outside, layout, mean, self._overlaps, lambda: replica.training.steps)
-        self.replicas.append(replica)
-
-    def _fall_in(self, values: Any) -> bool:
-        """The first mean of buffers after a join. Returns whether another process has made it.
-
-        The others may be past this mean. Then they mix without this process, and go on to their
-        next call. If that is the next such mean, this process skips to their step. If it is a
-        metric, this process must not mix alone. The weight 0 tells the two cases apart.
-        """
-        before, rhythm, self.is_new = self.mixes, self.first.rhythm, False
+    def open(self, open_node: Callable[..., None], start: str | int,
+             steps: int | None) -> AttachedModel:
+        """Opens the node, and gives the first model that of the job. Errors: Lost, Refused."""
+        joining = {"start": start, "state": self._join.offered} if self._can.means else {}
+        with self._meeting or contextlib.nullcontext():
+            open_node(self._staging.read(), **self._setup.options | joining)
         try:
-            self.mean(values, 0.0, 1)
-            is_alone = False
-        except Refused:  # no process has given a weight
-            is_alone = True
-        if self.mixes != before:
-            self.first.side.outdated = True
-            rhythm.restart(self.mixes)
-            ahead = rhythm.steps_before(self.mixes if is_alone else self.mixes + 1)
-            self.first.team.skip(ahead - rhythm.steps_before(before + 1))
-            if is_alone:
-                raise _Overtaken
-        return not is_alone
+            if self._can.in_place:
+                self._api.set_changes(0.0, self._statistics)
+            with self._collectives.at_start(has_stepped=False):
+                self._join.begin_first(start, steps)
+            self._models[0].replica.equalize_peers()
+        except BaseException:
+            self._api.close(lambda: True, False)
+            raise
+        open_hosts[self._setup.address] = self
+        return self._models[0]
 
-    @property
-    def mixes(self) -> int:
-        return self.node.step + self.earlier_mixes
-
-    @property
-    def may_lead(self) -> bool:
-        """Whether a running job comes to this process if that loads a model with more progress."""
-        return self.place.is_open and not self.can.waits
-
-    @property
-    def is_sharded(self) -> bool:
-        return bool(self.crew and self.crew.is_sharded)
-
-    def turn(self, call: str, *, needed: bool = True,
-             assemble: bool = True) -> contextlib.AbstractContextManager[None]:
-        """The other ranks of this replica, if it has any, serve this one during the block."""
-        if not needed or self.crew is None or self.crew.call:
-            return contextlib.nullcontext()
-        self.door.check()
-        return self.crew.turn(call, self.door, assemble)
-
-    def mean(self, value: Any, weight: float, channel: int = ARRIVAL, mark: int = 0) -> Any:
-        """Node.mean(). If the others mix meanwhile, this process has skipped steps, and it counts
-        from their mix on. Otherwise it could miss all later mixes in the same way."""
-        self.stream.receive()
-        if self._is_alone:
-            return value
-        self.end_rest()
-        before = self.node.step
-        result = self.door.marked_mean(value, weight, channel, mark)
-        if self.node.step != before:
-            self.first.rhythm.restart(self.mixes)
-        return result
-
-    def marks_before_mix(self, count: int) -> range:
-        """For means before the next mix. A process that joins after one of them skips it."""
-        end = self.first.rhythm.steps_before(self.mixes + 1) * _CALLS_PER_STEP
-        return range(end - count, end)
-
-    @contextlib.contextmanager
-    def at_start(self) -> Iterator[None]:
-        """For the means in which the processes of a job agree on their start. An open job has no
-        such moment, and the others are in no such call. There, this process only asks itself,
-        unless it already steps together with them."""
-        is_in_step = self.can.waits and self.first.training.has_stepped
-        self._is_alone = self.place.is_open and not is_in_step
-        try:
-            yield
-        finally:
-            self._is_alone = False
-
-    @contextlib.contextmanager
-    def without_joiners(self) -> Iterator[None]:
-        """A process that took the state of this moment would not make the call that runs now."""
-        before, self.admits = self.admits, False
-        try:
-            yield
-        finally:
-            self.admits = before
-
-    def outlook(self, at_once: bool = False) -> Outlook:
-        """All ranks of a replica see the same."""
-        if self.crew and self.crew.figures and not self.crew.call:
-            return cast(Outlook, self.crew.figures["_outlook"])
-        if not self.door.is_open():
-            return self.duties.outlook
-        trains = self.first.weight > 0
-        return self.duties.look(trains, not (trains or self.first.training.optimizers), at_once)
-
-    def take_current_model(self) -> None:
-        """The step of an evaluator."""
-        if self.can.waits:
-            return self.after_step()
-        time.sleep(max(self._rests_until - time.monotonic(), 0))
-        began = time.monotonic()
-        self.after_step(takes_all=True)
-        ended = time.monotonic()
-        self._rests_until = ended + max(_LEAST_REST, _REST_PER_PASS * (ended - began))
-
-    def after_step(self, takes_all: bool = False) -> None:
-        with self.turn("a step", assemble=False):
-            steps, self.own_training = self.first.training.steps, b""
-            if not self.can.waits and self.door.is_open() and (
-                    self.assumed_progress or self.door.own_steps != steps):
-                self.door.resume(self.assumed_progress, steps)
-                self.assumed_progress = 0
-            self.first.follow_speed(self.door.weight_by_speed)
-            self.door.count_step(self.first.weight)
-            due = self.first.note_step()
-            self.in_step = True
-            if self.can.waits:
-                self.marks.calls = 0
+    def attach_further(self, replica: Replica, setup: NodeSetup, schedule: MixSchedule, weight: Any,
+                       start: str | int, overlap: bool) -> tuple[Node, AttachedModel]:
+        """A tensor that this model shares with an earlier one travels with that one."""
+        can, node = self._can, self._api.node
+        with self._api.turn("attach()", assemble=False):
+            is_simple = can.means and can.plain and can.waits and setup.shared == self._setup.shared
+            if not is_simple or overlap or schedule.fragments != 1:
+                raise Refused("a second attach() at the place of an open node needs the same "
+                              "settings, without overlap, fragments, codec or outer optimizer; "
+                              "attach both at once: attach([first, second], [first_optimizer, "
+                              "second_optimizer], ...)")
+            replica.check_parameters()
+            if start not in ("equal", "mean", *range(node.size)):
+                raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')
+            if len(self._models) == MODELS:
+                raise Refused(f"a node mixes at most {MODELS} models; attach a list of models")
+            known = {id(slot.source()) for other in self._models for slot in other.slots}
+            slots = [slot for slot in replica.slots(caches=False) if id(slot.source()) not in known]
+            model = self._add(replica, schedule, weight, slots, (),
+                              repr([slot.shape for slot in slots if slot.role is Role.TRAINED]))
             try:
-                if self.can.means:
-                    self.node.offer_state()
-                if takes_all:
-                    self._take_all()
-                elif due:
-                    self._mix()
-            except _Overtaken:
-                pass
-            finally:
-                self.in_step = False
-            self.duties.note_step()
-            self.outlook()
+                has_no_id = can.is_open and not isinstance(start, str)  # the ids are not the user's
+                self._join.begin_latest(min(node.members) if has_no_id else start)
+            except BaseException:
+                self._models.pop()
+                raise
+        return node, model
 
-    def _take_all(self) -> None:
-        self.stream.apply()
-        if self.slices:  # the node then sends the model in slices, too
-            self.door.next_part(0.0, 0, False)
-        self.node.mix(self.stream.read(), weight=self.first.weight)
-        self.stream.write()
-        self.first.rhythm.restart(self.first.rhythm.mix + 1)
-        self.first.team.equalize_peers()
+    # --- calls of the program
 
-    def _mix(self) -> None:
-        first, rhythm = self.first, self.first.rhythm
-        first.team.require_copies()
-        if self.slices:
-            first.side.refuse_thawed()
-            self.slices.mix(first.weight, self.sharing.before_mix)
-            rhythm.restart(rhythm.mix + 1)
-            return first.team.equalize_peers()
-        self.stream.apply()
-        self.sharing.before_mix()
-        if self.can.means and self.mixes % rhythm.fragments == 0:
-            if self.can.waits:
-                first.side.mix(first.weight)
-            else:
-                first.side.refuse_thawed()
-        mix = self.mixes
-        if self._overlaps:
-            self.stream.send(mix % rhythm.fragments, first.weight)
-        else:
-            self.node.mix(self.stream.read(), weight=first.weight)
-            self.stream.write()
-        rhythm.restart(mix + 1)
-        first.team.equalize_peers()
+    def step(self, model: AttachedModel) -> None:
+        self._step.run() if model is self._models[0] else self._step.run_further(model)
+
+    def evaluate(self, model: AttachedModel, is_first_pass: bool) -> None:
+        """Gives an evaluator the current model. A node that gossips has the weight 1 until its
+        first mix, and would slow the others down. So it mixes once before its first pass."""
+        is_first = model is self._models[0]
+        if not is_first_pass or is_first and self._can.is_pairwise and not self._api.rpc:
+            self._step.run_evaluator() if is_first else self._step.run_further(model)
+
+    def mean(self, value: Any, weight: float, channel: int) -> Any:
+        return self._metrics.mean(value, weight, channel)
+
+    def state_dict(self, model: AttachedModel) -> dict[str, Any]:
+        try:
+            with self._api.turn("state_dict()", needed=self._is_sharded()):
+                return self._states.saved(model)
+        finally:
+            if self._api.rpc and not self._is_sharded():
+                self._api.rpc.end_saving()
+
+    def load_state_dict(self, model: AttachedModel, state: Mapping[str, Any] | None) -> None:
+        with self._api.turn("load_state_dict()"), self._api.without_joiners(), \
+                self._collectives.at_start(self._models[0].training.has_stepped):
+            self._resume.load(model, state)
+        model.replica.equalize_peers()
+
+    def close(self, model: AttachedModel, leave: bool, end: bool) -> int:
+        return self._close.run(model, leave, end)
+
+    def stop(self) -> None:
+        self._status.stop()
+
+    def claim(self, claims: Claims) -> None:
+        self._status.claim(claims)
+
+    def offer_state(self) -> None:
+        self._collectives.flush_steps()
+        self.give_state()
+
+    # --- what the results of attach() and the callbacks ask
+
+    def rpc(self) -> RankRpc | None:
+        return self._api.rpc
+
+    def capabilities(self) -> Capabilities:
+        return self._can
+
+    def status(self, at_once: bool) -> JobStatus:
+        return self._status.current(at_once)
+
+    def least_progress(self) -> int:
+        return self._progress.least
+
+    def follows_clock(self) -> bool:
+        return any(model.training.follows_clock for model in self._models)
+
+    def waits_in_mean(self) -> bool:
+        return self._metrics.waits_since is not None
+
+    def misfit(self, state: Any) -> str:
+        """Why the model of the latest attach() cannot load this state; empty if it can."""
+        return self._states.misfit(self._models[-1], state)
+
+    # --- calls of the node
+
+    def _is_sharded(self) -> bool:
+        return bool(self._api.rpc and self._api.rpc.is_sharded)
+
+    def in_background(self) -> bool:
+        return self._staging.in_background()
+
+    def before_call(self, is_mix: bool) -> None:
+        """The node takes one call at a time. The program may make one while a slice is in flight,
+        of which it knows nothing. So its call waits for that slice, and is not refused."""
+        if self._has_slices and not self.in_background():
+            self._staging.receive()
+            if not is_mix:
+                self._collectives.flush_steps()
+
+    def give_state(self) -> None:
+        """To a process that waits to join, if there is one."""
+        if self._api.admits and not self.in_background():
+            with self._api.turn("offer_state()", needed=self._is_sharded()):
+                self._api.give_state()
+
+    def while_waiting(self) -> None:
+        """Five times a second, while the training waits for the node."""
+        self._join.refuse_other_model()
+        if (rpc := self._api.rpc) and rpc.call:
+            rpc.tell("idle")  # the other ranks may now handle signals
+        if rpc and rpc.call or not self._is_sharded():  # shards need the help of those ranks
+            self.give_state()
+        self._metrics.name_lone_call()
+
+    def before_end(self) -> None:
+        self._staging.stop()
 
     def release(self) -> None:
         """After the end of the node."""
-        for replica in self.replicas:
-            replica.training.unhook()
-        self.stream.free()
-        self.sharing = Sharing()
-        self.first.team.leave_peers()
-        if open_places.get(self.place.address) is self:
-            del open_places[self.place.address]
-        if self.meeting:
-            self.meeting.remove()
-        if self.crew and not self.crew.call:
-            self.crew.channel.close()
+        for model in self._models:
+            model.training.unhook()
+        self._staging.free()
+        self._step.free()
+        self._models[0].replica.leave_peers()
+        if open_hosts.get(self._setup.address) is self:
+            del open_hosts[self._setup.address]
+        if self._meeting:
+            self._meeting.remove()
+        if self._api.rpc and not self._api.rpc.call:
+            self._api.rpc.gloo.close()
+
+
+def find_host(setup: NodeSetup) -> tuple[Host | None, RankRpc | None]:
+    """What an earlier attach() has opened at this address. Only the first rank has a Host."""
+    found = open_hosts.get(setup.address)
+    return (found, found.rpc()) if isinstance(found, Host) else (None, found)

@@ -51,15 +51,27 @@ def apply(difference, tree):
     (tree / name).write_text(text.replace(difference["old"], difference["new"]), "utf-8")
 
 
-def make_tree(archive, differences, tree):
+def rename(pairs, tree):
+    """Only in tests/: an example that needs a private name is a break. Errors: ValueError."""
+    texts = {path: path.read_text("utf-8") for path in (tree / "tests").rglob("*.py")}
+    for old, new in pairs:
+        if not (users := [path for path, text in texts.items() if old in text]):
+            raise ValueError(f"no test has {old!r}")
+        for path in users:
+            texts[path] = texts[path].replace(old, new)
+            path.write_text(texts[path], "utf-8")
+
+
+def make_tree(archive, listed, tree):
     with tarfile.open(fileobj=io.BytesIO(archive)) as files:
         files.extraction_filter = getattr(tarfile, "data_filter", None)
         files.extractall(tree)
     for path in ROOT.iterdir():
         if path.name not in (*OF_THE_RELEASE, ".git"):
             (tree / path.name).symlink_to(path)
-    for difference in differences:
+    for difference in listed.get("difference", []):
         apply(difference, tree)
+    rename(listed.get("renamed", []), tree)
 
 
 def main(build, options):
@@ -74,7 +86,7 @@ def main(build, options):
     with tempfile.TemporaryDirectory(prefix="starling-release-") as folder:
         tree, tests = pathlib.Path(folder, "tree"), pathlib.Path(folder, "tests")
         try:
-            make_tree(archive, differences, tree)
+            make_tree(archive, listed, tree)
         except (OSError, ValueError) as error:
             sys.exit(f"differences.toml: {error}")
         print(f"The tests of {commit}, with {len(differences)} expected differences", flush=True)

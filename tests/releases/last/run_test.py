@@ -26,6 +26,16 @@ class LastRelease(unittest.TestCase):
         run.apply(entry, self.folder)
         self.assertEqual((self.folder / "test.py").read_text(), "1 two two")
 
+    def test_a_renamed_name_changes_in_all_tests_but_in_no_example(self):
+        files = [self.folder / name for name in ("tests/a.py", "tests/b/c.py", "examples/d.py")]
+        for file in files:
+            file.parent.mkdir(exist_ok=True)
+            file.write_text("_old _old")
+        run.rename([("_old", "_new")], self.folder)
+        self.assertEqual([file.read_text() for file in files], ["_new _new"] * 2 + ["_old _old"])
+        with self.assertRaisesRegex(ValueError, "no test has '_old'"):
+            run.rename([("_old", "_new")], self.folder)
+
     def test_without_the_history_it_says_so_and_skips(self):
         copy = shutil.copytree(run.HERE, self.folder / "tests/releases/last")
         done = subprocess.run([sys.executable, copy / "run.py", self.folder], capture_output=True,
@@ -37,7 +47,7 @@ class LastRelease(unittest.TestCase):
         listed = tomllib.loads((run.HERE / "differences.toml").read_text("utf-8"))
         if (archive := run.archive_of(listed["release"])) is None:
             self.skipTest("git has no history here")
-        run.make_tree(archive, listed.get("difference", []), self.folder)
+        run.make_tree(archive, listed, self.folder)
         self.assertEqual((self.folder / "tools").resolve(), run.ROOT / "tools")
         self.assertFalse((self.folder / "tests/releases" / listed["release"]).exists())
         self.assertTrue((self.folder / "tests/processes/harness.py").is_file())

@@ -1,0 +1,1 @@
+"""Starting, joining, checkpoints and close(): how all hosts come to have one model."""

@@ -1,0 +1,1 @@
+"""The calls around the training loop: steps(), is_chief, stop() and sampler()."""

@@ -1,0 +1,1 @@
+"""What happens in optimizer.step(). Begin with step.py."""

@@ -1,0 +1,72 @@
+"""What one call of attach() keeps. A program may attach several models to one node."""
+
+import math
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from ... import Refused, _is_speed
+from ..._speeds import Measured
+from ..optimizers.master_weights import MasterWeights
+from ..ranks.replica import Replica
+from ..tensors.access import reshard
+from ..tensors.checksums import sample_of
+from ..tensors.flat import Slot
+from .extra_tensors import ExtraTensors
+from .schedule import MixSchedule
+
+
+class AttachedModel:
+    """One model with its optimizers, its schedule of mixes, and its weight.
+
+    slots        its tensors, with the roles that they had in attach()
+    extras       those of them that are not in the vector of the node
+    is_outdated  the others have mixed while this host waited in close()
+    """
+
+    def __init__(self, replica: Replica, schedule: MixSchedule, weight: Any, slots: Sequence[Slot],
+                 extras: ExtraTensors) -> None:
+        self.replica, self.training, self.schedule = replica, replica.training, schedule
+        self.weight, self.slots, self.extras = weight, slots, extras
+        self.is_outdated, self._first_sample = False, 0
+        self._masters = MasterWeights(self.training.optimizers)
+
+    def _sample(self) -> int:
+        return sample_of([parameter for model in self.replica.models
+                          for parameter in model.parameters() if parameter.requires_grad])
+
+    def count_step(self) -> bool:
+        """Returns whether a mix is due."""
+        self.replica.note_step()
+        self._masters.after_step()
+        self.is_outdated = False
+        return self.schedule.count_step()
+
+    def miss_mixes(self) -> None:
+        self.is_outdated = True
+
+    def note_model(self) -> None:
+        """After Starling has set the model. Any later change comes from the program."""
+        self._first_sample = self._sample()
+
+    def has_changed_without_steps(self) -> bool:
+        """Whether something else than the attached optimizer has trained the model."""
+        if self.training.has_stepped:
+            return False
+        reshard(self.replica.models)
+        return self._sample() != self._first_sample
+
+    @property
+    def weight(self) -> float:
+        return self._weight
+
+    @weight.setter
+    def weight(self, value: Any) -> None:
+        if not _is_speed(value) and not 0 <= value < math.inf:
+            raise Refused(f"weight = {value}: expected a finite number from 0 on")
+        self._follows_speed = _is_speed(value)
+        self._weight = Measured(1.0) if self._follows_speed else float(value)
+
+    def follow_speed(self, weight_by_speed: Callable[[], float]) -> None:
+        """With weight="speed", each step measures the weight anew."""
+        if self._follows_speed:
+            self._weight = weight_by_speed()

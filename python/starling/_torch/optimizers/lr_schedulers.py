@@ -1,0 +1,126 @@
+"""Finds the schedulers of an optimizer, and moves them past steps that this process has skipped.
+
+A program may move a scheduler after each step, after each epoch, or by a metric. It does not tell
+Starling which, so a Pace watches each scheduler during the first steps.
+"""
+
+import warnings
+from collections.abc import Sequence
+from typing import Any
+
+from torch.optim import lr_scheduler
+
+from ..tensors.serialization import pack
+from .object_search import instances_of
+from .optimizer_state import unwrapped
+
+SCHEDULERS = (
+    getattr(lr_scheduler, "LRScheduler", lr_scheduler._LRScheduler),
+    lr_scheduler.ReduceLROnPlateau,
+)
+
+
+def _settings_of(scheduler: Any) -> bytes:
+    """The settings that tell two schedulers of one class apart. They do not change while it moves.
+    """
+    keys = ("gamma", "step_size", "milestones", "factor", "start_factor", "total_iters", "T_max")
+    return pack([getattr(scheduler, key, None) for key in keys])
+
+
+def schedulers_of(optimizers: Sequence[Any]) -> list[Any]:
+    """An optimizer does not know its schedulers, so this searches all objects of Python. The result
+    has the same order in all processes."""
+    kinds, unseen = set(), list(SCHEDULERS)
+    while unseen:
+        kinds.add(unseen[-1])
+        unseen += unseen.pop().__subclasses__()
+    found = instances_of(kinds, optimizers)
+    parts = {id(part) for item in found for part in getattr(item, "_schedulers", ())}
+    result = []
+    for optimizer in optimizers:
+        own = [item for item in found if id(item) not in parts
+               and unwrapped(getattr(item, "optimizer", item)) is optimizer]
+        result += sorted(own, key=lambda item: (type(item).__name__, _settings_of(item)))
+    return result
+
+
+def moves_by_count(scheduler: Any) -> bool:
+    """False for a scheduler that needs a metric, or that is not of PyTorch."""
+    scheduler = getattr(scheduler, "scheduler", scheduler)  # inside the wrapper of Accelerate
+    return isinstance(scheduler, SCHEDULERS) \
+        and not isinstance(scheduler, lr_scheduler.ReduceLROnPlateau)
+
+
+def position_of(scheduler: Any) -> int:
+    """How often the scheduler has moved. A ChainedScheduler does not count, but its parts do."""
+    if not hasattr(scheduler, "last_epoch") and getattr(scheduler, "_schedulers", None):
+        return position_of(scheduler._schedulers[0])
+    return int(getattr(scheduler, "last_epoch", 0))
+
+
+def advance(scheduler: Any, position: int) -> None:
+    """Moves a scheduler forward to this position."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore")  # PyTorch warns if a scheduler moves before its optimizer
+        for _ in range(position - position_of(scheduler)):
+            scheduler.step()
+
+
+class Pace:
+    """Learns how far a scheduler moves with each step of the optimizer.
+
+    missed  steps that the scheduler must make up for, as soon as its pace is known
+    ends    the two latest counts of steps after which it has moved. For a scheduler that moves
+            once per epoch, [100, 200] means that an epoch has 100 steps.
+    """
+
+    def __init__(self, scheduler: Any, missed: int, ends: Sequence[int]) -> None:
+        self.scheduler, self.missed, self.ends = scheduler, missed, list(ends)
+        self.position = position_of(scheduler)  # during the latest step
+        self._moves: list[int] = []
+
+    def has_moved(self) -> bool:
+        """Whether the scheduler has moved since the latest step."""
+        return position_of(self.scheduler) != self.position
+
+    def ends_after(self, steps: int) -> list[int]:
+        return [*self.ends[-1:], steps] if self.has_moved() else self.ends
+
+    def note_step(self, steps_before: int) -> None:
+        self.ends = self.ends_after(steps_before)
+        position = position_of(self.scheduler)
+        self._moves = [*self._moves[-2:], position - self.position]
+        self.position = position
+        if self.missed and (per_step := self.per_step()) is not None:
+            self.position, self.missed = position + per_step * self.missed, 0
+            advance(self.scheduler, self.position)
+
+    def per_step(self) -> int | None:
+        """0 for a scheduler that moves once per epoch, or that needs a metric. None: not known yet.
+        """
+        if isinstance(self.scheduler, lr_scheduler.ReduceLROnPlateau):
+            return 0
+        return max(0, min(self._moves)) if len(self._moves) > 1 else None
+
+
+def skip_epochs(scheduler: Any, ends: Sequence[int], first: int, last: int) -> list[int]:
+    """Moves a scheduler once for each epoch that ends between the steps `first` and `last`.
+
+    It assumes that all epochs are as long as the latest one. With ends = [100, 200], a skip from
+    step 250 to 420 moves it twice, and returns the new ends [300, 400].
+    """
+    if last < first:
+        return list(ends)
+    length = ends[1] - ends[0] if len(ends) == 2 else 0
+    if length <= 0 or ends[1] + length < first:
+        warnings.warn(f"starling: {type(scheduler).__name__} misses any epoch that has ended from "
+                      f"step {first} to {last}, since the length of an epoch is not known",
+                      stacklevel=2)
+        return []
+    epochs = (last - ends[1]) // length
+    if epochs and isinstance(scheduler, lr_scheduler.ReduceLROnPlateau):
+        warnings.warn("starling: ReduceLROnPlateau has missed the end of an epoch, so its rate "
+                      "may differ from that of the other processes", stacklevel=2)
+    else:
+        advance(scheduler, position_of(scheduler) + epochs)
+    return [end + epochs * length for end in ends]

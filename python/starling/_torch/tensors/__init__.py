@@ -1,0 +1,1 @@
+"""A model as one flat vector, on any device. Begin with flat.py."""
