@@ -75,9 +75,11 @@ class Host:
         self.tell(node)
 
     def finish(self, node):
-        sys.modules["starling"]._WAIT_AT_END = 100 if has("patient") else 0.01
+        if not has("usual"):
+            sys.modules["starling"]._WAIT_AT_END = 100 if has("patient") else 0.01
+        began = time.monotonic()
         node.finish(self.x)
-        self.tell(node, last_mean=node.stats().get("last_mean"))
+        self.tell(node, last_mean=node.stats().get("last_mean"), waited=time.monotonic() - began)
 
     def train(self, node):
         for _ in node.steps(1e9):

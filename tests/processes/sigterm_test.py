@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import sigterm_host
 from built_package import ENVIRONMENT
-from harness import label, patience
+from harness import label, patience, run
 from open_job_test import Job
 from sigterm_host import HANDLERS, LARGE_CHANGE, WAYS_OUT
 
@@ -120,6 +120,21 @@ class Decisions(unittest.TestCase):
             (job.hosts[0].disk / "close").touch()
             job.expect_exit(job.hosts[:1], 0)
             job.go_on_and_finish(job.hosts[1:])
+
+    def test_a_host_in_finish_shows_that_phase_and_leaves_a_quarter_notice_after_the_signal(self):
+        job = SpotJob(self, "pairwise", "after open", ("with", "with"))
+        waits, trains = job.hosts
+        job.may_fail.add(waits)
+        for name in "usual", "finish":
+            (waits.disk / name).touch()
+        job.until(lambda: "; settling (finish)" in run("starling", "status",
+                                                       waits.disk / "run").stdout, "the phase")
+        self.assertNotIn("(finish)", run("starling", "status", trains.disk / "run").stdout)
+        waits.signal(signal.SIGTERM)
+        job.expect_exit([waits], 0)
+        self.assertGreaterEqual(waits.progress()["waited"], 30 / 4)
+        self.assertIn("not the final one", waits.errors())
+        job.go_on_and_finish([trains])
 
     def test_finish_in_place_of_a_neighbor_call_leaves(self):
         job = SpotJob(self, "exact", "after open", ("finish", "with"), call="neighbors")

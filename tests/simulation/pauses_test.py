@@ -70,10 +70,10 @@ class LongSteps(unittest.TestCase):
 class LastCalls(unittest.TestCase):
     """Node 5 dies in the last round, and was the only neighbor of node 6."""
 
-    def logs_after(self, faults):
+    def logs_after(self, faults, *options):
         return logs(7, ("topology.kind=path", "stop.steps=30", "stop.gradient_norm=0"), "--speeds",
-                    "constant", "--compute-time", "100ms", "--latency", "20ms", faults=faults,
-                    code=1)
+                    "constant", "--compute-time", "100ms", "--latency", "20ms", *options,
+                    faults=faults, code=1)
 
     def test_the_node_that_is_cut_off_learns_of_the_end(self):
         found = self.logs_after("at 1.13 node 5 kill")
@@ -83,6 +83,13 @@ class LastCalls(unittest.TestCase):
     def test_calls_without_an_answer_explain_the_late_exit(self):
         found = self.logs_after("at 1.13 node 5 kill; at 1.13 node 6 kill")
         self.assertIn("could not tell node 6 that the run has ended", found[4])
+
+    def test_varied_timings_move_that_exit_and_repeat_with_the_seed(self):
+        faults = "at 1.13 node 5 kill; at 1.13 node 6 kill"
+        usual, varied, again = (self.logs_after(faults, *more)[4]
+                                for more in ((), ["--vary-timings"], ["--vary-timings"]))
+        self.assertNotEqual(varied, usual)
+        self.assertEqual(varied, again)
 
 
 if __name__ == "__main__":
