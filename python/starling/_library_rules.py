@@ -43,7 +43,7 @@ class Capabilities(NamedTuple):
     closing_channel: int  # the node knows that a program which waits in it may be at its end
 
     @property
-    def may_lead(self) -> bool:
+    def may_take_over(self) -> bool:
         """Whether a running job continues from this process if that loads a later checkpoint."""
         return self.is_open and not self.waits
 

@@ -73,7 +73,7 @@ class ModelNode(Lead, Node):
             else max(super().progress, self._host.least_progress())
 
     def _follows_clock(self) -> bool:
-        return self._host.follows_clock()
+        return self._host.follows_progress()
 
     def _start(self, function: Any, owner: object, *arguments: Any) -> None:
         self._host.before_call(function in (library.starling_start, library.starling_start_part))
@@ -124,7 +124,8 @@ class ModelNode(Lead, Node):
         self._host.release()
 
 
-# Two nodes would wait for each other forever if their processes took turns in different orders.
+# With one node for each model, one process could wait in the first node while another waits in the
+# second, forever. So all models share one node.
 class FurtherModel(Lead):
     """What a second attach() to the same job returns. The first node mixes this model, too.
 
@@ -221,7 +222,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
                          steps=steps, formed=(replica, setup))
     training.steps = steps or 0
     return FurtherModel(host, *host.attach_further(
-        replica, setup, MixSchedule(int(every), fragments), weight, start, overlap))
+        replica, setup, MixSchedule(int(every), 1), weight, start, overlap or fragments != 1))
 
 
 def _as_list(value: Any) -> list[Any]:

@@ -12,6 +12,7 @@ import torch_environment
 torch_environment.enter()
 
 import gpu_host  # noqa: E402 (in the Python that has torch)
+import numpy  # noqa: E402
 import torch  # noqa: E402
 from harness import ROOT, label, until  # noqa: E402
 from torch_jobs import WAYS, Job, attach, network, refusal, sgd, train, values  # noqa: E402
@@ -52,6 +53,19 @@ class Resume(Job):
         resumed = self.run_all(2, part_of_a_job, keys, options, 23, "saved")
         for own, theirs in zip(resumed, expected):
             self.assert_close(own, (cut, *theirs[1:]), 1e-6)
+
+    def test_a_count_of_numpy_keeps_the_progress(self):
+        def work(me, keys):
+            optimizer = sgd(model := network())
+            with attach(me, 1, model, optimizer, keys, steps=numpy.int64(100)) as node:
+                train(model, optimizer, me, range(3))
+                state = node.state_dict()
+            with attach(me, 1, model, optimizer, keys) as node:
+                node.load_state_dict(state)
+                return node.progress
+
+        for keys in WAYS[0], WAYS[-1]:
+            self.assertEqual(self.run_all(1, work, keys), [103])
 
     def test_diloco_continues_exactly_from_a_mix_and_from_between_two(self):
         for cut in (8, 10):

@@ -5,6 +5,7 @@ import collections
 import gc
 import pathlib
 import re
+import signal
 import time
 import unittest
 import warnings
@@ -17,6 +18,8 @@ torch_environment.enter()
 import starling.torch  # noqa: E402 (in the Python that has torch)
 import torch  # noqa: E402
 from harness import ROOT, until  # noqa: E402
+from starling._library import library  # noqa: E402
+from starling._torch.node_api import NodeApi  # noqa: E402
 from starling._torch.tensors import serialization  # noqa: E402
 from torch import nn  # noqa: E402
 from torch_jobs import (Job, Replicas, attach, loss_of, network, refusal, sgd, train,  # noqa: E402
@@ -442,6 +445,17 @@ class Bytes(Job):
 
         early, late = {0: b"\0", 2: b"\2"}, dict.fromkeys(range(3), b"")
         self.assertEqual(self.among_three(calls), [(early, late), (None, late), (early, late)])
+
+    def test_a_handler_may_close_the_node_just_when_a_gather_of_close_is_complete(self):
+        def work(_):
+            node, await_answer = attach(0, 1, normalized(), None), NodeApi.await_answer
+            signal.signal(signal.SIGUSR1, lambda *_: node.close(leave=True))
+            NodeApi.await_answer = lambda api: (await_answer(api),
+                                                signal.raise_signal(signal.SIGUSR1))
+            library.starling_answer_bytes = None  # it would read freed memory
+            return node.close()
+
+        self.assertEqual(self.run_all(1, work), [0])
 
     def test_calls_that_do_not_fit_are_refused_on_all_hosts(self):
         def calls(me, api):

@@ -13,7 +13,7 @@ from .tensors.access import reshard
 
 
 class Follower(LoopMethods):
-    """Has the calls and attributes of ModelNode. Its figures are those of the latest call."""
+    """Has the calls of ModelNode that a training makes. Its figures are from the latest call."""
 
     __enter__, __exit__ = Node.__enter__, Node.__exit__  # they call close(), or _abort()
     _has_finished = False  # Node.__exit__() asks
@@ -83,7 +83,8 @@ class Follower(LoopMethods):
         self._follow("load_state_dict()")
 
     def close(self, *, leave: bool = False, end: bool = False) -> int:
-        was_closed = self._replica.close(leave, end)
+        self._replica.stop_mixing(leave, end)
+        was_closed = self._replica.close()
         if leave or end:
             self._rpc.end()
         elif not (was_closed or self._rpc.has_ended):

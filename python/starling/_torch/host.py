@@ -104,7 +104,8 @@ class Host:
         if can.waits:
             return MomentMeans(node, model, self._collectives, self._progress, can.is_open,
                                model_bytes)
-        # Ranks with a node each must make equal steps, so only exact means may change a moment.
+        # Ranks of DDP must apply identical updates. If each has a node, gossip would give them
+        # different moments.
         return MomentSync() if model.replica.has_peers else MomentGossip(node, model)
 
     def open(self, open_node: Callable[..., None], start: str | int,
@@ -126,12 +127,12 @@ class Host:
         return self._models[0]
 
     def attach_further(self, replica: Replica, setup: NodeSetup, schedule: MixSchedule, weight: Any,
-                       start: str | int, overlap: bool) -> tuple[Node, AttachedModel]:
+                       start: str | int, overlaps: bool) -> tuple[Node, AttachedModel]:
         """A tensor that this model shares with an earlier one travels with that one."""
         can, node = self._can, self._api.node
         with self._api.turn("attach()", assemble=False):
             is_simple = can.means and can.plain and can.waits and setup.shared == self._setup.shared
-            if not is_simple or overlap or schedule.fragments != 1:
+            if not is_simple or overlaps:
                 raise Refused("a second attach() at the place of an open node needs the same "
                               "settings, without overlap, fragments, codec or outer optimizer; "
                               "attach both at once: attach([first, second], [first_optimizer, "
@@ -146,7 +147,8 @@ class Host:
             model = self._add(replica, schedule, weight, slots, (),
                               repr([slot.shape for slot in slots if slot.role is Role.TRAINED]))
             try:
-                has_no_id = can.is_open and not isinstance(start, str)  # the ids are not the user's
+                # An open job assigns the ids itself, so start=0 means its lowest member.
+                has_no_id = can.is_open and not isinstance(start, str)
                 self._join.begin_latest(min(node.members) if has_no_id else start)
             except BaseException:
                 self._models.pop()
@@ -159,8 +161,9 @@ class Host:
         self._step.run() if model is self._models[0] else self._step.run_further(model)
 
     def evaluate(self, model: AttachedModel, is_first_pass: bool) -> None:
-        """Gives an evaluator the current model. A node that gossips has the weight 1 until its
-        first mix, and would slow the others down. So it mixes once before its first pass."""
+        """Gives an evaluator the current model. A node that gossips has the weight 1 until a mix
+        sets another, and would hold the model of the job back. So an evaluator mixes once with its
+        weight 0 before its first pass."""
         is_first = model is self._models[0]
         if not is_first_pass or is_first and self._can.is_pairwise and not self._api.rpc:
             self._step.run_evaluator() if is_first else self._step.run_further(model)
@@ -209,8 +212,8 @@ class Host:
     def least_progress(self) -> int:
         return self._progress.least
 
-    def follows_clock(self) -> bool:
-        return any(model.training.follows_clock for model in self._models)
+    def follows_progress(self) -> bool:
+        return any(model.training.follows_progress for model in self._models)
 
     def waits_in_mean(self) -> bool:
         return self._metrics.waits_since is not None

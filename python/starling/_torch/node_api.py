@@ -45,12 +45,12 @@ def _consumed(memory: memoryview) -> Iterator[memoryview]:
 
 @dataclasses.dataclass
 class NodeApi:
-    """A node, the other ranks of its host, and the private methods of Node with these names."""
+    """A node, the other ranks of its host, and its private calls. Most have this name in Node."""
 
     node: Node
     rpc: RankRpc | None
     handle: Callable[[], int]  # the starling_node* of the library
-    is_open: Callable[[], bool]
+    is_alive: Callable[[], bool]
     check: Callable[[int], None]  # raises the error of a status, or Ended if the node is closed
     start: Callable[..., None]
     wait: Callable[[Any], object]
@@ -80,7 +80,7 @@ class NodeApi:
     def figures(self) -> dict[str, Any]:
         """What the other ranks learn about the node at the end of each turn."""
         figures = {name: getattr(self.node, name) for name in FIGURES}
-        return figures | {"stats": self.node.stats(), "has_ended": not self.is_open(),
+        return figures | {"stats": self.node.stats(), "has_ended": not self.is_alive(),
                           "joined_state": b"" if self.has_joined else None}
 
     def common_figures(self) -> dict[str, Any]:
@@ -101,7 +101,9 @@ class NodeApi:
         row = (self.node.id + 1).to_bytes(_ID_BYTES, "little") + own
         self.start(library.starling_start_gather, row, row, len(row), channel)
         self.await_answer()
-        rows = ctypes.create_string_buffer(library.starling_answer_bytes(self.handle()))
+        with later_signals():  # a signal handler may close the node, and so free it
+            self.check(OK)
+            rows = ctypes.create_string_buffer(library.starling_answer_bytes(self.handle()))
         self.wait(types.SimpleNamespace(address=rows))
         return {sender - 1: one[_ID_BYTES:]
                 for one, in struct.iter_unpack(f"{len(row)}s", rows.raw)
@@ -114,8 +116,8 @@ class NodeApi:
         try:
             self.wait(types.SimpleNamespace(address=data.data_ptr()))
         except Refused as error:
-            raise Refused("the process that gives its tensors to the others has left, or is in "
-                          "another call; start the job again") from error
+            raise Refused(f"a broadcast of tensors has failed ({error}); if the process that gives "
+                          "them has left, start the job again") from None
 
     def await_answer(self) -> None:
         """Waits until the call in flight is complete, but leaves its result in the node."""
@@ -133,7 +135,7 @@ class NodeApi:
 
     def lacks_steps(self) -> bool:
         """Whether the node's model is out of date, because a lone host has skipped its slices."""
-        return self.is_open() and bool(library.starling_lacks_steps(self.handle()))
+        return self.is_alive() and bool(library.starling_lacks_steps(self.handle()))
 
     def offer(self, state: ByteReader) -> None:
         """Gives the node the state for a process that joins, one tensor at a time."""
@@ -161,7 +163,7 @@ class NodeApi:
         self.has_joined = bool(received)
         return received
 
-    def lead_with(self, model: torch.Tensor) -> None:
+    def take_over_with(self, model: torch.Tensor) -> None:
         """This process has joined, but its own model is ahead. The job now continues from that."""
         self.has_joined = False
         self.import_kept(model, None)

@@ -1,7 +1,8 @@
 """close(): the hosts reach it after different numbers of steps, but all must end with one model.
 
 A host that has run out of batches waits in the highest channel, so the others mix on without it
-(mixing/collectives.py). If they do, its model is out of date, and has no weight in the last mean.
+(mixing/collectives.py). Where mixes wait, its model is then out of date, and has no weight in the
+last mean. Elsewhere, its node keeps that model current.
 """
 
 import array
@@ -22,8 +23,8 @@ from ..ranks.rpc import is_told
 from ..tensors.access import reshard
 from ..tensors.serialization import fetched, map_tensors, tensors_in
 
-# The EMA of a slow host has had few updates, and lags behind. So the EMA of each host counts with
-# this power of its steps: half as many steps weigh 1/256.
+# Where mixes do not wait, the EMA of a slow host has had few updates, and lags behind. So the EMA
+# of each host counts with this power of its steps: half as many steps weigh 1/256.
 _STEEPNESS = 8
 
 
@@ -33,24 +34,26 @@ class Close(Operation):
 
     def run(self, model: AttachedModel, leave: bool, end: bool) -> int:
         """The node ends with its last model, or with `leave` or `end`. Returns the exit code."""
-        api, was_closed = self._api, model.replica.close(leave, end)
-        if not was_closed and model.has_changed_without_steps():
+        api, replica = self._api, model.replica
+        replica.stop_mixing(leave, end)
+        if not replica.is_closed and model.has_changed_without_steps():
             warnings.warn("starling: the model has changed, but the attached optimizer has made no "
                           "step, so it has never mixed; attach the optimizer that trains it, or "
                           "call node.after_step() after each step", stacklevel=4)
+        was_closed = replica.close()
         # A rank that leaves may be the only one in this call, for example after an exception.
-        together = api.is_open() and not (leave or end or was_closed)
+        together = api.is_alive() and not (leave or end or was_closed)
         try:
             with api.turn("close()", needed=together):
                 exit_code = self._end(model, leave, end, together)
                 return api.rpc.reply(exit_code) if api.rpc else exit_code
         finally:
-            if api.rpc and not api.is_open():
+            if api.rpc and not api.is_alive():
                 api.rpc.gloo.close()
 
     def _end(self, model: AttachedModel, leave: bool, end: bool, together: bool) -> int:
         api, has_agreed = self._api, False
-        if api.is_open():
+        if api.is_alive():
             if together:
                 model.replica.share_sigterm()
             if leave:
@@ -73,8 +76,8 @@ class Close(Operation):
             except _MustLeave:
                 _warn(_LEAVES_EARLY)
                 self._status.end(is_chief=False)
-            except Ended:  # the run is over, so nobody waits for this host
-                if agrees and not self._take_model_of_stop(model):
+            except Ended:  # the run is over, or a signal handler has closed the node
+                if agrees and api.is_alive() and not self._take_model_of_stop(model):
                     warnings.warn("starling: the run was ended before close(), so the processes "
                                   "may have different models", stacklevel=5)
             except Lost as error:

@@ -1,4 +1,4 @@
-"""How attach() gives a model that of the other hosts: at the start of a job, or while it runs.
+"""How attach() loads the model of the job: at its start, or while it runs.
 
 A process that joins a running job receives the state of one member: its optimizers, schedulers and
 extra tensors. The others train on while that state travels. The node then brings the current model
@@ -58,17 +58,20 @@ class Join(Operation):
         self._received = received = api.take_joined_state()
         if received:  # also if the checkpoint of this process is about to replace that state
             first.extras.require_same_model(received[0]["extras"])
-        if leads := not self._states.is_foreign(self._saved.token) and self._lead(steps or 0):
+        takes_over = not self._states.is_foreign(self._saved.token) and self._take_over(steps or 0)
+        if takes_over:
             received.clear()
         if received:
             progress.earlier_mixes = received[0]["earlier_mixes"]
             self._step.note_join()
             # load_state_dict() may still find that the checkpoint of this process is ahead.
-            if self._can.may_lead and (steps or any(o.state for o in first.training.optimizers)):
+            optimizers = first.training.optimizers
+            if self._can.may_take_over and (steps or any(one.state for one in optimizers)):
                 first.replica.keep_backup()
         first.schedule.move_to(progress.mixes)
         first.training.steps = first.schedule.steps_before(progress.mixes)
-        has_checkpoint = not (received or leads) and api.node.step > 0  # one of the node
+        # Without a state of a member, only a checkpoint of the C++ node explains earlier mixes.
+        has_checkpoint = not (received or takes_over) and api.node.step > 0
         resumes = has_checkpoint or not (received or steps is None or isinstance(start, str))
         if has_checkpoint:
             self._continue_checkpoint()
@@ -87,17 +90,20 @@ class Join(Operation):
         self._status.begin(api.has_joined)
         self._status.current(at_once=True)
 
-    def _lead(self, steps: int) -> bool:
+    def _take_over(self, steps: int) -> bool:
         """If this process alone has made more steps than an open job, the job takes its model."""
         progress = max(steps, self._saved.final_progress)
-        if not (self._can.may_lead and self._first.weight and progress > self._api.node.progress):
+        if not (self._can.may_take_over and self._first.weight) \
+                or progress <= self._api.node.progress:
             return False
         self._progress.load(progress, steps)
-        self._api.lead_with(self._staging.read())
+        self._api.take_over_with(self._staging.read())
         return True
 
     def _continue_checkpoint(self) -> None:
-        """The node has loaded a checkpoint of its own. One of an old format counts only mixes."""
+        """The node has loaded a checkpoint of its own. An old format has stored mixes as steps: 5
+        instead of 50 with every=10. That shows in a count of steps that equals the count of mixes.
+        """
         training, own, node = self._first.training, self._progress.own_steps, self._api.node
         if own == node.step < training.steps:
             self._progress.resume(training.steps * node.size, training.steps)
@@ -143,7 +149,8 @@ class Join(Operation):
             lag = (self._lag_in_step if waits else self._lag_at_own_pace)(state, lag)
         model.replica.load(state["training"], lag)
         if is_first and waits:
-            # The node knows the progress at its latest mix or mean. The others have counted on.
+            # The node has the progress of the latest mix or mean. If the mix was after step 20, and
+            # this process continues at step 23, the node must still count three steps.
             uncounted = 0 if state["metrics"][0] else max(schedule.since, 0)
             self._progress.resume(0, max(model.training.steps - uncounted, 0))
             for _ in range(uncounted):

@@ -32,7 +32,8 @@ from ..tensors.access import bytes_of, reshard
 from .state_dict import StateDict, token_in
 
 # A process may die before the others hear of its last steps. Its checkpoint counts as ahead of the
-# job only with a lead of more than 2 % and two mixes of each host.
+# job only beyond a fiftieth of the progress, and two mixes of each host. For two hosts with
+# every=10 in a job at 1000, that is above 1060.
 _UNTOLD_SHARE = 50
 _RANKS_DIFFER = ("the ranks of this replica have loaded checkpoints of different steps; load one "
                  "step on all of them, or none")
@@ -55,7 +56,7 @@ class _Counts(NamedTuple):
     progress: int
     steps: int  # -1: it has no checkpoint
     mix: int
-    common: int
+    common: int  # see _common_of()
     present_steps: int
     present_progress: int
 
@@ -102,7 +103,7 @@ class Resume(Operation):
         taken = replica.borrowed
         own = taken.own_steps if taken and training.steps == taken.steps else training.steps
         counts = self._collectives.gather([own, taken.steps if taken else 0,
-                                           training.keeps_steps or training.follows_clock])
+                                           training.keeps_steps or training.follows_progress])
         leader = leader_of({k: own[:1] for k, own in counts.items()})
         most = counts[leader][0]
         behind = [k for k, (steps, _, keeps) in counts.items() if steps < most and not keeps]
@@ -118,7 +119,7 @@ class Resume(Operation):
         if self._can.waits:
             return self._progress.resume(max(counts) * len(counts), own_steps)
         estimate = max(sum(counts), self._setup.saved.final_progress)
-        self._progress.assume(0 if self._can.may_lead else estimate, own_steps)
+        self._progress.assume(0 if self._can.may_take_over else estimate, own_steps)
 
     def load(self, model: AttachedModel, state: Mapping[str, Any] | None) -> None:
         """load_state_dict()."""
@@ -127,9 +128,9 @@ class Resume(Operation):
         self._staging.receive()
         is_fresh = not model.training.has_stepped
         has_model_of_job = self._api.has_joined or node.step > 0 and not self._can.means
-        leads = self._can.may_lead and states.progress_of(state) > node.progress \
+        takes_over = self._can.may_take_over and states.progress_of(state) > node.progress \
             and not states.is_foreign(token_in(state))
-        has_joined = is_fresh and has_model_of_job and not leads
+        has_joined = is_fresh and has_model_of_job and not takes_over
         if has_joined:
             if model is self._first:
                 self._keep_if_ahead(state)
@@ -219,6 +220,7 @@ class Resume(Operation):
             say(f"the checkpoint of this process has the progress {max(own.progress, 0)}, so it "
                 f"takes the model of node {leader}, at {best.progress}")
         if theirs["kept"] and theirs["kept"]["has_error"]:
-            theirs["kept"]["vectors"][-1] = 0  # the leader itself still sends what it has held back
+            # The last vector is what the leader's codec has held back. A copy would send it twice.
+            theirs["kept"]["vectors"][-1] = 0
         steps = best.steps if waits else model.training.steps if own.steps < 0 else own.steps
         return {**theirs, "steps": steps, "progress": best.progress}

@@ -71,7 +71,7 @@ class StateDict(Operation):
 
     def progress_of(self, state: Any) -> int:
         """0 for anything that is no state."""
-        is_state = isinstance(state, Mapping) and isinstance(state.get("steps"), int)
+        is_state = isinstance(state, Mapping) and hasattr(state.get("steps"), "__int__")
         return int(state.get("progress", state["steps"] * self._api.node.size)) if is_state else 0
 
     def is_foreign(self, token: str | None) -> bool:

@@ -100,7 +100,7 @@ class StatusTracker:
         if figures := self._api.common_figures():
             return cast(JobStatus, figures["_job_status"])
         is_due = at_once or time.monotonic() - self._looked >= _LOOK_SECONDS
-        if is_due and self._api.is_open() and not self._is_final and self._id is not None:
+        if is_due and self._api.is_alive() and not self._is_final and self._id is not None:
             self._read_notes()
         return self._status
 

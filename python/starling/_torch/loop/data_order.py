@@ -4,8 +4,8 @@ All processes seed their generators alike, to build the same model. So all would
 and a process that returns would repeat its first batches.
 
 But a program may rely on that: each process draws the same permutation, and takes its own part. The
-samplers of PyTorch and of the frameworks never do this in secret. So a callback changes only those,
-unless the program allows more.
+samplers of PyTorch and of the frameworks never do this without saying so. So a callback changes
+only those, unless the program allows more.
 """
 
 import random

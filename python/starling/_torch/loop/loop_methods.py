@@ -27,7 +27,7 @@ def require_count(name: str, value: Any, most: float = math.inf) -> None:
 
 
 class LoopMethods:
-    """The private methods here are right for a Follower. The lead overrides them."""
+    """This works on any rank. The lead overrides the methods that need its node."""
 
     _replica: Replica
     _training: Training
@@ -62,10 +62,10 @@ class LoopMethods:
                 raise Ended("the program has closed this node")
 
         checked = _checked(_job.checked_total, total)
-        self._replica.follow_clock()
+        self._replica.follow_progress()
         if not self._has_reseeded:
             reseed(self.seed)
-        self._has_reseeded = self._training.follows_clock = True
+        self._has_reseeded = self._training.follows_progress = True
         if self._job_status.evaluates and not self._replica.is_closed:
             self._evaluate(is_first_pass=True)
         self._steps_before_pass = self._training.steps
@@ -166,7 +166,7 @@ class LoopMethods:
         """Moves a scheduler forward to the step `scale * progress`. Errors: Refused."""
         if not 0 <= scale < math.inf:
             raise Refused(f"scale = {scale}: expected a finite number from 0 on")
-        self._replica.follow_clock()
+        self._replica.follow_progress()
         self._training.follow(scheduler, int(scale * self._replica.agree(self.progress)))
 
     @property

@@ -27,6 +27,7 @@ MODELS = 16
 ALIGNMENT = 2 * MODELS
 METRICS = ALIGNMENT + 1  # the channel 0 of node.mean()
 CHUNK = 1 << 22  # values in one call; this bounds the memory
+TINY = 1e-20  # a weight that counts only if all others are as small
 
 
 class Collectives:
@@ -46,7 +47,8 @@ class Collectives:
         """For the calls in which the processes of a job agree on their start.
 
         The hosts of an open job start one by one, so no other host is in such a call. There, each
-        call returns the values of this process, unless it already makes its steps with the others.
+        call returns the values of this process. The exception is a host that has made steps where
+        mixes wait: all hosts then reach load_state_dict() together.
         """
         self._is_alone = self._can.is_open and not (self._can.waits and has_stepped)
         try:

@@ -2,7 +2,8 @@
 
 A frozen base model may have gigabytes, and usually never changes. So a tensor does not travel while
 it is equal on all hosts. Checksums show when it has changed on some host. From then on it is
-*moving*, and each mix averages it with an exact mean.
+*moving*. Where mixes wait, an exact mean averages it every `every` steps. Elsewhere, and for
+integers, only close() makes it equal.
 """
 
 import warnings
@@ -17,10 +18,9 @@ from ..tensors.checksums import KnownDigest
 from ..tensors.flat import Flat, Role, Slot, listed
 from ..tensors.gpu_copies import ChangeWatch, PinnedCopier
 from ..tensors.rounding import HALF, write_unbiased
-from .collectives import CHUNK, Collectives
+from .collectives import CHUNK, TINY, Collectives
 
-_TINY = 1e-20  # a weight that counts only if all others are as small
-_STEPS_PER_CYCLE = 1 << 20  # float32 holds a mean of such counts to a quarter of a step
+_STEPS_PER_CYCLE = 1 << 20  # counts wrap here, so that their mean in float32 stays precise
 
 # May make the first mean of a mix in its own way, and returns whether it has. See Step._fall_in().
 FallIn = Callable[[torch.Tensor], bool]
@@ -30,8 +30,8 @@ class ExtraTensors:
     """Unless a method says otherwise, all hosts call it together.
 
     layout    describes the rest of the model, which must be equal on all hosts, too
-    channel   of the calls. The first call of an exchange takes the next higher one. So a host that
-              comes late waits until the exchange in progress has ended, and does not disturb it.
+    channel   of the calls. Lower channels go first. The first call of an exchange takes the next
+              higher one, so a host that comes late waits until the present exchange has ended.
     overlaps  mix() must not wait for a GPU to see whether a buffer has changed
     steps     gives the count of steps of this process
     """
@@ -49,7 +49,7 @@ class ExtraTensors:
         self._moving = self._with(Role.TRAINED, Role.STATISTIC)
         self._resting = self._with(Role.FROZEN, Role.BUFFER)
         self._watches = bool(self._resting)
-        self._replaced: list[int] = []  # at the start, so a process that joins cannot build them
+        self._replaced: list[int] = []  # by `start`; a process that joins must receive these
 
     def _with(self, *roles: Role) -> list[int]:
         return [k for k, slot in enumerate(self._slots) if slot.role in roles]
@@ -138,7 +138,7 @@ class ExtraTensors:
             self._mean(moved, 1.0, fall_in)  # the share of the hosts on which each has moved
             self._start_moving(moved.nonzero().flatten().tolist())
         # A host of weight 0 may be the last one that trains, and a mean needs some weight.
-        self._average(self._moving, self._counted(weight) or _TINY,
+        self._average(self._moving, self._counted(weight) or TINY,
                       None if self._watches else fall_in)
         self._is_outdated = False
 
@@ -151,7 +151,7 @@ class ExtraTensors:
         self._is_outdated = True
 
     def _counted(self, weight: float) -> float:
-        return weight * _TINY if self._is_outdated else weight
+        return weight * TINY if self._is_outdated else weight
 
     def refuse_thawed(self) -> None:
         """Replaces mix() where no host waits for another. There, a frozen tensor must stay so."""
@@ -205,7 +205,7 @@ class ExtraTensors:
             own = [slot.values() for slot in group] if gives else None
             received = self._collectives.broadcast_state(own, True, self._channel)
             for slot, values in zip(group, received):
-                slot.assign(values)
+                slot.assign(values.reshape(slot.shape))
 
     def state(self) -> dict[str, Any]:
         """For a process that joins: the tensors that it cannot build, and checksums of the rest."""

@@ -25,18 +25,18 @@ from ..._library import BFLOAT16, Message
 from ..log import say
 from ..optimizers.second_moments import SecondMoments
 from .attached_model import AttachedModel
-from .collectives import CHUNK, Collectives
+from .collectives import CHUNK, TINY, Collectives
 from .mean_numbering import MARKS_PER_STEP
 from .progress import Progress
 
 _BYTES_PER_MOMENT, _MODEL_BYTES_PER_BYTE = 2, 10
-# Steps between two exchanges. A moment with beta = 0.95 remembers 20 steps, and gets 10 instead.
+# The hosts exchange their moments every 0.5 / (1 - beta) steps, which is 10 for beta = 0.95. This
+# is the upper limit.
 _LONGEST_PERIOD = 50
 _MESSAGES_PER_PERIOD = 3
 _LEAST_MESSAGE = 1 << 18  # values, unless the model has fewer
 _HEAD = struct.Struct("<IQf")  # of a message: a serial number, the first value, the weight
 _FAR = 1e4  # a host with moments so much larger has diverged, and would stop the others
-_TINY = 1e-20  # a weight that counts only if all others are as small
 
 
 class MomentSync:
@@ -61,7 +61,7 @@ class _WithMoments(MomentSync):
         decay = self._moments.decay if model.training.shares_moments else None
         # Between two exchanges. 0: this host keeps its moments to itself, or has none.
         self._steps = 0 if decay is None else \
-            max(1, min(_LONGEST_PERIOD, round(0.5 / max(1 - decay, _TINY))))
+            max(1, min(_LONGEST_PERIOD, round(0.5 / max(1 - decay, TINY))))
 
     def _say_once(self, text: str) -> None:
         if not self._has_said:
@@ -90,7 +90,7 @@ class MomentMeans(_WithMoments):
 
     def agree(self, of_job: int | None) -> None:
         if of_job is None:
-            weight = float(self.period > 0) or _TINY
+            weight = float(self.period > 0) or TINY
             of_job = round(self._collectives.mean(float(self.period), weight, 0))
         if self.period and not of_job:
             self._say_once("the job has begun without such an optimizer")
@@ -104,13 +104,14 @@ class MomentMeans(_WithMoments):
             return
         size = self._moments.size
         has_moments, begins = self._has_moments(), range(0, size, CHUNK)
-        # These are the last marks before the mix. A process that joins after one of them skips it.
+        # A process may join between two chunks, and must skip the finished ones. So three chunks
+        # take the last three marks before the mix.
         end = self._model.schedule.steps_before(self._progress.mixes + 1) * MARKS_PER_STEP
         for mark, begin in enumerate(begins, end - len(begins)):
             own = self._moments.read(begin, min(CHUNK, size - begin))()
             is_sound = has_moments and bool(own.isfinite().all())
             mean = self._collectives.mean(own.clone() if is_sound else torch.zeros_like(own),
-                                          is_sound * self._model.weight or _TINY, 0, mark)
+                                          is_sound * self._model.weight or TINY, 0, mark)
             if is_sound and not torch.equal(mean, own):  # a lone host must not round its moments
                 self._moments.blend(mean, begin, 1.0)
 
@@ -167,7 +168,7 @@ class MomentGossip(_WithMoments):
         if not math.isfinite(mean := values.float().mean().item()):
             return None
         self._usual = max(mean, self._usual * (1 - len(values) / self._moments.size / 2))
-        head = _HEAD.pack(self._random.getrandbits(32), packed[0], min(weight, 1 / _TINY))
+        head = _HEAD.pack(self._random.getrandbits(32), packed[0], min(weight, 1 / TINY))
         return torch.cat([values.new_tensor(list(head)), values]) if weight else None
 
     def _trade(self, target: int) -> None:

@@ -55,15 +55,15 @@ class Progress:
         then, it still shows their progress, so `least` shows the new one.
         """
         self.resume(progress, own_steps)
-        self._assumed, self._loaded = 0, progress if self._can.may_lead else 0
+        self._assumed, self._loaded = 0, progress if self._can.may_take_over else 0
 
     def align(self, own_steps: int) -> None:
         """Before a step is counted. The program may have set optimizer_steps since the last one."""
-        if not self._can.waits and self._api.is_open() and (
+        if not self._can.waits and self._api.is_alive() and (
                 self._assumed or self.own_steps != own_steps):
             self.resume(self._assumed, own_steps)
             self._assumed = 0
 
     def count_step(self, weight: float) -> None:
-        if self._api.is_open():
+        if self._api.is_alive():
             library.starling_count_step(self._api.handle(), weight)

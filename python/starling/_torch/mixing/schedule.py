@@ -42,6 +42,10 @@ class MixSchedule:
         It has the state of a member, whose `mix` and `since` were `theirs` then. Say that every=10,
         and the state is of step 23, but the others have made the mix after step 30 meanwhile. Then
         this process skips 7 steps, and reaches the next mix together with them.
+
+        If the state is of step 29 and that mix is still to come, it skips none. A state from inside
+        step 30 has already counted that step, but not its mix. Then the result is -1: this process
+        makes step 30 once more, to reach the mix. `least` is the smallest allowed result.
         """
         at_last_mix = self.steps_before(mix) - self.steps_before(theirs[0]) - theirs[1]
         self.mix = mix

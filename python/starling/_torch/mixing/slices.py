@@ -15,7 +15,8 @@ from .schedule import MixSchedule
 from .staging import Staging
 
 LARGE = 1 << 22  # values; a smaller model passes as a whole
-# A slice in flight needs memory twice in the host, and once on a GPU.
+# A slice in flight needs memory twice in the host, and once on a GPU. So unless the program has
+# chosen `every` or overlap, it has at most a sixth of the model, or 32 MiB if that is more.
 _MOST_SHARE, _BYTES_THAT_ALWAYS_FIT = 6, 1 << 25
 _SHARE_OF_OTHER_WORK = 0.1  # of the time of the slices
 

@@ -120,10 +120,11 @@ class Step(Operation):
     def _fall_in(self, values: torch.Tensor) -> bool:
         """Makes the first mean of extra tensors after a join. Returns whether the values have it.
 
-        The others may already be past this mean. Then they mix without this process, and go on to
-        their next call. If that is the same mean of the next mix, this process skips to their step.
-        If it is node.mean(), this process must not mix alone. It gives the weight 0, so that the
-        node refuses a mean in which it is alone.
+        Say that this process reaches the mix of step 30, but the others are already past this mean.
+        They then mix without it, and go on to their next call. If that is the same mean at step 40,
+        this process takes part, and skips to step 40. If it is node.mean(), this process must drop
+        its mix. To tell these cases apart, it gives the weight 0: the node refuses a mean in which
+        nobody else gives one.
         """
         if not self._has_just_joined:
             return False

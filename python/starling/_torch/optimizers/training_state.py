@@ -23,7 +23,7 @@ class Training:
 
     steps           those of the last optimizer in the list
     has_stepped     it has made a step in this process
-    follows_clock   the program follows the progress of the job, by steps() or follow()
+    follows_progress   the program follows the progress of the job, by steps() or follow()
     keeps_steps     attach(own_steps=True)
     shares_moments  attach(share_moments=True)
     Errors          Refused
@@ -40,7 +40,7 @@ class Training:
                 raise Refused(f"stateful has a {type(item).__name__}; "
                               "expected objects with state_dict() and load_state_dict()")
         self.keeps_steps, self.shares_moments = keeps_steps, shares_moments
-        self.steps, self.has_stepped, self.follows_clock = 0, False, False
+        self.steps, self.has_stepped, self.follows_progress = 0, False, False
         self._followers: set[int] = set()  # the ids of schedulers
         self._rewound: set[int] = set()  # the ids of optimizers
         self.optimizers = [unwrapped(optimizer) for optimizer in optimizers]
@@ -96,7 +96,7 @@ class Training:
             raise Refused(f"a {type(scheduler).__name__} cannot follow the progress; expected a "
                           "scheduler of PyTorch that moves with each step")
         self._before_step()
-        self.follows_clock = True
+        self.follows_progress = True
         if id(scheduler) not in self._followers and self.steps and not position_of(scheduler):
             self._rewind(scheduler)
         self._followers.add(id(scheduler))

@@ -22,7 +22,7 @@ _INLINE_BYTES = 1024  # a shorter message needs only one broadcast
 # A rank may take long between two calls, for example to validate. A death needs no timeout, because
 # it closes the connections.
 _PATIENCE = datetime.timedelta(days=7)
-_KEPT_NOTES = 64  # no rank is so many turns behind the first one
+_KEPT_POSTS = 64  # no rank is so many turns behind the first one
 _TAGS = 1 << 31
 
 _meetings: collections.Counter[tuple[int, ...]] = collections.Counter()
@@ -119,7 +119,7 @@ class GlooGroup:
     def __init__(self, group: RankGroup, store: Any) -> None:
         self.group, self._global_rank, self.call = group, dist.get_rank(), "attach()"
         self.rank = group.ranks.index(self._global_rank)
-        self._notes: collections.deque[list[Any]] = collections.deque(maxlen=_KEPT_NOTES)
+        self._posts: collections.deque[list[Any]] = collections.deque(maxlen=_KEPT_POSTS)
         with log.naming_long_wait(self._global_rank, self.call):
             self._backend: Any = dist.ProcessGroupGloo(store, self.rank, len(group.ranks),
                                                        _PATIENCE)
@@ -156,24 +156,24 @@ class GlooGroup:
     def sum_at_lead(self, tensor: torch.Tensor) -> None:
         self._run("reduce", [tensor])
 
-    def leave_note(self, number: int) -> None:
+    def post_turn(self, number: int) -> None:
         """On the lead: tells the other ranks that it has passed this number. It does not wait, and
-        no rank has to take the note.
+        no rank has to take the post.
 
-        This and await_note() ignore a rank that has gone. The next message reports it.
+        This and await_turn() ignore a rank that has gone. The next message reports it.
         """
-        note = torch.zeros(1, device="cpu", dtype=torch.uint8)
-        self._notes.append([])
+        post = torch.zeros(1, device="cpu", dtype=torch.uint8)
+        self._posts.append([])
         for rank in range(1, len(self.group.ranks)) if self._backend is not None else ():
             with contextlib.suppress(RuntimeError):
-                self._notes[-1].append(self._backend.send([note], rank, number % _TAGS))
+                self._posts[-1].append(self._backend.send([post], rank, number % _TAGS))
 
-    def await_note(self, number: int) -> None:
-        note = torch.zeros(1, device="cpu", dtype=torch.uint8)
+    def await_turn(self, number: int) -> None:
+        post = torch.zeros(1, device="cpu", dtype=torch.uint8)
         if self._backend is not None:
             with log.naming_long_wait(self._global_rank, self.call), \
                     contextlib.suppress(RuntimeError):
-                self._backend.recv([note], 0, number % _TAGS).wait()
+                self._backend.recv([post], 0, number % _TAGS).wait()
 
     def send(self, message: Any) -> None:
         """On the lead: sends any object to all other ranks, which must call receive()."""
@@ -197,5 +197,5 @@ class GlooGroup:
 
     def close(self) -> None:
         """Leaves the group. The other ranks get RankLost in their next call."""
-        self._notes.clear()
+        self._posts.clear()
         self._backend = None

@@ -52,11 +52,14 @@ class Replica:
     def slots(self, caches: bool) -> list[Slot]:
         return slots_of(self.models, caches, self if self.rpc else None)
 
-    def close(self, leave: bool, end: bool) -> bool:
-        """The first part of close(), on each rank. Returns whether it was closed before."""
+    def stop_mixing(self, leave: bool, end: bool) -> None:
+        """The first part of close(), on each rank."""
         if leave and end:
             raise Refused("close(leave=True, end=True): choose one of them")
         self.training.unhook()
+
+    def close(self) -> bool:
+        """Returns whether it was closed before."""
         was_closed, self.is_closed = self.is_closed, True
         return was_closed
 
@@ -152,7 +155,7 @@ class Replica:
         assert self.borrowed
         self.borrowed.begin(own_steps, steps)
 
-    def follow_clock(self) -> None:
+    def follow_progress(self) -> None:
         """On each rank. The program loops over the progress, so it needs no borrowed count."""
         borrowed, self.borrowed = self.borrowed, None
         if borrowed:

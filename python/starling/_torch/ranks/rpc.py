@@ -58,7 +58,7 @@ class RankRpc:
         self.figures: dict[str, Any] = {}
         self.has_ended = self._may_wait = False
         self._result: Any = None
-        self._turns = self._noted = 0  # those that are done, now and at the latest note
+        self._turns = self._posted = 0  # finished turns, and that count at the last end_saving()
 
     @property
     def is_sharded(self) -> bool:
@@ -80,19 +80,19 @@ class RankRpc:
         """Ends a state_dict() that needs no turn, because the model is not sharded.
 
         The lead may wait there for a slow host. The other ranks would run on into a collective of
-        the program, and reach its timeout. So they wait for a note of the lead. But the lead does
-        not wait for them, because a program may save on that rank alone.
+        the program, and reach its timeout. So they wait until the lead posts its turn. But the lead
+        does not wait for them, because a program may save on that rank alone.
         """
-        if not self._may_wait or self._noted == self._turns:
+        if not self._may_wait or self._posted == self._turns:
             return
         if self.group.leads:
-            self.gloo.leave_note(self._turns)
+            self.gloo.post_turn(self._turns)
         elif is_in_handler():  # the lead may need this rank before it can run its own handler
             return
         else:
             self.gloo.call = "state_dict()"
-            self.gloo.await_note(self._turns)
-        self._noted = self._turns
+            self.gloo.await_turn(self._turns)
+        self._posted = self._turns
 
     def _end_turn(self) -> None:
         self._turns += 1

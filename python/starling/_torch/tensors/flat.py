@@ -177,7 +177,7 @@ class Flat:
     def pieces(self, begin: int, count: int) -> Iterator[tuple[Slot, slice, slice]]:
         """Each slot that this range touches, with the place of the common values in both.
 
-        With two slots of 10 values, the range from 8 to 13 gives (first, 8:10, 0:2) and (second,
+        With two slots of 10 values, the values 8 to 12 give (first, 8:10, 0:2) and (second,
         0:3, 2:5).
         """
         offset = -begin
