@@ -67,6 +67,21 @@ class LongSteps(unittest.TestCase):
         self.assertNotIn(" takes long, ", "".join(found))
 
 
+class Votes(unittest.TestCase):
+    def test_failing_votes_on_slow_links_let_a_mean_pass(self):
+        """The ninth request has from_step = 9. Node 2 returns past the mean of step 7, so only it
+        can reach that step, and vote. The others wait for it in that mean."""
+        requests = "".join(f"at 1.{k} node 0 change-graph; " for k in range(1, 10))
+        done = subprocess.run(
+            [SIM, "--programs", "--executor", "network", "--nodes", "3", "--seeds", "1..1", "--set",
+             "shared.synchrony.mode=pairwise", "--latency", "400ms", "--compute-time", "1s",
+             "--speeds", "constant", "--slow", "1:3", "--faults",
+             requests + "at 12 node 2 kill restart 1"],
+            text=True, capture_output=True, check=False, timeout=120)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        self.assertIn(" 3  changes of the graph", done.stdout)
+
+
 class LastCalls(unittest.TestCase):
     """Node 5 dies in the last round, and was the only neighbor of node 6."""
 

@@ -212,8 +212,11 @@ Wish PairWay::choose(ProgramView& view, const Wish& seen) {
   if (program.end.says_goodbye() && program.end.has_finished() && !program.end.stops())
     return Collective{Kind::stop, 0, program.neighbor_calls.count()};
   if (stops()) return program.stop();
-  if (view.wants_vote(seen)) return Collective{Kind::vote};
   const Wish wish = calls_.wish();
+  // A vote goes before a mean. On slow links, votes that keep failing would follow each other
+  // without a gap, and no mean would complete. So a program that waits for the others begins none.
+  const bool waits = program.end.says_goodbye() || (wish && wish->kind != Kind::mix);
+  if ((!waits || is_a(seen, Kind::vote)) && view.wants_vote(seen)) return Collective{Kind::vote};
   if (is_a(wish, Kind::mean)) return wish;
   if (is_a(wish, Kind::finish))
     return rests() || context_->role.may_finish(*context_) ? end_of_gossip() : std::nullopt;
