@@ -43,10 +43,19 @@ void Attendance::follow(const ClusterState& state, const Network& network, bool 
     if (!state.slot(one.host.id).belongs_to(one.incarnation)) continue;
     one.heard_at = network.last_heard_if_alive(one.host.id);
     // A router may have refused all calls to a living host. So only new refusals show a death.
+    // Behind a silent link, the host may also have finished with others, and refuse since then.
     const auto refuses_since = network.refuses_since(one.host.id);
-    if (one.host.why == "absent" && refuses_since >= one.lost_by - network.options.grace)
+    if (one.host.why == "absent" && refuses_since >= one.lost_by - network.options.grace &&
+        !was_lost_in_silence(one))
       one.may_go_on = false;
   }
+}
+
+bool Attendance::was_lost_in_silence(const Missing& one) const {
+  return std::ranges::any_of(missing_, [&](const Missing& other) {
+    return other.host.why == "silent" &&
+           std::chrono::abs(other.missed_at - one.missed_at) < timings.reunion;
+  });
 }
 
 void Attendance::follow_members(const ClusterState& state, const NetworkOptions& limits,
@@ -60,6 +69,7 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
     if (!slot.has_model && i != self_) continue;  // a newcomer cannot go on alone
     const std::uint64_t key = slot.incarnation * kSlots + i;
     Present& one = present_[key] = {slot.origin, slot.incarnation, {i, slot.address}, now};
+    if (i == self_) one.since = arrived_at_.emplace(arrived_at_.value_or(now));
     if (const auto before = absent.extract(key))
       std::tie(one.since, one.is_return) =
           std::pair(before.mapped().since, before.mapped().is_return);
@@ -98,13 +108,17 @@ void Attendance::miss(Missing one, const char* why) {
 }
 
 // First the hosts that are back themselves, so that they do not count for others of their origin.
+//
+// After a power cut, this process may have joined while its predecessor still counted as a member.
+// It has then seen both at once. Of any other such process, it cannot tell when that has come.
 void Attendance::forget_returned() {
   for (const bool is_same_host : {true, false})
     std::erase_if(missing_, [&](const Missing& lost) {
       for (auto& [key, one] : present_)
-        if (!one.is_return && one.host.id != self_ && one.origin == lost.origin &&
-            (!is_same_host || one.incarnation == lost.incarnation) && one.since > lost.since &&
-            one.since >= lost.lost_by)
+        if (!one.is_return && one.origin == lost.origin &&
+            (!is_same_host || one.incarnation == lost.incarnation) && one.since >= lost.lost_by &&
+            (one.host.id == self_ ? one.since == lost.since && lost.host.why == "silent"
+                                  : one.since > lost.since))
           return one.is_return = true;
       return false;
     });

@@ -63,6 +63,7 @@ class Attendance {
   };
   void follow_members(const ClusterState& state, const NetworkOptions& limits, bool at_end,
                       Instant now);
+  bool was_lost_in_silence(const Missing& one) const;  // it, or a host at about that time
   void miss(Missing one, const char* why);
   void forget_returned();
 
@@ -71,7 +72,7 @@ class Attendance {
   View view_;
   NodeId self_ = 0;
   std::optional<std::uint64_t> version_, generation_;  // of the state
-  std::optional<Instant> moved_at_, loss_at_end_;
+  std::optional<Instant> arrived_at_, moved_at_, loss_at_end_;
 };
 
 // "node 2 (silent), node 5 (ended)"
