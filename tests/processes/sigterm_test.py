@@ -87,9 +87,9 @@ class WaysOut(unittest.TestCase):
                 runs = {one: pool.submit(self.leave, *one)
                         for one in combinations[first:first + AT_ONCE]}
             self.doCleanups()
-            for combination, run in runs.items():
+            for combination, outcome in runs.items():
                 with self.subTest(combination):
-                    run.result()
+                    outcome.result()
 
     def test_a_sample(self):
         self.assertLessEqual(set(SAMPLE), set(COMBINATIONS))
