@@ -60,7 +60,8 @@ void ProbeProgram::take(const Answer& answer, ProgramState& program) {
   if (asked_ == Kind::finish) {
     program.end.say_goodbye();
   } else if (asked_ == Kind::mix && step % kMixesPerMean == 0) {
-    ask_for_metric(static_cast<Metric>(step / kMixesPerMean % kMetrics), program);
+    const bool takes_turns = x_.size() / kBlock % 2 == 1;
+    ask_for_metric(static_cast<Metric>(takes_turns ? step / kMixesPerMean % kMetrics : 0), program);
   } else if (step >= kMixes) {
     ask(Kind::finish, x_, program);
   } else {

@@ -20,7 +20,9 @@ namespace starling::simulation {
 // The multiples of u hold only if one linear mix has reached all values of the right block. A
 // codec of pairwise gossip keeps only the sum of the models, so then only the counts are checked.
 //
-// Now and then, the program asks for a mean, a gather or a broadcast, in turn.
+// Now and then, the program asks for a mean. With an odd number of nodes, gathers and broadcasts
+// take turns with it, each in a channel of its own. The other clusters have a single channel, in
+// which the calls of programs at unequal steps pair up.
 //
 // Requires  float64; no other codec, outer optimizer or robust rule.
 class ProbeProgram final : public InnerProgram {
