@@ -46,14 +46,14 @@ void Attendance::follow(const ClusterState& state, const Network& network, bool 
     // Behind a silent link, the host may also have finished with others, and refuse since then.
     const auto refuses_since = network.refuses_since(one.host.id);
     if (one.host.why == "absent" && refuses_since >= one.lost_by - network.options.grace &&
-        !was_lost_in_silence(one))
+        !(one.is_behind_silence && has_company(one)))
       one.may_go_on = false;
   }
 }
 
-bool Attendance::was_lost_in_silence(const Missing& one) const {
+bool Attendance::has_company(const Missing& one) const {
   return std::ranges::any_of(missing_, [&](const Missing& other) {
-    return other.host.why == "silent" &&
+    return &other != &one && other.may_go_on &&
            std::chrono::abs(other.missed_at - one.missed_at) < timings.reunion;
   });
 }
@@ -89,6 +89,11 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
          : has_ended ? "ended"
                      : "absent");
   }
+  for (Missing& one : missing_)
+    one.is_behind_silence |= std::ranges::any_of(missing_, [&](const Missing& other) {
+      return other.host.why == "silent" &&
+             std::chrono::abs(other.missed_at - one.missed_at) < timings.reunion;
+    });
   if (present_.size() > 1) moved_at_.reset();
   forget_returned();
 }
@@ -136,14 +141,8 @@ std::optional<Instant> Attendance::in_doubt_since() const {
 // And after a cut between two hosts, both may have found newcomers.
 std::vector<LastMeanHosts::Host> Attendance::may_have_other_model() const {
   std::vector<LastMeanHosts::Host> found;
-  for (const Missing& one : missing_) {
-    const auto is_company = [&](const Missing& other) {
-      return &other != &one && other.may_go_on &&
-             std::chrono::abs(other.missed_at - one.missed_at) < timings.reunion;
-    };
-    if (one.may_go_on && (one.is_rival || std::ranges::any_of(missing_, is_company)))
-      found.push_back(one.host);
-  }
+  for (const Missing& one : missing_)
+    if (one.may_go_on && (one.is_rival || has_company(one))) found.push_back(one.host);
   return found;
 }
 

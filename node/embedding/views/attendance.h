@@ -59,11 +59,12 @@ class Attendance {
     Instant missed_at{0}, lost_by{0};  // it was gone for a while before this host has noticed it
     bool may_go_on = false;
     bool is_rival = false;                 // even without company, it may end with another model
+    bool is_behind_silence = false;        // it was lost at about the same time as a silent one
     std::optional<Instant> heard_at = {};  // if it may still live
   };
   void follow_members(const ClusterState& state, const NetworkOptions& limits, bool at_end,
                       Instant now);
-  bool was_lost_in_silence(const Missing& one) const;  // it, or a host at about that time
+  bool has_company(const Missing& one) const;  // a host that was lost at about that time may go on
   void miss(Missing one, const char* why);
   void forget_returned();
 
