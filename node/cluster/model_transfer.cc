@@ -87,6 +87,8 @@ void ModelDonor::drop_unused_copy(Instant now) {
 
 void ModelDonor::keep(std::vector<std::byte> model, std::uint64_t step, Instant now) {
   discard(std::exchange(model_, std::move(model)));
+  outdated_.merge(std::exchange(begun_, {}));
+  if (step != step_) outdated_.clear();  // the guests see that themselves
   step_ = step;
   used_at_ = now;
   needs_copy_ = false;
@@ -95,9 +97,16 @@ void ModelDonor::keep(std::vector<std::byte> model, std::uint64_t step, Instant 
 void ModelDonor::send_parts(Network& network) {
   if (needs_copy_) return;
   const std::size_t part_bytes = network.options.part_bytes;
-  for (const auto& request : std::exchange(requests_, {}))
-    for (Neighbor& n = *network.find(request.from);
-         has_room(n, part_bytes) && n.parts_end < model_.size();) {
+  for (const auto& request : std::exchange(requests_, {})) {
+    Neighbor& n = *network.find(request.from);
+    // A guest may pause for longer than its copy is kept. It must not join parts of two copies, so
+    // it gets the first part again.
+    if (outdated_.contains(n.id) && n.parts_end > 0) n.parts_acknowledged = n.parts_end = 0;
+    while (has_room(n, part_bytes) && n.parts_end < model_.size()) {
+      if (n.parts_end == 0) {
+        begun_.insert(n.id);
+        outdated_.erase(n.id);
+      }
       const auto rest = std::span<const std::byte>(model_).subspan(n.parts_end);
       const PartBody part{step_, n.parts_end, model_.size(),
                           rest.first(std::min(part_bytes, rest.size()))};
@@ -107,6 +116,7 @@ void ModelDonor::send_parts(Network& network) {
       network.send(n, FrameType::PART, encode(part));
       if (rest.size() <= part_bytes) unfinished_.erase(n.id);
     }
+  }
 }
 
 void ModelFetch::on_part(Sessions& sessions, const Neighbor& from, const PartBody& part) {

@@ -30,6 +30,8 @@ class ModelDonor {
  private:
   std::vector<NetworkUpdate::Ask> requests_;
   std::set<NodeId> unfinished_;  // guests to which the last part has not been sent
+  std::set<NodeId> begun_;       // guests that have received the start of this copy
+  std::set<NodeId> outdated_;    // those that have begun an earlier copy of the same step
   std::vector<std::byte> model_;
   std::uint64_t step_ = 0;
   Instant used_at_{0};

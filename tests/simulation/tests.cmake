@@ -448,6 +448,16 @@ endfunction()
 cluster_bug(checkpoints_compared_by_step StartRule.CheckpointsOfTwoViews)
 cluster_bug(parts_of_two_copies_joined AGuest.BeginsAgain)
 
+# A guest freezes for longer than its donor keeps a copy, and a step lasts even longer.
+add_test(NAME simulation.guest_outlasts_its_copy
+  COMMAND starling-sim --executor network --nodes 6 --seeds 128078993 --faults fetches
+          --set shared.objective.data=${PROJECT_SOURCE_DIR}/data/heart_scale.libsvm
+          --set shared.objective.kind=least_squares --set shared.objective.features=13
+          --set shared.objective.l2=0.5 --set shared.objective.intercept=true
+          --set shared.stop.steps=86 --set shared.topology.kind=star
+          --set shared.algorithm.kind=network_giant --set shared.membership.on_death=adopt)
+set_tests_properties(simulation.guest_outlasts_its_copy PROPERTIES LABELS simulation)
+
 # Node 1 dies before the admission of node 2 reaches node 0. Node 2 grows, and node 0 must follow.
 add_test(NAME simulation.missed_admission
   COMMAND starling-sim --executor network --nodes 4 --seeds 1..3
