@@ -123,6 +123,10 @@ bool FailureDetector::may_live() const {
   return has_had_session && late_refusals_ < kRefusalsOfADeath;
 }
 
+std::optional<Instant> FailureDetector::refuses_since() const {
+  return late_refusals_ >= kRefusalsOfADeath ? gone_at_ : std::nullopt;
+}
+
 // The count of the neighbor may have begun a little earlier than that of this node. And the
 // neighbor may not have seen what has prolonged the limit here, so only the configured one is safe.
 // A long pause counts even after the evidence, because a connection can end while both nodes live.

@@ -73,10 +73,8 @@ class FailureDetector {
   // It has had a session, and has not refused several calls since its last frame. An ended
   // connection may be a cut in the path, and the reset of a call looks like a refusal.
   bool may_live() const;
-  // Since when calls are refused; nothing: none was since the last frame.
-  std::optional<Instant> refuses_since() const {
-    return late_refusals_ > 0 ? gone_at_ : std::nullopt;
-  }
+  // Since when calls are refused; nothing: too few were since the last frame, as above.
+  std::optional<Instant> refuses_since() const;
   // It was gone before it could have given this node up, so it has not gone on without it.
   bool has_ended_in_touch() const;
   // The time that a call and its answer may take on this edge, twice.
