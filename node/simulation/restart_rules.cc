@@ -51,6 +51,23 @@ bool joins_running_majority(const SimView& view, const SimOutcome& outcome) {
   });
 }
 
+// Nodes without a checkpoint have begun again while this one was away. They have scaled their rows
+// anew, so its model does not fit.
+bool is_scaled_anew(const SimOutcome& outcome, const SimEnding& end) {
+  double away_since_s = 0;
+  for (const SimEnding& before : outcome.earlier)
+    if (before.node == end.node && before.start < end.start && !before.views.empty())
+      away_since_s = std::max(away_since_s, before.at_s);
+  const SimView& own = end.views[0];
+  for (const auto* endings : {&outcome.earlier, &outcome.nodes})
+    for (const SimEnding& other : *endings)
+      if (!other.views.empty() && other.views[0].step == 0 && other.views[0].at_s > away_since_s &&
+          other.views[0].at_s < own.at_s &&
+          !std::ranges::binary_search(other.views[0].members, end.node))
+        return true;
+  return false;
+}
+
 // The run does not use the newest checkpoint of this node, although that is much better.
 void expect_kept(const SimOutcome& outcome, const SimEnding& end, SimVerdict& verdict) {
   if (!outcome.kept_aside[end.node].contains(end.disk.step))
@@ -62,13 +79,13 @@ void expect_kept(const SimOutcome& outcome, const SimEnding& end, SimVerdict& ve
 // In pairwise gossip, the steps of a node say nothing about the age of its model. Its progress may
 // lack the latest step of each node, whose news was still on its way.
 void judge_progress_kept(const SimOutcome& outcome, const SimEnding& end, std::uint64_t interval,
-                         SimVerdict& verdict) {
+                         bool is_unfit, SimVerdict& verdict) {
   std::uint64_t had = end.disk.progress;
   for (const SimView& view : end.views) {
     if (view.id == 0) continue;
     const bool is_first = &view == &end.views[0] || (&view)[-1].id == 0;
     if (view.progress + outcome.nodes.size() < had &&
-        !(is_first && joins_running_majority(view, outcome)))
+        !(is_first && (is_unfit || joins_running_majority(view, outcome))))
       verdict.violations.push_back("restart: node " + std::to_string(end.node) +
                                    " had a model of progress " + std::to_string(had) +
                                    ", and went on from " + std::to_string(view.progress));
@@ -88,8 +105,10 @@ void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict&
     for (const SimEnding& end : *endings) interval = std::max(interval, end.disk.interval);
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
+      const bool is_unfit =
+          !config.local.data.empty() && !end.views.empty() && is_scaled_anew(outcome, end);
       if (names_pairwise(config)) {
-        judge_progress_kept(outcome, end, interval, verdict);
+        judge_progress_kept(outcome, end, interval, is_unfit, verdict);
         continue;
       }
       if (end.views.empty() || end.brings_model || end.views[0].id == 0) continue;
@@ -100,7 +119,7 @@ void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict&
       };
       const bool may_go_back = settings.membership.resume == "exact" || settings.mixing.robust();
       if (view.step + interval < end.disk.step && !may_go_back) {
-        if (joins_running_majority(view, outcome))
+        if (is_unfit || joins_running_majority(view, outcome))
           expect_kept(outcome, end, verdict);
         else
           report(", although its disk had step " + std::to_string(end.disk.step));

@@ -77,6 +77,7 @@ struct SimVerdict {
 //   restart        a run continues at most one checkpoint interval behind the best disk of its
 //                  members. No node begins with an older model, or with none. A better
 //                  checkpoint that a running majority ignores is kept; blank disks have no vote.
+//                  So is one that does not fit, because the others have scaled their rows anew.
 //   steps          the step of a process never goes back.
 //   standstill     one node that dies or freezes again and again hardly stops the others.
 //   waits          a node that stands still for long says so.

@@ -274,6 +274,10 @@ simulation_order(survivor_wakes_in_a_restart 3 1..30 CONFIG own_rows
   SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 100ms --set local.grace=2
   --set shared.algorithm.kind=dgd_atc --set shared.stop.steps=130 --set shared.stop.gradient_norm=0
   --set shared.membership.checkpoint_every=5)
+simulation_order(checkpoint_of_another_scaling 3 1..3 CONFIG own_rows
+  SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 500ms --set local.start_limit=4
+  --set shared.algorithm.kind=dgd_atc --set shared.stop.steps=60 --set shared.stop.gradient_norm=0
+  --set shared.membership.checkpoint_every=5 --set shared.membership.min_nodes=2)
 
 # starling-sim-with-bugs contains all bugs of mutate.py. It compiles changed copies of the batches
 # with bugs. They define all symbols of the originals, so the linker leaves those in the libraries.
