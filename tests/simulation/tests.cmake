@@ -168,6 +168,9 @@ set(long_steps --speeds constant --compute-time 2s --set shared.stop.steps=42)
 set(plain_pairwise --set shared.synchrony.mode=pairwise --set shared.membership.checkpoint_every=3)
 simulation_order(guest_of_its_own_view 7 620001930..620001939 CONFIG plain
   SET --set shared.topology.kind=grid --set shared.membership.checkpoint_every=0)
+simulation_order(both_kept_out 3 1..20 CONFIG plain
+  SET --compute-time 200ms --set shared.algorithm.kind=dgd_atc --set shared.stop.gradient_norm=0
+  --set shared.membership.checkpoint_every=20 --set local.grace=2)
 simulation_order(newton_lands_on_a_bound 4 610000200..610000209
   CONFIG plain SET --set shared.topology.kind=path --set shared.algorithm.kind=newton
   --set shared.objective.upper=0.05)

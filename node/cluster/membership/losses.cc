@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "node/cluster/membership/cluster_kind.h"
+
 namespace starling::cluster {
 
 std::uint32_t Losses::counter_at_start(const Edge& edge) const {
@@ -34,8 +36,12 @@ bool Losses::take_brief_return(NodeId absent, const View& view) {
   return found;
 }
 
-void Losses::count(const View& view, bool can_spare_flappers) {
+void Losses::count(const View& view, const ClusterKind& kind) {
   const Instant now = member_.now();
+  const bool can_spare_flappers = kind.can_spare_flappers(view);
+  View rest;  // without the member that counts most
+  rest.members.assign(view.members.begin() + 1, view.members.end());
+  member_.network.can_spare_a_member = kind.can_spare_flappers(rest);
   for (const NodeId i : state_.listed()) {
     if (view.holds(i) ? member_.has_prepared(i, view) : take_brief_return(i, view))
       flapping_.note_present(i, now);

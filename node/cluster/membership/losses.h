@@ -5,6 +5,8 @@
 
 namespace starling::cluster {
 
+class ClusterKind;
+
 // Which losses count against a node (flapping.h). One link cannot tell whose fault its failure is.
 // So only a partition that can go on without the node counts the loss, and keeps the node out.
 //
@@ -15,7 +17,7 @@ class Losses {
   explicit Losses(Member& member) : member_(member) {}
 
   void begin_wait() { follows_silence_ = false; }
-  void count(const View& view, bool can_spare_flappers);
+  void count(const View& view, const ClusterKind& kind);
   void share_impatience(const View& view);
   void measure_change_of_view();  // while records are missing
   void begin_view() { seen_counters_.clear(); }

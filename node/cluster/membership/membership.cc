@@ -95,7 +95,7 @@ Membership::State Membership::step_outside(Attempt& attempt) {
   const bool is_wanted = kind_.wants_view(attempt.lock, view);
   if (member_.exit) return State::done;
   if (!is_wanted || generation_ != state_.generation()) return State::outside;
-  losses_.count(view, kind_.can_spare_flappers(view));
+  losses_.count(view, kind_);
   losses_.share_impatience(view);
   judge_endings(attempt.may_have_ended);
   if (member_.exit) return State::done;

@@ -288,7 +288,7 @@ void Handshake::begin_session(Neighbor& n, ConnectionId connection, const Greeti
   if (counter > edge.counter && sessions_.own.view != 0)
     sessions_.count_change(n, Admission::Change::session);
   // A process that is back within the grace may never be missing in a view.
-  if (has_died && !n.is_loss_counted) sessions_.count_loss(n.id);
+  if (has_died && !n.is_loss_counted && sessions_.can_spare_a_member) sessions_.count_loss(n.id);
   n.is_loss_counted = false;
   if (n.session && !is_guest) sessions_.flapping.note_present(n.id, transport.now());
 }

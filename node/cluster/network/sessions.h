@@ -76,6 +76,7 @@ class Sessions {
   Transport& transport;
   NetworkUpdate update;
   Flapping flapping{options.grace, options.silence()};
+  bool can_spare_a_member = true;  // the others would go on without it (membership/losses.h)
   Instant polled_at{0}, state_changed_at{0};
   struct {                                      // what the frames of this node say about it
     std::uint64_t view = 0, expected_view = 0;  // that it has begun; and prepared
