@@ -45,6 +45,8 @@ class Site {
     if (what == "settings") return shared_values(config_with(request));
     if (what == "check") return check(request, buffers);
     if (what == "scale") return scale(request);
+    if (what == "outcomes") return outcomes(request);
+    if (what == "risk") return other_unit(request);
     if (what == "end") return end_of_fit(timeout);
     if (what == "send") {
       links_->broadcast({static_cast<const char*>(buffers[0]), request.at("size")});
@@ -130,8 +132,34 @@ class Site {
       const Json& figures = request.at(part);
       return data::Moments{figures.at(0), figures.at(1), figures.at(2)};
     };
-    const auto found = data::compare_scale(request.at("title"), id_, moments("here"),
-                                           moments("all"), request.at("measured"));
+    return json_of(data::compare_scale(request.at("title"), id_, moments("here"), moments("all"),
+                                       request.at("measured")));
+  }
+
+  Json outcomes(const Json& request) const {
+    const auto part = [&](const char* name) {
+      const std::vector<double> sums = request.at(name);
+      return data::Outcomes{sums.at(0), sums.at(1), sums.at(2), {sums.begin() + 3, sums.end()}};
+    };
+    return json_of(data::compare_outcomes(request.at("title"), id_, part("here"), part("all")));
+  }
+
+  // The sums are rows, times, their squares, and events.
+  static Json other_unit(const Json& request) {
+    const auto part = [&](const char* name) {
+      const std::array<double, 4> sums = request.at(name);
+      return std::pair(
+          data::Risk{sums[0], sums[1], sums[3]},
+          data::Census::Sums{sums[1], sums[2]}.moments(static_cast<std::uint64_t>(sums[0])));
+    };
+    const auto [here, own_times] = part("here");
+    const auto [others, other_times] = part("others");
+    const auto rule = request.at("is_time") ? data::has_other_unit_of_time : data::has_other_unit;
+    if (!rule(here, others)) return nullptr;
+    return {{"vague", data::is_mixture(other_times, own_times)}};
+  }
+
+  static Json json_of(const std::optional<data::Difference>& found) {
     if (!found) return nullptr;
     return {{"note", found->note}, {"text", found->remark.text}, {"vague", found->remark.vague}};
   }

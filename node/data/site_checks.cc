@@ -74,13 +74,6 @@ bool has_wild_values(const Moments& here, const Moments& others) {
          here.deviation > kFactor * others.deviation;
 }
 
-// Rows in two units vary much, and more than those of one site, both relative to their mean.
-bool is_mixture(const Moments& others, const Moments& here) {
-  constexpr double kLeastVariation = 0.5, kFactor = 1.35;
-  return others.deviation > kLeastVariation * std::abs(others.mean) &&
-         others.deviation * std::abs(here.mean) > kFactor * here.deviation * std::abs(others.mean);
-}
-
 bool is_standardized(const Moments& m) {
   constexpr double kRounding = 1e-4, kEnoughRows = 20;
   const double of_sample = m.deviation * std::sqrt(m.rows / (m.rows - 1));
@@ -108,6 +101,33 @@ std::string digits_of(const Codes& codes) {
 
 bool has(const std::vector<std::string>& names, const std::string& name) {
   return std::ranges::count(names, name) > 0;
+}
+
+// Rows may differ much in their time at risk. But then they do so in events, too.
+bool has_larger_unit(const Risk& brief, const Risk& lengthy) {
+  constexpr double kRateFactor = 5, kTimeFactor = 3;
+  return lengthy.mean() > kTimeFactor * brief.mean() &&
+         lengthy.time * brief.events / brief.time >= kRateFactor * (lengthy.events + 2);
+}
+
+// Exchanged outcomes keep odds near 1. But the columns that go with the event at the other sites
+// then go against it here. The mean of their z-scores has a deviation of at most 1.
+bool has_opposite_association(const Outcomes& here, const Outcomes& all) {
+  constexpr double kSure = 3, kAgainst = -2.5;
+  double agreement = 0, weight = 0;
+  for (std::size_t j = 0; j < all.association.size(); ++j) {
+    const double own = here.association.at(j);
+    const double others = (all.association[j] - own) / std::sqrt(all.rows - here.rows);
+    if (std::abs(others) < kSure) continue;
+    agreement += others * own / std::sqrt(here.rows);
+    weight += std::abs(others);
+  }
+  return agreement < kAgainst * weight;
+}
+
+Difference other_codes(const std::string& title, const std::string& figures, bool vague = false) {
+  return {title + " " + figures + ": check that all sites use the same codes",
+          {title + " may have other codes than at the other sites", vague}};
 }
 
 class Comparison {
@@ -150,8 +170,7 @@ class Comparison {
     found_.push_back({title + " " + figures, {title + " " + remark, vague}});
   }
   void add_codes(const std::string& title, const std::string& figures, bool vague = false) {
-    add(title, figures + ": check that all sites use the same codes",
-        "may have other codes than at the other sites", vague);
+    found_.push_back(other_codes(title, figures, vague));
   }
 
   // Returns whether it has reported that no other site has any of these names.
@@ -238,19 +257,6 @@ class Comparison {
       found_.push_back(std::move(*difference));
   }
 
-  // The time at risk and the events of some rows.
-  struct Risk {
-    double rows, time, events;
-    double mean() const { return time / rows; }
-  };
-
-  // Rows may differ much in their time at risk. But then they do so in events, too.
-  static bool has_larger_unit(const Risk& brief, const Risk& lengthy) {
-    constexpr double kRateFactor = 5, kTimeFactor = 3;
-    return lengthy.mean() > kTimeFactor * brief.mean() &&
-           lengthy.time * brief.events / brief.time >= kRateFactor * (lengthy.events + 2);
-  }
-
   // Those of this site and of the others.
   std::pair<Risk, Risk> risks(double own_time, double all_time) const {
     const Risk own{static_cast<double>(site_.own->rows), own_time, site_.own->census.label.sum};
@@ -269,47 +275,19 @@ class Comparison {
     if (!has_census()) return;
     const auto [own, others] = risks(site_.own->census.exposure, site_.all->census.exposure);
     const Moments here = site_.own->moments(column);
-    if (has_larger_unit(own, others) || has_larger_unit(others, own))
+    if (has_other_unit(own, others))
       add(title, means_of(own, here_, others), "may have another unit than at the other sites",
           site_.all->moments(column).without(here).deviation > 2 * here.deviation);
   }
 
-  // Too few events cannot show another rate. But few cohorts are followed twenty times as long.
   void check_time() {
-    constexpr double kFactor = 20;
     const Census::Sums &own_sums = site_.own->census.time, &all_sums = site_.all->census.time;
     const auto [own, others] = risks(own_sums.sum, all_sums.sum);
     const Moments here = own_sums.moments(site_.own->rows);
-    if (std::min(own.rows, others.rows) < kLeastRows) return;
-    if (has_larger_unit(own, others) || has_larger_unit(others, own) ||
-        own.mean() > kFactor * others.mean() || others.mean() > kFactor * own.mean())
+    if (has_other_unit_of_time(own, others))
       found_.push_back(
           {"the time at risk " + means_of(own, here_, others),
            {kOtherUnitOfTime, is_mixture(all_sums.moments(site_.all->rows).without(here), here)}});
-  }
-
-  // Exchanged outcomes keep odds near 1. But the columns that go with the event at the other sites
-  // then go against it here. The mean of their z-scores has a deviation of at most 1.
-  void check_association(const std::string& title) {
-    constexpr double kSure = 3, kAgainst = -2.5;
-    const auto &own = site_.own->census.association, &all = site_.all->census.association;
-    const auto score = [](std::uint64_t units, std::uint64_t rows) {
-      return static_cast<double>(static_cast<std::int64_t>(units)) / Census::kAssociationUnit /
-             std::sqrt(static_cast<double>(rows));
-    };
-    double agreement = 0, weight = 0;
-    for (std::size_t j = 0; j < all.size(); ++j) {
-      const double others = score(all[j] - own[j], site_.all->rows - site_.own->rows);
-      if (std::abs(others) < kSure) continue;
-      agreement += others * score(own[j], site_.own->rows);
-      weight += std::abs(others);
-    }
-    if (agreement < kAgainst * weight)
-      add(title,
-          "goes with the columns in the opposite way" + here_ +
-              " than on the others: check that all sites use the same codes, for the event and for "
-              "the columns",
-          "may have exchanged codes, as the columns predict it in the opposite way");
   }
 
   void check_label(const std::string& title) {
@@ -318,36 +296,32 @@ class Comparison {
                counts = site_.data.label_kind == Dataset::Label::count,
                survival = site_.data.label_kind == Dataset::Label::event;
     if (!counts && check_codes(title, own.codes.size() - 1)) return;
-    if (binary)
-      check_events(title, static_cast<double>(own.classes[1]), static_cast<double>(own.classes[0]),
-                   static_cast<double>(all.classes[1]), static_cast<double>(all.classes[0]));
-    else if (survival)
-      check_events(title, own.label.sum, static_cast<double>(site_.own->rows) - own.label.sum,
-                   all.label.sum, static_cast<double>(site_.all->rows) - all.label.sum);
+    if (binary || survival)
+      check_outcomes(title, binary);
     else if (site_.data.class_names.empty() && !counts)
       check_scale(title, own.label.moments(site_.own->rows), all.label.moments(site_.all->rows),
                   all.codes.back().other > 0);
   }
 
-  // A site with only one outcome, or with the two exchanged.
-  void check_events(const std::string& title, double events, double rest, double all_events,
-                    double all_rest) {
-    constexpr double kLackingOutcome = 20, kLeastOdds = 2.5, kEnoughRows = 30;
-    const double rows = events + rest, other_events = all_events - events,
-                 other_rest = all_rest - rest;
-    if (other_events <= 0 || other_rest <= 0) return;
-    const double share = other_events / (other_events + other_rest);
-    const bool lacks = (events == 0 && share * rows >= kLackingOutcome) ||
-                       (rest == 0 && (1 - share) * rows >= kLackingOutcome);
-    const bool exchanged =
-        std::min(rows, other_events + other_rest) >= kEnoughRows &&
-        ((events >= kLeastOdds * rest && other_rest >= kLeastOdds * other_events) ||
-         (rest >= kLeastOdds * events && other_events >= kLeastOdds * other_rest));
-    if (!lacks && !exchanged)
-      check_association(title);
-    else
-      add_codes(title, "is the event in " + four_digits(100 * events / rows) + " % of the rows" +
-                           here_ + ", but in " + four_digits(100 * share) + " % on the others");
+  void check_outcomes(const std::string& title, bool has_classes) {
+    const auto outcomes = [&](const Portrait& part) {
+      const Census& census = part.census;
+      Outcomes found{static_cast<double>(part.rows),
+                     census.label.sum,
+                     static_cast<double>(part.rows) - census.label.sum,
+                     {}};
+      if (has_classes) {
+        found.events = static_cast<double>(census.classes[1]);
+        found.rest = static_cast<double>(census.classes[0]);
+      }
+      for (const std::uint64_t units : census.association)
+        found.association.push_back(static_cast<double>(static_cast<std::int64_t>(units)) /
+                                    Census::kAssociationUnit);
+      return found;
+    };
+    if (auto difference =
+            compare_outcomes(title, site_.node, outcomes(*site_.own), outcomes(*site_.all)))
+      found_.push_back(std::move(*difference));
   }
 
   const SiteView& site_;
@@ -377,6 +351,51 @@ std::optional<Difference> compare_scale(const std::string& title, std::uint32_t 
       title + " has mean 0 and deviation 1" + place +
           ": scale it with the same numbers at all sites",
       {title + " was standardized by the site alone, so its unit differs between sites"}};
+}
+
+std::optional<Difference> compare_outcomes(const std::string& title, std::uint32_t node,
+                                           const Outcomes& here, const Outcomes& all) {
+  constexpr double kLackingOutcome = 20, kLeastOdds = 2.5, kEnoughRows = 30;
+  const double events = here.events, rest = here.rest, rows = events + rest;
+  const double other_events = all.events - events, other_rest = all.rest - rest;
+  if (other_events <= 0 || other_rest <= 0) return {};
+  const double share = other_events / (other_events + other_rest);
+  const bool lacks = (events == 0 && share * rows >= kLackingOutcome) ||
+                     (rest == 0 && (1 - share) * rows >= kLackingOutcome);
+  const bool exchanged =
+      std::min(rows, other_events + other_rest) >= kEnoughRows &&
+      ((events >= kLeastOdds * rest && other_rest >= kLeastOdds * other_events) ||
+       (rest >= kLeastOdds * events && other_events >= kLeastOdds * other_rest));
+  const std::string place = " on node " + std::to_string(node);
+  if (lacks || exchanged)
+    return other_codes(title, "is the event in " + four_digits(100 * events / rows) +
+                                  " % of the rows" + place + ", but in " +
+                                  four_digits(100 * share) + " % on the others");
+  if (!has_opposite_association(here, all)) return {};
+  return Difference{
+      title + " goes with the columns in the opposite way" + place +
+          " than on the others: check that all sites use the same codes, for the event and for "
+          "the columns",
+      {title + " may have exchanged codes, as the columns predict it in the opposite way"}};
+}
+
+// Rows in two units vary much, and more than those of one site, both relative to their mean.
+bool is_mixture(const Moments& others, const Moments& here) {
+  constexpr double kLeastVariation = 0.5, kFactor = 1.35;
+  return others.deviation > kLeastVariation * std::abs(others.mean) &&
+         others.deviation * std::abs(here.mean) > kFactor * here.deviation * std::abs(others.mean);
+}
+
+bool has_other_unit(const Risk& here, const Risk& others) {
+  return has_larger_unit(here, others) || has_larger_unit(others, here);
+}
+
+// Too few events cannot show another rate. But few cohorts are followed twenty times as long.
+bool has_other_unit_of_time(const Risk& here, const Risk& others) {
+  constexpr double kFactor = 20;
+  return std::min(here.rows, others.rows) >= kLeastRows &&
+         (has_other_unit(here, others) || here.mean() > kFactor * others.mean() ||
+          others.mean() > kFactor * here.mean());
 }
 
 bool term_exposes_site(const SiteView& site) {

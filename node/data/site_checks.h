@@ -42,6 +42,27 @@ std::vector<Difference> compare_with_others(const SiteView& site);
 std::optional<Difference> compare_scale(const std::string& title, std::uint32_t node,
                                         const Moments& here, const Moments& all, bool measured);
 
+// Of a label with two outcomes, at one site or at all.
+struct Outcomes {
+  double rows, events, rest;        // with trials, the last two count those
+  std::vector<double> association;  // as in Census, but in plain numbers
+};
+
+// Finds a site with only one outcome, or with the two exchanged.
+std::optional<Difference> compare_outcomes(const std::string& title, std::uint32_t node,
+                                           const Outcomes& here, const Outcomes& all);
+
+// The time at risk and the events of some rows.
+struct Risk {
+  double rows, time, events;
+  double mean() const { return time / rows; }
+};
+bool has_other_unit(const Risk& here, const Risk& others);  // of an exposure
+bool has_other_unit_of_time(const Risk& here, const Risk& others);
+
+// Whether the other sites seem to differ among themselves. A remark on a unit is then vague.
+bool is_mixture(const Moments& others, const Moments& here);
+
 // Whether this site guards a small cell, and a term acts as its site effect: the term is constant
 // here but not over all sites, or it shares no level with another site.
 bool term_exposes_site(const SiteView& site);

@@ -64,7 +64,7 @@ class Evaluations(Calls):
         fit = self.fit("died ~ age + dose", table, "cox", weights="w", **keys)
         found, groups = self.evaluate(fit, table), table.ward + table.site.astype(str)
         self.close(found["concordance"], harrell(table, fit.predict(table), groups, table.w))
-        self.close([found["slope"], found["predicted"]], [1, found["observed"]])
+        self.close([found["slope"], found["predicted"]], [1, np.nan])
         fit = self.fit("died ~ age + dose", table[::2], "cox", **keys)
         found = self.evaluate(fit, table)
         expected = smf.phreg("time ~ z", table.assign(z=fit.predict(table)), status=table.died,

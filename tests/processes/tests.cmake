@@ -43,6 +43,9 @@ starling_process_test(readme readme_test.py)
 starling_process_test(sites sites_test.py)
 starling_process_test(site site_test.py)
 starling_process_test(site_formula site_formula_test.py PARTS slow)
+starling_process_test(site_grammar site_grammar_test.py PARTS slow)
+starling_process_test(site_curves site_curves_test.py PARTS slow)
+starling_process_test(site_mistakes site_mistakes_test.py)
 starling_process_test(site_hiding site_hiding_test.py PARTS slow)
 starling_process_test(site_results site_results_test.py)
 starling_process_test(site_life site_life_test.py PARTS timing)
@@ -162,7 +165,7 @@ endif()
 
 # These run the code of the package and of the examples that uses NumPy or pandas.
 foreach(name examples listed_graphs local_cluster minimize neighbors notebook site site_example
-    site_formula site_hiding site_results)
+    site_curves site_formula site_grammar site_hiding site_mistakes site_results)
   if(TEST processes.${name})
     set_property(TEST processes.${name} APPEND PROPERTY LABELS numpy)
   endif()

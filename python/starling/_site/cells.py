@@ -96,6 +96,8 @@ class Cells:
         pool = self._pool
         found = [(codes, len(crossing) == 1) for crossing in sorted(pool.memory.crossings)
                  if (codes := self._again(crossing))]
+        # The cells of two terms that do not interact show only in the covariance, which is hidden.
+        named = [codes for codes, has_lines in found if has_lines]
         for codes, has_lines in self._groups(crossed):
             if not self._is_small([self._values[code] for code in codes]):
                 continue
@@ -105,7 +107,8 @@ class Cells:
             # For a number with three values, the node does not apply the limit of this site.
             if len(codes) > 1 or codes[0] not in counted or pool.own_cell > LEAST_CELL:
                 found.append((codes, has_lines))
-        for title in dict.fromkeys(" and ".join(codes) for codes, _ in found):
+                named.append(codes)
+        for title in dict.fromkeys(map(" and ".join, named)):
             pool.remarks.append(Remark(f"a cell of {title} has fewer than {pool.own_cell} rows, "
                                        "which the result may reveal"))
         hidden = [code for codes, has_lines in found if has_lines for code in codes]

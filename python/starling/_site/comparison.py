@@ -1,16 +1,18 @@
-"""The checks between sites, for columns that no node sees: those that an expression reads.
+"""The checks between sites, for all that a call reads and no node sees.
 
-As in node/data/site_checks.cc, each site subtracts its own figures from masked totals. The rule
-for units is that of the node. Codes are compared by their hashes, so no level leaves the site.
+Each site subtracts its own figures from masked totals. The rules for units and outcomes are those
+of node/data/site_checks.cc. Codes are compared by their hashes, so no level leaves the site.
 """
 
+import dataclasses
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 import numpy as np
 import pandas as pd
 
+from .calls import Links
 from .expressions import in_common_type
 from .pool import LEAST_ROWS, Pool, Remark
 
@@ -18,6 +20,27 @@ _BUCKETS = 1021  # for the hashes of the codes of one column
 _MOST_CODES = 20
 _OFTEN_SHARE, _OFTEN_ROWS = 0.1, 8  # of a code that a site would not lack by chance
 _DIGITS = range(10)
+
+
+@dataclasses.dataclass
+class Compared:
+    """The used rows of a call. All sites give the same names and parts, even without a row.
+
+    outcome         if it has two values: its name, and the events and non-events of each row
+    predictors      numbers that may go with the outcome
+    time, exposure  the name, the values, and the events of each row
+    """
+
+    columns: Mapping[str, "pd.Series[Any]"]
+    outcome: tuple[str, Any, Any] | None = None
+    predictors: Sequence[Any] = ()
+    time: tuple[str, Any, Any] | None = None
+    exposure: tuple[str, Any, Any] | None = None
+
+
+def columns_of(data: pd.DataFrame, names: Iterable[str], used: Any) -> dict[str, Any]:
+    return {name: data[name][used] if used.any() and name in data else pd.Series(dtype=float)
+            for name in names}
 
 
 def _plain(column: "pd.Series[Any]") -> "pd.Series[Any]":
@@ -60,25 +83,75 @@ def _moments(sums: Sequence[float]) -> list[float]:
     return [rows, mean, float(np.sqrt(max(sums[2] / rows - mean * mean, 0)))]
 
 
-def compare(pool: Pool, columns: Mapping[str, "pd.Series[Any]"]) -> None:
-    """Adds remarks and notes to the pool. columns: the used rows, under the same names everywhere.
-    """
-    if not columns or not pool.call:
-        return
+def _report(pool: Pool, found: Mapping[str, Any]) -> None:
+    pool.notes.append(found["note"])
+    pool.remarks.append(Remark(found["text"], found["vague"]))
+
+
+def _of_time(name: str) -> str:
+    return f'column "{name}" may have another unit than at the other sites, or another follow-up'
+
+
+def _compare_columns(pool: Pool, links: Links, compared: Compared) -> set[str]:
+    """Returns the names that it has reported."""
+    columns = compared.columns
     plain = {name: _plain(columns[name]) for name in sorted(columns)}
     own_codes = np.array([_codes_of(column, pool.own_cell) for column in plain.values()])
     own_sums = np.array([[*_sums_of(column, max(LEAST_ROWS, pool.min_rows)), codes.any()]
                          for column, codes in zip(plain.values(), own_codes)], float)
+    reported = set()
     for name, codes, all_codes, sums, all_sums in zip(plain, own_codes, pool.add(own_codes),
                                                       own_sums, pool.add(own_sums)):
-        title = f'column "{name}"'
+        title, found = f'column "{name}"', None
         has_unit, is_measured, with_codes = all_sums[3:]
         if _has_other_codes(codes, all_codes - codes, int(with_codes) - 1):
-            pool.notes.append(f"{title} has the values {sorted(set(plain[name]))} here: check "
-                              "that all sites use the same codes")
-            pool.remarks.append(Remark(f"{title} may have other codes than at the other sites"))
-        elif sums[0] and has_unit and np.isfinite([sums, all_sums]).all() and (
-                found := pool.call.links.ask("scale", title=title, here=_moments(sums),
-                                             all=_moments(all_sums), measured=bool(is_measured))):
-            pool.notes.append(found["note"])
-            pool.remarks.append(Remark(found["text"], found["vague"]))
+            found = {"note": f"{title} has the values {sorted(set(plain[name]))} here: check that "
+                             "all sites use the same codes",
+                     "text": f"{title} may have other codes than at the other sites",
+                     "vague": False}
+        elif sums[0] and has_unit and np.isfinite([sums, all_sums]).all():
+            found = links.ask("scale", title=title, here=_moments(sums), all=_moments(all_sums),
+                              measured=bool(is_measured))
+            if found and compared.time and name == compared.time[0]:
+                found["text"] = _of_time(name)
+        if found:
+            _report(pool, found)
+            reported.add(name)
+    return reported
+
+
+def _association(values: Any, events: Any) -> float:
+    """Their correlation, times the rows. A missing value counts as the mean."""
+    present = np.isfinite(values)
+    if not present.any() or np.ptp(values[present]) == 0 or np.ptp(events) == 0:
+        return 0.0
+    filled = np.where(present, values, values[present].mean())
+    return float(np.corrcoef(filled, events)[0, 1] * len(events))
+
+
+def _totals(pool: Pool, sums: Sequence[float]) -> tuple[Any, Any]:
+    """Of this site and of all. sums: they begin with the rows. A small site adds nothing."""
+    own = np.array(sums, float) * (sums[0] >= max(LEAST_ROWS, pool.min_rows))
+    return own, pool.add(own)
+
+
+def compare(pool: Pool, compared: Compared) -> None:
+    """Adds remarks and notes to the pool."""
+    assert pool.call
+    links = pool.call.links
+    reported = _compare_columns(pool, links, compared) if compared.columns else set()
+    if compared.outcome:
+        name, events, rest = compared.outcome
+        shares = events / np.maximum(events + rest, 1)
+        own, total = _totals(pool, [len(events), events.sum(), rest.sum(), *(
+            _association(values, shares) for values in compared.predictors)])
+        if own[0] and name not in reported and (
+                found := links.ask("outcomes", title=f'column "{name}"', here=own, all=total)):
+            _report(pool, found)
+    for risk in filter(None, (compared.time, compared.exposure)):
+        name, times, events = risk
+        own, total = _totals(pool, [len(times), times.sum(), times @ times, events.sum()])
+        if own[0] and total[0] > own[0] and name not in reported and (found := links.ask(
+                "risk", here=own, others=total - own, is_time=risk is compared.time)):
+            note = f"{_of_time(name)}: its mean here is {own[1] / own[0]:.4g}"
+            _report(pool, found | {"text": _of_time(name), "note": note})

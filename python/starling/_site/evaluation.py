@@ -14,6 +14,7 @@ import numpy as np
 import pandas as pd
 
 from .. import Refused
+from . import comparison
 from .factors import Category
 from .model import level_text
 from .pool import Pool, is_small, require_table
@@ -88,7 +89,7 @@ class Evaluation:
 
     def __init__(self, pool: Pool, model: "Predictor", data: Any, site: Any = None) -> None:
         require_table(data)
-        self._pool, self._kind = pool, model.summary["model"]
+        self._pool, self._model, self._kind = pool, model, model.summary["model"]
         rows = pd.DataFrame({key: np.zeros(0) for key in ("y", "score", "offset")})
         if len(data):
             rows = self._read(model, data, site)
@@ -96,7 +97,7 @@ class Evaluation:
         complete = rows.notna().all(axis=1).to_numpy()
         used = pool.admit(data, complete & (rows.weights * rows.trials != 0).to_numpy())
         self._dropped = np.count_nonzero(~complete) if used.any() else 0
-        rows = rows[used]
+        self._data, self._used, rows = data, used, rows[used]
         self._y, self._score, self._offset, self._weights, self._trials = (
             rows[key].to_numpy(float) for key in ("y", "score", "offset", "weights", "trials"))
         entry = rows["entry"].to_numpy() if "entry" in rows else None
@@ -109,6 +110,7 @@ class Evaluation:
                 (self._kind == "logistic" and self._y > self._trials, "too many successes")):
             if np.any(is_wrong):
                 raise Refused(f"a row has {what}; correct it, or remove it")
+        self._at_risk = time if entry is None else time - entry
         self._spans = Spans(time, self._y, entry, np.asarray(rows.get("strata", 0), int))
 
     def _read(self, model: "Predictor", data: pd.DataFrame, site: Any) -> pd.DataFrame:
@@ -127,7 +129,7 @@ class Evaluation:
         rows, dropped = pool.add([len(y), self._dropped]).tolist()
         if rows < pool.least_rows or (cells[:1 + (self._kind == "logistic")] < least).any():
             raise pool.refusal(f"an evaluation needs {pool.least_rows} rows without a missing "
-                               f"value, and {least} of each outcome")
+                               f"value, and {least} of each outcome{pool.why(least)}")
         found: dict[str, Any] = {"rows": rows, "dropped_rows": dropped}
         if self._kind == "softmax":
             right, weight = pool.add([weights @ (self._score == y), weights.sum()])
@@ -147,6 +149,21 @@ class Evaluation:
             found["rmse"] = np.sqrt(errors / weight)
         cuts = _TENTHS * np.sqrt(max(squares - mean * mean, 0))
         return found | self._calibration(np.searchsorted(cuts, centered), predicted, least, hides)
+
+    def compared(self) -> comparison.Compared:
+        """The score stands for all terms, where they go with the outcome."""
+        model, y = self._model, self._y
+        label = model.label_code()
+        names = [*model.form["columns"], *([label] if self._kind == "least_squares" else ())]
+        found = comparison.Compared(comparison.columns_of(self._data, names, self._used))
+        if self._kind in ("logistic", "cox"):
+            found.outcome, found.predictors = (label, y, self._trials - y), [self._score]
+        if self._kind == "cox":
+            found.time = model.summary["time"], self._at_risk, y
+        if exposure := model.form["exposure"]:
+            values = comparison.columns_of(self._data, [exposure], self._used)[exposure]
+            found.exposure = exposure, values.to_numpy(float), y
+        return found
 
     def _cells(self) -> Any:
         """Of each row: its events, and its trials without one. Or it is only a row."""
@@ -221,8 +238,10 @@ class Evaluation:
             np.bincount(group[tenth], self._weights * values, group[-1] + 1)
             for values in (self._trials, self._y, predicted)], float))
         means = {"observed": observed.sum() / weight.sum(),
-                 "predicted": expected.sum() / weight.sum()}
+                 # The baseline hazard of these rows makes the sums of a Cox model equal.
+                 "predicted": np.nan if self._kind == "cox" else expected.sum() / weight.sum()}
         if hides:
+            pool.warn(f"means and groups are hidden, as they count a small cell{pool.why(least)}")
             return dict.fromkeys(means, np.nan) | {"groups": None}
         return means | {"groups": pd.DataFrame({
             "rows": np.bincount(group, counts[0]).astype(int), "observed": observed / weight,

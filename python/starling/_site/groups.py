@@ -69,6 +69,11 @@ class Column:
         elif self.numbers is None:
             self.numbers = np.full(len(self.codes), np.nan)
 
+    def predictors(self) -> list[Any]:
+        if self.levels is None:
+            return [self.numbers]
+        return [1.0 * (self.codes == k) for k in range(1, len(self.levels))]
+
     def titles(self) -> list[str]:
         return [f"{self.name}: {level if isinstance(level, str) else level_text(level)}"
                 for level in self.levels or ()]
@@ -104,9 +109,17 @@ class Groups:
         rows, least = pool.counts(np.bincount(self.codes, minlength=len(self.titles) + 1))
         if rows[-1] or is_small(rows, least).any():
             raise pool.refusal(
-                f"a group of {by.name!r} has too few rows; merge it with another one" if by
-                else f"all sites together have fewer than {least} rows")
+                f"a group of {by.name!r} has too few rows{pool.why(least)}; merge it with another "
+                "one" if by else
+                f"all sites together have fewer than {least} rows{pool.why(least)}")
         return rows[:-1]
+
+    def columns(self) -> dict[str, Any]:
+        return {self._by.name: self._by.given} if self._by else {}
+
+    def indicators(self) -> list[Any]:
+        """Of each group but the first."""
+        return self._by.predictors() if self._by else []
 
     def count(self, codes: Any, size: int, weights: Any = None) -> Any:
         """Of this site: groups x codes."""

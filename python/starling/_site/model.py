@@ -16,7 +16,7 @@ import pandas as pd
 import patsy
 
 from .. import Refused
-from . import cells, comparison, design, factors, spelling
+from . import cells, comparison, design, factors, spelling, terms
 from .amendment import RANK, RANKS
 from .calls import ANY
 from .expressions import Expression, in_common_type
@@ -107,6 +107,7 @@ class Model:
         assert pool.call
         self._pool, self._call, self._data = pool, pool.call, data
         self.table = Table(len(data) if isinstance(data, pd.DataFrame) else 0)
+        self._given = formula
         self._label, self._terms, self.formula = self._parse(formula)
         self.keys: dict[str, str] = {}  # of [shared.objective]
         self._row_terms: dict[str, Any] = {}
@@ -131,7 +132,11 @@ class Model:
         if keys["kind"] == "cox" and not self.codes:
             raise Refused(f"{self.formula}: a Cox model needs a term. The null_deviance in the "
                           "summary of any Cox fit is that of the model without terms")
-        self._used = self._read_rows(keys, variables) if len(data) else np.zeros(0, bool)
+        try:
+            self._used = self._read_rows(keys, variables) if len(data) else np.zeros(0, bool)
+        except Refused:
+            self._call.must_agree |= self._types  # another type may be the cause
+            raise
         self.sits_out = not self._used.any() or (may_sit_out and self._is_too_small())
         self._call.abstains = self.sits_out
         self._call.tells |= {"compared": [], "has_order": False}
@@ -157,6 +162,8 @@ class Model:
             if isinstance(values, Category) and values.has_numbers_as_objects:
                 raise Refused(f"{code} has numbers of the type object; write C({code}) for levels, "
                               "or convert it with pandas.to_numeric()")
+        terms.check_parameters(self._given, self._terms, [
+            code for code, values in self._values.items() if isinstance(values, Category)])
         self._add_label(variables)
         self._refuse_filled_products()
         return self._usable_rows()
@@ -165,20 +172,23 @@ class Model:
         self._call.must_agree["the formula"] = str(formula)
         if not isinstance(formula, str):
             raise Refused(f'formula is a {type(formula).__name__}; expected a text like "y ~ x"')
+        require_table(self._data)
+        spelling.refuse_dotted_names(formula, self._data.columns)
         try:
             parsed = patsy.ModelDesc.from_formula(formula)
             for term in parsed.lhs_termlist + parsed.rhs_termlist:
                 for factor in term.factors:
                     factors.names_in(factor.code)
+            self._call.must_agree["the formula"] = parsed.describe()
+            warnings = terms.check_formula(formula, patsy.INTERCEPT in parsed.rhs_termlist)
         except (patsy.PatsyError, SyntaxError) as error:
-            raise Refused(f"the formula is unreadable: {error}\nWrite arithmetic inside I(), and "
-                          "** for ^") from None
-        self._call.must_agree["the formula"] = parsed.describe()
-        spelling.check_formula(formula)
+            raise Refused(f"the formula is unreadable: {error}\n"
+                          + spelling.hint_for_syntax(formula, self._data.columns)) from None
+        for text in warnings:
+            self._pool.warn(text)
         if [len(term.factors) for term in parsed.lhs_termlist] != [1]:
             raise Refused(f"{formula}: expected one outcome before the ~. Successes need "
                           'trials="n", and a Cox model "event ~ terms" with time="days"')
-        require_table(self._data)
         return parsed.lhs_termlist[0].factors[0].code, parsed.rhs_termlist, parsed.describe()
 
     def _read_keys(self, keys: Mapping[str, Any]) -> None:
@@ -237,16 +247,19 @@ class Model:
                 if name not in inputs and name in variables}
         constants = {title: digest(constant) for name, value in used.items() for title, constant
                      in factors.constants_behind(name, value, variables.get("__name__", ""))}
+        for name in () if factors.subject_of(code)[1] else inputs:
+            self._types |= _types_of_input(code, name, factors.column_of(self._data, name))
         if code in inputs:
             values = factors.plain_values(code, self._data, False)
         else:
-            values = Expression(code, self._data, inputs, used).values(is_fit=True)
+            expression = Expression(code, self._data, inputs, used)
+            values = expression.values(is_fit=True)
+            for text in expression.warnings:
+                self._pool.warn(text)
         if not isinstance(values, Category) and np.isinf(values).any():
             row = self._data.index[np.isinf(values).any(axis=1).argmax()]
             raise Refused(f"{code} is infinite in the row with the index {row}")
         self._call.must_agree |= {f"the value of {title}": constants[title] for title in constants}
-        for name in () if factors.subject_of(code)[1] else inputs:
-            self._types |= _types_of_input(code, name, self._data[name])
         self._inputs[code] = inputs
         self.variables |= used
         if is_term:
@@ -351,17 +364,14 @@ class Model:
         return notes
 
     def agree(self) -> set[str] | None:
-        """Completes the table and the keys, and compares this site with the others.
+        """Completes the table and the keys.
 
         Returns the columns whose lines to hide; None if the node knows all small cells.
         """
-        pool, used = self._pool, self._used
+        pool = self._pool
         told = [levels for levels in pool.gather(self._own_levels) if levels]
         if any(self._call.told("has_order").values()):
             self._order_classes()
-        names = {name for one in self._call.told("compared").values() for name in one}
-        comparison.compare(pool, {name: self._data[name][used] if used.any() and name in self._data
-                                  else pd.Series(dtype=float) for name in names})
         if not self.sits_out:
             self._add_terms(told)
         found = pool.gather(self._guarded_factors())
@@ -369,6 +379,11 @@ class Model:
             return None
         return {name for codes in found for code in codes or ()
                 for name in self._names.get(code, ())}
+
+    def compared(self) -> comparison.Compared:
+        """The node compares the rest."""
+        names = {name for one in self._call.told("compared").values() for name in one}
+        return comparison.Compared(comparison.columns_of(self._data, names, self._used))
 
     def _guarded_factors(self) -> list[str] | None:
         """As Cells.find(), and those that a result with or without this site would expose."""
@@ -420,6 +435,8 @@ class Model:
     def _add_terms(self, told: list[dict[str, Any]]) -> None:
         for code in self._own_levels:
             self.levels[code] = design.common_levels(code, [one[code] for one in told])
+            if len(self.levels[code]) == 1:
+                self._pool.warn(f"{code} has the same value in all rows, so it has no effect")
             # A level that is unknown here is only in rows that the node leaves out.
             self._values[code] = design.with_levels(self._values[code], self.levels[code], 0)
         self.blocks = design.blocks_of(self._terms, self._values)

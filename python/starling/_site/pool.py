@@ -31,6 +31,7 @@ class Remark:
 
     text: str
     vague: bool = False  # it only counts if no site is sure
+    names_site: bool = True
 
 
 class Pool:
@@ -63,7 +64,7 @@ class Pool:
         if used.sum() < max(self.min_rows, 1):
             return np.zeros(len(data), bool)
         self.call.tells["sits_out"] = False
-        limit = self.min_level_rows or self.min_rows
+        limit = self.min_level_rows or min(self.min_rows, LEAST_CELL)
         sets = [] if groups is None else [used & (groups == k) for k in np.unique(groups[used])]
         # Only totals show the groups, so a site may have a small one.
         sets = [used, *(sets if all(rows.sum() >= (limit or LEAST_CELL) for rows in sets) else ())]
@@ -75,8 +76,8 @@ class Pool:
                       "the first one. To start again, open a new Site, and publish no earlier "
                       "result")
             if limit:
-                key = "min_level_rows" if self.min_level_rows else "min_rows"
-                raise Refused(f"{text}, but local.{key} = {limit}. {remedy}")
+                origin = "" if self.min_level_rows else ", its default beside local.min_rows"
+                raise Refused(f"{text}, but local.min_level_rows = {limit}{origin}. {remedy}")
             self.notes.append(f"{text}. {remedy}")
             self.remarks.append(Remark(f"its rows differ by fewer than {LEAST_CELL} from those of "
                                        "earlier results, which reveals them; publish only one"))
@@ -94,6 +95,17 @@ class Pool:
     def refusal(self, text: str) -> Exception:
         """For a reason that all sites know."""
         return self.call.shared_error(REFUSED, text) if self.call else Refused(text)
+
+    def warn(self, text: str) -> None:
+        """Of something that is no matter of one site."""
+        self.remarks.append(Remark(text, names_site=False))
+
+    def why(self, least: int) -> str:
+        """Follows a text about the limit that counts() has returned."""
+        cell = max(cell for _, cell in self._limits())
+        return (f" (the highest local.min_level_rows of the sites is {cell}"
+                + (", and the limit rises with each site that has a small cell" if least > cell
+                   else "") + "; 1 at all sites shows everything)") if self.call else ""
 
     def gather(self, value: Any) -> list[Any]:
         return list(self.call.gather(value).values()) if self.call else [value]
@@ -143,17 +155,21 @@ class Pool:
         titles = {site: f"site {site}" + (f" ({name})" if name != str(site) else "")
                   for site, name in names.items()}
         makers: dict[str, dict[int, bool]] = {}
+        general = []
         told: Mapping[int, Sequence[Any]] = self.call.gather(
-            [[remark.text, remark.vague] for remark in self.remarks])
+            [dataclasses.astuple(remark) for remark in self.remarks])
         for site, remarks in told.items():
-            for text, vague in remarks:
-                makers.setdefault(text, {})[site] = vague
+            for text, vague, names_site in remarks:
+                if names_site:
+                    makers.setdefault(text, {})[site] = vague
+                else:
+                    general.append(text)
         lines = [f"{titles[site]} sits out: it has no usable rows, or too few"
                  for site in self.sitting_out()]
         for text, sites in makers.items():
             sure = [site for site in sites if not sites[site]]
             lines.append(", ".join(titles[site] for site in sure or sites) + f": {text}")
-        return [printable(line) for line in lines]
+        return [printable(line) for line in dict.fromkeys(lines + general)]
 
     def remember(self) -> None:
         self.memory.sparse |= self._sparse

@@ -70,9 +70,12 @@ class Predictor:
                 offset += values if key == "offset" else np.log(values)
         return offset
 
+    def label_code(self) -> str:
+        (outcome,) = patsy.ModelDesc.from_formula(self.form["formula"]).lhs_termlist
+        return str(outcome.factors[0].code)
+
     def label(self, data: pd.DataFrame) -> factors.Values:
-        code = patsy.ModelDesc.from_formula(self.form["formula"]).lhs_termlist[0].factors[0].code
-        return self._evaluate(code, data, data.columns, False)
+        return self._evaluate(self.label_code(), data, data.columns, False)
 
     def classes(self) -> list[str]:
         return list(json.loads(read_model(self.folder)[0]["classes"]))

@@ -170,7 +170,7 @@ class Site:
             sitting_out = pool.sitting_out()
             with _rewording(data):
                 hidden = model.agree()
-            warnings = pool.warnings()
+            warnings = _checked(pool, model)
             folder = next(folder for k in itertools.count(1)
                           if not (folder := self._out / f"fit-{k}/node-{self.id}").exists())
             logged, shared = [], None
@@ -203,6 +203,7 @@ class Site:
         concordance          over the pairs within a site and stratum; for logistic, the AUC
         slope                of the calibration; both with _error, _lower and _upper
         observed, predicted  the mean outcome; NaN if it is hidden. Least squares adds `rmse`.
+                             A Cox model has no baseline hazard, so its `predicted` is NaN.
         groups               a table of these means by rising score; None if it is hidden
         Errors               Refused, Lost
         """
@@ -240,12 +241,13 @@ class Site:
         """Kaplan-Meier curves of all sites, with one row for each group and time of the grid.
 
         The columns are `survival`, its 95 % interval `lower` and `upper`, the rows `remaining`
-        after that time, and the `events` until then. A row is NaN if it would show a small cell.
-        `attrs["warnings"]` has the warnings.
+        after that time, and the `events` until then. The rows of a small cell count at a
+        neighboring time, which `attrs["warnings"]` names. `attrs["median"]` is the median survival,
+        also with _lower and _upper; NaN if it is not reached, and with `by` a dict of the groups.
 
         time    a column, in the same unit at all sites
         event   a column with 1 for an event, and 0 for a censored row
-        grid    rising times. A row that is censored between two counts for its share of the way.
+        grid    the rising times to show; the estimate has much finer steps
         by      a column with groups
         Errors  Refused, also for a group with too few events; Lost
         """
@@ -269,7 +271,7 @@ class Site:
         with self._call(what) as call:
             with self._preparing(call):
                 job = prepare(pool := self._pool(call))
-            found, warnings = job.result(), pool.warnings()
+            found, warnings = job.result(), _checked(pool, job)
             pool.remember()
         for text in warnings + pool.notes:
             log.warning("starling: %s", text)
@@ -315,6 +317,14 @@ class Site:
         self._writers[:] = [writer for writer in self._writers if writer.poll() is None]
         self._writers.append(fit._writer)
         return fit
+
+
+def _checked(pool: "Pool", job: Any) -> list[str]:
+    """Every call that reads rows compares the sites here. Returns all its warnings."""
+    from .comparison import compare
+
+    compare(pool, job.compared())
+    return pool.warnings()
 
 
 def _title(model: "Model", name: str | None) -> str:

@@ -1,14 +1,4 @@
-"""Site.survival(): Kaplan-Meier curves from the totals of each interval of a grid.
-
-The exact curve needs the rows at risk at each single time, and single times never leave a site.
-So a row that is censored within an interval is at risk for the share that it has stayed:
-
-    n_k = rows at the start of interval k - the shares that its censored rows have missed
-    S_k = S_{k-1} (1 - events_k / n_k)
-
-If all times lie on the grid, that is the curve of Kaplan and Meier. The interval is Greenwood's,
-for log S, as in R.
-"""
+"""Site.survival(): the rows of a call for Kaplan-Meier curves, and what its result says."""
 
 from typing import Any
 
@@ -16,39 +6,21 @@ import numpy as np
 import pandas as pd
 
 from .. import Refused
-from . import comparison, expressions, factors
-from .evaluation import NORMAL_QUANTILE
+from . import expressions, factors
+from .comparison import Compared
+from .curve import PARTS_OF_ERROR, Curve, Steps
 from .groups import Groups
 from .pool import Pool, is_small, require_table
 
-
-def _shown_points(counts: Any, least: int) -> Any:
-    """counts: intervals x (censored, events); the last interval is all that follows the grid.
-
-    Between two shown points, and after the last one, neither count is small.
-    """
-    so_far = counts.cumsum(axis=0)
-    shown, last = np.zeros(len(counts) - 1, bool), 0
-    for k in range(len(shown)):
-        if not is_small([so_far[k] - last, so_far[-1] - so_far[k]], least).any():
-            shown[k], last = True, so_far[k]
-    return shown
+_ROUGH, _WRONG = 0.15, 1  # standard errors by which a point is off; the sum is only an estimate
+_MOST_NAMED = 20  # times in a warning
 
 
-def _curve(counts: Any, missed: Any, least: int) -> pd.DataFrame:
-    entering = counts.sum(axis=1)[::-1].cumsum()[::-1]
-    at_risk, events = entering[:-1] - missed[:-1], counts[:-1, 1]
-    with np.errstate(all="ignore"):
-        survival = np.cumprod(1 - np.where(events > 0, events / at_risk, 0))
-        variance = np.cumsum(np.where(events > 0, events / at_risk / (at_risk - events), 0))
-        reach = np.where(survival > 0, np.exp(NORMAL_QUANTILE * np.sqrt(variance)), np.nan)
-    curve = pd.DataFrame({"survival": survival, "lower": survival / reach,
-                          "upper": np.minimum(survival * reach, 1), "remaining": entering[1:],
-                          "events": events.cumsum()}, dtype=float)
-    is_unknown = (entering[:-1] == 0) & (survival > 0)  # all rows were censored before
-    curve.loc[is_unknown, ["survival", "lower", "upper"]] = np.nan
-    curve.loc[~_shown_points(counts, least)] = np.nan
-    return curve
+def _list_of(times: Any) -> str:
+    texts = [f"{time:g}" for time in times]
+    if len(texts) > _MOST_NAMED:
+        return f"{', '.join(texts[:3])}, ..., {texts[-1]} ({len(texts)} points)"
+    return ", ".join(texts)
 
 
 class Curves:
@@ -77,25 +49,53 @@ class Curves:
         if not data[event].astype(object).dropna().isin([0, 1]).all() or data[event].hasnans:
             raise Refused(f"event = {event!r}: expected only 0 (censored) and 1, or False and "
                           "True; compute such a column, and remove rows without a value")
-        self._pool, self._names, self._groups = pool, (by, time), Groups(pool, data, by)
+        self._pool, self._names, self._groups = pool, (by, time, event), Groups(pool, data, by)
         self._times = times[self._groups.used]
         self._events = data[event].to_numpy(int)[self._groups.used]
 
     def result(self) -> pd.DataFrame:
         pool, groups, grid = self._pool, self._groups, self._grid
-        by, time = self._names
+        by, time, _ = self._names
         groups.agree()
         totals, least = pool.counts(groups.count(self._events, 2))
-        if is_small(totals, least).any():
-            raise pool.refusal(f"a curve would have fewer than {least} events or censored rows"
+        if is_small(totals[:, 1], least).any():
+            raise pool.refusal(f"a curve would have fewer than {least} events{pool.why(least)}"
                                + (f"; merge groups of {by!r}" if by else ""))
-        interval, size = np.searchsorted(grid, self._times), len(grid) + 1
-        inside = np.minimum(interval, len(grid) - 1)
-        width = np.diff(grid, prepend=0)[inside]
-        missed = (1 - self._events) * (grid[inside] - self._times) / np.where(width > 0, width, 1)
-        counts = pool.add(groups.count(2 * interval + self._events, 2 * size))
-        missed = pool.add(groups.count(interval, size, missed * (interval < len(grid))) + 0.0)
-        comparison.compare(pool, {time: pd.Series(self._times)})
-        curves = [_curve(cells.reshape(size, 2), shares, least).set_axis(pd.Index(grid, name=time))
-                  for cells, shares in zip(counts, missed)]
-        return curves[0] if by is None else pd.concat(curves, keys=groups.levels, names=[by])
+        steps = Steps(grid, float(pool.add(self._times.sum())) / totals.sum())
+        blurred, exact = (np.array([[
+            steps.count(self._times[(groups.codes == k) & (self._events == kind)], cell)
+            for kind in (0, 1)] for k in range(len(groups.titles))]) for cell in (pool.own_cell, 1))
+        curves = [Curve(steps, counts, least) for counts in pool.add(blurred)]
+        effects = pool.add([curve.effect_of(change, least)
+                            for curve, change in zip(curves, exact - blurred)])
+        for title, curve, effect in zip(groups.titles, curves, effects):
+            self._judge(f"the curve of {title}" if by else "the curve", curve,
+                        np.abs(effect + curve.effect_of(0, 1)) / PARTS_OF_ERROR, least)
+        tables = [curve.points.set_axis(pd.Index(grid, name=time)) for curve in curves]
+        table = pd.concat(tables, keys=groups.levels, names=[by]) if by else tables[0]
+        for key, medians in zip(("median", "median_lower", "median_upper"),
+                                zip(*(curve.medians for curve in curves))):
+            table.attrs[key] = dict(zip(groups.levels, medians)) if by else medians[0]
+        return table
+
+    def _judge(self, name: str, curve: Curve, errors: Any, least: int) -> None:
+        """errors: how far each point is from the exact one, in standard errors."""
+        is_wrong = errors >= _WRONG
+        curve.give_up(is_wrong)
+        moved = (f"fewer than {least} events or censored rows count in a neighboring interval"
+                 if curve.has_events else
+                 f"its censored rows are fewer than {least}, so they count as events")
+        for points, state, cause in (
+                (curve.changed & ~is_wrong, "is approximate, and has a wider interval,", moved),
+                ((errors >= _ROUGH) & ~curve.changed & ~is_wrong,
+                 "is off by up to one standard error", "the sites blur the times of few rows"),
+                (is_wrong, "has only an upper bound", "it rests on the times of too few rows")):
+            if points.any():
+                self._pool.warn(f"{name} {state} at {self._names[1]} = "
+                                f"{_list_of(self._grid[points])}: {cause}{self._pool.why(least)}")
+
+    def compared(self) -> Compared:
+        _, time, event = self._names
+        return Compared(self._groups.columns() | {time: pd.Series(self._times)},
+                        (event, self._events, 1 - self._events), self._groups.indicators(),
+                        time=(time, self._times, self._events))

@@ -5,13 +5,14 @@ cells, the two together would show all large ones, and so the small one. Therefo
 hides its whole column here: in the groups, and also in the total if that has a small cell.
 """
 
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
 import pandas as pd
 
 from .. import Refused
-from . import comparison
+from .comparison import Compared
 from .groups import Column, Groups
 from .pool import Pool, is_small, require_table
 from .sums import digest
@@ -20,13 +21,18 @@ HIDDEN = "hidden"
 _TELLING_VALUES = 3  # rows, mean and deviation give the counts of so many values
 
 
-def _mean_text(sums: Any, center: float) -> str:
-    """To the third digit of the deviation, as in a report. More digits would count the rows."""
-    rows, total, squares = sums
-    mean = total / rows
-    deviation = np.sqrt(max(squares - total * mean, 0) / max(rows - 1, 1))
-    digits = 2 - int(np.floor(np.log10(deviation or abs(mean + center) or 1)))
-    return f"{round(mean + center, digits):,.12g} ({round(deviation, digits):,.12g})"
+def _mean_texts(groups: Sequence[Any], center: float) -> list[str]:
+    """To the third digit of the largest deviation. More digits would count the rows.
+
+    groups: the rows of each, and their sum and squares around the center
+    """
+    moments = [(center + total / rows,
+                np.sqrt(max(squares - total**2 / rows, 0) / max(rows - 1, 1)))
+               if rows else None for rows, total, squares in groups]
+    size = max(deviation or abs(mean) or 1 for mean, deviation in filter(None, moments))
+    digits = 2 - int(np.floor(np.log10(size)))
+    return ["{} ({})".format(*(f"{round(value, digits) + 0:,.{max(digits, 0)}f}" for value in pair))
+            if pair else "-" for pair in moments]
 
 
 class Description:
@@ -48,12 +54,25 @@ class Description:
             column.agree()
             lines[column.name] = (self._measurement(column) if column.levels is None
                                   else self._levels(column)) | self._missing(column)
-        comparison.compare(self._pool, {column.name: column.given for column in self._columns})
+        if hidden := [name for name, line in lines.items()
+                      if any(HIDDEN in texts[:None if self._by else 1] for texts in line.values())]:
+            self._pool.warn(f"small cells, or means of fewer than {self._pool.least_rows} rows, "
+                            f"hide figures of {', '.join(hidden)}{self._pool.why(0)}; merge rare "
+                            "levels")
         cells = {"rows": [f"{count:,}" for count in (rows.sum(), *rows)]}
         for column in self._columns:
             cells |= lines[column.name]
         table = pd.DataFrame.from_dict(cells, "index", columns=["all", *self._groups.titles])
         return table.iloc[:, :1] if self._by is None else table
+
+    def compared(self) -> Compared:
+        """Two groups are like an outcome: exchanged codes turn the whole table around."""
+        groups, indicators = self._groups, self._groups.indicators()
+        return Compared(
+            groups.columns() | {column.name: column.given for column in self._columns},
+            (str(self._by), indicators[0], 1 - indicators[0]) if len(indicators) == 1 else None,
+            [values for column in sorted(self._columns, key=lambda column: column.name)
+             for values in column.predictors()])
 
     def _levels(self, column: Column) -> dict[str, list[str]]:
         """The missing values of a group follow from its other cells, so they are a cell, too."""
@@ -96,10 +115,9 @@ class Description:
             *sums, [len(cells) > _TELLING_VALUES for cells in sizes],
             [is_small(cells, pool.own_cell).any() for cells in sizes]], float))
         hides_groups = np.any(is_small(moments[0], pool.least_rows) | (varied == 0) & (sparse > 0))
-        return {f"{column.name}, mean (SD)": [
-            HIDDEN if count < pool.least_rows else _mean_text(np.sum(moments, axis=1), center),
-            *(HIDDEN if hides_groups else _mean_text(group, center) if group[0] else "-"
-              for group in zip(*moments))]}
+        texts = [] if count < pool.least_rows else _mean_texts(
+            [np.sum(moments, axis=1), *(() if hides_groups else zip(*moments))], center)
+        return {f"{column.name}, mean (SD)": texts + [HIDDEN] * (1 + len(sizes) - len(texts))}
 
     def _missing(self, column: Column) -> dict[str, list[str]]:
         """As in a report, the number of all missing values is never hidden."""
