@@ -7,6 +7,7 @@
 #include "consensus/program/findings.h"
 #include "node/data/site_checks.h"
 #include "node/experiment/concealment.h"
+#include "node/experiment/model_tensors.h"
 
 namespace starling::experiment {
 
@@ -146,6 +147,39 @@ void conceal_fit(const Settings& settings, const Experiment& experiment, Model& 
   for (nlohmann::json& site : fit["by_site"])
     if (site.contains("validation") && site["validation"].contains("rows"))
       censor.hide_validation(site["validation"], site.at("rows"));
+}
+
+// A row moves a mean by its distance from it, divided by the rows. So the step of the rounding is
+// what a row would cause that is at least 16 deviations away.
+std::vector<double> round_scaling(const Study& study, Model& model, std::vector<double> x) {
+  constexpr double kDeviationsPerStep = 32;
+  const auto has_limit = [](const auto& site) { return site.second.has_limit; };
+  if (model.rows == 0 || std::ranges::none_of(study.facts, has_limit)) return {};
+  const auto scaling = [&] {
+    const ModelTensor *mean = model.find("training.mean"),
+                      *deviation = model.find("training.deviation");
+    return InputScaling{mean ? mean->values : std::vector<double>(),
+                        deviation ? deviation->values : std::vector<double>()};
+  };
+  const InputScaling exact = scaling();
+  for (ModelTensor& tensor : model.tensors)
+    for (std::size_t j = 0; j < tensor.values.size() && tensor.name.starts_with("training."); ++j) {
+      double& value = tensor.values[j];
+      if (value == 0) continue;
+      const double size = exact.deviation.empty() ? std::abs(value) : exact.deviation[j];
+      const double step = std::ldexp(
+          1.0,
+          std::ilogb(size * std::min(kDeviationsPerStep / static_cast<double>(model.rows), 1.0)));
+      value = std::round(value / step) * step + 0.0;  // never -0
+    }
+  const auto places =
+      tensors_in_x(model.objective, model.settings, model.inputs, model.classes.size(), x.size());
+  ModelTensor weight = read_tensor(places[0], x);
+  ModelTensor bias = places.size() > 1 ? read_tensor(places[1], x) : model.tensor("intercept");
+  change_scaling(weight, bias, exact, scaling());
+  write_tensor(places[0], weight, x);
+  if (places.size() > 1) write_tensor(places[1], bias, x);
+  return x;
 }
 
 }  // namespace starling::experiment

@@ -23,11 +23,13 @@ nlohmann::json SiteFacts::json() const {
   nlohmann::json all = nlohmann::json::array();
   for (const Remark& remark : remarks)
     all.push_back({{"text", remark.text}, {"vague", remark.vague}});
-  return {{"name", name}, {"dropped", dropped}, {"remarks", all}};
+  nlohmann::json facts = {{"name", name}, {"dropped", dropped}, {"remarks", all}};
+  if (has_limit) facts["has_limit"] = true;
+  return facts;
 }
 
 SiteFacts SiteFacts::of_json(const nlohmann::json& json) {
-  SiteFacts facts{limited(json.at("name")), json.at("dropped"), {}};
+  SiteFacts facts{limited(json.at("name")), json.at("dropped"), {}, json.value("has_limit", false)};
   for (const auto& remark : json.at("remarks"))
     if (facts.remarks.size() < kMostRemarks)
       facts.remarks.push_back({limited(remark.at("text")), remark.at("vague")});
@@ -47,7 +49,8 @@ Census total_census(std::span<const Portrait> sites) {
 SiteFacts examine_site(const Config& config, const Study& study, const Dataset& rows,
                        const Profile& schema, std::span<const Profile> profiles, std::size_t rank,
                        NodeId node, std::vector<std::string>& notes) {
-  SiteFacts facts{with_id(config.local.site, node), rows.dropped, rows.remarks};
+  SiteFacts facts{with_id(config.local.site, node), rows.dropped, rows.remarks,
+                  config.local.min_rows > 1 || config.local.min_level_rows > 1};
   if (const auto own = std::ranges::find(config.nodes, node, &NodeAddress::id);
       facts.name.empty() && own != config.nodes.end())
     facts.name = own->name;
@@ -65,8 +68,9 @@ SiteFacts examine_site(const Config& config, const Study& study, const Dataset& 
     notes.push_back(std::move(difference.note));
     facts.remarks.push_back(std::move(difference.remark));
   }
-  if (config.shared.privacy.on()) return {facts.name, 0, {}};  // they follow from the rows
-  return SiteFacts::of_json(facts.json());                     // as the others read them
+  if (config.shared.privacy.on())
+    return {facts.name, 0, {}, facts.has_limit};  // they follow from the rows
+  return SiteFacts::of_json(facts.json());        // as the others read them
 }
 
 std::string site_title(const Study& study, NodeId node) {

@@ -18,6 +18,7 @@ struct SiteFacts {
   std::string name;           // local.site, or that of the address book; may be empty
   std::uint64_t dropped = 0;  // rows with a missing value
   std::vector<Remark> remarks;
+  bool has_limit = false;  // local.min_rows or local.min_level_rows
 
   nlohmann::json json() const;
   // Errors  std::exception for a JSON that json() does not write.

@@ -5,6 +5,7 @@
 #include <unordered_map>
 
 #include "node/cli/error.h"
+#include "node/experiment/concealed_fit.h"
 #include "node/experiment/inference.h"
 #include "node/experiment/model_table.h"
 
@@ -135,8 +136,14 @@ void write_trained_model(const std::string& path, const Config& config,
   model.steps = progress.step;
   model.objective_value = progress.objective;
   model.gradient_bound = progress.gradient_bound;
-  if (linear(model.objective))
+  std::vector<Real> rescaled;
+  if (linear(model.objective)) {
     add_fit(model, config.shared, experiment, {x.begin(), x.end()}, progress, members);
+    const std::vector<double> changed =
+        round_scaling(experiment.study, model, {x.begin(), x.end()});
+    rescaled.assign(changed.begin(), changed.end());
+  }
+  if (!rescaled.empty()) x = rescaled;
   write_model(path, model, TensorView::of("x", x));
 }
 template void write_trained_model<float>(const std::string&, const Config&, const Experiment&,
