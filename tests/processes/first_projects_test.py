@@ -14,7 +14,7 @@ import unittest
 
 import numpy as np
 import statsmodels.api as sm
-from harness import ENDLESS_SILENCE, ROOT, label, patience, programs, scratch
+from harness import ENDLESS_SILENCE, ROOT, label, patience, programs, run, scratch
 from torch_environment import torch_python
 
 ROWS = 200
@@ -162,6 +162,14 @@ class Proposals(NewUser):
         model, = self.out.glob("runs/*/node-0/model.safetensors")
         terms = json.loads(self.starling("summary", model, "--json"))["terms"]
         return {term["name"]: term["estimate"] for term in terms}
+
+    def test_one_misspelt_value_gives_a_warning_and_keeps_its_column(self):
+        data = patients()
+        columns = {"age": data["age"], "arm": ["USUAL", *data["arm"][1:]], "died": data["died"]}
+        done = run("starling", "init", "study", self.folder / self.write(columns), "--out",
+                   self.folder / "study")
+        self.assertRegex(done.stderr, '"arm": its values "USUAL" and "usual" differ')
+        self.assertEqual(self.propose(columns)["columns"], ["age", "arm"])
 
     def test_each_kind_of_outcome_gets_its_model_and_the_estimates_of_statsmodels(self):
         data = patients()

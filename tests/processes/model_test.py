@@ -139,6 +139,10 @@ class Models(unittest.TestCase):
 
         model, _ = self.train("whole", self.write("whole.csv", features, labels), **LOGISTIC)
         done = run("starling", "predict", model, data)
+        self.assertEqual([line == "NA" for line in done.stdout.split()],
+                         [k % 9 == 0 for k in range(100)])
+        self.assertIn("no prediction for 12 rows", done.stderr)
+        done = run("starling", "evaluate", model, data)
         self.assertEqual(done.returncode, 2)
         self.assertRegex(done.stderr, r"^starling-model: .*: a value is missing in row 1, .*\n$")
 

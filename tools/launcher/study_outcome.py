@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from launcher.project import UsageError
 from launcher.table_columns import (
-    Column, Table, folded, has_packed_dates, is_on_a_calendar, quoted, why_unreadable
+    Column, Table, folded, has_packed_dates, is_on_a_calendar, quoted, why_misspelt, why_unreadable
 )
 
 # Words in the name of a label.
@@ -81,7 +81,7 @@ def _names(columns: Sequence[Column]) -> str:
 def _named(table: Table, option: str, name: str) -> Column:
     for column in table.columns:
         if folded(column.name) == folded(name):
-            if why := why_unreadable(column, table):
+            if why := why_unreadable(column, table) or why_misspelt(column):
                 raise UsageError(f"{option} {quoted(name)}: {why}")
             return column
     names = ", ".join(quoted(column.name) for column in table.columns)

@@ -11,7 +11,8 @@ from dataclasses import dataclass, field
 from launcher.project import UsageError
 from launcher.study_outcome import Choices, choose_outcome, is_form_status
 from launcher.table_columns import (
-    Column, Table, has_packed_dates, is_on_a_calendar, quoted, why_identifier, why_unreadable
+    Column, Table, has_packed_dates, is_on_a_calendar, quoted, why_identifier, why_misspelt,
+    why_unreadable
 )
 
 MODELS = ("least_squares", "logistic", "poisson", "cox", "softmax")
@@ -88,7 +89,8 @@ def propose(table: Table, given: Choices) -> Proposal:
     if table.rows < LEAST_ROWS:
         raise UsageError(f"a site needs at least {LEAST_ROWS} rows, but the table has {table.rows}")
     reasons = [(column, _why_left_out(column, table)) for column in table.columns]
-    outcome = choose_outcome(table, [column for column, why in reasons if not why], given)
+    outcome = choose_outcome(table, [column for column, why in reasons
+                                     if not (why or why_misspelt(column))], given)
     proposal = Proposal(outcome.keys, doubts=outcome.doubts, warning=outcome.warning)
     taken = outcome.taken
     reasons = [(column, "it seems to be a follow-up, which is known only with the outcome"
@@ -98,9 +100,14 @@ def propose(table: Table, given: Choices) -> Proposal:
                          for number, (column, why) in enumerate(reasons, 1)
                          if why and column not in taken]
     terms = [column for column in usable if column not in taken]
-    if not terms:
-        raise UsageError("; ".join(["no column is left besides the outcome", *proposal.left_out]))
+    # These columns stay, or one cell would take a confounder out of the model.
+    typos = [f"the fit will refuse {quoted(column.name)}: {why}" for column in terms
+             if (why := why_misspelt(column))]
+    if len(typos) == len(terms):
+        raise UsageError("; ".join(["no column is left besides the outcome", *proposal.left_out,
+                                    *typos]))
     _choose_terms(proposal, terms)
+    proposal.warning = "; ".join(filter(None, [proposal.warning, *typos]))
     for column, why in reasons:
         repeats = column.levels < sum(value.rows for value in column.present)
         if why and why == why_identifier(column) and repeats:

@@ -116,6 +116,16 @@ def read_table(programs: pathlib.Path, file: pathlib.Path) -> Table:
         for column in table["columns"]))
 
 
+def why_misspelt(column: Column) -> str:
+    """Two values that a node refuses to tell apart; or nothing."""
+    seen: dict[str, str] = {}
+    for value in column.present if column.is_text else ():
+        if (first := seen.setdefault(folded(value.text), value.text)) != value.text:
+            return (f"its values {quoted(first)} and {quoted(value.text)} differ only in case or "
+                    "blanks; write them alike")
+    return ""
+
+
 def why_unreadable(column: Column, table: Table) -> str:
     """Why a node could not use the column, whatever its role; or nothing."""
     if not column.name:
@@ -126,8 +136,6 @@ def why_unreadable(column: Column, table: Table) -> str:
         return "it has dates, percentages or units; write plain numbers to use it"
     if column.is_text and column.numbers:
         return "it has both numbers and text; correct it, or list the text in missing_codes"
-    if column.is_text and len({folded(value.text) for value in column.present}) < column.levels:
-        return "some of its values differ only in case or blanks; write them alike"
     if column.levels < 2:
         return "it has only one value here" if column.levels else "it is empty"
     return ""

@@ -157,7 +157,7 @@ void TableReader::add_row(const Fields& fields, std::uint64_t line) {
     row_[j] = columns_[j].read(fields);
     levels |= variables[j].has_levels();
     if (!std::isnan(row_[j])) continue;
-    if (table_.trained && options_.missing == "refuse")
+    if (table_.trained && options_.missing == "refuse" && options_.labels)
       throw ConfigError(source_.name() + ":" + std::to_string(line) + ": " +
                         layout_.title(variables[j].field) + ": a value is missing in row " +
                         std::to_string(data_.value.size() / columns_.size() + dropped_ + 1) +
