@@ -4,7 +4,8 @@ The exact curve needs single times, which never leave a site. The times that a u
 years apart, which is too coarse for the estimate. So the estimate has fine steps of its own:
 
 1. A site sorts the times of its events in an interval, and replaces those of each cell of
-   neighbors by their mean. It spreads rows that fill no cell evenly. So it treats censored rows.
+   neighbors by their mean. If they fill no cell, it spreads them evenly. The same goes for its
+   censored rows.
 2. The sites add up these counts.
 3. An interval with a small total passes it on to the next one, and the last ones pass it back. The
    interval that takes it keeps its shape. So no figure depends on the size of a small cell.
@@ -26,7 +27,7 @@ from .evaluation import NORMAL_QUANTILE
 _STEPS_PER_DOUBLING, _DOUBLINGS_BEFORE, _DOUBLINGS_AFTER = 96, 16, 8
 _UNITS = 1 << 20  # of a row, so that one can be spread in whole numbers
 PARTS_OF_ERROR = 40  # finer ones would tell other sites of single times
-_MOST_ERRORS = 2
+_MOST_ERRORS = 4  # in one effect
 _MEDIAN_DIGITS = 3
 _ROUNDING = 1e-9
 
@@ -89,6 +90,16 @@ def _merged(totals: Any, least: int) -> Any:
     return merged
 
 
+def _shown_counts(steps: Steps, counts: Any, true: Any, shown: Any, least: int) -> Any:
+    """The rows in each step. If the last ones have gone back, a typical number stays in their
+    place, or the curve would fall to 0 too early."""
+    rows = counts / _UNITS * np.repeat(shown / np.maximum(true, 1), steps.sizes)
+    if true.any() and (last := np.flatnonzero(true)[-1]) > (taker := np.flatnonzero(shown)[-1]):
+        rows[steps.firsts[taker]:] *= 1 - least / 2 / shown[taker]
+        rows[steps.firsts[last] + steps.sizes[last] - 1] = least / 2
+    return rows
+
+
 def _median(ends: Any, survival: Any) -> float:
     """As in R, a curve that stays at one half gives the middle of that time."""
     reached, passed = (np.flatnonzero(survival <= 0.5 + side * _ROUNDING) for side in (1, -1))
@@ -116,13 +127,7 @@ class Curve:
         shown = np.array([_merged(kind, least) for kind in true])
         self.changed = (true.cumsum(axis=1) != shown.cumsum(axis=1)).any(axis=0)[:-1]
         self.changed |= not self.has_events
-        censored, events = counts / _UNITS * np.repeat(shown / np.maximum(true, 1), steps.sizes, 1)
-        if shown[0, -1] == 0 and (true[0].cumsum() < shown[0].cumsum()).any():
-            # The last rows must stay at risk, or the curve falls to 0. A typical number of them do.
-            last = np.flatnonzero(shown[0])[-1]
-            taker = slice(steps.firsts[last], steps.firsts[last + 1])
-            censored[taker] *= 1 - least / 2 / shown[0, last]
-            censored[-1] = least / 2
+        censored, events = (_shown_counts(steps, *kind, least) for kind in zip(counts, true, shown))
         at_risk = (censored + events)[::-1].cumsum()[::-1]
         with np.errstate(all="ignore"):
             hazard = np.where(events > 0, events / at_risk, 0)
@@ -137,7 +142,7 @@ class Curve:
         lower, upper = survival / reach, survival * reach
         self.medians = [_median(steps.ends, values) for values in (survival, lower, upper)]
         at = steps.firsts[1:] - 1
-        self._errors, margin = errors[at], least * weight[at]
+        self._errors, margin = np.where(errors > 0, errors, weight)[at], least * weight[at]
         self.points = pd.DataFrame({
             "survival": survival[at],
             "lower": np.where(self.changed, np.fmax(lower[at] - margin, 0), lower[at]),
@@ -148,12 +153,14 @@ class Curve:
         is_over = true.sum(axis=0)[::-1].cumsum()[::-1][:-1] == 0  # all rows have left before
         self.points.loc[is_over & (survival[at] > 0), ["survival", "lower", "upper"]] = np.nan
 
-    def effect_of(self, change: Any, least: int) -> Any:
-        """How far other counts or another limit would move each point, in PARTS_OF_ERROR."""
+    def effects(self, change: Any) -> tuple[Any, Any]:
+        """How far each point would move without hiding, and how far these other counts would then
+        move it. Both are in PARTS_OF_ERROR."""
         steps, counts = self._given
-        moved = Curve(steps, counts + change, least).points.survival - self.points.survival
-        errors = np.nan_to_num(moved) / np.maximum(self._errors, _ROUNDING)
-        return np.round(PARTS_OF_ERROR * np.clip(errors, -_MOST_ERRORS, _MOST_ERRORS)).astype(np.int64)
+        plain, other = (Curve(steps, counts + more, 1).points.survival for more in (0, change))
+        errors = np.nan_to_num([plain - self.points.survival, other - plain]) / self._errors
+        parts = np.round(PARTS_OF_ERROR * errors.clip(-_MOST_ERRORS, _MOST_ERRORS)).astype(int)
+        return parts[0], parts[1]
 
     def give_up(self, is_wrong: Any) -> None:
         """Of these points, only the bound of an earlier one remains."""

@@ -66,11 +66,10 @@ class Curves:
             steps.count(self._times[(groups.codes == k) & (self._events == kind)], cell)
             for kind in (0, 1)] for k in range(len(groups.titles))]) for cell in (pool.own_cell, 1))
         curves = [Curve(steps, counts, least) for counts in pool.add(blurred)]
-        effects = pool.add([curve.effect_of(change, least)
-                            for curve, change in zip(curves, exact - blurred)])
-        for title, curve, effect in zip(groups.titles, curves, effects):
-            self._judge(f"the curve of {title}" if by else "the curve", curve,
-                        np.abs(effect + curve.effect_of(0, 1)) / PARTS_OF_ERROR, least)
+        of_hiding, of_blurring = zip(*map(Curve.effects, curves, exact - blurred))
+        errors = np.abs(np.array(of_hiding) + pool.add(of_blurring)) / PARTS_OF_ERROR
+        for title, curve, error in zip(groups.titles, curves, errors):
+            self._judge(f"the curve of {title}" if by else "the curve", curve, error, least)
         tables = [curve.points.set_axis(pd.Index(grid, name=time)) for curve in curves]
         table = pd.concat(tables, keys=groups.levels, names=[by]) if by else tables[0]
         for key, medians in zip(("median", "median_lower", "median_upper"),
