@@ -27,8 +27,11 @@ NetworkExecutor<Real>::NetworkExecutor(const Settings& settings, const RunParame
       rule_(settings.mixing,
             [&objective](const Real* x) { return objective.gradient<Real>(x, nullptr); }),
       send_override_(make_send_override<Real>(settings, self)) {
-  if (settings.synchrony.late_gradients())
-    patience_.emplace(settings.synchrony, settings.algorithm.batch > 0, gradient_use_, events_);
+  if (!settings.synchrony.late_gradients()) return;
+  // Nobody waits for a node that is alone, so it would only repeat its last gradient.
+  SynchronySettings synchrony = settings.synchrony;
+  if (view_.size() == 1) synchrony.patience = HUGE_VAL;
+  patience_.emplace(synchrony, settings.algorithm.batch > 0, gradient_use_, events_);
 }
 
 template <class Real>

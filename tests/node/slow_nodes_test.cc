@@ -81,6 +81,21 @@ TEST(SlowNodes, CostLittleTimeInAnAcceleratedRun) {
   EXPECT_GE(gain(kCancer, "gradient_norm=1e-6"), 4);
 }
 
+TEST(SlowNodes, ANodeThatIsAloneWaitsForEachGradient) {
+  SeedsOptions options;
+  options.configure = [](NodeId) {
+    ConfigSources sources;
+    sources.text = kQuadratic;
+    sources.set = {"shared.synchrony.mode=ssp", "shared.topology.nodes=1", "shared.stop.steps=100",
+                   "shared.stop.gradient_norm=0"};
+    return load_config(sources);
+  };
+  options.nodes = {1, 1};
+  options.recipe = find_fault_recipe("none");
+  options.conditions.speeds = "exponential";
+  EXPECT_EQ(run_seed(options, std::nullopt)["nodes_detail"][0]["gradient_age"]["max"], 0);
+}
+
 const std::vector<std::string> kPush = {"shared.algorithm.kind=push_diging",
                                         "shared.algorithm.step_size=1"};
 
