@@ -354,13 +354,28 @@ class OpenJudge {
     const auto leaves_doubt = [&](const HostEvent& event) {
       const bool is_back = std::ranges::count(members_, event.hosts[0], &HostProcess::host) > 0;
       if (event.is_behind_nat) return event.hosts[0] != process.host();
-      return (event.phase == Phase::finish || members_.size() == 1 || !is_back) &&
+      return (event.phase == Phase::finish || members_.size() == 1 || !is_back ||
+              hides_death(event)) &&
              (event.kind == Kind::power_off || event.kind == Kind::partition ||
               event.kind == Kind::freeze);
     };
     return end.starts_with("this host is alone") &&
            std::ranges::none_of(members_, could_be_company) &&
            std::ranges::any_of(scenario_.events, leaves_doubt);
+  }
+
+  // The witness that misses the end of a connection later finds only silence, if a new process has
+  // the port. That may also be another host of the same origin, so the loss stays in doubt.
+  bool hides_death(const HostEvent& pause) const {
+    return std::ranges::any_of(hosts_.processes, [&](const HostProcess& process) {
+      const HostEvent& start = process.start;
+      const auto is_earlier = [&](const HostProcess& other) {
+        return other.host() == process.host() && other.start.at_s < start.at_s;
+      };
+      return start.phase == pause.phase && start.at_s >= pause.at_s &&
+             start.at_s <= pause.at_s + pause.for_s &&
+             std::ranges::any_of(hosts_.processes, is_earlier);
+    });
   }
 
   void check_calm_steps(const HostProcess& process) {
