@@ -42,11 +42,10 @@ class Predictions(Study):
     def test_a_row_without_values(self):
         table, rows = patients("age dose score"), "age,dose\n50,1\n,\n\n70,4\n"
         first, last = oracle("score ~ age + dose", table).predict({"age": [50, 70], "dose": [1, 4]})
-        for rule, value in (("mean", table.score.mean()), ("drop", np.nan)):
+        for rule, value in (("mean", table.score.mean()), ("drop", np.nan), ("refuse", np.nan)):
             self.fit(table, missing=rule)
             self.close(self.predict(rows), [first, value, last])
-        self.fit(table)
-        self.assertIn('new.csv:3: column "age"', self.apply("predict", rows, code=2).stderr)
+        self.assertIn('line 3, column "age"', self.apply("predict", rows).stderr)
 
     def test_one_column_with_decimal_commas_and_a_gap(self):
         table = patients("dose score")

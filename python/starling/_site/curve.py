@@ -23,8 +23,8 @@ import pandas as pd
 
 from .evaluation import NORMAL_QUANTILE
 
-# Each step ends 0.7 % later than the one before. They lie around the mean time of all rows.
-_STEPS_PER_DOUBLING, _DOUBLINGS_BEFORE, _DOUBLINGS_AFTER = 96, 16, 8
+# Each step ends 0.4 % later than the one before. They lie around the mean time of all rows.
+_STEPS_PER_DOUBLING, _DOUBLINGS_BEFORE, _DOUBLINGS_AFTER = 192, 12, 6
 _UNITS = 1 << 20  # of a row, so that one can be spread in whole numbers
 PARTS_OF_ERROR = 40  # finer ones would tell other sites of single times
 _MOST_ERRORS = 4  # in one effect
