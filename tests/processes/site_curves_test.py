@@ -134,6 +134,11 @@ class Curves(Calls):
         self.close(found[0].survival, found[1].survival)
         self.assertTrue(found[0].events.isna().all())
         self.assertRegex(found[0].attrs["warnings"][0], "count as events")
+        rows = pd.DataFrame({"years": years, "arm": np.arange(300) % 2})
+        rows["died"] = 1 * ((rows.index > 60) | (rows.arm == 1) & (rows.index > 1))
+        self.setUp()
+        self.refused(lambda site: site.survival(rows[site.id::3], "years", "died", [1], "arm"),
+                     "censored rows .*min_level_rows")
 
     def test_no_site_adds_the_time_of_a_single_row(self):
         rows, _ = cohort(4)

@@ -58,8 +58,12 @@ class Curves:
         by, time, _ = self._names
         groups.agree()
         totals, least = pool.counts(groups.count(self._events, 2))
-        if is_small(totals[:, 1], least).any():
-            raise pool.refusal(f"a curve would have fewer than {least} events{pool.why(least)}"
+        # A curve can hide its few censored rows, unless those of all rows minus those of the other
+        # curves give them away.
+        few_censored, few_events = is_small(totals, least).any(axis=0)
+        if few_events or (few_censored and totals[:, 0].max() >= least):
+            raise pool.refusal(f"a curve would have fewer than {least} "
+                               f"{'events' if few_events else 'censored rows'}{pool.why(least)}"
                                + (f"; merge groups of {by!r}" if by else ""))
         steps = Steps(grid, float(pool.add(self._times.sum())) / totals.sum())
         blurred, exact = (np.array([[
