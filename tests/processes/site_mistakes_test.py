@@ -70,6 +70,9 @@ class Mistakes(Calls):
         rows["age"] = np.where(rows.old, draw.normal(62, 8, 900), draw.normal(54, 13, 900))
         for text in self.same("table", rows, by="old").loc["age, mean (SD)"]:
             self.assertRegex(text, r"^\d\d\.\d \(\d+\.\d\)$")
+        rows["dose"] = np.where(rows.old, 500, 500 + draw.normal(0, 2, 900))  # constant in a group
+        for text in self.same("table", rows, by="old").loc["dose, mean (SD)"]:
+            self.assertRegex(text, r"^\d{3}\.\d\d \(\d\.\d\d\)$")
 
     def test_an_additive_model_does_not_warn_of_the_cells_of_a_table(self):
         rows = patients(0, 10).assign(

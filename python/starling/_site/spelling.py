@@ -57,7 +57,7 @@ _OPERANDS: dict[type, tuple[str, str]] = {
     **dict.fromkeys((ast.In, ast.NotIn), ("[ct?].", "write x.isin([1, 2])"))}
 _ON_BITS: dict[type, tuple[str, str]] = {
     ast.BitAnd: ("[zn]c|c[zn]", "takes the bits of a number; for R's meaning, write x != 0"),
-    ast.BitXor: ("bb", "means a != b; it is no power, as in R")}
+    ast.BitXor: ("bb", "means a != b, and not a power as in R")}
 
 
 def hint_for(name: str) -> str:

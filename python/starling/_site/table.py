@@ -29,7 +29,7 @@ def _mean_texts(groups: Sequence[Any], center: float) -> list[str]:
     moments = [(center + total / rows,
                 np.sqrt(max(squares - total**2 / rows, 0) / max(rows - 1, 1)))
                if rows else None for rows, total, squares in groups]
-    size = max(deviation or abs(mean) or 1 for mean, deviation in filter(None, moments))
+    size = max(deviation for _, deviation in filter(None, moments)) or abs(center) or 1
     digits = 2 - int(np.floor(np.log10(size)))
     return ["{} ({})".format(*(f"{round(value, digits) + 0:,.{max(digits, 0)}f}" for value in pair))
             if pair else "-" for pair in moments]
