@@ -97,6 +97,37 @@ int starling_start_broadcast(starling_node* node, const void* bytes, std::uint64
   });
 }
 
+// These four pass a large model in slices, with fewer copies than starling_next_part() and
+// starling_start_part() need. They are described in slicer.h, mixing_node.h and owed_changes.h.
+int starling_next_slice(starling_node* node, double seconds, std::uint64_t most, int may_rest,
+                        double share, double share_of_long_pass, std::uint64_t* begin,
+                        std::uint64_t* count) {
+  return call_in_place(node, "a slice", [=](MixingNode& n) {
+    return n.next_part({seconds, most, may_rest != 0, share, share_of_long_pass, true}, *begin,
+                       *count);
+  });
+}
+
+int starling_start_giving(starling_node* node, const void* part, std::uint64_t begin,
+                          std::uint64_t count, double weight) {
+  return call_in_place(node, "a slice",
+                       [=](MixingNode& n) { return n.start_giving(part, begin, count, weight); });
+}
+
+// Returns the count of values; 0: there is none.
+std::uint64_t starling_first_change(starling_node* node, std::uint64_t* begin) {
+  const OwedChanges* const owed = node->in_place->owed();
+  const ValueRange range = owed ? owed->first().value_or(ValueRange{}) : ValueRange{};
+  *begin = range.begin;
+  return range.count;
+}
+
+void starling_add_change(starling_node* node, void* values, std::uint64_t begin,
+                         std::uint64_t count) {
+  if (OwedChanges* const owed = node->in_place->owed())
+    owed->add_to(static_cast<std::byte*>(values), {begin, count});
+}
+
 // What the next starling_wait() will write, once a wait without x has succeeded.
 std::size_t starling_answer_bytes(const starling_node* node) {
   return node->in_place ? node->in_place->answer_bytes() : 0;

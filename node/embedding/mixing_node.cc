@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "node/cli/error.h"
+#include "node/cli/invariant.h"
 #include "node/config/in_place.h"
 #include "node/config/open_job.h"
 #include "node/embedding/calls/call_mismatch.h"
@@ -76,7 +77,7 @@ MixingNode::Status MixingNode::submit(std::function<void()> access) {
 }
 
 MixingNode::Status MixingNode::submit(const Collective& collective, const void* values,
-                                      double weight, std::uint64_t mark) {
+                                      double weight, std::uint64_t mark, bool only_gives) {
   if (const auto status = why_not_now()) return *status;
   if (!(weight >= 0 && weight <= 1e100)) {
     std::string text = "weight = ";
@@ -95,7 +96,8 @@ MixingNode::Status MixingNode::submit(const Collective& collective, const void* 
                   "] is not finite; a mix would spread it to all nodes");
   if (last_mark_) last_mark_ = std::max(*last_mark_, mark);
   program_.clock->accept(collective, weight, mark);
-  program_.slot.submit({collective, bytes, weight, waited_, mark, true, largest, rule_});
+  program_.slot.submit(
+      {collective, bytes, weight, waited_, mark, true, largest, rule_, only_gives});
   has_result_ = true;
   if (collective.kind == Kind::mix) waited_ = Instant(0);
   pending_ = true;
@@ -112,6 +114,13 @@ MixingNode::Status MixingNode::start_part(const void* x, std::uint64_t begin, st
     return refuse("a part of " + std::to_string(count) + " values from " + std::to_string(begin) +
                   " on is not inside x, which has " + std::to_string(options_.dimension));
   return submit({Kind::mix, 0, begin, count, extras_.type}, x, weight);
+}
+
+MixingNode::Status MixingNode::start_giving(const void* x, std::uint64_t begin, std::uint64_t count,
+                                            double weight) {
+  cli::require(program_.slicer.is_used() && count > 0 && begin + count <= options_.dimension,
+               "only a program with slices gives a part of x without an answer");
+  return submit({Kind::mix, 0, begin, count, extras_.type}, x, weight, 0, true);
 }
 
 // Where mixes wait for each other, all members must name the same part.

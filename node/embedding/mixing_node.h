@@ -48,6 +48,9 @@ class MixingNode final : public ProgramNode {
   // starling_start_part(), ...
   Status start_part(const void* x, std::uint64_t begin, std::uint64_t count, double weight);
   Status next_part(const Slicer::Call& call, std::uint64_t& begin, std::uint64_t& count);
+  // As start_part(), but wait() writes nothing. The result comes from owed().
+  Status start_giving(const void* x, std::uint64_t begin, std::uint64_t count, double weight);
+  OwedChanges* owed() { return pending_ ? nullptr : &program_.owed; }  // null: a call is in flight
   bool waits_for_others() const { return program_.in_lockstep; }
   Status set_changes(double gain, std::uint64_t statistics);
   bool writes_result() const { return pending_ && has_result_; }  // in the next wait()
@@ -82,7 +85,7 @@ class MixingNode final : public ProgramNode {
 
  private:
   Status submit(const Collective& collective, const void* values, double weight,
-                std::uint64_t mark = 0);
+                std::uint64_t mark = 0, bool only_gives = false);
   Status submit(std::function<void()> access);
   std::optional<Status> why_not_now();
   Status end_neighbor_call(std::shared_ptr<const NeighborCall> call, void* x);

@@ -91,6 +91,22 @@ class SimProgram {
                        std::as_bytes(std::span(lent_)),
                        weight});
   }
+  // Mixes the next slice of x, and returns where the answer belongs. takes_changes: as attach()
+  // does, it first adds the results so far to x, and the answer to a slice has no values.
+  std::uint64_t mix_slice(Values& x, std::uint64_t most, bool takes_changes,
+                          embedding::Request request = {}) {
+    if (takes_changes) state.owed.add_to(reinterpret_cast<std::byte*>(x.data()), {0, x.size()});
+    const auto [begin, count] = state.slicer.next(
+        x.size(), {.most = most, .may_rest = true, .takes_changes = takes_changes},
+        world_.events.now());
+    const auto part = std::span(x).subspan(begin, count);
+    lent_.assign(part.begin(), part.end());
+    request.collective = {embedding::Kind::mix, 0, begin, count, embedding::ValueType::float64};
+    request.values = std::as_bytes(std::span(lent_));
+    request.only_gives = takes_changes && count <= most;
+    state.slot.submit(request);
+    return begin;
+  }
   // looks: as from another thread, the node sees it only after it has looked so many more times.
   void ask(EndRequest request, int looks = 0) {
     request_ = request;

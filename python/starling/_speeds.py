@@ -39,6 +39,14 @@ def measured(own: float, speeds: Collection[float]) -> Measured:
     return weight
 
 
+def with_gain_up_to(weight: float, most: float) -> float:
+    if not isinstance(weight, Measured) or weight.gain <= most:
+        return weight
+    limited = Measured(weight)
+    limited.gain = most
+    return limited
+
+
 class Speed:
     """Measures that of this program. It is in steps per second.
 

@@ -22,6 +22,7 @@ from ._torch.lead_rank import Lead
 from ._torch.loop.loop_methods import require_count
 from ._torch.mixing.attached_model import AttachedModel
 from ._torch.mixing.schedule import MixSchedule
+from ._torch.mixing.slices import shares_of
 from ._torch.node_api import NodeApi
 from ._torch.optimizers.training_state import Training
 from ._torch.ranks.node_sharing import replica_of
@@ -38,7 +39,8 @@ class ModelNode(Lead, Node):
     def __init__(self, model: Any, config: Any, every: int, overlap: bool, *, optimizer: Any = (),
                  fragments: int = 1, slow_links: bool = False, weight: Any = 1.0,
                  start: Any = "equal", stateful: Sequence[Any] = (), steps: int | None = None,
-                 formed: tuple[Replica, NodeSetup] | None = None, **node: Any) -> None:
+                 formed: tuple[Replica, NodeSetup] | None = None, mix_share: float | None = None,
+                 **node: Any) -> None:
         replica, setup = formed or (
             Replica(_as_list(model), Training(_as_list(optimizer), _as_list(stateful))),
             NodeSetup(config, node, slow_links))
@@ -46,13 +48,14 @@ class ModelNode(Lead, Node):
             self, replica.rpc, lambda: self._node, lambda: self._free.alive, self._check,
             self._start, self._wait, self._while_waiting, self._marked_mean, super()._give_state,
             self._lent_state, self._abort, self._choose_seed, self._set_changes,
-            self._weight_by_speed, lambda: self._notes, self._waiting_at_end, self._finish,
-            self._close)
+            self._weight_by_speed, self._use_weight, lambda: self._notes, self._waiting_at_end,
+            self._finish, self._close)
         with api.rpc.turn("attach()", api.abort, api.figures, False) if api.rpc else nullcontext():
             require_count("every", every)
             require_count("fragments", fragments, every)
             self._host = Host(api, replica, setup, MixSchedule(int(every), int(fragments)),
-                              weight=weight, overlap=overlap, slow_links=slow_links, start=start)
+                              weight=weight, overlap=overlap, slow_links=slow_links, start=start,
+                              shares=shares_of(mix_share))
             first = self._host.open(functools.partial(super().__init__, config), start, steps)
         self._begin_mixing(first)
 
@@ -76,7 +79,8 @@ class ModelNode(Lead, Node):
         return self._host.follows_progress()
 
     def _start(self, function: Any, owner: object, *arguments: Any) -> None:
-        self._host.before_call(function in (library.starling_start, library.starling_start_part))
+        self._host.before_call(function in (library.starling_start, library.starling_start_part,
+                                            library.starling_start_giving))
         super()._start(function, owner, *arguments)
 
     def offer_state(self) -> None:
@@ -158,11 +162,12 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
            overlap: bool = False, fragments: int | None = None, slow_links: bool = False,
            weight: Any = 1.0, start: str | int = "equal", stateful: Sequence[Any] = (),
            steps: int | None = None, own_steps: bool = False, group: Any = None,
-           share_moments: bool = True, **node: Any) -> ModelNode | FurtherModel:
+           share_moments: bool = True, mix_share: float | None = None,
+           **node: Any) -> ModelNode | FurtherModel:
     """Mixes the model with those of the other nodes after every `every` steps of the optimizer.
 
     The optimizer, its schedulers and GradScaler work as before. The model keeps its tensors. In
-    pairwise gossip, a large model passes in slices, which take at most a tenth of the time.
+    pairwise gossip, a large model passes in slices.
 
     model       a module, or a list of them
     optimizer   an optimizer, or a list of them; then the steps of the last one count.
@@ -186,6 +191,8 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     group       the process group whose ranks hold copies of the model, if it is not wrapped in DDP
     share_moments  the hosts average the second moment of Adam now and then, since unlike data
                 would otherwise bias the model
+    mix_share   the share of the time that the slices of a large model may take. None: a tenth, and
+                up to a fifth if each value would else be averaged less than once in 16 mixes
     node        id, meet, sites, listen, join, token_file, out and set, as for starling.Node;
                 torchrun needs none of them
     Errors      Refused, Lost; optimizer.step() raises Ended when another node has ended the run
@@ -194,6 +201,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     if every is None:
         every = setup.defaults.every
     require_count("every", every)
+    shares_of(mix_share)  # all ranks refuse a wrong one
     if fragments is None:
         fragments = min(setup.defaults.fragments, every)
     if steps is not None and not (isinstance(steps, numbers.Integral) and steps >= 0):
@@ -219,7 +227,7 @@ def attach(model: Any, optimizer: Any, config: Any = None, *, every: int | None 
     if host is None:
         return ModelNode(model, config, every, overlap or setup.defaults.overlap,
                          fragments=fragments, slow_links=slow_links, weight=weight, start=start,
-                         steps=steps, formed=(replica, setup))
+                         steps=steps, formed=(replica, setup), mix_share=mix_share)
     training.steps = steps or 0
     return FurtherModel(host, *host.attach_further(
         replica, setup, MixSchedule(int(every), 1), weight, start, overlap or fragments != 1))

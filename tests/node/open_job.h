@@ -136,6 +136,11 @@ class OpenJob {
   std::function<std::uint32_t(NodeId)> origin_of = [](NodeId host) { return host; };
   bool closes = true;             // after finish
   std::uint64_t most_values = 0;  // of a slice; 0: a mix passes the whole model
+  bool takes_changes = false;     // as in SimProgram::mix_slice()
+  std::function<embedding::Request(const Process&)> request_of = [](const Process&) {
+    return embedding::Request{};  // the weight and the rule of a slice
+  };
+  std::function<double(const Process&)> pace = [](const Process&) { return 1.0; };  // times step_s
   std::function<void(Process&)> change = [](Process& p) { p.x[p.host % p.x.size()] += 1; };
 
   SimProgram::World world;
@@ -162,7 +167,7 @@ class OpenJob {
     process.asked = asks_for_mean(process)                ? Kind::mean
                     : program.state.clock->read() < total ? Kind::mix
                                                           : Kind::finish;
-    world.after(process.asked == Kind::mix ? step_s : 0, [this, &process] {
+    world.after(process.asked == Kind::mix ? step_s * pace(process) : 0, [this, &process] {
       if (!process.lives()) return;
       if (process.asked == Kind::mix) change(process);
       if (process.asked == Kind::mix && most_values > 0) return mix_slice(process);
@@ -173,10 +178,8 @@ class OpenJob {
   }
 
   void mix_slice(Process& process) const {
-    const auto [begin, count] =
-        process.program->state.slicer.next(size, {0, most_values, true}, world.events.now());
-    const auto part = std::span(process.x).subspan(process.begin = begin, count);
-    process.program->ask(Kind::mix, {part.begin(), part.end()}, 1, begin);
+    process.begin =
+        process.program->mix_slice(process.x, most_values, takes_changes, request_of(process));
   }
 
   NodeId next_host_ = 0;

@@ -20,22 +20,26 @@ struct Pace {
     double in_slices = 0;
     for (int k = 0; k < steps; ++k) {
       now_s += work_s;
-      slicer.observe(false, gauge.line());
-      latest = slicer.next(kValues, {spent_s, kValues, true}, seconds_of(now_s));
+      slicer.observe({.line = line});
+      call.spent_s = spent_s;
+      latest = slicer.next(kValues, call, seconds_of(now_s));
       EXPECT_EQ(latest.begin, end % kValues);
       end = latest.begin + latest.count;
-      gauge.count({kValues, latest.count, carried, ++made, true}, seconds_of(now_s));
+      gauge.count({kValues, latest.count, carried, ++made, true,
+                   slicer.take_slice(latest).value().affordable},
+                  seconds_of(now_s));
       if (auto text = gauge.take_warning(false)) warnings.push_back(std::move(*text));
       carried += std::min(latest.count, line);
-      spent_s = 2e-4 + value_s * static_cast<double>(latest.count);
+      spent_s = fixed_s + value_s * static_cast<double>(latest.count);
       now_s += spent_s;
       in_slices += spent_s;
     }
     return in_slices / (in_slices + steps * work_s);
   }
 
-  double work_s = 0.5, value_s = 4e-9;
+  double work_s = 0.5, fixed_s = 2e-4, value_s = 4e-9;
   std::uint64_t line = kValues;  // values per step
+  Slicer::Call call;
   Slicer slicer;
   PassGauge gauge;
   Slicer::Range latest;
@@ -56,6 +60,34 @@ TEST(Slicer, TakesNearlyATenthOfTheTimeFromTheThirdStepOn) {
   }
 }
 
+TEST(Slicer, TakesTheShareThatItIsGiven) {
+  for (const double given : {0.02, 0.3, 0.5}) {
+    Pace pace;
+    pace.work_s = 0.1;
+    pace.call.share = pace.call.share_of_long_pass = given;
+    pace.run(20);
+    const double share = pace.run(100);
+    EXPECT_LT(share, given);
+    EXPECT_GT(share, 0.7 * given);
+  }
+}
+
+TEST(Slicer, TakesTheLargerShareOnlyAsFarAsAPassWouldBeLong) {
+  const auto pace_of = [](double work_s, double fixed_s = 2e-4) {
+    Pace pace;
+    pace.work_s = work_s;
+    pace.fixed_s = fixed_s;
+    pace.call.share_of_long_pass = 0.2;
+    pace.run(30);
+    const double share = pace.run(100);
+    return std::pair(share, pace.gauge.steps_per_pass());
+  };
+  EXPECT_LT(pace_of(0.5).first, 0.1);
+  EXPECT_NEAR(pace_of(0.13).second, 16, 1);
+  EXPECT_NEAR(pace_of(0.02).first, 0.18, 0.02);
+  EXPECT_LT(pace_of(0.1, 0.009).second, 30) << "a fixed cost of 9 % leaves room for slices";
+}
+
 TEST(Slicer, PassesTheWholeModelIfThatFits) {
   Pace pace;
   pace.work_s = 10;
@@ -74,7 +106,7 @@ TEST(Slicer, FollowsTheLineDownAndUpAndWarnsOnce) {
   pace.run(10);
   EXPECT_LT(pace.latest.count, 3 * pace.line);
   pace.run(60);
-  EXPECT_GE(pace.latest.count, pace.line);
+  EXPECT_GE(pace.latest.count, pace.line - 20'000);  // the slices of a pass have equal lengths
   EXPECT_NEAR(pace.gauge.steps_per_pass(), 80, 1);
   EXPECT_STREQ(pace.gauge.limited_by(), "line");
   ASSERT_EQ(pace.warnings.size(), 1u);

@@ -45,7 +45,8 @@ starling_tests(program_tests MODULE embedding FOLDER node LABELS simulation
   SOURCES ending_test failure_detector_test flapping_test founding_test neighbor_calls_test
     one_job_test
     open_job_test pair_gossip_test pinned_bits_test program_faults_test program_mixing_test
-    robust_gossip_test scenario_test step_gossip_test segments_test slicer_test wait_advice_test
+    robust_gossip_test scenario_test step_gossip_test segments_test slicer_test sweep_test
+    wait_advice_test
   SWEEPS *
   LIBRARIES starling::simulation starling::embedding starling::xxhash)
 starling_tests(change_coder_tests MODULE embedding FOLDER node LABELS unit

@@ -593,7 +593,7 @@ class SlowLinks(Jobs):
                     node.after_step()
                     if step == 2:
                         stream = node.state_dict()["stream"]
-                        self.assertLessEqual(len(stream["change"]), len(stream["model"]) // 2)
+                        self.assertIsNone(stream["change"])  # the node keeps the results
                         self.assert_close(stream["model"], flat(model), 0)
                 side = 1 - 2 * me
                 until(lambda: node.after_step() or (side * (flat(model) - 6 - 12 * me) > 1)

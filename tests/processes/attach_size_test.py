@@ -53,25 +53,64 @@ def saved(folder):
     return [torch.frombuffer(data, dtype=torch.float32, offset=8 + header)]
 
 
-class OtherWork(unittest.TestCase):
-    def test_it_gets_a_tenth_of_the_time_of_the_slices_however_long_one_turn_takes(self):
-        def turns(seconds):
-            """In 1,000 mixes of one second."""
-            clock, stream, door = [0.0], mock.Mock(), mock.Mock()
-            door.next_part.return_value = range(1)
-            stream.send_part.side_effect = lambda *_: clock.append(clock[-1] + 1)
-            between = mock.Mock(side_effect=lambda: clock.append(clock[-1] + seconds))
-            mixer = slices.Slices(door, stream, LARGE, 4, every=1, overlaps=False, may_rest=False)
-            with mock.patch.object(slices.time, "perf_counter", lambda: clock[-1]):
-                for _ in range(1000):
-                    mixer.mix(1.0, between)
-            self.assertAlmostEqual(door.next_part.call_args.args[0], 1.1)
-            return between.call_count
+class Clock:
+    """Virtual time, and a GPU with a queue of work. It is also the event after that work."""
 
-        self.assertGreaterEqual(turns(0.05), 999)
-        for seconds in (0.5, 5):
-            # No time is saved up, so each turn may come one mix late.
-            self.assertTrue(100 / (seconds + 0.1) <= turns(seconds) <= 100 / seconds + 1)
+    def __init__(self):
+        self.now = self.gpu_until = 0.0
+
+    def spend(self, seconds):
+        self.now += seconds
+
+    def query(self):
+        return self.now >= self.gpu_until
+
+
+class Costs(unittest.TestCase):
+    """What a step tells its node about the time, with a mock for all the rest."""
+
+    def setUp(self):
+        self.clock, self.staging, self.api = Clock(), mock.Mock(), mock.Mock(rpc=None)
+        self.api.next_part.return_value = range(1)
+        self.staging.is_busy.return_value, self.staging.add_results = False, lambda: []
+        self.staging.queued_work.return_value = None
+        self.staging.give.side_effect = lambda *_: self.clock.spend(1)
+        self.slices = slices.Slices(
+            self.api, self.staging, mock.Mock(size=LARGE), mock.Mock(rpc=None, has_peers=False),
+            value_bytes=4, is_frugal=True, shares=(0.1, 0.1))
+        self.enterContext(mock.patch.object(slices.time, "perf_counter", lambda: self.clock.now))
+
+    def charged(self, other_work=lambda: None):
+        self.slices.step(True, 1.0, other_work)
+        return self.api.next_part.call_args.args[0]
+
+    def test_other_work_gets_a_hundredth_of_the_time_however_long_one_turn_takes(self):
+        for seconds in 0.005, 0.5, 5:
+            self.setUp()
+            work = mock.Mock(side_effect=lambda: self.clock.spend(seconds))
+            total = sum(self.charged(work) for _ in range(2000))
+            self.assertAlmostEqual(total, self.clock.now - 1)
+            turns = min(2000, 0.01 * self.clock.now / seconds)
+            self.assertTrue(0.95 * turns <= work.call_count <= turns + 1, work.call_count)
+
+    def test_only_time_in_which_the_gpu_has_no_work_counts(self):
+        self.staging.queued_work.return_value = self.clock
+        for queued, expected in (5, 0), (0, 1):
+            for _ in range(2):
+                self.clock.gpu_until = self.clock.now + queued
+                seconds = self.charged()
+            self.assertEqual(seconds, expected)
+
+    def test_a_step_is_skipped_while_a_slice_is_on_its_way_but_not_for_ever(self):
+        self.staging.is_busy.return_value = True
+        for _ in range(8):
+            self.slices.step(True, 1.0, lambda: None)
+        self.assertEqual(self.staging.give.call_count, 2)
+
+    def test_a_share_must_lie_between_0_and_1(self):
+        self.assertEqual(slices.shares_of(0.3), (0.3, 0.3))
+        for wrong in 0, 1, -0.1, 10, "0.1", float("nan"), True:
+            self.assertIn("expected a number above 0 and below 1", refusal(slices.shares_of, wrong))
 
 
 class Slices(Hosts):

@@ -41,12 +41,14 @@ class Case(NamedTuple):
     ddp: bool = False
     slow_links: bool = False
     closes: bool = False
+    mix_share: float | None = None
 
 
 CASES = {
     "ddp": Case("DDP, loopback, steps of 0.5 s", ddp=True),
     "loopback": Case("loopback, steps of 0.5 s", closes=True),
     "fast": Case("loopback, steps of 0.1 s", step=0.1),
+    "tenth": Case("loopback, steps of 0.1 s, `mix_share=0.1`", step=0.1, mix_share=0.1),
     "large": Case("loopback, steps of 0.5 s, more values in bfloat16", type="bfloat16"),
     "ddp-line": Case(f"DDP, {MBITS} Mbit/s", mbits=MBITS, ddp=True),
     "line": Case(f"{MBITS} Mbit/s", mbits=MBITS),

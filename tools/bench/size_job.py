@@ -133,7 +133,7 @@ def with_starling(host: Host, model: Model, given: argparse.Namespace, both: Any
         both.wait()
     began = time.perf_counter()
     node = starling.torch.attach(model, optimizer, slow_links=given.slow_links,
-                                 out=given.folder / f"run-{me}",
+                                 mix_share=given.mix_share, out=given.folder / f"run-{me}",
                                  **{"join" if me else "listen": given.address})
     found: Figures = {"join_seconds": time.perf_counter() - began, "join_bytes": host.traffic()[0]}
     if not me:

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "node/cli/invariant.h"
+#include "node/embedding/values/owed_changes.h"
 
 namespace starling::embedding {
 
@@ -39,9 +40,11 @@ std::string Calls::describe() const {
 // --- its answer
 
 void Calls::answer_with_model(const Payload& instead) {
-  const Collective what = end_call().collective;
+  const Pending call = end_call();
+  const Collective& what = call.collective;
   end_.note_answer(what.kind);
   stale_values_ -= std::min(stale_values_, what.count);
+  if (call.only_gives) return void(answer_.emplace());
   answer_ = {instead.owner ? instead : model_.part_of(model_.values, what), {}};
   seen_part_ = what;
 }
@@ -66,7 +69,11 @@ void Calls::answer_missed_call() {
 Answer Calls::take_answer() {
   std::atomic_thread_fence(std::memory_order_acquire);  // after the last reader of the lease
   Answer answer = *std::exchange(answer_, std::nullopt);
-  if (const auto part = std::exchange(seen_part_, std::nullopt); part && model_.moves_alone()) {
+  const auto part = std::exchange(seen_part_, std::nullopt);
+  if (part && model_.owed) {
+    model_.owed->forget({part->begin, part->count});
+    answer.values = copy_of(answer.values.bytes);
+  } else if (part && model_.moves_alone()) {
     const Storage seen = model_.part_of(model_.seen, *part);
     copy_part_of_vector(answer.values.bytes, seen.bytes, seen.bytes.size());
     answer.values = seen;
@@ -77,6 +84,10 @@ Answer Calls::take_answer() {
 Payload Calls::whole_model() {
   stale_values_ = 0;
   if (!model_.moves_alone()) return model_.values;
+  if (model_.owed) {
+    model_.owed->forget({0, model_.dimension()});
+    return copy_of(model_.values.bytes);
+  }
   copy_bytes(model_.values.bytes, model_.seen.bytes);
   return model_.seen;
 }

@@ -29,6 +29,7 @@ struct Request {
   bool is_counted = false;             // JobClock::accept() has seen it
   std::optional<double> largest = {};  // largest_in() the values, if it is known
   ChangeRule rule = {};
+  bool only_gives = false;  // the answer to this mix has no values; OwedChanges has the result
   // Instead of a collective: runs on the thread of the node, between two collectives.
   std::function<void()> access = {};
   std::shared_ptr<NeighborCall> call = {};  // of a neighbor call, instead of `collective`

@@ -8,6 +8,8 @@
 
 namespace starling::embedding {
 
+class OwedChanges;
+
 // What a member has completed. The members compare this at the start of each view.
 struct History {
   std::uint64_t has_model = 0;    // 0 or 1
@@ -52,6 +54,7 @@ struct SharedModel {
   // The model as the program has received it, if the model may move on without the program. The
   // next mix then carries all that the program has changed since.
   Storage seen = {};
+  OwedChanges* owed = nullptr;  // takes the place of `seen` while the program passes slices
   History history = {.has_model = 1};
   std::uint64_t earlier_rounds = 0;  // of the run that the program continues from its own files
 
@@ -62,7 +65,7 @@ struct SharedModel {
   std::optional<std::uint64_t> step() const {
     return history.in_step ? std::optional(history.mixes) : std::nullopt;
   }
-  bool moves_alone() const { return seen.owner != nullptr; }
+  bool moves_alone() const { return seen.owner || owed; }
   void let_move_alone() { seen = allocate(values.bytes.size()); }
   Storage part_of(const Storage& whole, const Collective& what) const {
     return whole.part(what.begin * size_of(type), what.count * size_of(type));

@@ -8,7 +8,17 @@ namespace starling::embedding {
 
 namespace {
 
-enum class Role : std::uint8_t { notice, up, down, gossip, request, reply, decline };
+enum class Role : std::uint8_t {
+  begun,
+  up,
+  down,
+  gossip,
+  request,
+  reply,
+  decline,
+  notice,
+  verdict
+};
 
 // The places that a label has for its message. The role tells which message it is.
 struct Places {
@@ -24,7 +34,7 @@ struct Places {
 };
 
 Places places_of(const message::Begun& m) {
-  return {m.has_values ? Role::gossip : Role::notice, 0, 0, false, m.collectives, m.laggards};
+  return {m.has_values ? Role::gossip : Role::begun, 0, 0, false, m.collectives, m.laggards};
 }
 Places places_of(const message::Segment& m) {
   return {m.goes_up ? Role::up : Role::down,
@@ -44,6 +54,10 @@ Places places_of(const message::Request& m) {
 }
 Places places_of(const message::Reply& m) { return {Role::reply, m.number, m.factor}; }
 Places places_of(const message::Decline& m) { return {Role::decline, m.number}; }
+Places places_of(const message::Notice& m) {
+  return {Role::notice, m.number, m.patience_s, false, m.ticket, {}, {m.pass}};
+}
+Places places_of(const message::Verdict& m) { return {Role::verdict, m.number, 0, m.is_ready}; }
 
 decltype(Label::body) message_in(const Places& p) {
   if (p.role == Role::up || p.role == Role::down)
@@ -54,6 +68,8 @@ decltype(Label::body) message_in(const Places& p) {
     return message::Request{p.number, p.real, p.flag, p.count, p.earlier, p.second_flag};
   if (p.role == Role::reply) return message::Reply{p.number, p.real};
   if (p.role == Role::decline) return message::Decline{p.number};
+  if (p.role == Role::notice) return message::Notice{p.number, p.count, p.real, p.votes.least};
+  if (p.role == Role::verdict) return message::Verdict{p.number, p.flag};
   return message::Begun{p.role == Role::gossip, p.count, p.laggards};
 }
 

@@ -48,13 +48,24 @@ struct Reply {
 struct Decline {
   std::uint32_t number = 0;
 };
+// Announces the request for a slice (ways/pair/sweep.h). Each has a number, too.
+struct Notice {
+  std::uint32_t number = 0, ticket = 0;
+  double patience_s = 0;  // how long the peer may wait for its program
+  std::uint64_t pass = 0;
+};
+struct Verdict {  // on a notice
+  std::uint32_t number = 0;
+  bool is_ready = false;  // else it is declined
+};
 
 }  // namespace message
 
 // The piggyback block of each frame of a program.
 struct Label {
   Collective collective;
-  std::variant<message::Begun, message::Segment, message::Request, message::Reply, message::Decline>
+  std::variant<message::Begun, message::Segment, message::Request, message::Reply, message::Decline,
+               message::Notice, message::Verdict>
       body = {};
 
   template <class Message>

@@ -248,6 +248,7 @@ void ProgramRun::send_done(RunStatus status, bool abandon) {
 
 void ProgramState::prepare(const Config& config, NodeId node, ValueType type, Storage start) {
   model.emplace(SharedModel{type, std::move(start)});
+  owed.set_type(type);
   calls.emplace(*model, end);
   way = names_pairwise(config)          ? make_pair_way(config, *model, *calls)
         : config.shared.mixing.robust() ? make_robust_way(config, *model, *calls)

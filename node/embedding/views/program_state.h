@@ -49,6 +49,7 @@ struct ProgramState {
   std::unique_ptr<Way> way;
   std::unique_ptr<JobClock> clock;  // also for the program, after its first answer
   Slicer slicer;                    // also for the program
+  OwedChanges owed;                 // also for the program
   WaitAdvice advice;
   LoneTraining lone;
   std::string lone_training;         // its warning

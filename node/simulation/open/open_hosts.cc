@@ -191,12 +191,11 @@ void OpenHosts::ask(HostProcess& process) {
     process.note = process.name() + " at step " + std::to_string(process.steps);
     state.clock->news()->set_note(process.note);
   }
-  embedding::Slicer::Range part{0, x.size()};
-  if (scenario_.has_slices && !finishes_ && !state.in_lockstep)
-    part =
-        state.slicer.next(x.size(), {0, x.size() / ModelRecord::kSlices, true}, world.events.now());
-  const auto values = std::span(x).subspan(process.begin = part.begin, part.count);
-  process.program->ask(*process.asked, {values.begin(), values.end()}, 1, part.begin);
+  process.begin = 0;
+  if (!scenario_.has_slices || finishes_ || state.in_lockstep)
+    return process.program->ask(*process.asked, x);
+  const bool takes_changes = (scenario_.seed + process.host()) % 2 == 0;
+  process.begin = process.program->mix_slice(x, x.size() / ModelRecord::kSlices, takes_changes);
 }
 
 bool OpenHosts::run(double seconds) {

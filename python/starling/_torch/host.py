@@ -49,7 +49,8 @@ class Host:
     """
 
     def __init__(self, api: NodeApi, replica: Replica, setup: NodeSetup, schedule: MixSchedule, *,
-                 weight: Any, overlap: bool, slow_links: bool, start: str | int) -> None:
+                 weight: Any, overlap: bool, slow_links: bool, start: str | int,
+                 shares: tuple[float, float]) -> None:
         self._api, self._setup = api, setup
         self._can = can = setup.capabilities()
         slots = replica.slots(caches=carries_all(can))
@@ -69,9 +70,9 @@ class Host:
         self._has_slices = needs_slices(flat.size, schedule, can)
         self._staging = staging = staging_for(flat, dtype, schedule.fragments, api,
                                               self._has_slices, lambda: progress.mixes)
-        slices = Slices(api, staging, flat.size, value_bytes, every=schedule.every,
-                        overlaps=overlap, may_rest=not api.rpc) if self._has_slices else None
-        self._overlaps = bool(overlap or schedule.fragments > 1 or slices and slices.overlaps)
+        slices = Slices(api, staging, flat, replica, value_bytes=value_bytes, shares=shares,
+                        is_frugal=schedule.every == 1 and not overlap) if self._has_slices else None
+        self._overlaps = bool(overlap or schedule.fragments > 1 or slices)
         if api.rpc and (self._overlaps or not can.plain):
             api.rpc.expect_waits()
         check_outer_momentum(can.momentum, self._overlaps or can.holds_back)

@@ -15,7 +15,7 @@ from typing import Any
 
 import torch
 
-from .. import _PAUSE, Node, Refused
+from .. import _PAUSE, Mixing, Node, Refused
 from .._library import BUSY, OK, Kept, Vector, library
 from .._notes import Notes
 from .._signals import later_signals
@@ -62,6 +62,7 @@ class NodeApi:
     choose_seed: Callable[[], None]
     set_changes: Callable[[float, int], None]
     weight_by_speed: Callable[[], float]
+    use_weight: Callable[[float], float]
     notes: Callable[[], Notes]
     waiting_at_end: Callable[[], contextlib.AbstractContextManager[None]]
     finish: Callable[[Any, float], None]
@@ -126,12 +127,37 @@ class NodeApi:
             self.while_waiting()
             self.check(OK)  # a signal handler may have closed the node
 
-    def next_part(self, seconds: float, most: int, may_rest: bool) -> range:
-        """The next slice, as starling_next_part() chooses it. Errors: Ended, Refused."""
+    def has_answer(self) -> bool:
+        """Whether await_answer() would return at once."""
+        self.check(OK)
+        return bool(library.starling_wait(self.handle(), None, 0) != BUSY)
+
+    def next_part(self, seconds: float, most: int, may_rest: bool,
+                  shares: tuple[float, float]) -> range:
+        """The next slice (node/embedding/calls/slicer.h). Errors: Ended, Refused."""
         begin, count = ctypes.c_uint64(), ctypes.c_uint64()
         self.check(OK)
-        self.check(library.starling_next_part(self.handle(), seconds, most, may_rest, begin, count))
+        self.check(library.starling_next_slice(self.handle(), seconds, most, may_rest, *shares,
+                                               begin, count))
         return range(begin.value, begin.value + count.value)
+
+    def start_giving(self, part: torch.Tensor, begin: int, weight: float) -> Mixing:
+        """Starts a mix whose wait() writes nothing. Its result comes from add_change()."""
+        self.start(library.starling_start_giving, part, part.data_ptr(), begin, len(part),
+                   self.use_weight(weight))
+        return Mixing(self.node, Vector(part).kind)
+
+    def first_change(self) -> range:
+        """Values that the node has changed, and the model has not received. It may be empty."""
+        begin = ctypes.c_uint64()
+        self.check(OK)
+        count = library.starling_first_change(self.handle(), begin)
+        return range(begin.value, begin.value + count)
+
+    def add_change(self, values: torch.Tensor, begin: int) -> None:
+        """Adds that change to a vector in host memory, which has the type of the node."""
+        values[:0].zero_()  # this empty write tells autograd that the tensor changes
+        library.starling_add_change(self.handle(), values.data_ptr(), begin, len(values))
 
     def lacks_steps(self) -> bool:
         """Whether the node's model is out of date, because a lone host has skipped its slices."""

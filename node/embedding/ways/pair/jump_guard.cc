@@ -53,7 +53,8 @@ void JumpGuard::name_own_jump(double from, double to) {
                  "set local.on_jump = \"keep\"");
 }
 
-void JumpGuard::watch(const std::vector<NodeId>& members, const FineValues& y, Instant now) {
+void JumpGuard::watch(const std::vector<NodeId>& members, const FineValues& y, OwedChanges* owed,
+                      Instant now) {
   if (rule_ == Rule::keep) return;
   if (jumped_at_ && now - *jumped_at_ > kMemory) {
     jumped_at_.reset();
@@ -65,7 +66,9 @@ void JumpGuard::watch(const std::vector<NodeId>& members, const FineValues& y, I
   is_common_ = 2 * far.size() > members.size();
   if (is_common_ && held_.owner) {
     const Storage half = std::exchange(held_, {});
-    y.part(held_part_.begin, held_part_.count).add(2, held_part_.type, half.bytes.data());
+    const FineValues part = y.part(held_part_.begin, held_part_.count);
+    tracked(owed, part, held_part_.begin,
+            [&] { return part.add(2, part.type(), half.bytes.data()); });
     largest_ = std::max(largest_, held_largest_);
     say_("most nodes have jumped alike, so the change of this one counts after all");
   }

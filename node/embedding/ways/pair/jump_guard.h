@@ -6,7 +6,7 @@
 
 #include "node/cluster/job_news.h"
 #include "node/embedding/calls/request_slot.h"
-#include "node/embedding/values/fine_values.h"
+#include "node/embedding/values/owed_changes.h"
 
 namespace starling::embedding {
 
@@ -34,7 +34,8 @@ class JumpGuard {
   // Whether the change from `seen` to the values of this mix or finish may enter the model.
   bool admits(const Request& request, const Payload& seen, Instant now);
   // Names other nodes that have jumped, and releases a change into y.
-  void watch(const std::vector<NodeId>& members, const FineValues& y, Instant now);
+  void watch(const std::vector<NodeId>& members, const FineValues& y, OwedChanges* owed,
+             Instant now);
 
  private:
   void name_own_jump(double from, double to);

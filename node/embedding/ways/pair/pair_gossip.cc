@@ -45,7 +45,8 @@ PairGossip::PairGossip(const Options& options, const Framing& framing, Peers& pe
       plain_(make_pair_codec("none", options.type, options.dimension)),
       codec_(make_pair_codec(options.codec, options.type, options.dimension)),
       whole_(make_whole_transfers()),
-      plan_(make_whole_transfers()) {
+      plan_(make_whole_transfers()),
+      sweep_(options.type, options.dimension, codec_->block()) {
   if (options.codec != "none") use_slices();
 }
 
@@ -115,6 +116,7 @@ void PairGossip::advance(const FineValues& y, Instant now) {
     }
   }
   await_backlog(now);
+  advance_sweep(now);
   while (!pauses_ && !withholds_ && ask(now)) {
   }
   for (std::size_t j = 0; j < pairs_.size(); ++j) send_chunks(j, y);
@@ -129,15 +131,20 @@ void PairGossip::take(const Arrival& frame, const FineValues& y, Instant now) {
   const auto* const request = frame.label.as<message::Request>();
   const auto* const reply = frame.label.as<message::Reply>();
   const auto* const declined = frame.label.as<message::Decline>();
-  require_of(frame,
-             (request || reply || declined) && part.type == options_.type && part.count > 0 &&
-                 part.begin < y.size() && part.count <= y.size() - part.begin &&
-                 (!declined || frame.values.bytes.empty()),
-             kWrongShape);
-  if (options_.bound_counts_chunks && !declined && is_member(frame.neighbor))
+  const auto* const notice = frame.label.as<message::Notice>();
+  const auto* const verdict = frame.label.as<message::Verdict>();
+  require_of(
+      frame,
+      (request || reply || ((declined || notice || verdict) && frame.values.bytes.empty())) &&
+          part.type == options_.type && part.count > 0 && part.begin < y.size() &&
+          part.count <= y.size() - part.begin,
+      kWrongShape);
+  if (options_.bound_counts_chunks && (request || reply) && is_member(frame.neighbor))
     mixes_without_transfer_ = 0;
   pairs_[frame.neighbor].heard_at = now;
   if (request) return serve(frame, *request, y);
+  if (notice) return take_notice(frame, *notice, now);
+  if (verdict) return take_verdict(frame, *verdict);
   Pair& pair = pairs_[frame.neighbor];
   const std::uint32_t number = reply ? reply->number : declined->number;
   if (!pair.request || pair.request->part != part || number != pair.requests)
@@ -145,7 +152,10 @@ void PairGossip::take(const Arrival& frame, const FineValues& y, Instant now) {
   pair.declined = !reply;
   if (reply) return take_reply(frame, *reply, y, now);
   ++counts_.declined;
-  pair.request.reset();
+  if (std::exchange(pair.request, std::nullopt)->is_of_sweep) {
+    pair.refused = true;
+    return sweep_.want_again(part);
+  }
   pair.tried = true;
   plan().want_again(part);
 }
@@ -164,6 +174,14 @@ bool PairGossip::is_busy(std::size_t bytes) const {
     }
   }
   return owed >= std::max(kBusyVectors * bytes, kLeastBusyBytes);
+}
+
+bool PairGossip::crosses(std::size_t j, const Collective& own, const Collective& theirs) const {
+  return overlap(own, theirs) && options_.self < peers_.status(j).id;
+}
+
+bool PairGossip::can_serve(std::size_t j, std::size_t reply_bytes) const {
+  return !copies_ && !withholds_ && is_member(j) && !is_busy(reply_bytes);
 }
 
 void PairGossip::decline(std::size_t j) {
@@ -186,16 +204,14 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
   if (frame.chunk == 0) {
     pair.service.reset();
     peers_.welcome(j, request.ticket);
-    const Peers::Status from = peers_.status(j);
-    const bool crosses =
-        pair.request && overlap(pair.request->part, part) && options_.self < from.id;
     // A request that has waited out a silence would pull this model back to that time. On a link
     // that stalls during every request, each second one must pass.
     pair.was_stale = std::exchange(pair.was_silent, false) && !pair.was_stale;
     rare<"a request has waited out a silence">(pair.was_stale);
     // A copy changes nothing here. Over a long link, every request for one would cross.
-    const bool declines = ((crosses || pair.was_stale) && !request.wants_copy) || copies_ ||
-                          withholds_ || !from.is_member || is_busy(codec.reply_bytes(part.count));
+    const bool has_crossed = pair.request && crosses(j, pair.request->part, part);
+    const bool declines = ((has_crossed || pair.was_stale) && !request.wants_copy) ||
+                          !can_serve(j, codec.reply_bytes(part.count));
     pair.service = {part, request.number, request.wants_copy, request.chunk_values};
     if (declines) decline(j);
   }
@@ -218,8 +234,11 @@ void PairGossip::serve(const Arrival& frame, const message::Request& request, co
     // The difference from zeros is the model itself.
     if (request.wants_copy) std::ranges::fill(d.bytes, std::byte{0});
     const std::byte* const asked = request.wants_copy ? d.bytes.data() : frame.values.bytes.data();
-    require_of(frame, codec.serve(own.place, asked, 2 * share_of(theirs), own.y, d.bytes.data()),
-               kNotFinite);
+    const auto move = [&] {
+      return codec.serve(own.place, asked, 2 * share_of(theirs), own.y, d.bytes.data());
+    };
+    const bool moves = !request.wants_copy && share_of(theirs) > 0;
+    require_of(frame, tracked(moves ? owed_ : nullptr, own.y, own.place.begin, move), kNotFinite);
     counts_.served_values += own.y.size();
   }
   peers_.send(j, {part, message::Reply{request.number, 2 * share_of(weight)}}, frame.chunk, d);
@@ -244,8 +263,10 @@ void PairGossip::take_reply(const Arrival& frame, const message::Reply& reply, c
   if (!copies_ || !frame.values.bytes.empty()) {
     require_of(frame, frame.values.bytes.size() == codec.reply_bytes(own.y.size()), kWrongShape);
     if (copies_) own.y.clear();
-    require_of(frame, codec.take(own.place, frame.values.bytes.data(), -reply.factor, own.y),
-               kNotFinite);
+    const auto move = [&] {
+      return codec.take(own.place, frame.values.bytes.data(), -reply.factor, own.y);
+    };
+    require_of(frame, tracked(owed_, own.y, own.place.begin, move), kNotFinite);
     counts_.values += own.y.size();
     request.carried += own.y.size();
     const std::chrono::duration<double> busy = now - request.since - peers_.round_trip(j);
@@ -255,7 +276,10 @@ void PairGossip::take_reply(const Arrival& frame, const message::Reply& reply, c
   // One slow neighbor must not make every later reply look punctual.
   const Instant took = now - request.since, usual = usual_time_.value_or(took);
   if (request.carried > 0) usual_time_ = (3 * usual + std::min(took, 2 * usual + 1ms)) / 4;
-  plan().measure(j, request.part, took, peers_.round_trip(j));
+  if (request.is_of_sweep)
+    sweep_.measure(j, request.part, took, peers_.round_trip(j));
+  else
+    plan().measure(j, request.part, took, peers_.round_trip(j));
   pair.request.reset();
   for (Pair& any : pairs_) any.tried = false;
   ++counts_.completed;
@@ -274,7 +298,7 @@ void PairGossip::count_mix(const Collective& part, std::uint64_t mixes) {
   latest_part_ = part;
   mixes_ = mixes;
   ++mixes_without_transfer_;
-  plan().want(part);
+  if (!is_in_sweep_) plan().want(part);
 }
 
 bool PairGossip::holds_program() const {
@@ -303,8 +327,11 @@ std::optional<std::size_t> PairGossip::most_overdue() const {
 }
 
 std::optional<Instant> PairGossip::idle_time(Instant now) const {
-  if (now >= asks_again_at_ || (!plan().has_wish() && !holds_program())) return std::nullopt;
-  return asks_again_at_ - now;
+  std::optional<Instant> until;
+  if (now < asks_again_at_ && (plan().has_wish() || holds_program())) until = asks_again_at_;
+  if (const Notice* const notice = most_urgent_notice())
+    until = std::min(until.value_or(notice->until), notice->until);
+  return until ? std::optional(std::max(*until - now, Instant(0))) : std::nullopt;
 }
 
 // Requests to suspects do not count as open. But if this node is the one that is cut off, all their
@@ -366,11 +393,14 @@ bool PairGossip::ask(Instant now) {
   if (free.empty()) return false;
   const std::size_t j = peers_.choose(free, mixes_);
   const std::optional<Collective> part = plan().take(j, punctual);
-  if (!part) return false;
+  if (part) open_request(j, *part, now);
+  return part.has_value();
+}
+
+void PairGossip::open_request(std::size_t j, const Collective& part, Instant now) {
   ++pairs_[j].requests;
-  const std::uint64_t values = chunk_values_for(j, *part);
-  pairs_[j].request = {*part, now, values, chunks_of(*part, codec_for(copies_), values).count()};
-  return true;
+  const std::uint64_t values = chunk_values_for(j, part);
+  pairs_[j].request = {part, now, values, chunks_of(part, codec_for(copies_), values).count()};
 }
 
 // A neighbor that has declined before gets one chunk, until it accepts.
@@ -400,6 +430,8 @@ void PairGossip::send_chunks(std::size_t j, const FineValues& y) {
 }
 
 bool PairGossip::settle() {
+  withdraw_offers();
+  sweep_.clear();
   plan().clear();
   latest_part_.reset();
   asks_again_at_ = Instant(0);

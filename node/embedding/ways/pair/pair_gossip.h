@@ -9,6 +9,7 @@
 
 #include "node/embedding/ways/pair/pair_codec.h"
 #include "node/embedding/ways/pair/peers.h"
+#include "node/embedding/ways/pair/sweep.h"
 #include "node/embedding/ways/pair/transfer_plan.h"
 #include "node/participant/transfer_counts.h"
 
@@ -35,6 +36,8 @@ namespace starling::embedding {
 //
 // If two nodes served each other at once, they would swap their models. So the lower id declines a
 // request that crosses its own, and no node asks a neighbor that it serves.
+//
+// The request for a slice of a large model is announced by a notice (sweep.h, pair_notices.cc).
 //
 // Threads   one, as Peers requires.
 // Source    [BoydEtAl2006], [LianEtAl2018]; tests/model/pairs.pml has these rules.
@@ -64,6 +67,10 @@ class PairGossip {
   void set_weight(double weight) { weight_ = weight; }
   // The program has made a mix of this part. One transfer of it follows, as soon as it can.
   void count_mix(const Collective& part, std::uint64_t mixes);
+  // Before count_mix(). Nothing: that mix is no slice, so its transfer is not announced.
+  void note_slice(const std::optional<Slicer::Slice>& slice, Instant now);
+  Slicer::Wishes wishes() const;                   // as far as the transfers have any
+  void track(OwedChanges* owed) { owed_ = owed; }  // it gets each change of y; null: nobody
   // Serves requests, applies replies, and begins the next transfer. It keeps a neighbor out that
   // sends a bad frame. y: the whole model.
   void advance(const FineValues& y, Instant now);
@@ -99,6 +106,18 @@ class PairGossip {
     std::uint32_t end = 0;           // in chunks, as are the next two
     std::uint32_t sent = 0, answered = 0;
     std::uint64_t carried = 0;  // values in the replies so far
+    bool is_of_sweep = false;
+  };
+  struct Offer {  // a request that this node has announced
+    Collective part;
+    Instant since{0};
+    bool is_ready = false;  // the peer; the request before may still be open
+  };
+  struct Notice {  // of the neighbor
+    Collective part;
+    std::uint32_t number = 0;
+    ValueRange positions;
+    Instant until{0};
   };
   struct Service {  // for the neighbor
     Collective part;
@@ -110,6 +129,10 @@ class PairGossip {
   struct Pair {  // what is open between this node and a peer
     std::optional<Request> request;
     std::optional<Service> service;
+    std::optional<Offer> offer;
+    std::optional<Notice> notice;
+    std::uint32_t offers = 0;       // as `requests`
+    bool refused = false;           // the offer of the slice that is wanted next
     std::uint32_t requests = 0;     // so far, which is the number of the latest one
     bool declined = false;          // the latest request
     bool tried = false;             // for the transfer that is wanted next
@@ -143,6 +166,8 @@ class PairGossip {
     counts_.lost += std::exchange(pair.request, std::nullopt) ? 1 : 0;
   }
   bool is_busy(std::size_t bytes) const;
+  bool crosses(std::size_t j, const Collective& own, const Collective& theirs) const;  // and wins
+  bool can_serve(std::size_t j, std::size_t reply_bytes) const;
   void take(const Arrival& frame, const FineValues& y, Instant now);
   void serve(const Arrival& frame, const message::Request& request, const FineValues& y);
   void decline(std::size_t j);
@@ -152,7 +177,17 @@ class PairGossip {
   void await_backlog(Instant now);
   Instant overdue_after() const;
   bool ask(Instant now);
+  void open_request(std::size_t j, const Collective& part, Instant now);
   void send_chunks(std::size_t j, const FineValues& y);
+
+  // --- in pair_notices.cc
+  void advance_sweep(Instant now);
+  bool announce(Instant now);
+  void take_verdict(const Arrival& frame, const message::Verdict& verdict);
+  void withdraw_offers();
+  void take_notice(const Arrival& frame, const message::Notice& notice, Instant now);
+  void answer_notice(std::size_t j, Instant now);
+  const Notice* most_urgent_notice() const;
 
   const Options options_;
   const Framing framing_;
@@ -160,7 +195,10 @@ class PairGossip {
   const std::unique_ptr<PairCodec> plain_, codec_;
   const std::unique_ptr<TransferPlan> whole_;  // for a copy
   std::unique_ptr<TransferPlan> plan_;
+  Sweep sweep_;
   bool has_slices_ = false;
+  bool is_in_sweep_ = false;  // the latest mix of the program was a slice
+  OwedChanges* owed_ = nullptr;
   std::vector<Pair> pairs_;  // by the number of the peer
   std::optional<Collective> latest_part_;
   bool copies_ = false, pauses_ = false, withholds_ = false;

@@ -44,7 +44,7 @@ class OpenPairWay final : public PairWay {
   }
   void leave() override {
     // The copy of another model has not arrived, so this host may yet go on with its own.
-    if (!context_->program.is_member && !context_->program.inner)
+    if (!context_->program.is_member && !context_->program.inner && !model_.owed)
       copy_bytes(model_.seen.bytes, model_.values.bytes);
     PairWay::leave();
   }

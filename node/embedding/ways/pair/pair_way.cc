@@ -8,6 +8,7 @@ namespace starling::embedding {
 
 namespace {
 constexpr Instant kSlowTransfer = std::chrono::milliseconds(500);  // and a codec would help
+constexpr std::uint64_t kPassesOfLongPause = 4;
 }  // namespace
 
 PairWay::PairWay(const Config& config, SharedModel& model, Calls& calls, JumpGuard::Rule on_jump)
@@ -27,19 +28,55 @@ void PairWay::accept(const Request& request) {
   if (!std::exchange(knows_weight_, true) && request.rule.gain == 0)
     scale_received(gossip().correction_for(request.weight));
   gossip().set_weight(request.weight);
-  const Storage seen = model_.part_of(model_.seen, what);
   Slicer& slicer = context_->program.slicer;
-  if (slicer.is_used()) gossip().use_slices();
+  if (slicer.is_used()) {
+    gossip().use_slices();
+    drop_seen();
+  }
+  slice_ = slicer.take_slice({what.begin, what.count});
+  if (slice_ && slice_->role == Slicer::Slice::Role::fetch) fetched_until_ = slice_->values.end();
+  add_change(request);
+  calls_.pending(what.kind)->input = {};
+  // A program without a weight changes no model, so no other one should read values for it.
+  gossip().note_slice(what.kind == Kind::mix && request.weight > 0 ? slice_ : std::nullopt,
+                      context_->now());
+  if (what.kind == Kind::mix) gossip().count_mix(what, model_.mixes());
+}
+
+void PairWay::add_change(const Request& request) {
+  const Collective& what = request.collective;
+  Slicer& slicer = context_->program.slicer;
+  // Without a weighted mean to keep, steps that have waited for many passes would only do harm.
+  const std::uint64_t served = gossip().counts().served_values;
+  if (served > std::exchange(served_at_call_, served) + kPassesOfLongPause * model_.dimension() &&
+      request.rule.gain > 0)
+    slicer.note_long_pause();
   const bool is_whole = what.count == model_.dimension();
   const Slicer::Change change = slicer.accept(is_whole);
   ends_rest_ = is_whole && change == Slicer::Change::of_rest;
+  const FineValues part = y().part(what.begin, what.count);
+  const Storage seen =
+      model_.owed ? model_.owed->received(part, what.begin) : model_.part_of(model_.seen, what);
   // An algorithm that diverges must fail, because its result needs the rows of every node.
   if (context_->program.runs_algorithm() || change == Slicer::Change::of_rest ||
       (change == Slicer::Change::recent && guard_->admits(request, seen, context_->now())))
-    request.rule.add(request.values.data(), seen.bytes.data(), what.begin,
-                     y().part(what.begin, what.count));
-  calls_.pending(what.kind)->input = {};
-  if (what.kind == Kind::mix) gossip().count_mix(what, model_.mixes());
+    request.rule.add(request.values.data(), seen.bytes.data(), what.begin, part);
+  // A new model reaches the program all at once.
+  if (request.only_gives && (is_whole || change != Slicer::Change::outdated))
+    model_.owed->set(part, what.begin, request.values.data());
+}
+
+void PairWay::drop_seen() {
+  if (model_.owed) return;
+  gossip().track(model_.owed = &context_->program.owed);
+  model_.owed->set(y(), 0, model_.seen.bytes.data());
+  model_.seen = {};
+}
+
+void PairWay::keep_seen() {
+  if (!model_.owed) return;
+  model_.seen = std::exchange(model_.owed, nullptr)->turn_into_copy(y());
+  if (gossip_) gossip_->track(nullptr);
 }
 
 Way::Pause PairWay::advance(ProgramView& view, Exchange& exchange, Lock& lock) {
@@ -85,7 +122,8 @@ void PairWay::serve_program(Lock& lock, bool may_mix) {
   if (const Wish wish = calls_.wish(); wish && wish->is_of_end()) gossip().settle();
   guide_slices();
   gossip().advance(y(), context_->now());
-  guard_->watch(members_, y(), context_->now());
+  guard_->watch(members_, y(), model_.owed, context_->now());
+  guide_slices();  // the transfers may have new wishes
   // An algorithm that cannot leave ends the run instead, and needs this answer to reach `finish`.
   const bool has_last_call =
       program.end.hands_over() && !program.slicer.awaits_whole() && !program.end.must_finish();
@@ -98,9 +136,14 @@ void PairWay::serve_program(Lock& lock, bool may_mix) {
   if (may_hold && (gossip().holds_program() || awaits_hosts())) return;
   context_->cluster.network.flush();
   advise_codec();
-  measure_pass(calls_.pending(Kind::mix)->collective);
+  const Request& mix = *calls_.pending(Kind::mix);
+  measure_pass(mix.collective);
   context_->watch.reset();
   ++model_.history.mixes;
+  if (model_.owed && !mix.only_gives) {  // before the program can ask for its next slice
+    model_.owed->forget({mix.collective.begin, mix.collective.count});
+    guide_slices();
+  }
   calls_.answer_with_model();
   context_->end_mix(lock, {.other_call = context_->other_call});
   context_->advance_inner(lock);
@@ -113,7 +156,10 @@ void PairWay::guide_slices() {
   if (program.end.hands_over()) gossip().insist();
   const bool is_last_mix = model_.mixes() + 1 >= context_->settings.stop.steps;
   if (is_last_mix) program.slicer.ask_for_whole();
-  program.slicer.observe(is_alone() && !ends && !is_last_mix, gauge_.line());
+  Slicer::Wishes wishes = gossip().wishes();
+  wishes.is_alone = is_alone() && !ends && !is_last_mix;
+  wishes.owed = program.owed.first(fetched_until_);
+  program.slicer.observe(wishes);
   gossip().withhold(program.slicer.rests());
 }
 
@@ -132,9 +178,14 @@ void PairWay::measure_pass(const Collective& part) {
   if (!gossip().has_active_peer()) return gauge_.restart();
   const ProgramState& program = context_->program;
   const TransferCounts counts = gossip().counts();
-  gauge_.count({model_.dimension(), part.count, counts.values + counts.served_values,
-                program.clock->own().steps, program.slicer.is_used()},
-               context_->now());
+  PassGauge::Mix mix{model_.dimension(), part.count, counts.values + counts.served_values,
+                     program.clock->own().steps, program.slicer.is_used()};
+  if (slice_) {
+    using Role = Slicer::Slice::Role;
+    mix.offered = slice_->role == Role::sweep || slice_->role == Role::asked ? part.count : 0;
+    mix.affordable = slice_->role == Role::fetch ? 0 : slice_->affordable;
+  }
+  gauge_.count(mix, context_->now());
   if (const auto text = gauge_.take_warning(codec_ != "none")) context_->notify(*text);
 }
 
@@ -156,6 +207,7 @@ PairGossip& PairWay::gossip() {
                           context_->settings.synchrony.bound, has_default_bound_, codec_},
       context_->framing(), *peers_);
   if (knows_weight_) gossip_->set_weight(calls_.weight());
+  gossip_->track(model_.owed);
   return *gossip_;
 }
 
@@ -250,7 +302,10 @@ void PairWay::commit(const Exchange::Outcome& outcome) {
     gossip().forget_requests();
     y().round(noise_of({context_->cluster.options.self, model_.mixes()}));
     // The answer to `finish` replaces all that the program has seen.
-    if (calls_.pending(Kind::finish) && !std::exchange(lacks_seen_, true)) model_.let_move_alone();
+    if (calls_.pending(Kind::finish) && model_.owed)
+      model_.owed->forget({0, model_.dimension()});
+    else if (calls_.pending(Kind::finish) && !std::exchange(lacks_seen_, true))
+      model_.let_move_alone();
   }
   if (outcome.collective.kind != Kind::finish) return;
   if (const Storage mean = calls_.last_mean.take(); outcome.weight > 0)
@@ -324,7 +379,8 @@ Payload PairWay::conclude(ParticipantResult&) {
     context_->notify(
         "the program has not passed its latest steps, so the model in the run folder is older than "
         "its own");
-  return program.slicer.is_used() && program.is_member ? model_.values : model_.seen;
+  return model_.owed || (program.slicer.is_used() && program.is_member) ? model_.values
+                                                                        : model_.seen;
 }
 
 // Transfers need no view, so a process that joins does not wait for a late one.
@@ -335,6 +391,7 @@ void PairWay::begin_early(Lock& lock, const View& view, RunParameters parameters
     context_->read_newest_checkpoint();  // for the counts of this program
     model_.history = {};
   }
+  keep_seen();
   rest_ = {};
   use_peers(view, parameters);
   gossip().copy_model(y());

@@ -16,7 +16,8 @@ namespace starling::embedding {
 // first, all nodes pause their requests, and each gives the second when it has its replies.
 //
 // Keeps     two copies of the model, and for values of 16 bits their rest (fine_values.h). The last
-//           mean (last_mean.h) takes the place of one, if the program waits for it.
+//           mean (last_mean.h) takes the place of one, if the program waits for it. With slices, it
+//           keeps only one (owed_changes.h).
 class PairWay : public Way {
  public:
   PairWay(const Config& config, SharedModel& model, Calls& calls, JumpGuard::Rule on_jump);
@@ -70,6 +71,9 @@ class PairWay : public Way {
   void look_for_stop();
   void advise_codec();
   void measure_pass(const Collective& part);
+  void add_change(const Request& request);
+  void drop_seen();  // for OwedChanges
+  void keep_seen();  // as a copy again, because another model will overwrite y
   void guide_slices();
   void restore_seen();
   bool stops() const;
@@ -89,10 +93,13 @@ class PairWay : public Way {
   std::unique_ptr<ViewPeers> peers_;  // these two last as long as the cluster
   std::optional<PairGossip> gossip_;
   PassGauge gauge_;
-  bool knows_weight_ = false;  // the program has given one
-  bool lacks_seen_ = false;    // during the last mean, model_.seen has no values, and so no pages
-  bool ends_rest_ = false;     // the latest call has brought the steps of one (slicer.h)
-  bool is_stopped_ = false;    // by a command, so the last mean needs no program
+  std::optional<Slicer::Slice> slice_;  // the latest call, if it was one
+  std::uint64_t fetched_until_ = 0;     // results take turns, so that a slow program gets them all
+  std::uint64_t served_at_call_ = 0;    // TransferCounts::served_values
+  bool knows_weight_ = false;           // the program has given one
+  bool lacks_seen_ = false;  // during the last mean, model_.seen has no values, and so no pages
+  bool ends_rest_ = false;   // the latest call has brought the steps of one (slicer.h)
+  bool is_stopped_ = false;  // by a command, so the last mean needs no program
 };
 
 }  // namespace starling::embedding

@@ -17,21 +17,21 @@ class PassGauge {
     std::uint64_t dimension = 0, offered = 0;  // values of the model, and of this mix
     std::uint64_t carried = 0, steps = 0;      // so far: values in transfers, and steps
     bool is_sliced = false;                    // a Slicer has chosen the values
+    std::uint64_t affordable = offered;        // what it would offer if the line were no limit
   };
   void count(const Mix& mix, Instant now);
   void restart();  // there is nobody to mix with
 
   double steps_per_pass() const;   // 0: unknown
   const char* limited_by() const;  // "line", "time" or "none"
-  // The values that the line carries per mix; nothing: it keeps up with the program.
-  std::optional<double> line() const;
   // At most once. has_codec: it cannot be the remedy.
   std::optional<std::string> take_warning(bool has_codec);
 
  private:
   struct Sums {
-    double offered = 0, carried = 0, steps = 0, mixes = 0;
+    double offered = 0, carried = 0, steps = 0, affordable = 0;
   };
+  bool is_line_slow() const;
 
   std::optional<Mix> latest_;
   Instant window_began_{0};

@@ -16,6 +16,7 @@ import torch
 
 from ... import _LEAVES_EARLY, _MustLeave, Ended, Lost, Refused, _warn
 from ..._signals import has_sigterm
+from ..._speeds import with_gain_up_to
 from ..log import say
 from ..mixing.attached_model import AttachedModel
 from ..mixing.operation_base import Operation
@@ -94,11 +95,15 @@ class Close(Operation):
         return self._can.is_pairwise and (self._first.schedule.since > 0
                                           or self._staging.is_in_parts)
 
+    def _last_weight(self) -> float:
+        """No later step would make up for a gain on the steps of a whole pass."""
+        return with_gain_up_to(self._first.weight, 1.0) if self._has_slices else self._first.weight
+
     def _hand_over(self) -> None:
         """Gives the node the steps that no mix has carried. It passes them on before it leaves."""
         if self._has_unmixed_steps():
             with contextlib.suppress(Refused):  # the model is not finite
-                self._api.node.start(self._staging.read(), weight=self._first.weight, copy=False)
+                self._api.node.start(self._staging.read(), weight=self._last_weight(), copy=False)
 
     def _take_model_of_stop(self, model: AttachedModel) -> bool:
         """After `starling stop`, the nodes agree on a model without their programs. This fetches
@@ -119,8 +124,11 @@ class Close(Operation):
         with self._api.waiting_at_end():
             self._collectives.flush_steps()
             # This host may have to leave during the wait, and its node takes no steps then. So it
-            # gives them to the node first.
-            if has_sigterm() and self._has_unmixed_steps():
+            # gives them to the node first. Those of a whole pass would also spoil the model that
+            # the others have after a long wait.
+            if self._has_slices and self._staging.holds_steps:
+                self._staging.give_whole(self._last_weight())
+            elif has_sigterm() and self._has_unmixed_steps():
                 self._api.node.mix(self._staging.read(), weight=self._first.weight)
                 self._staging.write()
             before = self._api.node.step

@@ -1,24 +1,34 @@
 """Passes a large model to its node one slice at a time, in pairwise gossip.
 
-To copy a whole model after each step would take longer than the step. So each mix carries only a
-slice. The node chooses its length from the time that the slice before has cost, so that mixing
-takes at most a tenth of the time (node/embedding/calls/slicer.h).
+To copy a whole model after each step would take longer than the step. So each mix gives the node
+only a slice, and each step adds what the transfers have changed since the step before. The node
+chooses the slices from the time that they have cost (node/embedding/calls/slicer.h).
 """
 
+import numbers
 import time
 from collections.abc import Callable
+from typing import Any
 
+from ... import Refused
 from ..._library_rules import Capabilities
+from ..._speeds import with_gain_up_to
 from ..log import say
 from ..node_api import NodeApi
+from ..ranks.replica import Replica
+from ..tensors.flat import Flat
 from .schedule import MixSchedule
 from .staging import Staging
 
 LARGE = 1 << 22  # values; a smaller model passes as a whole
-# A slice in flight needs memory twice in the host, and once on a GPU. So unless the program has
-# chosen `every` or overlap, it has at most a sixth of the model, or 32 MiB if that is more.
+# A slice needs host memory on its way to the node, and again on its way back. So unless the program
+# has chosen `every` or overlap, it has at most a sixth of the model, or 32 MiB if that is more.
 _MOST_SHARE, _BYTES_THAT_ALWAYS_FIT = 6, 1 << 25
-_SHARE_OF_OTHER_WORK = 0.1  # of the time of the slices
+_SHARE, _SHARE_OF_LONG_PASS = 0.1, 0.2  # of the time; docs/internals/benchmarks.md has the reason
+_SHARE_OF_OTHER_WORK = 0.1  # of that share
+_MOST_SKIPS = 3  # steps in a row; a node that takes longer holds its program on purpose
+# A host may come near its optimum within one pass. The gain g then multiplies its error by 1 - g.
+_LARGEST_GAIN = 1.5
 
 
 def needs_slices(size: int, schedule: MixSchedule, can: Capabilities) -> bool:
@@ -30,40 +40,91 @@ def needs_slices(size: int, schedule: MixSchedule, can: Capabilities) -> bool:
     return can.in_place
 
 
-class Slices:
-    """Measures what each slice costs, and asks the node for the next one.
+def shares_of(mix_share: Any) -> tuple[float, float]:
+    """The share of the time for slices, and that for a long pass. Errors: Refused."""
+    if mix_share is None:
+        return _SHARE, _SHARE_OF_LONG_PASS
+    if not (isinstance(mix_share, numbers.Real) and 0 < float(mix_share) < 1):
+        raise Refused(f"mix_share = {mix_share!r}: expected a number above 0 and below 1")
+    return float(mix_share), float(mix_share)
 
-    overlaps  the program has asked for overlap. If it mixes in each step, slices overlap anyway.
-    may_rest  a host that is alone may skip its slices, because this rank can read all values later
+
+class _Stopwatch:
+    """Counts the time in which the training stands. While a GPU works off its queue, it does not.
+
+    queued  the event after that work; None: there is none
     """
 
-    def __init__(self, api: NodeApi, staging: Staging, size: int, value_bytes: int, *, every: int,
-                 overlaps: bool, may_rest: bool) -> None:
-        self._api, self._staging, self._may_rest = api, staging, may_rest
-        self.overlaps = overlaps or every == 1
-        self._most = size if overlaps or every > 1 \
-            else max(size // _MOST_SHARE, _BYTES_THAT_ALWAYS_FIT // value_bytes)
-        self._spent = 0.0  # seconds, on the slice in flight
-        self._debt = 0.0  # seconds that other work has taken beyond its share
+    def __init__(self, queued: Any) -> None:
+        self._queued, self._at = queued, time.perf_counter()
 
-    def mix(self, weight: float, between: Callable[[], None]) -> None:
-        """Ends the slice in flight, and begins the next one.
+    def lap(self) -> float:
+        before, self._at = self._at, time.perf_counter()
+        if self._queued is not None and self._queued.query():
+            self._queued = None
+        return self._at - before if self._queued is None else 0.0
 
-        between  other work that needs the node while no slice is in flight. It may take a tenth as
-                 long as the slices, so it is skipped in some steps.
+
+class Slices:
+    """Measures what the slices cost, and asks the node for the next one.
+
+    is_frugal  a slice must be short, because the program has not chosen to pay with memory
+    """
+
+    def __init__(self, api: NodeApi, staging: Staging, flat: Flat, replica: Replica, *,
+                 value_bytes: int, is_frugal: bool, shares: tuple[float, float]) -> None:
+        self._api, self._staging, self._flat, self._replica = api, staging, flat, replica
+        self._most = max(flat.size // _MOST_SHARE, _BYTES_THAT_ALWAYS_FIT // value_bytes) \
+            if is_frugal else flat.size
+        self._shares, self._skips = shares, 0
+        self._spent = 0.0  # seconds, since the node has chosen the latest slice
+        self._other_work_at = 0.0
+
+    def weight_by_speed(self) -> float:
+        return with_gain_up_to(self._api.weight_by_speed(), _LARGEST_GAIN)
+
+    def tell_node(self) -> None:
+        """For a program that mixes the whole model. Its node then trades that in slices, too."""
+        self._api.next_part(0.0, 0, False, self._shares)
+
+    def step(self, is_due: bool, weight: float, other_work: Callable[[], None]) -> None:
+        """Adds the results of transfers to the model. If a mix is due, it passes the next slice.
+
+        other_work  needs the node while no slice is in flight. It has a small share of the time, so
+                    it is left out of some mixes.
         """
-        self._staging.await_device()  # the GPU trains during this wait, so it does not count
-        began = time.perf_counter()
-        self._staging.apply()
-        ready = time.perf_counter()
-        spent = self._spent + ready - began
-        if self._debt <= 0:
-            between()
-        applied = time.perf_counter()
-        self._debt = max(self._debt + applied - ready - _SHARE_OF_OTHER_WORK * spent, 0.0)
-        part = self._api.next_part((1 + _SHARE_OF_OTHER_WORK) * spent, self._most, self._may_rest)
-        if self.overlaps and len(part) <= self._most:
-            self._staging.send_part(part, weight)
-        else:
-            self._staging.mix(part, weight)
-        self._spent = time.perf_counter() - applied
+        staging, replica = self._staging, self._replica
+        queued = staging.queued_work()
+        if queued is not None and (replica.rpc or replica.has_peers):
+            queued.synchronize()  # the ranks would wait for it anyway
+        skips = staging.is_busy(queued) and self._skips < _MOST_SKIPS
+        self._skips = self._skips + 1 if skips else 0
+        watch = _Stopwatch(queued)
+        replica.check_peers()
+        changed = [] if skips else staging.add_results()
+        self._spent += watch.lap()
+        if is_due and not skips:
+            self._make_other_work(other_work, watch)
+            changed += self._pass_slice(weight)
+        replica.equalize_peers(self._flat, changed)
+        self._spent += watch.lap()
+
+    def _make_other_work(self, work: Callable[[], None], watch: _Stopwatch) -> None:
+        if time.perf_counter() >= self._other_work_at:
+            work()
+            self._spent += (seconds := watch.lap())
+            pause = seconds / (_SHARE_OF_OTHER_WORK * self._shares[0])
+            self._other_work_at = time.perf_counter() + pause
+
+    def _pass_slice(self, weight: float) -> list[range]:
+        """Returns what has changed in the model. Only one rank alone may rest, because it can read
+        all values at any time."""
+        spent, self._spent = self._spent, 0.0
+        part = self._api.next_part(spent, self._most, not self._api.rpc, self._shares)
+        if self._api.rpc:
+            self._replica.check_parameters(spans=self._flat.spans(part.start, len(part)))
+        if len(part) <= self._most:
+            self._staging.give(part, weight)
+            return []
+        self._staging.mix(part, weight)
+        return [part]

@@ -13,13 +13,16 @@ from typing import Any
 import torch
 
 from ... import Ended, Mixing, Refused
+from ..._library import OK
 from ..._signals import later_signals
 from ..node_api import NodeApi
-from ..tensors.flat import Flat
+from ..tensors.flat import MOST_RANGES, Flat
 from ..tensors.gpu_copies import (Bucket, PinnedCopier, choose_device, empty_buckets,
                                   event_after_work, is_on_device, packed)
 
 _PAUSE = 0.2  # seconds between two looks at the node while the training waits
+_ROOM = 1 << 21  # values of results that are added at once
+_GLANCE = 0.001  # seconds between two looks at a GPU
 _SHORT = 3  # a part is short if it is below a third of the model; see _choose()
 
 
@@ -28,6 +31,7 @@ class Staging:
 
     mixes        gives the count of mixes in the run; it seeds the rounding to a half type
     is_in_parts  whether a mix may leave out some values
+    holds_steps  whether the latest one has done so
     Keeps        room for one copy of the model, of which only the used pages take memory. A part
                  in flight lies at its start, and its result at its end. A part of more than half
                  the model needs a second copy during receive().
@@ -43,10 +47,11 @@ class Staging:
         self._memory = torch.empty(flat.size + 1, dtype=dtype, device="cpu")
         self._begin, self._part = 0, self._memory[:0]  # what the mix in flight has received
         self._mixing: Mixing | None = None
+        self._giving: Mixing | None = None  # instead, if the part is a slice
         self._change: torch.Tensor | None = None
         self.is_in_parts, self._is_used_whole = fragments > 1 or has_slices, False
+        self.holds_steps = False
         self._is_on_device = is_on_device(flat)
-        self._packed: Any = None  # the event after which a device has packed the part in flight
 
     @property
     def vector(self) -> torch.Tensor:
@@ -88,26 +93,59 @@ class Staging:
             self._memory, self._is_used_whole = torch.empty_like(self._memory), False
         self._begin, self._part = part.start, self._memory[:len(part)]
         self._is_used_whole |= self._is_long
+        self.holds_steps = len(part) < self._flat.size
 
-    def await_device(self) -> None:
-        """Waits for the work of a GPU that the next mix would have to wait for."""
-        if self._is_on_device and (event := self._packed or event_after_work(self._flat)):
-            event.synchronize()
+    def queued_work(self) -> Any:
+        """The event after the work that the GPU of the model has queued. None: it has no GPU."""
+        return event_after_work(self._flat) if self._is_on_device else None
+
+    def is_busy(self, queued: Any) -> bool:
+        """Whether a part is still in flight. It may wait for that as long as the GPU has work."""
+        return self._giving is not None and not self._api.has_answer()
 
     def mix(self, part: range, weight: float) -> None:
         """Mixes a part, and waits for the result. Requires: apply() has ended the mix before."""
         self._choose(part)
-        self._packed = None
         self._api.node.mix(self._copier.read(self._flat, self._part, self._begin), weight=weight,
                            begin=self._begin)
         with self._writing():
             self._copier.write(self._flat, self._part, self._begin, seed=self._mixes())
 
+    def give(self, part: range, weight: float) -> None:
+        """Starts the mix of a slice. add_results() ends it. Requires: no part is in flight."""
+        self._choose(part)
+        self._copier.read(self._flat, self._part, self._begin)
+        self._giving = self._api.start_giving(self._part, self._begin, weight)
+
     def give_whole(self, weight: float) -> None:
-        """Gives the node the whole model. The result of that mix is dropped, so the model stays."""
+        """Gives the node the whole model, and waits for that. The model stays as it is."""
         self.receive()
         whole = self._copier.read(self._flat, self._memory.new_empty(self._flat.size))
-        self._api.node.mix(whole, weight=weight)
+        self._api.start_giving(whole, 0, weight).wait(whole)
+        self.holds_steps = False
+
+    def add_results(self) -> list[range]:
+        """Adds to the model what the node has changed since it has got the slices, and returns
+        where. Ranks with a node each exchange that list, so it has a limit."""
+        self.apply()
+        changed: list[range] = []
+        # A transfer that is faster than this loop must not keep the training in it.
+        while len(changed) < MOST_RANGES and (part := self._api.first_change()):
+            with later_signals(), self._flat.keeping_valid(part):
+                self._add_result(part)
+            changed.append(part)
+        return changed
+
+    def _add_result(self, part: range) -> None:
+        self._api.check(OK)  # a signal handler may have closed the node
+        if views := self._flat.plain_views(part, self._memory.dtype):
+            for begin, values in views:
+                self._api.add_change(values, begin)
+            return
+        for begin in part[::_ROOM]:
+            change = self._memory[:min(_ROOM, part.stop - begin)].zero_()
+            self._api.add_change(change, begin)
+            self._copier.add(self._flat, change, begin, self._mixes())
 
     def _start(self, weight: float) -> Mixing:
         return self._api.node.start(self._part, weight=weight, copy=False,
@@ -122,6 +160,9 @@ class Staging:
     def receive(self) -> None:
         """Waits for the mix in flight, and keeps its change for apply(). The model stays as it is,
         because this may run before backward(), which still needs its values."""
+        giving, self._giving = self._giving, None
+        if giving is not None:
+            giving.wait(self._part)
         mixing, self._mixing = self._mixing, None
         if mixing is not None:
             self._await_change(mixing)
@@ -180,28 +221,38 @@ class Staging:
 
     def free(self) -> None:
         self._memory = self._part = self._memory.new_empty(0)
-        self._mixing = self._change = None
+        self._mixing = self._giving = self._change = None
         self._copier = PinnedCopier()
 
 
 class ThreadedStaging(Staging):
-    """For slices. The training only reads a part, and later adds its change. A thread does all in
-    between."""
+    """The training only reads a part, and later adds its change. A thread does all in between."""
 
     _thread: threading.Thread | None = None
     _error: BaseException | None = None
     _stops = False
 
     def send_part(self, part: range, weight: float) -> None:
-        def exchange(weight: float) -> None:
+        self._carry(part, self._exchange, weight)
+
+    def give(self, part: range, weight: float) -> None:
+        self._carry(part, self._give, weight)
+
+    def is_busy(self, queued: Any) -> bool:
+        while self._thread and self._thread.is_alive() and queued and not queued.query():
+            self._thread.join(_GLANCE)
+        return self._thread is not None and self._thread.is_alive()
+
+    def _carry(self, part: range, work: Callable[[float], None], weight: float) -> None:
+        def carry() -> None:
             try:
-                self._exchange(weight)
+                work(weight)
             except BaseException as error:
                 self._error = error
 
         self._choose(part)
         self._pack()
-        self._thread = threading.Thread(target=exchange, args=(weight,), daemon=True)
+        self._thread = threading.Thread(target=carry, daemon=True)
         self._thread.start()
 
     def _pack(self) -> None:
@@ -209,6 +260,9 @@ class ThreadedStaging(Staging):
 
     def _exchange(self, weight: float) -> None:
         self._await_change(self._start(weight))
+
+    def _give(self, weight: float) -> None:
+        self._api.start_giving(self._part, self._begin, weight).wait(self._part)
 
     def in_background(self) -> bool:
         """Errors: after stop(), Ended in that thread, so that it stops waiting for the node."""
@@ -249,12 +303,19 @@ class GpuStaging(ThreadedStaging):
 
     def _pack(self) -> None:
         self._buckets = list(packed(self._flat, self._begin, self._part))
-        self._packed = self._buckets[-1].ready
 
-    def _exchange(self, weight: float) -> None:
-        buckets, self._buckets = self._buckets, []  # after an error, they hold no change
+    def _download(self) -> Sequence[Bucket]:
+        buckets, self._buckets = self._buckets, []  # they hold no change yet
         choose_device(buckets)
         self._copier.download(buckets, self._part, self._begin)
+        return buckets
+
+    def _give(self, weight: float) -> None:
+        self._download()
+        super()._give(weight)
+
+    def _exchange(self, weight: float) -> None:
+        buckets = self._download()
         self._start(weight).wait(self._part)
         for bucket in buckets:
             self._copier.upload(bucket, self._part, self._begin, subtract=True)

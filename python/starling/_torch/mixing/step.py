@@ -1,6 +1,6 @@
 """Everything that Starling does between the end of optimizer.step() and its return.
 
-A hook on the optimizer calls Step.run(), which counts the step. If a mix is due, _mix() passes the
+A hook on the optimizer calls Step.run(), which counts the step. If a mix is due, it passes the
 model to the node in one of three forms:
 
     whole     the training waits for the result
@@ -45,7 +45,7 @@ class Step(Operation):
         first = self._first
         with self._api.turn("a step", assemble=False):
             self._progress.align(first.training.steps)
-            first.follow_speed(self._api.weight_by_speed)
+            first.follow_speed((self._slices or self._api).weight_by_speed)
             self._progress.count_step(first.weight)
             is_due, self.is_running = first.count_step(), True
             self._collectives.marks.begin_step()
@@ -54,6 +54,8 @@ class Step(Operation):
                     self._api.node.offer_state()  # if a process waits to join
                 if only_evaluates:
                     self._fetch_whole_model()
+                elif self._slices:
+                    self._step_in_slices(self._slices, is_due)
                 elif is_due:
                     first.replica.check_parameters()
                     self._mix()
@@ -64,12 +66,16 @@ class Step(Operation):
                 self.is_running = False
             self._status.note_step()
 
+    def _step_in_slices(self, slices: Slices, is_due: bool) -> None:
+        first = self._first
+        if is_due:
+            first.extras.refuse_thawed()
+        slices.step(is_due, first.weight, self.moments.before_mix)
+        if is_due:
+            first.schedule.move_to(first.schedule.mix + 1)
+
     def _mix(self) -> None:
         first, schedule, staging = self._first, self._first.schedule, self._staging
-        if self._slices:
-            first.extras.refuse_thawed()
-            self._slices.mix(first.weight, self.moments.before_mix)
-            return schedule.move_to(schedule.mix + 1)
         staging.apply()  # the result of the fragment that has been in flight
         self.moments.before_mix()
         if self._can.means and self._progress.mixes % schedule.fragments == 0:
@@ -108,8 +114,8 @@ class Step(Operation):
 
     def _fetch_whole_model(self) -> None:
         self._staging.apply()
-        if self._slices:  # after this call, the node trades the model in slices, too
-            self._api.next_part(0.0, 0, False)
+        if self._slices:
+            self._slices.tell_node()
         self._mix_whole()
         self._first.schedule.move_to(self._first.schedule.mix + 1)
         self._first.replica.equalize_peers()

@@ -2,8 +2,8 @@
 
 A host has one value of each parameter, so a mix would overwrite those of all ranks but one. That
 happens to the experts of a mixture if DDP or FSDP2 ignores them, and they may even begin equal. So
-the ranks compare checksums in attach(), and again before each mix. A checksum is computed on the
-device of its tensor, and costs less than a step of the optimizer.
+the ranks compare checksums in attach(), and again before each mix, of the values that it passes. A
+checksum is computed on the device of its tensor, and costs less than a step of the optimizer.
 
 Parameters that the ranks train together may differ, too: an Embedding with max_norm shortens the
 rows of each batch in place. The values of the first rank then count, and a warning says so.
@@ -13,7 +13,7 @@ is wrong only for the parameters that the program has told DDP to leave alone.
 """
 
 import zlib
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import torch
@@ -36,11 +36,12 @@ _SCRAMBLE = 2654435761  # 2^32 over the golden ratio
 # Three checksums of one parameter on one rank: of its shape, of which shard it is, of its values.
 Record = Sequence[int]
 _MISSING = (-1, -1, -1)
+Spans = Sequence[tuple[int, slice]]  # as in WholeTensors
 
 
-def _checksums(slots: Sequence[Slot]) -> list[int]:
+def _checksums(slots: Sequence[Slot], ranges: Sequence[slice] = ()) -> list[int]:
     """For each slot, the sum of its bits, with another odd factor for each position. It waits for
-    each device only once."""
+    each device only once. ranges: the values of each slot that count, unless all do."""
     factors: dict[torch.device, torch.Tensor] = {}
     sums: dict[torch.device, torch.Tensor] = {}
     for k, slot in enumerate(slots):
@@ -51,8 +52,9 @@ def _checksums(slots: Sequence[Slot]) -> list[int]:
             steps = own.new_ones(2 * most, dtype=torch.int64).cumsum_(0)
             factors[own.device] = steps.mul_(_SCRAMBLE).bitwise_and_(2**32 - 1).bitwise_or_(1)
         total = sums[own.device][k]
-        for first in range(0, slot.size, most):
-            values = range_of(own, slice(first, min(first + most, slot.size))).contiguous()
+        inside = ranges[k] if ranges else slice(0, slot.size)
+        for first in range(inside.start, inside.stop, most):
+            values = range_of(own, slice(first, min(first + most, inside.stop))).contiguous()
             words = values.view(_WORDS.get(values.element_size(), torch.int32))
             total.mul_(_SCRAMBLE).add_((factors[own.device][:len(words)] * words).sum())
     return [sum(column) for column in zip(*(one.tolist() for one in sums.values()))]
@@ -106,6 +108,7 @@ class ParameterCheck:
                           for one in (slot.source().shape, layout.indices)] + [0]
                          for slot, layout in zip(self._slots, layouts)]
         self._copied = [k for k, layout in enumerate(layouts) if layout.parts < ranks]
+        self._by_number = {self._slots[k].number: k for k in self._copied}
         self._versions: dict[int, int] = {}
         wrappers = _wrappers_of(models)
         self._ignored = _ignored_by(wrappers)
@@ -126,6 +129,22 @@ class ParameterCheck:
         for k, checksum in zip(stale, _checksums([self._slots[k] for k in stale])):
             self._records[k][-1], self._versions[k] = checksum, sources[k]._version
         return self._records
+
+    def _local(self, spans: Spans) -> Iterator[tuple[int, slice]]:
+        """The copied parameters among the spans. Of a shard, the same share of its values counts.
+        """
+        for number, inside in spans:
+            if (k := self._by_number.get(number)) is not None:
+                own, whole = local(self._slots[k].source()).numel(), self._slots[k].source().numel()
+                yield k, slice(inside.start * own // whole, inside.stop * own // whole)
+
+    def records_of(self, spans: Spans) -> list[list[int]]:
+        """As records(), but only these values count."""
+        records, chosen = [[*record[:-1], 0] for record in self._records], list(self._local(spans))
+        checksums = _checksums([self._slots[k] for k, _ in chosen], [one for _, one in chosen])
+        for (k, _), checksum in zip(chosen, checksums):
+            records[k][-1] ^= checksum
+        return records
 
     def first_records(self) -> list[Record]:
         """The same for attach(). A forward pass before it may have changed an Embedding with
@@ -171,12 +190,20 @@ class ParameterCheck:
         if own := [slot for slot in self.differing(of_ranks) if id(slot.source()) in self._ignored]:
             raise _refusal(listed(own))
 
-    def average(self, gloo: GlooGroup, seed: int) -> None:
-        """Replaces each parameter that differs between the ranks by its mean over them."""
+    def average(self, gloo: GlooGroup, seed: int, spans: Spans | None = None) -> None:
+        """Replaces each parameter that differs between the ranks by its mean over them.
+
+        spans  only these values, whether they differ or not
+        """
+        if spans is None:
+            differing = self.differing(gloo.gather(self.records(all_anew=False)))
+            chosen = [(slot, slice(0, slot.size)) for slot in differing]
+        else:
+            chosen = [(self._slots[k], inside) for k, inside in self._local(spans)]
         begin, transfer = 0, ShardTransfer(gloo)
-        for slot in self.differing(gloo.gather(self.records(all_anew=False))):
+        for slot, values_of_slot in chosen:
             own, wide = local(slot.source()), torch.promote_types(slot.real_type, torch.float32)
-            for _, inside in portions([(own, slice(0, slot.size))], torch.finfo(wide).bits // 8):
+            for ((_, inside),), _ in portions([(own, values_of_slot)], torch.finfo(wide).bits // 8):
                 with changing_range(own, inside) as values:
                     transfer.sum(total := values.to(wide, copy=True))
                     Update(begin + inside.start, seed=seed).apply(

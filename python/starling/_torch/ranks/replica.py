@@ -16,10 +16,10 @@ from ..optimizers.borrowed_state import BorrowedState
 from ..optimizers.second_moments import FIRST_MOMENT, moment_of
 from ..optimizers.training_state import Training
 from ..tensors.access import bytes_of, is_sharded, reals
-from ..tensors.flat import Slot, slots_of
+from ..tensors.flat import MOST_RANGES, Flat, Slot, slots_of
 from ..tensors.rounding import Update
 from ..tensors.serialization import RemoteTensor, completed, map_tensors, pack, unpack
-from .parameter_check import ParameterCheck
+from .parameter_check import ParameterCheck, Spans
 from .process_groups import GlooGroup
 from .rpc import RankRpc, on_all_ranks
 from .shard_transfer import ShardTransfer, portions
@@ -40,6 +40,7 @@ class Replica:
         self.has_peers, self._backup = peers is not None, b""
         self.borrowed: BorrowedState | None = None
         self._saved_steps: int | None = None
+        self._equalized: Spans | None = None  # by the latest equalize_peers(); None: all
         self._lent: dict[int, torch.Tensor] = {}  # see state(); the numbers are negative
         if gloo := rpc.gloo if rpc else peers:
             self._gloo, self._transfer = gloo, ShardTransfer(gloo)
@@ -75,12 +76,30 @@ class Replica:
         if self._peers:
             self._peers.close()
 
-    def equalize_peers(self) -> None:
+    def equalize_peers(self, flat: Flat | None = None, changed: Sequence[range] = ()) -> None:
         """After a mix. Gossip or a codec gives each node another result, and DDP would never notice
-        that. This also keeps a rank out of DDP's collectives while another one waits for a host."""
+        that. This also keeps a rank out of DDP's collectives while another one waits for a host.
+
+        flat, changed  with slices: the values that the node of this rank has changed
+        """
         if self._peers:
-            self._check.average(self._peers, self.training.steps)
+            self._equalized = self._changed_by_any(flat, changed) if flat else None
+            self._check.average(self._peers, self.training.steps, self._equalized)
             self._peers.call = "a step"
+
+    def _changed_by_any(self, flat: Flat, changed: Sequence[range]) -> Spans:
+        own = [[one.start, one.stop] for one in changed]
+        of_ranks = self._gloo.gather(own + [[0, 0]] * (MOST_RANGES + 1 - len(own)))
+        spans, done = [], 0
+        for start, stop in sorted(one for of_rank in of_ranks for one in of_rank):
+            spans += flat.spans(max(start, done), stop - max(start, done))
+            done = max(done, stop)
+        return spans
+
+    def check_peers(self) -> None:
+        """As check_parameters(), for the values that the step before has made equal."""
+        if self._peers:
+            self.check_parameters(spans=self._equalized)
 
     def agree(self, progress: int) -> int:
         """Each node may show another progress, but all ranks must leave their loop at one step."""
@@ -90,16 +109,18 @@ class Replica:
 
     # --- whole tensors
 
-    def check_parameters(self, all_anew: bool = False) -> None:
-        """Before a mix. Errors: Refused if it would overwrite a parameter of another rank."""
+    def check_parameters(self, all_anew: bool = False, spans: Spans | None = None) -> None:
+        """Before a mix of these values, or of all. Errors: Refused if it would overwrite a
+        parameter of another rank."""
         if self.rpc:
-            self._check.require_shared(self._records(all_anew))
+            self._check.require_shared(self._records(all_anew, spans))
         elif self._peers:
-            self._check.require_mixable(self._records(all_anew))
+            self._check.require_mixable(self._records(all_anew, spans))
 
     @on_all_ranks
-    def _records(self, all_anew: bool) -> Any:
-        return self._gloo.gather(self._check.records(all_anew))
+    def _records(self, all_anew: bool, spans: Spans | None) -> Any:
+        return self._gloo.gather(
+            self._check.records(all_anew) if spans is None else self._check.records_of(spans))
 
     def _tensor(self, number: int) -> Any:
         """An order names a tensor by its number: a slot, its second moment, or a lent tensor."""

@@ -4,6 +4,7 @@ A *slot* is one parameter or buffer. A Flat puts slots in a row, so that any ran
 can be copied out and back. It holds no values itself.
 """
 
+import bisect
 import contextlib
 import enum
 import itertools
@@ -15,9 +16,10 @@ import torch
 
 from ... import Refused
 from .access import bytes_of, changing_range, is_sharded, local, range_of, reals, reshard
-from .rounding import HALF, Update
+from .rounding import HALF, Update, is_plain
 
 _AVERAGED = (*HALF, torch.float32, torch.float64, torch.complex64, torch.complex128)
+MOST_RANGES = 8  # of the model, that one step with slices changes
 _NAMED = 3  # tensors in one message
 
 
@@ -168,11 +170,12 @@ class Flat:
     def __init__(self, slots: Sequence[Slot]) -> None:
         self._slots = slots
         self._sizes = [slot.size for slot in slots]
+        self._ends = list(itertools.accumulate(self._sizes))
         self.size = sum(self._sizes)
         self._replica = slots[0].replica if slots else None
         self.is_distributed = any(slot.is_distributed for slot in slots)
-        self._variances = [slot for slot in slots
-                           if slot.role is Role.STATISTIC and slot.name.endswith("running_var")]
+        self._variances = {slot for slot in slots
+                           if slot.role is Role.STATISTIC and slot.name.endswith("running_var")}
 
     def pieces(self, begin: int, count: int) -> Iterator[tuple[Slot, slice, slice]]:
         """Each slot that this range touches, with the place of the common values in both.
@@ -180,23 +183,25 @@ class Flat:
         With two slots of 10 values, the values 8 to 12 give (first, 8:10, 0:2) and (second,
         0:3, 2:5).
         """
-        offset = -begin
-        for slot, size in zip(self._slots, self._sizes):
+        for k in range(bisect.bisect_right(self._ends, begin), len(self._slots)):
+            slot, size = self._slots[k], self._sizes[k]
+            if (offset := self._ends[k] - size - begin) >= count:
+                break
             first, last = max(offset, 0), min(offset + size, count)
             if first < last:
                 if slot.size != size:
                     raise Refused(f"{slot.name} has {slot.size} values, but had {size} in "
                                   "attach(); close the node and attach again")
                 yield slot, slice(first - offset, last - offset), slice(first, last)
-            offset += size
 
-    def _spans(self, begin: int, count: int) -> list[tuple[int, slice]]:
+    def spans(self, begin: int, count: int) -> list[tuple[int, slice]]:
+        """The same for the other ranks of a host, as in WholeTensors."""
         return [(slot.number, inside) for slot, inside, _ in self.pieces(begin, count)]
 
     def read(self, part: torch.Tensor, begin: int = 0) -> torch.Tensor:
         """Fills the part with the values from `begin` on, and returns it."""
         if self._replica and self.is_distributed:
-            self._replica.read(self._spans(begin, len(part)), part)
+            self._replica.read(self.spans(begin, len(part)), part)
             return part
         for slot, inside, piece in self.pieces(begin, len(part)):
             part[piece].copy_(range_of(slot.values(), inside))
@@ -210,22 +215,38 @@ class Flat:
         """
         update = Update(begin, add, seed, fraction)
         if self._replica:
-            return self._replica.write(self._spans(begin, len(part)), part, update)
+            return self._replica.write(self.spans(begin, len(part)), part, update)
         for slot, inside, piece in self.pieces(begin, len(part)):
             with changing_range(slot.values(), inside) as own:
                 update.at(piece.start).apply(own, part[piece])
 
+    def plain_views(self, part: range, dtype: torch.dtype) -> list[tuple[int, torch.Tensor]]:
+        """The memory of these values, each piece with its first position, if C code may add to all
+        of it. Else this is empty."""
+        if self._replica or dtype in HALF:
+            return []
+        pieces = [(slot.values(), inside, piece)
+                  for slot, inside, piece in self.pieces(part.start, len(part))]
+        if not all(is_plain(values, dtype) for values, _, _ in pieces):
+            return []
+        return [(part.start + piece.start, values.view(-1)[inside])
+                for values, inside, piece in pieces]
+
     @contextlib.contextmanager
-    def keeping_valid(self) -> Iterator[None]:
+    def keeping_valid(self, part: range | None = None) -> Iterator[None]:
         """Keeps the variances of batch normalization from becoming negative during the block.
 
         Say that a mix lowers a variance by 0.3, but the training has shrunk it to 0.2 while the mix
         was in flight. The sum would be -0.1, so this value keeps its 0.2.
+
+        part  the values that the block may change; None: all
         """
-        before = [slot.values().clone() for slot in self._variances]
+        begin, count = (part.start, len(part)) if part else (0, self.size)
+        before = [(slot, slot.values().clone()) for slot, _, _ in self.pieces(begin, count)
+                  if slot in self._variances] if self._variances else []
         try:
             yield
         finally:
-            for slot, old in zip(self._variances, before):
+            for slot, old in before:
                 now = slot.values()
                 slot.assign(torch.where(now < 0, old, now))

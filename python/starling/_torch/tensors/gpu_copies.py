@@ -22,7 +22,7 @@ import ctypes
 import dataclasses
 import itertools
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 import torch
@@ -95,15 +95,22 @@ class Bucket:
         flat.write(self.values, self.begin, add=add, seed=seed, fraction=fraction)
 
 
-def empty_buckets(flat: Flat, begin: int, like: torch.Tensor) -> Iterator[Bucket]:
-    """Buckets with room for as many values from `begin` on as `like` has, and of its type."""
+def empty_buckets(flat: Flat, begin: int, like: torch.Tensor,
+                  on_stream: Callable[[torch.Tensor], Any] = contextlib.nullcontext,
+                  ) -> Iterator[Bucket]:
+    """Buckets with room for as many values from `begin` on as `like` has, and of its type.
+
+    on_stream  gives the context in which the memory beside a tensor is allocated
+    """
     most = BUCKET_BYTES // like.element_size()
     pieces = ((local(slot.source()), piece) for slot, _, piece in flat.pieces(begin, len(like)))
     for _, run in itertools.groupby(pieces, lambda pair: (pair[0].device, api_of(pair[0]))):
         tensors, ranges = zip(*run)
         for first in range(ranges[0].start, ranges[-1].stop, most):
-            values = tensors[0].new_empty(min(most, ranges[-1].stop - first), dtype=like.dtype)
-            yield Bucket(begin + first, values).release()
+            with on_stream(tensors[0]):
+                values = tensors[0].new_empty(min(most, ranges[-1].stop - first), dtype=like.dtype)
+                bucket = Bucket(begin + first, values).release()
+            yield bucket
 
 
 def packed(flat: Flat, begin: int, like: torch.Tensor) -> Iterator[Bucket]:
@@ -157,14 +164,19 @@ class PinnedCopier:
         self._buffers = itertools.cycle((_Pinned(), _Pinned()))
         self._streams: dict[torch.device, Any] = {}
 
+    def _on_side_stream(self, tensor: torch.Tensor) -> Any:
+        if (api := api_of(tensor)) is None:
+            return contextlib.nullcontext()
+        if tensor.device not in self._streams:
+            self._streams[tensor.device] = api.Stream(tensor.device)
+        return api.stream(self._streams[tensor.device])
+
     @contextlib.contextmanager
     def _copying(self, bucket: Bucket) -> Iterator[torch.Tensor]:
         """Gives the block a pinned buffer for a copy on the side stream. bucket.ready then marks
         the end of that copy."""
-        api, device, buffer = api_of(bucket.values), bucket.values.device, next(self._buffers)
-        if device not in self._streams:
-            self._streams[device] = api.Stream(device)
-        with api.stream(self._streams[device]):
+        buffer = next(self._buffers)
+        with self._on_side_stream(bucket.values):
             bucket.claim()
             try:
                 yield buffer.take(bucket.values)
@@ -220,6 +232,14 @@ class PinnedCopier:
             return flat.write(host, begin, add=add, seed=seed, fraction=fraction)
         for bucket in empty_buckets(flat, begin, host):
             self.upload(bucket, host, begin).unpack(flat, add, seed, fraction)
+
+    def add(self, flat: Flat, change: torch.Tensor, begin: int, seed: int) -> None:
+        """As write(), for a short part. Its buckets belong to the side stream, so the copies need
+        not wait for the queued work of the program (rule 2)."""
+        if not is_on_device(flat, begin, len(change)):
+            return flat.write(change, begin, add=1, seed=seed)
+        for bucket in empty_buckets(flat, begin, change, self._on_side_stream):
+            self.upload(bucket, change, begin).unpack(flat, 1, seed)
 
 
 class ChangeWatch:

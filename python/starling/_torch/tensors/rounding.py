@@ -46,7 +46,7 @@ def _wrapped(number: int) -> int:
     return (number + 2**31) % 2**32 - 2**31
 
 
-def _is_plain(vector: torch.Tensor, *dtypes: torch.dtype) -> bool:
+def is_plain(vector: torch.Tensor, *dtypes: torch.dtype) -> bool:
     """Whether the C library may read and write the memory of this vector."""
     return type(vector) is torch.Tensor and vector.device.type == "cpu" \
         and vector.dtype in dtypes and vector.is_contiguous() and not vector.is_neg()
@@ -74,8 +74,8 @@ def write_unbiased(half: torch.Tensor, values: torch.Tensor, seed: int, begin: i
     offsets  the position of each value, from `begin` on, if they have gaps
     """
     slope, offset = struct.unpack_from("<ii", hashlib.sha256(f"{seed} {add}".encode()).digest())
-    if offsets is None and _is_plain(half, torch.bfloat16) \
-            and _is_plain(values, torch.bfloat16, torch.float32):
+    if offsets is None and is_plain(half, torch.bfloat16) \
+            and is_plain(values, torch.bfloat16, torch.float32):
         return _write_in_c(half, values, add, offset + slope * begin, slope)
     most = _PIECE_ON_HOST if half.device.type == "cpu" else _PIECE_ON_DEVICE
     if offsets is None:
