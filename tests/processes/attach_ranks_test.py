@@ -5,6 +5,7 @@ import os
 import threading
 import time
 import unittest
+from unittest import mock
 
 import torch_environment
 
@@ -15,6 +16,8 @@ import starling  # noqa: E402
 import torch  # noqa: E402
 import torch.distributed as dist  # noqa: E402
 from harness import label, skip, until  # noqa: E402
+from starling._torch.mixing import slices  # noqa: E402
+from starling._torch.ranks import parameter_check  # noqa: E402
 from torch.nn.parallel import DistributedDataParallel  # noqa: E402
 from torch_jobs import (WAYS, Job, Replicas, attach, network, refusal, sgd, train,  # noqa: E402
                         values)
@@ -25,6 +28,7 @@ HAS_FSDP2 = torch.__version__ >= "2.6"
 if HAS_FSDP2:
     from torch.distributed.fsdp import fully_shard
 KINDS = ("ddp", "fsdp") if HAS_FSDP2 else ("ddp",)
+PAIRWISE = {"shared.synchrony.mode": "pairwise"}
 
 
 def wrapped(kind, model, name, rank, ranks=2):
@@ -144,6 +148,57 @@ class Mixes(Job):
         self.assertEqual(ids, (0, 1, 2, 3))
         self.assert_one_model(states[:2])
         self.assert_one_model(states[2:])
+
+
+class InSlices(Job):
+    """A small model passes in 8 slices, in pairwise gossip."""
+
+    def setUp(self):
+        super().setUp()
+        self.enterContext(mock.patch.multiple(slices, LARGE=0, _MOST_SHARE=8,
+                                              _BYTES_THAT_ALWAYS_FIT=0))
+
+    def test_all_ranks_get_each_result_and_a_step_checks_only_its_slice(self):
+        def work(worker, kind, shares_node):
+            host, rank = divmod(worker, 2)
+            model = wrapped(kind, wide(), f"{kind}-{shares_node}-{host}", rank)
+            start, summed, read = whole(model), [], parameter_check.range_of
+            with attach(*((host, 2) if shares_node else (worker, 4)), model, None, PAIRWISE) as node:
+                for parameter in model.parameters():
+                    parameter.data.add_(8 * host)
+                node.after_step()
+                parameter_check.range_of = lambda tensor, inside: \
+                    summed.append(inside.stop - inside.start) or read(tensor, inside)
+                for steps in range(1, 2000):
+                    node.after_step()
+                    time.sleep(0.005)
+                    now = whole(model)
+                    moved = torch.cat([(now[key] - start[key]).flatten() for key in now])
+                    if steps % 10 == 0 and node.mean((moved - 4).abs().max().item()) < 1:
+                        break
+                self.assertLess(steps, 1999)
+                self.assertLess(sum(summed) / steps, len(moved) / 2)
+            return now, {key: value - 4 for key, value in whole(model).items()}, start
+
+        for kind, shares_node in [(kind, True) for kind in KINDS] + [("ddp", False)]:
+            with self.subTest(kind=kind, shares_node=shares_node):
+                before, last, start = zip(*self.run_all(4, work, kind, shares_node))
+                self.assert_one_model(before[:2])
+                self.assert_close(last[0], start[0], 1e-4)
+
+    def test_a_parameter_that_differs_between_the_ranks_is_refused_within_a_pass(self):
+        def work(rank):
+            dist.init_process_group("gloo", f"file://{os.getcwd()}/group", rank=rank, world_size=2)
+            model = wide()
+            node = attach(0, 1, model, None, PAIRWISE | {"shared.topology.kind": "path"},
+                          group=dist.group.WORLD)
+            model[1].bias.data.add_(rank)
+            text = refusal(lambda: [node.after_step() for _ in range(40)])
+            node.close(leave=True)
+            return text
+
+        for text in self.run_all(2, work):
+            self.assertIn("hold different parameters (1.bias)", text)
 
 
 class Life(Job):

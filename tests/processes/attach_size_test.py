@@ -6,6 +6,7 @@ tested in virtual time, in tests/node/slicer_test.cc.
 """
 
 import json
+import multiprocessing
 import os
 import pathlib
 import struct
@@ -20,10 +21,12 @@ torch_environment.enter()
 import starling  # noqa: E402 (in the Python that has torch)
 import torch  # noqa: E402
 from attach_open_test import Hosts, tell  # noqa: E402
-from harness import run, until  # noqa: E402
+from harness import run, skip, until  # noqa: E402
+from starling._speeds import measured  # noqa: E402
 from starling._torch.mixing import slices  # noqa: E402
 from starling._torch.mixing.slices import LARGE  # noqa: E402
 from starling._torch.node_api import NodeApi  # noqa: E402
+from starling._torch.tensors.flat import Flat, Role, slots_of  # noqa: E402
 from torch_jobs import refusal  # noqa: E402
 
 STEPS = 12
@@ -53,32 +56,22 @@ def saved(folder):
     return [torch.frombuffer(data, dtype=torch.float32, offset=8 + header)]
 
 
-class Clock:
-    """Virtual time, and a GPU with a queue of work. It is also the event after that work."""
-
-    def __init__(self):
-        self.now = self.gpu_until = 0.0
-
-    def spend(self, seconds):
-        self.now += seconds
-
-    def query(self):
-        return self.now >= self.gpu_until
-
-
 class Costs(unittest.TestCase):
     """What a step tells its node about the time, with a mock for all the rest."""
 
     def setUp(self):
-        self.clock, self.staging, self.api = Clock(), mock.Mock(), mock.Mock(rpc=None)
+        self.now, self.staging, self.api = 0.0, mock.Mock(), mock.Mock(rpc=None)
         self.api.next_part.return_value = range(1)
         self.staging.is_busy.return_value, self.staging.add_results = False, lambda: []
         self.staging.queued_work.return_value = None
-        self.staging.give.side_effect = lambda *_: self.clock.spend(1)
+        self.staging.give.side_effect = lambda *_: self.spend(1)
         self.slices = slices.Slices(
             self.api, self.staging, mock.Mock(size=LARGE), mock.Mock(rpc=None, has_peers=False),
             value_bytes=4, is_frugal=True, shares=(0.1, 0.1))
-        self.enterContext(mock.patch.object(slices.time, "perf_counter", lambda: self.clock.now))
+        self.enterContext(mock.patch.object(slices.time, "perf_counter", lambda: self.now))
+
+    def spend(self, seconds):
+        self.now += seconds
 
     def charged(self, other_work=lambda: None):
         self.slices.step(True, 1.0, other_work)
@@ -87,19 +80,11 @@ class Costs(unittest.TestCase):
     def test_other_work_gets_a_hundredth_of_the_time_however_long_one_turn_takes(self):
         for seconds in 0.005, 0.5, 5:
             self.setUp()
-            work = mock.Mock(side_effect=lambda: self.clock.spend(seconds))
+            work = mock.Mock(side_effect=lambda: self.spend(seconds))
             total = sum(self.charged(work) for _ in range(2000))
-            self.assertAlmostEqual(total, self.clock.now - 1)
-            turns = min(2000, 0.01 * self.clock.now / seconds)
+            self.assertAlmostEqual(total, self.now - 1)
+            turns = min(2000, 0.01 * self.now / seconds)
             self.assertTrue(0.95 * turns <= work.call_count <= turns + 1, work.call_count)
-
-    def test_only_time_in_which_the_gpu_has_no_work_counts(self):
-        self.staging.queued_work.return_value = self.clock
-        for queued, expected in (5, 0), (0, 1):
-            for _ in range(2):
-                self.clock.gpu_until = self.clock.now + queued
-                seconds = self.charged()
-            self.assertEqual(seconds, expected)
 
     def test_a_step_is_skipped_while_a_slice_is_on_its_way_but_not_for_ever(self):
         self.staging.is_busy.return_value = True
@@ -232,6 +217,89 @@ class Slices(Hosts):
                     for figures in stats, status:
                         self.assertGreater(figures["steps_per_pass"], 0.99 * every)
                         self.assertIn(figures["pass_limited_by"], ("time", "line", "none"))
+
+
+class Learning(Hosts):
+    """A small model passes in 16 slices, and the hosts make their steps in turn."""
+
+    def pair(self, work, *arguments, **options):
+        """Runs work(me, model, node, ...) on two hosts. It is a generator with a yield per step."""
+        def host(me):
+            slices.LARGE, slices._MOST_SHARE, slices._BYTES_THAT_ALWAYS_FIT = 0, 16, 0
+            model = options.get("model", lambda: torch.nn.ParameterList([torch.zeros(1 << 16)]))()
+            with self.attach(("first", "second")[me], model, None,
+                             weight=options.get("weight", 1)) as node:
+                made[me] = 0
+                until(lambda: node.offer_state() or min(made) >= 0, 60, "both hosts")
+                for made[me], _ in enumerate(work(me, model, node, *arguments), 1):
+                    while made[me] > min(made):
+                        time.sleep(0.001)
+                made[me] = 1 << 30
+            return extremes(model.parameters())
+
+        made = multiprocessing.get_context("fork").RawArray("i", [-1, -1])
+        return [result() for result in [self.start(host, me) for me in range(2)]]
+
+    def test_a_gpu_is_not_charged_and_never_idles_unless_the_loop_waits_for_it(self):
+        def on_gpu():
+            fake_device.install(1 << 12)
+            return fake_device.moved(torch.nn.ParameterList([torch.zeros(1 << 16)]))
+
+        def work(me, model, node, waits):
+            gpu, charged, choose = fake_device.gpu, [], NodeApi.next_part
+            NodeApi.next_part = lambda *given: charged.append(given[1]) or choose(*given)
+            slices.time = mock.Mock(perf_counter=lambda: gpu.now)
+            while model[0].detach().cpu().mean() < 10:  # until results have arrived
+                for _ in range(10):
+                    gpu.default.work(1)
+                    gpu.now = gpu.default.until if waits else gpu.now
+                    step(model, node, me)
+                    self.assertEqual(gpu.now < gpu.default.until, not waits)
+                    yield
+            self.assertEqual(max(charged) > 0, waits)
+            self.assertFalse(gpu.all_faults())
+
+        if torch.__version__ < "2":
+            skip("PyTorch 1 lacks the stand-in")
+        import fake_device
+        for waits in False, True:
+            self.setUp()
+            self.pair(work, waits, model=on_gpu)
+
+    def test_a_large_factor_for_speeds_cannot_make_the_model_swing(self):
+        """Each step reaches the optimum 1. With the factor 3, each pass would double the error."""
+        def work(me, model, node):
+            node._api.weight_by_speed = lambda: measured(9, [9] + [1] * 45)
+            self.assertEqual(node._api.weight_by_speed().gain, 9 * 54 / 126)
+            for _ in range(200):
+                model[0].data.fill_(1)
+                node.after_step()
+                yield
+
+        for least, most in self.pair(work, weight="speed"):
+            self.assertLess(max(1 - least, most - 1), 0.1)
+
+    def test_a_host_that_ends_early_adds_no_old_steps_to_the_last_model(self):
+        """Its steps reach the optimum 1, and so do those of the other host later."""
+        def work(me, model, node):
+            for _ in range(2 if me else 300):
+                model[0].data.fill_(1)
+                node.after_step()
+                time.sleep(0.003)
+                yield
+
+        for least, most in self.pair(work):
+            self.assertLess(max(1 - least, most - 1), 0.1)
+
+
+class Work(unittest.TestCase):
+    def test_only_the_variances_in_a_slice_are_watched(self):
+        model = torch.nn.Sequential(*(torch.nn.BatchNorm1d(4) for _ in range(50)))
+        flat = Flat([slot for slot in slots_of([model], False) if slot.role is Role.STATISTIC])
+        with flat.keeping_valid(range(4, 12)):
+            for layer in model:
+                layer.running_var.fill_(-1)
+        self.assertEqual([layer.running_var.min().item() for layer in model], [1] + [-1] * 49)
 
 
 class Join(Hosts):

@@ -2,7 +2,8 @@
 
 Each stream, and the host, has a vector clock. Two accesses to the same memory, of which one writes,
 must be ordered by a stream, an event or a blocking call; else they would race on a real device.
-It also counts what blocks each thread.
+It also counts what blocks each thread, and keeps a virtual time: gpu.now is that of this thread, and
+a stream is busy `until` some time. Each call takes LAUNCH seconds of its thread.
 """
 
 import collections
@@ -14,39 +15,44 @@ from starling._torch.tensors import gpu_copies as _device
 
 BLOCKING = {"item", "tolist", "cpu", "numpy", "equal", "nonzero", "__bool__", "__float__"}
 LOCK = threading.RLock()
+LAUNCH = 1e-5
 
 
 class Stream:
     def __init__(self, device=None):
-        self.clock = collections.Counter()
+        self.clock, self.until = collections.Counter(), 0
 
     def wait_event(self, event):
         self.clock |= event.clock
+        self.until = max(self.until, event.until)
+
+    def work(self, seconds):
+        self.until = max(self.until, gpu.now) + seconds
 
 
 class Event:
     def __init__(self, blocking=False):
-        self.clock, self.asked = collections.Counter(), 0
+        self.clock, self.asked, self.until = collections.Counter(), 0, 0
 
     def record(self, stream):
-        self.clock = stream.clock.copy()
+        self.clock, self.until = stream.clock.copy(), stream.until
 
     def synchronize(self):
-        gpu.block("wait", self.clock)
+        gpu.block("wait", self)
 
     def query(self):
         """Work is never complete when it is first asked for."""
         self.asked += 1
-        if self.asked > 1:
+        if is_complete := self.asked > 1 and gpu.now >= self.until:
             gpu.host.clock |= self.clock
-        return self.asked > 1
+        return is_complete
 
 
 class Gpu(threading.local):
-    """Has the functions of torch.cuda. Only `current` belongs to one thread."""
+    """Has the functions of torch.cuda. Only `current` and `now` belong to one thread."""
 
     Stream, Event = Stream, Event
-    host, default, current = Stream(), Stream(), None
+    host, default, current, now = Stream(), Stream(), None, 0
     counts, faults, memories = collections.Counter(), [], []
 
     def current_stream(self, device=None):
@@ -65,9 +71,10 @@ class Gpu(threading.local):
         is_main = threading.current_thread() is threading.main_thread()
         self.counts[what if is_main else f"{what} beside"] += amount
 
-    def block(self, what, clock):
+    def block(self, what, awaited):
         self.count(what)
-        self.host.clock |= clock
+        self.host.clock |= awaited.clock
+        self.now = max(self.now, awaited.until)
 
     def all_faults(self):
         return self.faults + ["a stream uses memory of another without record_stream()"
@@ -145,12 +152,13 @@ def call(function, arguments, keywords):
     actor = gpu.current_stream() if on_device else gpu.host
     actor.clock |= gpu.host.clock
     actor.clock[actor] += 1
+    gpu.now += LAUNCH
     for one in known if name not in ("new_empty", "empty_like") else ():
         one.memory.access(actor, one, one is written)
     if is_copy and keywords.get("non_blocking") and isinstance(in_host[0], Pinned):
         gpu.count("copy")
     elif is_copy or on_device and (leaves or name in BLOCKING):
-        gpu.block("blocking copy", actor.clock)
+        gpu.block("blocking copy", actor)
     elif on_device and written is None:  # new memory may have been in use on this stream
         result = tracked(OnDevice, result, Memory(actor))
         result.memory.access(actor, result, True)

@@ -212,6 +212,13 @@ class WithTorch(Runs):
         self.assertIn("no tuned BLAS", done.stderr)
         self.assertNotIn("logistic regression", done.stdout)
 
+    def test_the_rows_of_passes_have_the_loss_and_the_length_of_a_pass(self):
+        alone, sliced = self.table("passes", "--data", self.text, "--paces", 1, 2, "--steps", 120,
+                                   "--passes", 8, "--seeds", 1)
+        self.assertAlmostEqual(float(sliced["validation loss"]), float(alone["validation loss"]),
+                               delta=0.2)
+        self.assertGreaterEqual(float(sliced["pass"]), 7.5)
+
     def test_the_row_of_size_has_the_time_the_pass_and_the_memory(self):
         (row,) = self.table("size", "--cases", "loopback", "--steps", 2)
         self.assertTrue(0 < float(row["time"].rstrip("%")) < 100, row)

@@ -21,6 +21,7 @@ import headline_table as table
 import jobs
 import language
 import mean
+import passes
 import size
 import troubles
 from command import add_quick, header, note, parser_of
@@ -30,9 +31,9 @@ from launcher.project import RunError
 
 NAME = "starling-bench headline"
 FULL = Namespace(hosts=16, mortals=8, target=0.25, steps=2000, values=10**7, passes=3, rows=100_000,
-                 large_steps=40)
+                 large_steps=40, tuned_steps=100)
 QUICK = Namespace(hosts=4, mortals=4, target=1.5, steps=40, values=10**5, passes=1, rows=2000,
-                  large_steps=2)
+                  large_steps=2, tuned_steps=2)
 SEED, PROCESSES = 1, 4
 SKEW, STRONG_SKEW = 0.5, 0.1  # of the Dirichlet distribution of the classes
 DEATH_TARGET = 0.5  # this loss is enough to show that a job goes on
@@ -82,13 +83,20 @@ def size_row(given: Namespace) -> str:
     return table.real_size(shares, max(host["steps_per_pass"] for host in ours))
 
 
+def tuning_row(given: Namespace) -> str:
+    job = Namespace(bin=given.bin, model="distilgpt2", data=given.text, paces=[1, 1], rate=None,
+                    steps=given.size.tuned_steps, seeds=[SEED])
+    (ours,), (alone,) = (passes.train(kind, 0, job) for kind in ("slices", "alone"))
+    return table.tuning(job.steps, (ours["loss"], alone["loss"]), ours["share"])
+
+
 def mean_row(given: Namespace) -> str:
     job = Namespace(bin=given.bin, mbits=0, graph="ring", values=[1000, given.size.values])
-    passes = [[mean.measure(job, side, PROCESSES) for side in ("keys", "gloo")]
-              for _ in range(given.size.passes)]
+    runs = [[mean.measure(job, side, PROCESSES) for side in ("keys", "gloo")]
+            for _ in range(given.size.passes)]
     seconds = {}
     for k, values in enumerate(job.values):
-        ours, gloo = (statistics.median(one[k]["seconds"] for one in side) for side in zip(*passes))
+        ours, gloo = (statistics.median(one[k]["seconds"] for one in side) for side in zip(*runs))
         note(f"{values:,} values: {1e3 * ours:.3g} ms, Gloo {1e3 * gloo:.3g} ms")
         seconds[f"for {values:,} values"] = ours, gloo
     return table.times(f"the mean of a vector in {PROCESSES} processes, encrypted",
@@ -114,14 +122,15 @@ def fit_row(given: Namespace) -> str:
 
 
 ROWS = {"troubles": troubles_row, "death": death_row, "language": language_row, "size": size_row,
-        "mean": mean_row, "fit": fit_row}
+        "tuning": tuning_row, "mean": mean_row, "fit": fit_row}
 
 
 def parse(words: list[str]) -> Namespace:
     parser = parser_of("headline", __doc__.splitlines()[0])
     add = parser.add_argument
-    add("--rows", metavar="ROW", nargs="+", choices=ROWS, default=list(ROWS),
-        help=f"default: {' '.join(ROWS)}")
+    add("--rows", metavar="ROW", nargs="+", choices=ROWS,
+        default=[row for row in ROWS if row != "tuning"],
+        help=f"of {' '.join(ROWS)} (default: all but tuning, which needs transformers)")
     add("--text", metavar="FILE", type=pathlib.Path,
         help="for the transformer (default: the text of Debian's bible-kjv)")
     add("--svg", metavar="FILE", type=pathlib.Path, help="draws the loss of the row troubles")
@@ -141,7 +150,7 @@ def run(words: list[str]) -> int:
     jobs.require_torch()
     with tempfile.TemporaryDirectory(prefix="starling-bench-") as folder:
         given.folder = pathlib.Path(folder)
-        if "language" in given.rows and not given.text:
+        if {"language", "tuning"} & set(given.rows) and not given.text:
             given.text = data_sets.write_text(given.folder)
         torch = output_of([jobs.PYTHON, "-c", "import torch; print(torch.__version__)"]).strip()
         print(f"{header()}; PyTorch {torch}\n\n{table.HEAD}", flush=True)

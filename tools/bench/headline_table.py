@@ -55,6 +55,14 @@ def real_size(shares: Pair, steps_per_pass: float) -> str:
         Finding(steps_per_pass, f"it averages each value once in {steps_per_pass:.0f} steps")])
 
 
+def tuning(steps: int, losses: Pair, share: float) -> str:
+    """share: of the time."""
+    return row(f"a full fine-tuning of distilgpt2 on 2 hosts, with {steps} steps each",
+               "one host alone", [
+                   Finding(losses[0] / losses[1], f"a loss of {losses[0]:.3f}, not {losses[1]:.3f}"),
+                   Finding(1 / (1 - share), f"mixing takes {100 * share:.0f} % of the time")])
+
+
 def slowdown(calm: Training, troubled: Training) -> str:
     over = "" if troubled.reached else "over "
     return (f"{over}{troubled.seconds / calm.seconds:.1f} times as long "

@@ -44,7 +44,8 @@ def run(words: list[str]) -> int:
     add("--data", metavar="PATH", type=pathlib.Path, required=True,
         help="a text; for the cnn, the folder with the files of Fashion-MNIST")
     add("--passes", metavar="N", type=int, nargs="*", default=[16, 64],
-        help="steps per pass, one row each; 0: as attach() chooses (default: 16 64)")
+        help="steps of the fastest host per pass, one row each; "
+             "0: as attach() chooses (default: 16 64)")
     add("--beside", metavar="WAY", nargs="*", choices=("alone", "ddp"), default=["alone", "ddp"],
         help="further rows, of alone and ddp (default: both)")
     add("--paces", metavar="TICKS", type=int, nargs="+", default=[1] * 4, help="default: 1 1 1 1")

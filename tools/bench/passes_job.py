@@ -119,7 +119,7 @@ class Words:
 TASKS: dict[str, Any] = {"transformer": Letters, "cnn": Images, "distilgpt2": Words}
 
 
-def fix_pass(steps: int) -> None:
+def fix_pass(steps: float) -> None:
     """Any model passes in slices of this length from now on, whatever they cost."""
     def next_part(api: Any, *_: Any) -> Any:
         return choose(api, 0.0, math.ceil(api.node._kind[0] / steps), False, (0.0, 0.0))
@@ -155,6 +155,8 @@ class Training:
             self._changed.notify_all()
 
     def _attach(self, me: int, optimizer: Any) -> Any:
+        if self._given.steps_per_pass:  # a slow host has time for longer slices
+            fix_pass(self._given.steps_per_pass / self._paces[me])
         if me:
             self._has_begun.wait()
         place: dict[str, Any] = {"join" if me else "listen": self._address}
@@ -204,7 +206,5 @@ def run(given: argparse.Namespace) -> dict[str, float]:
     os.environ["STARLING_TOKEN"] = output_of([pathlib.Path(given.bin, "starling"), "token"]).strip()
     jobs.load_torch()
     torch.manual_seed(given.seed)
-    if given.steps_per_pass:
-        fix_pass(given.steps_per_pass)
     hosts = loopback(1 if given.kind == "alone" else len(given.paces))
     return jobs.run(Training(given).train, hosts)[0]

@@ -9,9 +9,9 @@ namespace starling::embedding {
 
 namespace {
 
-// Replies arrive in bursts, so short steps are added up for this long.
+// Slices and replies come in bursts, so short steps are added up for this long.
 constexpr Instant kWindow = std::chrono::milliseconds(250);
-constexpr double kFadingPerWindow = 0.6;
+constexpr double kFadingPerWindow = 0.8;
 constexpr double kKeepsUp = 0.75;  // the share of the affordable values that a fast line carries
 constexpr double kMostSteps = 32;  // per pass; beyond, the loss suffers
 constexpr int kWindowsBeforeWarning = 12;
