@@ -1,6 +1,6 @@
 """Mixes a PyTorch model with those of other processes (docs/pytorch.md).
 
-    node = starling.torch.attach(model, optimizer, every=10)
+    node = starling.torch.attach(model, optimizer)
     for step in node.steps(total): ...                          # train as before
     node.close()                                                # one model in all processes
 """

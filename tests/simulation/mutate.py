@@ -294,7 +294,7 @@ BUGS = {
     ),
     "crossing_requests_served": (
         "node/embedding/ways/pair/pair_gossip.cc",
-        "options_.self < from.id",
+        "options_.self < peers_.status(j).id",
         "false",
     ),
     "files_compared_by_step": (

@@ -329,9 +329,9 @@ std::optional<std::size_t> PairGossip::most_overdue() const {
 std::optional<Instant> PairGossip::idle_time(Instant now) const {
   std::optional<Instant> until;
   if (now < asks_again_at_ && (plan().has_wish() || holds_program())) until = asks_again_at_;
-  if (const Notice* const notice = most_urgent_notice())
+  if (const Notice* const notice = most_urgent_notice(); notice && now < notice->until)
     until = std::min(until.value_or(notice->until), notice->until);
-  return until ? std::optional(std::max(*until - now, Instant(0))) : std::nullopt;
+  return until ? std::optional(*until - now) : std::nullopt;
 }
 
 // Requests to suspects do not count as open. But if this node is the one that is cut off, all their
