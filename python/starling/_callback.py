@@ -3,7 +3,7 @@
 import contextlib
 import math
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import torch
 
@@ -12,15 +12,26 @@ from ._torch.host import find_host
 from ._torch.launchers.node_setup import NodeSetup, SavedJob
 from ._torch.lifecycle.state_dict import token_in
 from ._torch.log import say
-from ._torch.loop.data_order import DataOrder
-from ._torch.loop.sampler import share_epochs
-from ._torch.optimizers.lr_schedulers import moves_by_count
+from ._torch.loop.data_order import DataOrder, checksum_of_batch
+from ._torch.loop.shared_epochs import SharedEpochs, share_epochs
+from ._torch.optimizers.lr_schedulers import advance, moves_by_count, own_schedules
 from .torch import attach
 
 
 def checked_total(total: Any) -> float | None:
     """Errors: Refused."""
     return None if total is None else float(_checked(_job.checked_total, total))
+
+
+class Plan(NamedTuple):
+    """What a framework has planned for this host.
+
+    steps   may be infinite
+    epochs  None: the program has given the number of steps
+    """
+
+    steps: float
+    epochs: float | None = None
 
 
 class CallbackRun:
@@ -31,7 +42,7 @@ class CallbackRun:
     saved      by the id of the node: its state() in that checkpoint, or None. The id is None in an
                open job, where a host that returns gets any free one.
     total      the progress at which the training ends, or None
-    limit      the steps for which the framework has planned; may be infinite
+    epochs     with share_epochs, after change_order()
     reseed, shares_epochs  as given to the callback
     ended      what the checkpoint has instead of a state, if it is from the end of a job
     has_moved  the process does not continue its checkpoint, but at node.optimizer_steps
@@ -40,10 +51,11 @@ class CallbackRun:
 
     def __init__(self, framework: str, ranks: int, model: Any, optimizer: Any, config: Any,
                  options: Mapping[str, Any], *, steps: int, saved: Callable[[int | None], Any],
-                 total: float | None, limit: float, reseed: bool | None,
+                 total: float | None, plan: Plan, reseed: bool | None,
                  shares_epochs: bool, ended: SavedJob | None = None) -> None:
-        if shares_epochs and total is None:
-            total = limit
+        self._given_total, self._shares_epochs = total, shares_epochs
+        self._use(plan)
+        has_total = total is not None or shares_epochs
         setup = NodeSetup(config, options, slow_links=False)
         if ranks > 1 and setup.named_node()[0] is None:
             raise Refused(f"{framework} already averages each gradient over {ranks} processes; "
@@ -51,19 +63,27 @@ class CallbackRun:
                           "program, or pass the number of this host as id")
         found = saved(None) if setup.is_open else None
         options = {"group": torch.distributed.group.WORLD if ranks > 1 else None,
-                   "own_steps": total is not None,
+                   "own_steps": has_total,
                    "_saved": ended or SavedJob(token_in(found)), **options}
+        # Another host may have planned other numbers of steps, so its schedulers would not fit.
+        restore_schedules = own_schedules(optimizer) if self._planned_epochs else None
         node: Any = attach(model, optimizer, config, **options, steps=steps)
-        self.node, (self._host, _) = node, find_host(setup)  # None on a rank without the node
-        self._ranks, self.total, self._limit = ranks, total, limit
-        self._shares_epochs, self._joins = shares_epochs, setup.joins
+        self.node, (self._host, rpc) = node, find_host(setup)  # no host on a rank without the node
+        self._training: Any = rpc.replicas[-1].training if rpc \
+            else self._host and self._host.latest_training()
+        self._ranks, self._joins, self._model = ranks, setup.joins, model
+        self.epochs: SharedEpochs | None = None
+        self._steps_at_sharing = 0
+        self._has_seen_batch = shares_epochs
         state = self._fitting((found if setup.is_open else saved(node.id)) or None, steps)
         # The framework may count more steps than the optimizer, if GradScaler has skipped some.
         node.load_state_dict(state and {**state, "steps": steps})
         self.has_moved = node.joined_state is not None or node.optimizer_steps > steps
         if not self.has_moved:
             node.optimizer_steps = steps
-        if reseed is None and (total is not None or setup.is_open):
+        elif restore_schedules:
+            restore_schedules()
+        if reseed is None and (has_total or setup.is_open):
             reseed = True  # such hosts have no fixed shares of the data
         seed = self._choose_seed(state.get("seed") if state and not self.has_moved else None)
         self.order = DataOrder(seed, ranks, reseed, warns=node.size > 1 and bool(self._host))
@@ -71,8 +91,37 @@ class CallbackRun:
         if ranks > 1:
             torch.distributed.all_gather_object(ids, node.id)
         self._has_one_node = len(set(ids)) == 1
-        if total is not None:
-            self._name_early_end(framework, total)
+        if self.total is not None:
+            self._name_early_end(framework, self.total)
+
+    def _use(self, plan: Plan) -> None:
+        """With shared epochs, a plan in epochs holds for the job, whatever the batch of a host."""
+        is_of_job = self._shares_epochs and self._given_total is None
+        self._limit, self._planned_epochs = plan.steps, plan.epochs if is_of_job else None
+        self.total = plan.steps if is_of_job and not plan.epochs else self._given_total
+
+    def begin_again(self, model: Any, optimizer: Any, scheduler: Any, plan: Plan) -> bool:
+        """The framework starts over without a checkpoint, as with a smaller batch. The host stays
+        in its job, and continues. Returns False if it cannot, because the model is another one."""
+        if model is not self._model:
+            return False
+        self._training.replace(optimizer)
+        self._use(plan)
+        self.has_moved, self.epochs = True, None
+        if not self.follows_job and moves_by_count(scheduler):
+            advance(getattr(scheduler, "scheduler", scheduler), self.node.optimizer_steps)
+        return True
+
+    @property
+    def follows_job(self) -> bool:
+        """Whether the job, and not this host, sets the end and the rate."""
+        return self.total is not None or self._planned_epochs is not None
+
+    def _position(self) -> float:
+        """Where a job that is planned in epochs is, in steps of this host (shared_epochs.py)."""
+        assert self.epochs and self._planned_epochs
+        others = self.epochs.sampler.read_by_others() * self._limit / self._planned_epochs
+        return float(others + self.node.optimizer_steps - self._steps_at_sharing)
 
     def _choose_seed(self, saved: int | None) -> int:
         """The seed of this process for the order of its data.
@@ -104,19 +153,46 @@ class CallbackRun:
 
     def is_done(self) -> bool:
         is_done = self.total is not None and self.node.progress >= self.total
+        if self._planned_epochs and self._planned_epochs % 1:  # else the loader ends the last one
+            is_done = self._position() >= self._limit
         is_done = is_done or self.node.is_stopping
         return bool(is_done if self._has_one_node else self.as_first_rank(is_done))
 
+    def has_read_all(self) -> bool:
+        """Between two epochs: whether the job has no further one."""
+        return bool(self.epochs and self.epochs.sampler.is_over())
+
     def change_order(self, loaders: Sequence[Any], *, has_own_generator: bool = False) -> None:
         if self._shares_epochs:
-            share_epochs(self.node, loaders, self._ranks)
+            self._share_epochs(loaders)
             self.order.has_changed = True
         self.order.change(loaders, has_own_generator=has_own_generator)
+
+    def _share_epochs(self, loaders: Sequence[Any]) -> None:
+        node, earlier, planned = self.node, self.epochs, self._planned_epochs
+        self.epochs = share_epochs(node, loaders, self._ranks,
+                                   math.ceil(planned) if planned else math.inf, earlier)
+        if self.epochs is earlier:
+            return
+        self._steps_at_sharing = node.optimizer_steps
+        if planned and self.has_moved and not earlier:  # the count may be of a host with more steps
+            self._steps_at_sharing = node.optimizer_steps = min(node.optimizer_steps,
+                                                                int(self._position()))
+
+    def look_at(self, batch: Any) -> None:
+        """Hosts that begin with the same batch warn."""
+        if not self._has_seen_batch:
+            self._has_seen_batch = True
+            if self._host and (checksum := checksum_of_batch(batch)) is not None:
+                self._host.tell_first_batch(checksum)
 
     def follow(self, scheduler: Any, frequency: int = 1) -> None:
         """Call this before a step. The framework has made the scheduler for `limit` steps of one
         host. With limit=1000 and total=4000, it moves to a quarter of the progress."""
-        if self.total and moves_by_count(scheduler):
+        if self._planned_epochs and moves_by_count(scheduler):
+            position = int(min(self._position(), self._limit - 1)) // frequency
+            self.node.follow(scheduler, (position + 0.5) / max(self.node.progress, 1))
+        elif self.total and moves_by_count(scheduler):
             is_scaled = math.isfinite(self._limit) and math.isfinite(self.total)
             self.node.follow(scheduler, (self._limit / self.total if is_scaled else 1) / frequency)
 

@@ -12,11 +12,12 @@ from typing import TYPE_CHECKING, Any
 
 import torch
 
-from ._callback import CallbackRun, checked_total
+from ._callback import CallbackRun, Plan, checked_total
 from ._job import seed_of
 from ._torch.launchers.node_setup import SavedJob
 from ._torch.log import say
 from ._torch.loop.data_order import reseed
+from ._torch.loop.shared_epochs import SharedEpochs
 from ._torch.optimizers.lr_schedulers import advance, moves_by_count, position_of
 from ._torch.ranks.parameter_check import checksum_of
 
@@ -36,11 +37,17 @@ def _steps_of(trainer: Any) -> int:
     return int(trainer.global_step // len(trainer.optimizers))
 
 
-def _limit_of(trainer: Any) -> float:
+def _reads_whole_epochs(trainer: Any) -> bool:
+    return isinstance(trainer.limit_train_batches, float) and trainer.limit_train_batches == 1
+
+
+def _plan_of(trainer: Any) -> Plan:
     limit = trainer.estimated_stepping_batches
     if trainer.max_steps > 0:
         limit = min(limit, trainer.max_steps // len(trainer.optimizers))
-    return float(limit) if limit > 0 else math.inf
+    is_in_epochs = trainer.max_steps < 0 < trainer.max_epochs and _reads_whole_epochs(trainer)
+    return Plan(float(limit) if limit > 0 else math.inf,
+                trainer.max_epochs if is_in_epochs else None)
 
 
 def _checksum(generator: torch.Tensor) -> int:
@@ -49,6 +56,17 @@ def _checksum(generator: torch.Tensor) -> int:
 
 def _set_counts(tracker: Any, count: int) -> None:
     vars(tracker).update(dict.fromkeys(vars(tracker), count))
+
+
+def _set_epoch(trainer: Any, epoch: int) -> None:
+    _set_counts(trainer.fit_loop.epoch_progress.total, epoch)
+    _set_counts(trainer.fit_loop.epoch_progress.current, epoch)
+
+
+def _skip_epochs(trainer: Any, epochs: int) -> None:
+    """During an epoch."""
+    for tracker in (trainer.fit_loop.epoch_progress.total, trainer.fit_loop.epoch_progress.current):
+        vars(tracker).update({name: count + epochs for name, count in vars(tracker).items()})
 
 
 def _move_loops(trainer: Any, steps: int) -> int:
@@ -68,14 +86,13 @@ def _move_loops(trainer: Any, steps: int) -> int:
         _set_counts(loop.batch_progress.total, steps * per_step)
         return 0
     epoch, inside = divmod(steps, math.ceil(length / per_step))
-    _set_counts(fit.epoch_progress.total, epoch)
-    _set_counts(fit.epoch_progress.current, epoch)
+    _set_epoch(trainer, epoch)
     _set_counts(loop.batch_progress.total, epoch * length + inside * per_step)
     return int(inside * per_step)
 
 
 def _shorten_epoch(trainer: Any, batches: int) -> None:
-    """During its first batch."""
+    """Makes Lightning count as if this epoch had had so many more batches. During a batch."""
     progress, fetcher = trainer.fit_loop.epoch_loop.batch_progress, trainer.fit_loop._data_fetcher
     for name, count in vars(progress.current).items():
         setattr(progress.current, name, count + batches)
@@ -118,8 +135,8 @@ class StarlingCallback(Callback):
     reseed  True: each process gets its own seed in the global generators and in the samplers.
             False: all seeds stay. None: as True with `total` or in an open job. Otherwise only the
             shuffling samplers of PyTorch and the frameworks get one, and a warning says so.
-    share_epochs  all hosts together read each sample once per epoch, as with node.sampler().
-            `total` is by default the number of steps that Trainer has planned.
+    share_epochs  all hosts together read each sample once per epoch, as with node.sampler(), and an
+            epoch of Trainer is one of the job. Without `total`, its plan holds for the job.
     node    the result of attach(), once the training has begun. It has is_chief, passed() and
             stop(), which ends the training on all hosts.
 
@@ -135,10 +152,10 @@ class StarlingCallback(Callback):
         self._saved: dict[str, Any] | None = None
         self._run: CallbackRun | None = None  # during the training
         self._schedules: list[tuple[Any, int]] = []  # with their true frequencies
-        self._last_state: dict[str, Any] = {}  # from before close(), while it is saved again
+        self._last_state: dict[str, Any] = {}  # for a checkpoint after the end of the training
         self._loaders: Any = None
         self._generator = torch.get_rng_state()  # right after the checkpoint was loaded
-        self._missed_batches = 0
+        self._missed_batches = self._batches = 0  # the second one in this epoch
         self.node: Any = None
 
     def state_dict(self) -> dict[str, Any]:
@@ -168,22 +185,31 @@ class StarlingCallback(Callback):
                 warnings.filterwarnings("ignore", "starling: .* misses any epoch")  # see below
             run = CallbackRun("Lightning", trainer.world_size, module, trainer.optimizers,
                               self._config, self._options, steps=_steps_of(trainer),
-                              saved=lambda _: saved, total=self._total, limit=_limit_of(trainer),
+                              saved=lambda _: saved, total=self._total, plan=_plan_of(trainer),
                               reseed=self._reseed, shares_epochs=self._shares_epochs, ended=ended)
         self._run, self.node = run, run.node
-        self._missed_batches = 0
+        self._missed_batches, self._last_state = 0, {}
+        self._change_order(trainer, run)
         if run.has_moved:
-            self._missed_batches = _move_loops(trainer, self.node.optimizer_steps)
-            for schedule, frequency in self._schedules:
-                if schedule.interval == "epoch":
-                    advance(schedule.scheduler, trainer.current_epoch // frequency)
+            missed = _move_loops(trainer, self.node.optimizer_steps)
+            self._missed_batches = 0 if run.epochs and not run.epochs.is_endless else missed
+            self._advance_by_epoch(trainer)
         self._reorder(trainer, run, saved or {})
-        trainer.should_stop |= run.is_done()
+        trainer.should_stop |= run.is_done() or run.has_read_all()
+
+    def _advance_by_epoch(self, trainer: Any) -> None:
+        for schedule, frequency in self._schedules:
+            if schedule.interval == "epoch":
+                advance(schedule.scheduler, trainer.current_epoch // frequency)
+
+    def _change_order(self, trainer: Any, run: CallbackRun) -> None:
+        self._loaders = trainer.fit_loop._combined_loader
+        run.change_order(self._loaders.flattened)
+        if run.epochs:
+            run.epochs.is_endless = not _reads_whole_epochs(trainer)
 
     def _reorder(self, trainer: Any, run: CallbackRun, saved: dict[str, Any]) -> None:
-        self._loaders = trainer.fit_loop._combined_loader
         order = run.order
-        run.change_order(self._loaders.flattened)
         order.begin_epoch(self.node.optimizer_steps)
         fetches = order.has_changed and not order.is_restored and _can_fetch_again(trainer)
         # Lightning does not restore the global generators, but the program may have done so.
@@ -204,19 +230,37 @@ class StarlingCallback(Callback):
     def on_train_epoch_start(self, trainer: Any, module: Any) -> None:
         assert self._run
         if self._loaders is not trainer.fit_loop._combined_loader:  # reloaded
-            self._loaders = trainer.fit_loop._combined_loader
-            self._run.change_order(self._loaders.flattened)
+            self._change_order(trainer, self._run)
             if self._shares_epochs:  # its workers have begun in the old order
                 self._fetch_again(trainer)
         self._run.order.begin_epoch(self.node.optimizer_steps)
+        self._batches = 0
 
-    def on_train_batch_start(self, trainer: Any, *_: Any) -> None:
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
         assert self._run
+        trainer.should_stop |= self._run.has_read_all()
+
+    def _follow_epoch(self, trainer: Any, epochs: SharedEpochs) -> None:
+        """Lightning validates, and moves its schedulers, only after the batch that it takes for the
+        last one of an epoch."""
+        if self._batches == 1 and epochs.sampler.epoch != trainer.current_epoch:
+            _skip_epochs(trainer, epochs.sampler.epoch - trainer.current_epoch)
+            self._advance_by_epoch(trainer)
+        if epochs.ends_after(self._batches):
+            made = trainer.fit_loop.epoch_loop.batch_progress.current.ready
+            _shorten_epoch(trainer, trainer.num_training_batches - made)
+
+    def on_train_batch_start(self, trainer: Any, module: Any, batch: Any, *_: Any) -> None:
+        assert self._run
+        self._run.look_at(batch)
+        self._batches += 1
+        if self._run.epochs and not self._run.epochs.is_endless:
+            self._follow_epoch(trainer, self._run.epochs)
         if self._missed_batches:
             _shorten_epoch(trainer, self._missed_batches)
             self._missed_batches = 0
         for schedule, frequency in self._schedules:
-            if schedule.interval == "step" and self._run.total is not None:
+            if schedule.interval == "step" and self._run.follows_job:
                 schedule.frequency = _NEVER
                 self._run.follow(schedule.scheduler, frequency)
             elif self._run.has_moved:  # a scheduler cannot go back, so one that is ahead waits
@@ -238,23 +282,35 @@ class StarlingCallback(Callback):
         keepers = [keeper for keeper in trainer.checkpoint_callbacks
                    if isinstance(keeper, ModelCheckpoint) and not trainer.fast_dev_run]
         state = self.state_dict() if keepers else {}  # on all ranks
-        self._last_state = state if self._run.is_exact_to_resume() else {}
+        token, is_exact = self.node.stats().get("token_fingerprint"), self._run.is_exact_to_resume()
         self._stop()
+        self.node.close()
+        ended = {"ended": [token, self.node.progress]}
+        self._keep(state if is_exact else {}, module)
+        self._last_state = self._last_state or ended
         try:
-            self.node.close()
-            if self._last_state:  # it has the model from before close(), which would hide an edit
-                self._last_state["final_model"] = checksum_of(module)
-            elif state:
-                self._last_state = {"ended": [state.get("token"), self.node.progress]}
             for keeper in keepers:
                 _save_again(trainer, keeper)
         finally:
-            self._last_state = {}
+            self._last_state = ended  # without the memory for a second model
+
+    def _keep(self, state: dict[str, Any], module: Any) -> None:
+        """The state has the model from before close(), which would hide an edit of the weights."""
+        self._last_state = state and {**state, "final_model": checksum_of(module)}
 
     def on_exception(self, trainer: Any, module: Any, exception: BaseException) -> None:
-        self._stop()
-        if self.node is not None:
-            self.node.close(leave=True)
+        """Checkpoints on an exception are written after this call."""
+        # Several ranks must all take the state, but the exception may be that of one.
+        is_common = trainer.world_size == 1 or trainer.received_sigterm or any(
+            getattr(one, "save_on_exception", False) for one in trainer.checkpoint_callbacks)
+        try:
+            state = self.state_dict() if self._run and is_common else {}
+        finally:
+            self._stop()
+            if self.node is not None:
+                self.node.close(leave=True)
+        if state:
+            self._keep(state, module)
 
     def _stop(self) -> None:
         for schedule, frequency in self._schedules:

@@ -3,6 +3,7 @@
     Trainer(model, ..., callbacks=[starling.transformers.StarlingCallback(total=9000)])
 """
 
+import contextlib
 import pathlib
 import traceback
 import types
@@ -12,7 +13,7 @@ import torch
 from transformers import Trainer, TrainerCallback
 
 from . import Refused
-from ._callback import CallbackRun, checked_total
+from ._callback import CallbackRun, Plan, checked_total
 from ._torch.log import say
 from ._torch.loop.data_order import reseed
 
@@ -37,6 +38,12 @@ def _saved_state(args: Any, state: Any, node: int | None) -> Any:
     return None
 
 
+def _calling_trainer() -> Any:
+    """Trainer does not give itself to a callback. None: another loop makes this call."""
+    callers = (frame.f_locals.get("self") for frame, _ in traceback.walk_stack(None))
+    return next((one for one in callers if isinstance(one, Trainer)), None)
+
+
 class _Losses:
     """Trainer divides its sums of losses by counts of steps, which a join has moved to `first`.
 
@@ -44,9 +51,7 @@ class _Losses:
     """
 
     def __init__(self, first: int) -> None:
-        callers = (frame.f_locals.get("self") for frame, _ in traceback.walk_stack(None))
-        self._trainer: Any = next((one for one in callers if isinstance(one, Trainer)),
-                                  types.SimpleNamespace(_total_loss_scalar=0.0))  # another loop
+        self._trainer = _calling_trainer() or types.SimpleNamespace(_total_loss_scalar=0.0)
         self._trainer._globalstep_last_logged = self._first = first
         self._added = 0.0
         if hasattr(self._trainer, "_initial_global_step"):  # a newer Trainer counts from there
@@ -72,8 +77,8 @@ class StarlingCallback(TrainerCallback):
     reseed  True: each process gets its own seed in the global generators and in the samplers.
             False: all seeds stay. None: as True with `total` or in an open job. Otherwise only the
             shuffling samplers of PyTorch and the frameworks get one, and a warning says so.
-    share_epochs  all hosts together read each sample once per epoch, as with node.sampler().
-            `total` is by default the number of steps that Trainer has planned.
+    share_epochs  all hosts together read each sample once per epoch, as with node.sampler(), and an
+            epoch of Trainer is one of the job. Without `total`, its plan holds for the job.
     node    the result of attach(), once the training has begun. It has is_chief, passed() and
             stop(), which ends the training on all hosts.
 
@@ -89,6 +94,9 @@ class StarlingCallback(TrainerCallback):
         self._shares_folder = False
         self._run: CallbackRun | None = None  # during the training
         self._losses: _Losses | None = None  # if global_step has moved
+        self._undo = contextlib.ExitStack()  # what this callback has changed for the training
+        self._saved_at: int | None = None  # the global_step of the latest file
+        self._epochs = self._steps_before_epoch = 0  # the first one counts those of Trainer's loop
         self.node: Any = None
 
     def on_init_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
@@ -97,18 +105,60 @@ class StarlingCallback(TrainerCallback):
     def on_train_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         if self._shares_epochs and state.global_step and not args.ignore_data_skip:
             raise Refused("share_epochs needs ignore_data_skip=True in TrainingArguments to resume")
-        run = CallbackRun("Trainer", args.world_size, parts["model"], parts["optimizer"],
-                          self._config, self._options, steps=state.global_step, total=self._total,
-                          limit=state.max_steps, saved=lambda node: _saved_state(args, state, node),
-                          reseed=self._reseed, shares_epochs=self._shares_epochs)
+        self._undo.close()
+        plan = Plan(state.max_steps, None if args.max_steps > 0 else args.num_train_epochs)
+        # Trainer tells no callback of an exception, so an earlier training may still be open.
+        run, model, self._epochs = self._run, parts["model"], int(state.epoch or 0)
+        if run and (state.global_step or not run.begin_again(model, parts["optimizer"],
+                                                             parts["lr_scheduler"], plan)):
+            run = self._run = None
+            self.node.close(leave=True)
+        run = run or CallbackRun(
+            "Trainer", args.world_size, model, parts["optimizer"], self._config, self._options,
+            steps=state.global_step, total=self._total, plan=plan, reseed=self._reseed,
+            saved=lambda node: _saved_state(args, state, node), shares_epochs=self._shares_epochs)
         self._run, self.node = run, run.node
-        has_moved = state.global_step != self.node.optimizer_steps
-        self._losses = _Losses(self.node.optimizer_steps) if has_moved else None
-        state.global_step = self.node.optimizer_steps
         if run.order.reseeds:  # Trainer may still restore the global generators from its checkpoint
             reseed(run.order.seed)
         run.change_order([parts["train_dataloader"]], has_own_generator=run.has_moved)
+        has_moved = state.global_step != self.node.optimizer_steps
+        self._losses = _Losses(self.node.optimizer_steps) if has_moved else None
+        state.global_step = self.node.optimizer_steps
         run.order.begin_epoch(state.global_step)
+        self._watch_first_batch(run)
+        self._watch_checkpoints(args)
+
+    def _watch_first_batch(self, run: CallbackRun) -> None:
+        """No callback sees a batch, so this takes it from the calling Trainer."""
+        def training_step(model: Any, inputs: Any, *rest: Any, **named: Any) -> Any:
+            run.look_at(inputs)
+            return plain(model, inputs, *rest, **named)
+
+        plain = self._wrap("training_step", training_step)
+
+    def _watch_checkpoints(self, args: Any) -> None:
+        """With enable_jit_checkpoint, Trainer saves after SIGTERM without on_save()."""
+        def save_checkpoint(*given: Any, **named: Any) -> None:
+            plain(*given, **named)
+            self._save(args, trainer.state)
+            self._saved_at = trainer.state.global_step
+
+        trainer, plain = _calling_trainer(), self._wrap("_save_checkpoint", save_checkpoint)
+
+    def _wrap(self, name: str, method: Any) -> Any:
+        """Replaces a method of the calling Trainer until the training ends. Returns the old one."""
+        if (trainer := _calling_trainer()) is None:
+            return None
+        plain = getattr(trainer, name)
+        self._undo.callback(setattr, trainer, name, plain)
+        setattr(trainer, name, method)
+        return plain
+
+    def on_epoch_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
+        self._epochs, self._steps_before_epoch = self._epochs + 1, state.global_step
+        if self._run and self._run.epochs:  # with larger batches, other hosts use up more epochs
+            is_last = self._epochs >= state.num_train_epochs
+            self._run.epochs.is_endless = is_last and self._run.total is not None
 
     def on_step_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         assert self._run
@@ -116,20 +166,41 @@ class StarlingCallback(TrainerCallback):
 
     def on_step_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         if self._run and self._run.is_done():  # as Trainer does at max_steps
-            control.should_training_stop = True
-            control.should_save |= args.save_strategy == "steps"
-            control.should_evaluate |= args.eval_strategy == "steps" \
-                and args.eval_delay <= state.global_step
+            self._end_training(args, state, control)
+
+    @staticmethod
+    def _end_training(args: Any, state: Any, control: Any) -> None:
+        control.should_training_stop = True
+        control.should_save |= args.save_strategy == "steps"
+        control.should_evaluate |= args.eval_strategy == "steps" \
+            and args.eval_delay <= state.global_step
 
     def on_epoch_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
+        if self._run and self._run.epochs:
+            self._end_shared_epoch(self._run, args, state, control)
         if self._losses:  # this is the last call before Trainer computes train_loss
             self._losses.fill(state.global_step)
+
+    def _end_shared_epoch(self, run: CallbackRun, args: Any, state: Any, control: Any) -> None:
+        assert run.epochs
+        if state.global_step == self._steps_before_epoch:  # Trainer takes that for the end
+            control.should_training_stop = run.is_done()
+        if control.should_training_stop or run.epochs.is_endless:
+            return
+        state.epoch = float(run.epochs.sampler.open_epoch())
+        control.should_evaluate |= args.eval_strategy == "epoch" and args.eval_delay <= state.epoch
+        if run.has_read_all():
+            self._end_training(args, state, control)
 
     def on_log(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         if self._run and isinstance(loss := (parts.get("logs") or {}).get("loss"), float):
             self._run.report(loss)
 
     def on_save(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
+        if self._saved_at != state.global_step:  # another loop than Trainer
+            self._save(args, state)
+
+    def _save(self, args: Any, state: Any) -> None:
         if self._run and (saved := self._run.state()):
             file = _file_in(_checkpoint_of(args, state), self.node.id)
             file.parent.mkdir(parents=True, exist_ok=True)
@@ -141,5 +212,6 @@ class StarlingCallback(TrainerCallback):
                     "each other's optimizer; give each a folder of its own")
 
     def on_train_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
-        self._run = self._losses = None
+        self._undo.close()
+        self._run = self._losses = self._saved_at = None
         self.node.close()

@@ -2,6 +2,7 @@
 """The calls around a loop of PyTorch: the chief, multiples, an early stop, epochs, an evaluator."""
 
 import collections
+import logging
 import math
 import os
 import signal
@@ -179,17 +180,32 @@ class Epochs(Hosts):
                 self.assertEqual(sorted(one), list(range(size)))
             self.assertNotEqual(first[:size], first[size:] + rest)
 
+    def test_two_samplers_of_one_size_each_give_all_samples_unless_they_have_one_seed(self):
+        def work(seed):
+            model = network()
+            with attach(0, 1, model, sgd(model), ALONE) as node, \
+                    self.assertLogs("starling") as logs:
+                pairs = list(zip(node.sampler(50, 1), node.sampler(50, 1, seed=seed)))
+                logging.getLogger("starling").warning("assertLogs() needs one line")
+            return [len(set(rows)) for rows in zip(*pairs)], "different seeds" in str(logs.output)
+
+        self.assertEqual(self.start(work, 1)(), ([50, 50], False))
+        self.assertEqual(self.start(work, 0)(), ([25, 25], True))
+
     def test_claims_in_their_stored_form_continue_the_epoch(self):
-        def work(stored):
+        def work(stored, seed=0):
             with attach(0, 1, network(), None, ALONE) as node:
                 node.load_state_dict(node.state_dict() | stored)
-                return list(node.sampler(10, 2))
+                return list(node.sampler(10, 2, seed=seed))
 
         # Never edit these claims: of ten samples, in epoch 1, the blocks 3, 5 and 8 are free.
         rest = self.start(work, {"claims": [[10, 1, "2d7"]]})()
         self.assertEqual((len(rest), len(set(rest))), (3, 3))
         others = self.start(work, {"claims": [[10, 1, "128"]]})()
         self.assertEqual(sorted(rest + others), list(range(10)))
+        # Without a tag, they hold for any seed.
+        for tag, count in ([], 3), ([7], 3), ([8], 20):
+            self.assertEqual(len(self.start(work, {"claims": [[10, 1, "2d7", *tag]]}, 7)()), count)
 
     def test_the_ranks_of_a_host_divide_its_samples_and_stop_together(self):
         def work(worker):
@@ -257,13 +273,14 @@ class Callbacks:
         def work(me):
             def pace(node, model):
                 if len(model.seen.losses) == 6:
-                    tell(f"made-{me}", node._latest_status().claims[ROWS].blocks)
+                    tell(f"made-{me}", node._latest_status().claims[ROWS, 0].blocks)
                     wait_for(node, lambda: os.path.exists("made-1"))
                     node.stop()
 
             def begin(node, share=starling._callback.share_epochs):
                 def heard():
-                    claims, file = node._latest_status().claims.get(ROWS), self.folder / "made-0"
+                    claims = node._latest_status().claims.get((ROWS, 0))
+                    file = self.folder / "made-0"
                     return file.exists() and claims and claims.blocks == int(file.read_bytes())
 
                 wait_for(node, lambda: me == 0 or heard())

@@ -163,7 +163,8 @@ class InSlices(Job):
             host, rank = divmod(worker, 2)
             model = wrapped(kind, wide(), f"{kind}-{shares_node}-{host}", rank)
             start, summed, read = whole(model), [], parameter_check.range_of
-            with attach(*((host, 2) if shares_node else (worker, 4)), model, None, PAIRWISE) as node:
+            place = (host, 2) if shares_node else (worker, 4)
+            with attach(*place, model, None, PAIRWISE) as node:
                 for parameter in model.parameters():
                     parameter.data.add_(8 * host)
                 node.after_step()

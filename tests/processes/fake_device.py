@@ -2,8 +2,8 @@
 
 Each stream, and the host, has a vector clock. Two accesses to the same memory, of which one writes,
 must be ordered by a stream, an event or a blocking call; else they would race on a real device.
-It also counts what blocks each thread, and keeps a virtual time: gpu.now is that of this thread, and
-a stream is busy `until` some time. Each call takes LAUNCH seconds of its thread.
+It also counts what blocks each thread, and keeps a virtual time: gpu.now is that of this thread,
+and a stream is busy `until` some time. Each call takes LAUNCH seconds of its thread.
 """
 
 import collections

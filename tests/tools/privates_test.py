@@ -12,11 +12,12 @@ FILES = [*sorted(PACKAGE.glob("_torch/**/*.py")),
 # PyTorch and Python have no public name for these.
 FOREIGN = {"_parameters", "_buffers", "_non_persistent_buffers_set", "_version", "_schedulers",
            "_LRScheduler", "_optimizer_step_post_hooks", "_get_default_store", "_getframe",
-           "_initial_step"}
+           "_initial_step", "_replace"}
 # Nor has Lightning, whose loop a callback must move after a join, and whose files it must renew.
 FOREIGN |= {"_restarting", "_batches_that_stepped", "_data_fetcher", "_combined_loader",
             "_logger_connector", "_monitor_candidates", "_last_global_step_saved",
-            "_save_checkpoint", "_save_none_monitor_checkpoint", "_save_last_checkpoint"}
+            "_save_checkpoint", "_save_none_monitor_checkpoint", "_save_last_checkpoint",
+            "_sampler"}
 # Nor has Trainer for its sums of losses, which a join would falsify.
 FOREIGN |= {"_globalstep_last_logged", "_initial_global_step", "_total_loss_scalar", "_tr_loss"}
 

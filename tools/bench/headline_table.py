@@ -57,10 +57,10 @@ def real_size(shares: Pair, steps_per_pass: float) -> str:
 
 def tuning(steps: int, losses: Pair, share: float) -> str:
     """share: of the time."""
-    return row(f"a full fine-tuning of distilgpt2 on 2 hosts, with {steps} steps each",
-               "one host alone", [
-                   Finding(losses[0] / losses[1], f"a loss of {losses[0]:.3f}, not {losses[1]:.3f}"),
-                   Finding(1 / (1 - share), f"mixing takes {100 * share:.0f} % of the time")])
+    task = f"a full fine-tuning of distilgpt2 on 2 hosts, with {steps} steps each"
+    return row(task, "one host alone", [
+        Finding(losses[0] / losses[1], f"a loss of {losses[0]:.3f} instead of {losses[1]:.3f}"),
+        Finding(1 / (1 - share), f"mixing takes {100 * share:.0f} % of the time")])
 
 
 def slowdown(calm: Training, troubled: Training) -> str:

@@ -54,13 +54,14 @@ def run(words: list[str]) -> int:
     add("--seeds", metavar="N", type=int, nargs="+", default=[1, 2, 3], help="default: 1 2 3")
     given = parser.parse_args(words)
     if given.steps < 1 or min(given.paces) != 1 or min(given.passes, default=0) < 0:
-        parser.error("--steps needs a number from 1 on, --passes from 0 on, and the least pace is 1")
+        parser.error("--steps needs a number from 1 on, --passes from 0 on, and one pace is 1")
     given.data = given.data.resolve()
     jobs.require_torch()
     rows = {kind: train(kind, 0, given) for kind in given.beside
             if kind == "alone" or max(given.paces) == 1}
     gain = mean(rows["alone"], "loss") - mean(rows["ddp"], "loss") if len(rows) == 2 else 0
-    rows |= {f"slices, {count or 'default'}": train("slices", count, given) for count in given.passes}
+    rows |= {f"slices, {count or 'default'}": train("slices", count, given)
+             for count in given.passes}
     print(f"{header()}\n\n| way | validation loss | each seed | gain | pass | time |\n"
           "|---|---:|---:|---:|---:|---:|")
     for title, runs in rows.items():

@@ -113,7 +113,8 @@ class Words:
         return model(batch, labels=batch).loss
 
     def validation_loss(self, model: Any) -> float:
-        return statistics.fmean(float(model(one, labels=one).loss) for one in self._checked[:, None])
+        return statistics.fmean(float(model(one, labels=one).loss) for one in
+                                self._checked.split(1))
 
 
 TASKS: dict[str, Any] = {"transformer": Letters, "cnn": Images, "distilgpt2": Words}

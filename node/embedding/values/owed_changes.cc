@@ -103,10 +103,11 @@ std::optional<ValueRange> OwedChanges::first(std::uint64_t from) const {
 
 // The node need not wait for the sums.
 void OwedChanges::add_to(std::byte* values, ValueRange range) {
-  std::unique_lock lock(mutex_);
-  const Pieces pieces = cut_out(range);
-  lock.unlock();
-  add_pieces(values, range.begin, 1, pieces);
+  const auto taken = [&] {
+    const std::lock_guard lock(mutex_);
+    return cut_out(range);
+  };
+  add_pieces(values, range.begin, 1, taken());
 }
 
 }  // namespace starling::embedding

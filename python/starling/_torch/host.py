@@ -34,6 +34,7 @@ from .mixing.step import Step
 from .mixing.user_metrics import Metrics
 from .mixing.vector_layout import carries_all, vector_of
 from .node_api import NodeApi
+from .optimizers.training_state import Training
 from .ranks.replica import Replica
 from .ranks.rpc import RankRpc
 from .tensors.flat import Flat, Role, Slot
@@ -194,6 +195,12 @@ class Host:
 
     def claim(self, claims: Claims) -> None:
         self._status.claim(claims)
+
+    def tell_first_batch(self, checksum: int) -> None:
+        self._status.tell_first_batch(checksum)
+
+    def latest_training(self) -> Training:
+        return self._models[-1].training
 
     def offer_state(self) -> None:
         self._collectives.flush_steps()

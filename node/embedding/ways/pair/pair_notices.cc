@@ -10,7 +10,7 @@ namespace starling::embedding {
 namespace {
 constexpr std::uint64_t kLastPosition = std::uint64_t{1} << 62;
 constexpr double kLongestPatience_s = 3600;
-// Offers and requests together. The next one is announced while one travels, so the line stays busy.
+// Offers and requests together. The next one is announced while one travels, so no line idles.
 constexpr std::size_t kMostOpen = 3;
 }  // namespace
 

@@ -11,8 +11,8 @@ namespace starling::embedding {
 
 namespace {
 
-// In mixes: how long values count as fresh, and how long a notice waits for such values. Over a long
-// link, nothing arrives sooner than its round trips, so they add to the first one.
+// In mixes: how long values count as fresh, and how long a notice waits for such values. Over a
+// long link, nothing arrives sooner than its round trips, so they add to the first one.
 constexpr double kFreshMixes = 3, kMostFreshMixes = 32;
 constexpr int kPatience = 3;
 constexpr Instant kLeastPatience = std::chrono::milliseconds(20);  // for the scheduler

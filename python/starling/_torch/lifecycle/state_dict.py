@@ -5,7 +5,8 @@ node.state_dict() returns plain values and tensors. Format 2 has these keys:
     format, steps   2, and the steps of the optimizer
     progress        of the job; format 1 lacks it, and counts as `steps` of each node
     token           only in an open job: its fingerprint; version 0.4.0 has not saved it
-    claims          only with node.sampler(): size, epoch and claimed blocks of each (sampler.py)
+    claims          only with node.sampler(): size, epoch, claimed blocks and tag of each; version
+                    0.5.0 has saved no tag (sampler.py)
     rhythm          the MixSchedule: every, fragments, the next mix, the steps since the last one
     layout          a checksum of the shapes of all tensors, and of which ones are trained
     method          the codec and the outer optimizer

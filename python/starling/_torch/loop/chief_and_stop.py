@@ -19,11 +19,13 @@ from typing import Any, cast
 
 from ..._library_rules import Capabilities
 from ..._notes import Note
+from ..log import say
 from ..node_api import NodeApi
 from ..optimizers.training_state import Training
-from .sampler import Claims, merged
+from .sampler import Claims, Key, merged
 
 _LOOK_SECONDS = 0.05  # between two looks at the notes, unless a call needs the latest ones
+_TOLD_SAMPLERS = 2  # a note has room for no more
 
 
 @dataclasses.dataclass(frozen=True)
@@ -34,7 +36,7 @@ class JobStatus:
     is_stopping: bool = False
     evaluates: bool = False  # this host has no optimizer, and the weight 0
     progress: tuple[int, int] = (0, 0)  # after the step before, and after the latest one
-    claims: Mapping[int, Claims] = dataclasses.field(default_factory=dict)  # by their size
+    claims: Mapping[Key, Claims] = dataclasses.field(default_factory=dict)
 
 
 def chief_of(notes: Mapping[int, Note], members: list[int]) -> int | None:
@@ -60,6 +62,8 @@ class StatusTracker:
         self._status, self._is_final, self._looked = JobStatus(), False, -math.inf
         self._id: int | None = None
         self._since = self._term = 0
+        self._told: list[Key] = []  # the samplers in the note, from the latest claim on
+        self._first_batch: int | None = None  # until another host has had the same
 
     def _change(self, **fields: Any) -> None:
         self._status = dataclasses.replace(self._status, **fields)
@@ -83,7 +87,24 @@ class StatusTracker:
     def claim(self, claims: Claims) -> None:
         self._can.require_means("sampler()")
         self._change(claims=merged(self._status.claims, [claims]))
-        self._api.notes().tell(claims=self._status.claims[claims.size].as_list())
+        others = [key for key in self._told if key != claims.key]
+        self._told = [claims.key, *others][:_TOLD_SAMPLERS]
+        self._api.notes().tell(claims=[self._status.claims[key].as_note() for key in self._told])
+
+    def tell_first_batch(self, checksum: int) -> None:
+        if self._can.means:
+            self._first_batch = checksum
+            self._api.notes().tell(batch=checksum)
+
+    def _name_equal_batches(self, notes: Mapping[int, Note]) -> None:
+        node, own = self._api.node, self._first_batch
+        twins = [id for id in node.members
+                 if id != node.id and notes.get(id, {}).get("batch") == own]
+        if twins:
+            self._first_batch = None
+            say(f"node {twins[0]} has begun with the same batch as this host, so they probably "
+                "read the same data in the same order. Give a stream or a sampler of your own "
+                "another seed or another shard on each host")
 
     def claims(self) -> Iterable[Claims]:
         """For a checkpoint. It includes those that the other ranks have not heard of yet."""
@@ -112,6 +133,8 @@ class StatusTracker:
         notes = self._api.notes().hear().notes if has_notes else {}
         if any("stop" in note for note in notes.values()):
             self.stop()
+        if self._first_batch is not None:
+            self._name_equal_batches(notes)
         own = {"since": self._since, "term": self._term or None, "idle": None if trains else 1}
         notes[me] = {key: value for key, value in own.items() if value is not None}
         is_chief = chief_of(notes, node.members) == me
@@ -119,6 +142,6 @@ class StatusTracker:
         self._term = (self._term or latest + 1) if is_chief and has_notes else 0
         if has_notes:
             self._api.notes().tell(**own | {"term": self._term or None})
-        heard = (Claims.of_list(note["claims"]) for note in notes.values() if "claims" in note)
+        heard = (Claims.of_note(one) for note in notes.values() for one in note.get("claims", ()))
         self._change(is_chief=is_chief, evaluates=not (trains or self._training.optimizers),
                      claims=merged(self._status.claims, heard))

@@ -11,13 +11,14 @@ only those, unless the program allows more.
 import random
 import sys
 import zlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 import torch
 
 from ..._job import seed_of
 from ..log import say
+from ..tensors.access import bytes_of, local
 
 _LIBRARIES = {"torch", "accelerate", "transformers", "lightning", "lightning_fabric",
               "pytorch_lightning"}
@@ -36,6 +37,17 @@ def reseed(seed: int) -> None:
     random.seed(seed_of(seed, random.getrandbits(64)))
     if numpy := sys.modules.get("numpy"):
         numpy.random.seed(seed_of(seed, int(numpy.random.randint(1 << 31))))
+
+
+def checksum_of_batch(batch: Any) -> int | None:
+    """None: it has no tensor."""
+    if isinstance(batch, torch.Tensor):
+        is_dense = batch.layout == torch.strided and not (batch.is_meta or batch.is_nested)
+        return zlib.crc32(bytes_of(local(batch)).numpy()) if is_dense else None
+    items = batch.values() if isinstance(batch, Mapping) else \
+        batch if isinstance(batch, (list, tuple)) else ()
+    sums = [one for one in map(checksum_of_batch, items) if one is not None]
+    return zlib.crc32(repr(sums).encode()) if sums else None
 
 
 def samplers_in(loader: Any) -> list[Any]:

@@ -14,7 +14,7 @@ from ..optimizers.training_state import Training
 from ..ranks.replica import Replica
 from .chief_and_stop import JobStatus
 from .data_order import reseed
-from .sampler import Claims, EpochSampler
+from .sampler import Claims, EpochSampler, OwnSamplers
 
 _IDLE_PASSES = 10  # of steps(), before the first step
 
@@ -31,6 +31,7 @@ class LoopMethods:
 
     _replica: Replica
     _training: Training
+    _samplers: OwnSamplers | None = None
     _has_reseeded = False
     _steps_before_pass = _passes_without_step = 0
     if TYPE_CHECKING:  # those of the node
@@ -138,7 +139,7 @@ class LoopMethods:
 
         size    of the data set, which must be the same on all hosts
         epochs  may be math.inf
-        seed    of the order; equal on all hosts
+        seed    of the order; equal on all hosts. Two data sets of one size need two seeds
         rank    among the `ranks` that divide the samples of this host; by default all its ranks do
         Errors  Refused
         """
@@ -153,8 +154,9 @@ class LoopMethods:
         if self._replica.has_peers:
             raise Refused("the ranks of DDP have a node each, and would get unequal numbers of "
                           "samples; call starling.torch.hide_other_hosts() first")
+        self._samplers = self._samplers or OwnSamplers()
         return EpochSampler(int(size), epochs, seed, (rank, ranks), self.seed, self._latest_status,
-                            self._claim)
+                            self._claim, self._samplers)
 
     def _latest_status(self) -> JobStatus:
         return self._job_status

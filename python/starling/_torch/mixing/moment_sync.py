@@ -73,7 +73,8 @@ class _WithMoments(MomentSync):
         if self._steps and self._moments.exist():
             return True
         if self._steps:
-            self._say_once("the optimizer has no exp_avg_sq in the shapes of the parameters")
+            self._say_once("the optimizer has no exp_avg_sq in the shapes of the parameters, or "
+                           "has entries in its state that Adam lacks")
         return False
 
 
@@ -153,11 +154,15 @@ class MomentGossip(_WithMoments):
         sent, size = self._node.stats()["bytes_sent"], self._moments.size
         self._bytes_at_message = min(self._bytes_at_message, sent)
         paid = (sent - self._bytes_at_message) // _MODEL_BYTES_PER_BYTE // _BYTES_PER_MOMENT
-        count = min(int(self._owed), paid - _HEAD.size, CHUNK, size - self._begin)
+        count = min(int(self._owed), paid - _HEAD.size - self._moments.flags, CHUNK,
+                    size - self._begin)
         if count >= min(size - self._begin, _LEAST_MESSAGE):
             self._packed = self._begin, self._moments.read(self._begin, count)
             self._begin, self._bytes_at_message = (self._begin + count) % size, sent
             self._owed -= count
+
+    def _mean_of(self, values: torch.Tensor) -> float:
+        return float(values[:-self._moments.flags].float().mean().item())
 
     def _message(self) -> torch.Tensor | None:
         """A neighbor call takes only floats, so each byte of the head is one bfloat16."""
@@ -165,7 +170,7 @@ class MomentGossip(_WithMoments):
         if packed is None:
             return None
         values, weight = packed[1](), self._model.weight
-        if not math.isfinite(mean := values.float().mean().item()):
+        if not math.isfinite(mean := self._mean_of(values)):
             return None
         self._usual = max(mean, self._usual * (1 - len(values) / self._moments.size / 2))
         head = _HEAD.pack(self._random.getrandbits(32), packed[0], min(weight, 1 / TINY))
@@ -182,5 +187,5 @@ class MomentGossip(_WithMoments):
             head, values = torch.frombuffer(memory, dtype=torch.bfloat16).tensor_split([_HEAD.size])
             serial, begin, weight = _HEAD.unpack(bytes(head.to(torch.uint8).tolist()))
             is_new, self._serials[message.id] = serial != self._serials.get(message.id), serial
-            if is_new and weight and values.float().mean().item() <= _FAR * self._usual:
+            if is_new and weight and self._mean_of(values) <= _FAR * self._usual:
                 self._moments.blend(values, begin, weight / (weight + own_weight))

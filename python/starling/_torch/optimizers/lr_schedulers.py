@@ -4,8 +4,9 @@ A program may move a scheduler after each step, after each epoch, or by a metric
 Starling which, so a Pace watches each scheduler during the first steps.
 """
 
+import copy
 import warnings
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from torch.optim import lr_scheduler
@@ -49,6 +50,23 @@ def moves_by_count(scheduler: Any) -> bool:
     scheduler = getattr(scheduler, "scheduler", scheduler)  # inside the wrapper of Accelerate
     return isinstance(scheduler, SCHEDULERS) \
         and not isinstance(scheduler, lr_scheduler.ReduceLROnPlateau)
+
+
+def own_schedules(optimizers: Any) -> Callable[[], None]:
+    """Returns a function that brings back the present schedulers and rates, unless one needs a
+    metric: such a scheduler could never catch up with the others."""
+    def restore() -> None:
+        for scheduler, state in states:
+            scheduler.load_state_dict(state)
+        for optimizer, groups in zip(own, settings):
+            for group, before in zip(optimizer.param_groups, groups):
+                group.update(before)
+
+    own = [*map(unwrapped, optimizers if isinstance(optimizers, (list, tuple)) else [optimizers])]
+    schedulers = schedulers_of(own)
+    states = [(one, copy.deepcopy(one.state_dict())) for one in schedulers]
+    settings = [[{**group} for group in optimizer.param_groups] for optimizer in own]
+    return restore if all(map(moves_by_count, schedulers)) else lambda: None
 
 
 def position_of(scheduler: Any) -> int:

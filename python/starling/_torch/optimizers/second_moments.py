@@ -4,7 +4,11 @@ A process that has made few steps has a second moment that is too small, by the 
 With beta = 0.999, that is 0.1 after 100 steps. Adam corrects for it. So that hosts with different
 counts can share their moments, read() divides by this factor, and blend() multiplies.
 
-To share the state of a further optimizer, extend _decay_in() and moment_of().
+Only a state that has nothing but the entries of Adam or RMSprop is understood. Any other entry may
+depend on the moment: centered RMSprop subtracts the square of its mean gradient, and the difference
+could become negative. A host may lack the moment of one tensor, because it has 8 bits or another
+optimizer. So a *flag* for each tensor follows the values, and a mean of both counts only the hosts
+that have it.
 """
 
 import itertools
@@ -20,23 +24,26 @@ from .training_state import Training
 
 FIRST_MOMENT = 1 << 32  # the moment of a slot has the number of that slot, plus this
 _OF_ADAM, _OF_RMSPROP = "exp_avg_sq", "square_avg"
+_UNDERSTOOD = {_OF_ADAM: {"step", "exp_avg", "max_exp_avg_sq", "mu_product", _OF_ADAM},
+               _OF_RMSPROP: {"step", "momentum_buffer", _OF_RMSPROP}}
+_LEAST_FLAG = 1e-3  # a host without a weight has a tiny one
 
 
 def _decay_in(optimizer: Any, group: dict[str, Any]) -> float | None:
     """The beta of the second moment. None: this optimizer has no second moment."""
     if isinstance(optimizer, torch.optim.RMSprop):
-        return float(group["alpha"])
+        return None if group.get("centered") else float(group["alpha"])
     is_like_adam = "eps" in group and len(group.get("betas") or ()) > 1
     return float(group["betas"][1]) if is_like_adam else None
 
 
 def moment_of(parameter: torch.Tensor, optimizers: Sequence[Any]) -> Any:
-    """The second moment of a parameter. None before its first gradient, and for a moment that has 8
-    bits or another shape."""
+    """The second moment of a parameter. None before its first gradient, for a moment that has 8
+    bits or another shape, and in a state that is not understood."""
     for optimizer in optimizers:
         entries = getattr(optimizer, "state", {}).get(parameter) or {}
-        is_rmsprop = isinstance(optimizer, torch.optim.RMSprop)
-        moment = entries.get(_OF_RMSPROP if is_rmsprop else _OF_ADAM)
+        name = _OF_RMSPROP if isinstance(optimizer, torch.optim.RMSprop) else _OF_ADAM
+        moment = entries.get(name) if entries.keys() <= _UNDERSTOOD[name] else None
         if isinstance(moment, torch.Tensor) and moment.shape == parameter.shape \
                 and local(moment).__class__ is local(parameter).__class__ \
                 and (moment.is_floating_point() or moment.is_complex()):
@@ -52,13 +59,15 @@ class _MomentSlot(Slot):
 class SecondMoments:
     """The moments have the order of the trained parameters. A missing one reads as zeros.
 
+    flags  their count
     decay  the fastest of any group; None: the optimizers have no second moment
     """
 
     def __init__(self, slots: Sequence[Slot], training: Training) -> None:
         self._slots = [slot for slot in slots if slot.role is Role.TRAINED]
         self._flat, self._training, self._copier = Flat(self._slots), training, PinnedCopier()
-        self.size = self._flat.size
+        self.size, self.flags = self._flat.size, len(self._slots)
+        self._numbers = {slot: k for k, slot in enumerate(self._slots)}
         is_double = any(slot.real_type == torch.float64 for slot in self._slots)
         self._dtype = torch.float64 if is_double else torch.float32
         decays = (_decay_in(optimizer, group) for optimizer in training.optimizers
@@ -91,27 +100,33 @@ class SecondMoments:
             self._counter, self._ahead = step, float(step) - self._training.steps
         return max(self._training.steps + self._ahead, 1.0)
 
-    def _runs(self, begin: int, count: int) -> Iterator[tuple[Flat, int, slice]]:
-        """Splits a range into runs of moments that exist. Each has a Flat, the index of its first
-        value in that Flat, and its place in the range."""
+    def _runs(self, begin: int, count: int,
+              flags: Sequence[float]) -> Iterator[tuple[Flat, int, slice, float]]:
+        """Splits a range into runs of moments that exist, and have one flag. Each has a Flat, the
+        index of its first value in that Flat, its place in the range, and that flag."""
+        def flag_of(piece: tuple[Any, ...]) -> float:
+            return 0.0 if piece[1] is None else flags[self._numbers[piece[0]]]
+
         pieces = ((slot, moment_of(slot.source(), self._training.optimizers), inside, place)
                   for slot, inside, place in self._flat.pieces(begin, count))
-        for exists, run in itertools.groupby(pieces, lambda piece: piece[1] is not None):
+        for flag, run in itertools.groupby(pieces, flag_of):
             slots, moments, insides, places = zip(*run)
-            if exists:
+            if flag > _LEAST_FLAG:
                 yield (Flat(list(map(_MomentSlot, slots, moments))), insides[0].start,
-                       slice(places[0].start, places[-1].stop))
+                       slice(places[0].start, places[-1].stop), flag)
 
     def are_on_device(self) -> bool:
         """Whether read() only queues copies on a GPU. Shards are gathered at once instead."""
         return is_on_device(self._flat) and not self._flat.is_distributed
 
     def read(self, begin: int, count: int) -> Callable[[], torch.Tensor]:
-        """Returns a function that gives these values as bfloat16. Only that function waits for a
-        GPU."""
+        """Returns a function that gives these values and all flags as bfloat16. Only that function
+        waits for a GPU."""
         values, factor = torch.zeros(count, dtype=self._dtype, device="cpu"), self._correction()
-        downloads = []
-        for flat, first, place in self._runs(begin, count):
+        downloads, flags = [], [0.0] * self.flags
+        for flat, first, place, _ in self._runs(begin, count, [1.0] * self.flags):
+            for slot, _, _ in self._flat.pieces(begin + place.start, place.stop - place.start):
+                flags[self._numbers[slot]] = 1.0
             if self.are_on_device():
                 downloads.append((list(packed(flat, first, values[place])), values[place], first))
             else:
@@ -120,12 +135,14 @@ class SecondMoments:
         def result() -> torch.Tensor:
             for download in downloads:
                 self._copier.download(*download)
-            return values.div_(factor).to(torch.bfloat16)
+            return torch.cat([values.div_(factor).to(torch.bfloat16),
+                              values.new_tensor(flags, dtype=torch.bfloat16)])
 
         return result
 
     def blend(self, values: torch.Tensor, begin: int, fraction: float) -> None:
-        """Moves the moments from `begin` on this fraction of the way to the values."""
-        wide = values.to(self._dtype).mul_(self._correction())
-        for flat, first, place in self._runs(begin, len(wide)):
-            self._copier.write(flat, wide[place], first, fraction=fraction)
+        """Moves the moments from `begin` on this fraction of the way to the values, which end with
+        the flags."""
+        wide, factor = values[:-self.flags].to(self._dtype), self._correction()
+        for flat, first, place, flag in self._runs(begin, len(wide), values[-self.flags:].tolist()):
+            self._copier.write(flat, wide[place].mul_(factor / flag), first, fraction=fraction)

@@ -59,6 +59,7 @@ class Training:
 
     def hook(self, after_step: Callable[[], None]) -> None:
         """Calls the function after each step of the last optimizer."""
+        self._after_step = after_step
         for optimizer in self.optimizers:
             after = after_step if optimizer is self.optimizers[-1] else lambda: None
             self._unhooks.append(hook(optimizer, self._before_step, after))
@@ -68,6 +69,17 @@ class Training:
     def unhook(self) -> None:
         while self._unhooks:
             self._unhooks.pop()()
+
+    def replace(self, optimizer: Any) -> None:
+        """A framework has begun again with a new optimizer, which now continues the old one."""
+        (old,), new = self.optimizers, unwrapped(optimizer)
+        if new is not old:
+            self.unhook()
+            load_optimizer(new, state_of(old))
+            self.optimizers, self._paces, self.has_stepped = [new], None, False
+            for by_id in (self._followers, self._rewound, self._missed, self._ends):
+                by_id.clear()
+            self.hook(self._after_step)
 
     def note_step(self) -> None:
         self.steps += 1

@@ -1,0 +1,102 @@
+"""Makes the epochs of a framework those of the job, for the callbacks with share_epochs.
+
+A framework plans for one host: an epoch has so many batches, and the training so many steps. Hosts
+with other batches plan other numbers, so no count of steps can tell them where the job is. The
+claimed samples can (sampler.py). So the loader of each host ends when the job has read its epoch,
+and a *position* converts the samples of the others into steps of this host:
+
+    1,000 samples, a batch of 10; this host has made 20 steps, and the others have read 300 samples
+    position = 20 + 300 / 10 = 50, of 100 steps per epoch
+
+For a host that is alone, this is its count of steps, so it trains as it would without Starling.
+"""
+
+import collections
+import itertools
+import math
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import torch
+
+from ... import Refused
+from .data_order import samplers_in
+from .sampler import EpochSampler
+
+
+def _batch_sampler_in(loaders: Sequence[Any], ranks: int) -> Any:
+    """Errors: Refused."""
+    data = torch.utils.data
+    owners = [one for loader in loaders for one in samplers_in(loader)
+              if isinstance(one, data.BatchSampler) and hasattr(one, "sampler")]
+    if len(owners) == 1 and isinstance(owners[0].sampler, SharedEpochs):  # of an earlier training
+        owners[0].sampler = owners[0].sampler.replaced
+    old: Any = owners[0].sampler if len(owners) == 1 else None
+    replicas = getattr(old, "num_replicas", 1)
+    wrapped = getattr(getattr(old, "dataset", None), "_sampler", old)  # by Lightning, for DDP
+    plain = (data.RandomSampler, data.SequentialSampler, data.DistributedSampler)
+    if not (isinstance(old, plain) and isinstance(wrapped, plain)) or replicas > ranks \
+            or len(old) < len(loaders[0].dataset) // replicas:
+        raise Refused("share_epochs needs one loader with batches, whose sampler is a plain one of "
+                      "PyTorch over the whole data set; for another sampler or a stream, pass "
+                      "`total` instead")
+    return owners[0]
+
+
+class SharedEpochs:
+    """Takes the place of the sampler in a loader. Each iteration lasts for one epoch of the job.
+
+    is_endless  an iteration has its full length instead, and goes on into the next epoch
+    """
+
+    def __init__(self, sampler: EpochSampler, size: int) -> None:
+        self.sampler, self.size, self.is_endless = sampler, size, False
+        self.replaced: Any = None
+        self._length = self._batch = self._least_batch = 1
+        self._rest: Iterator[int] | None = None  # of the present epoch
+        self._ahead: collections.deque[int] = collections.deque()
+        self._given = 0  # in this iteration
+
+    def replace_sampler_of(self, owner: Any) -> None:
+        self._length, self._batch = len(owner.sampler), owner.batch_size
+        self._least_batch = owner.batch_size if owner.drop_last else 1
+        self.replaced, owner.sampler = owner.sampler, self
+
+    def __len__(self) -> int:
+        return self._length
+
+    def __iter__(self) -> Iterator[int]:
+        self._given = 0
+        if self._rest is None:  # any indices that are left have not filled a batch
+            self._rest = self.sampler.one_epoch()
+            self._ahead.clear()
+        while self._given < self._length and self._has(self._given + 1):
+            self._given += 1
+            yield self._ahead.popleft()
+        self._has(self._given + 1)  # to notice the end of the epoch
+
+    def _has(self, count: int) -> bool:
+        """Whether this iteration can have so many indices."""
+        while self._rest is not None and self._given + len(self._ahead) < count:
+            before = len(self._ahead)
+            self._ahead.extend(itertools.islice(self._rest, 1))
+            if len(self._ahead) == before:
+                goes_on = self.is_endless and not self.sampler.is_over()
+                self._rest = self.sampler.one_epoch() if goes_on else None
+        return self._given + len(self._ahead) >= count
+
+    def ends_after(self, batches: int) -> bool:
+        """Whether this iteration has no further batch."""
+        return not self._has(batches * self._batch + self._least_batch)
+
+
+def share_epochs(node: Any, loaders: Sequence[Any], ranks: int, epochs: float = math.inf,
+                 earlier: SharedEpochs | None = None) -> SharedEpochs:
+    """Replaces the sampler in the loader of a framework. Errors: Refused."""
+    owner = _batch_sampler_in(loaders, ranks)
+    old, size = owner.sampler, len(loaders[0].dataset)
+    if earlier is None or earlier.size != size:
+        earlier = SharedEpochs(node.sampler(size, epochs, rank=getattr(old, "rank", 0),
+                                            ranks=getattr(old, "num_replicas", 1)), size)
+    earlier.replace_sampler_of(owner)
+    return earlier

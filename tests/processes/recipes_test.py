@@ -1,0 +1,337 @@
+#!/usr/bin/env python3
+"""Drawn recipes for Trainer and Lightning. The oracle is the same recipe without Starling."""
+
+import collections
+import contextlib
+import logging
+import math
+import multiprocessing
+import os
+import pathlib
+import random
+import signal
+import time
+import types
+import unittest
+import warnings
+from unittest import mock
+
+import torch_environment
+
+torch_environment.enter()
+
+import starling  # noqa: E402 (in the Python that has torch)
+import torch  # noqa: E402
+from frameworks_test import LIGHTNING, require  # noqa: E402
+from harness import label, until  # noqa: E402
+from starling._torch.loop.shared_epochs import share_epochs  # noqa: E402
+from torch.utils import data  # noqa: E402
+from torch_jobs import Job, place, refusal  # noqa: E402
+
+ROWS, EPOCHS, RATE = 240, 4, 0.01
+PAUSE = 0.004  # seconds per batch, in which the hosts hear of each other's claims
+
+
+def drawn(seed):
+    pick = random.Random(seed).choice
+    recipe = types.SimpleNamespace(
+        batches=pick([[6], [6, 6], [6, 6], [6, 15], [15, 4]]), accumulation=pick([1, 1, 2, 3]),
+        data=pick(["shuffled"] * 4 + ["in order"] * 2 + ["weighted", "stream"]),
+        plan=pick(["epochs"] * 3 + ["steps"]), schedule=pick(["step", "epoch"]),
+        duties=pick(["epoch", "epoch", "steps"]), drops_last=pick([False, False, True]),
+        event=pick([None, None, "early stop", "sigterm"]),
+        mode=pick(["pairwise", "pairwise", "bsp"]))
+    if recipe.plan == "steps" or recipe.duties == "steps":  # else a step means different things
+        recipe.batches = recipe.batches[:1] * len(recipe.batches)
+    recipe.duties = "epoch" if recipe.event == "early stop" else recipe.duties
+    return recipe
+
+
+class Stream(data.IterableDataset):
+    def __iter__(self):
+        return ({"row": row} for row in range(ROWS))
+
+
+class Model(torch.nn.Linear):
+    """Its validation loss never improves."""
+
+    def __init__(self, host):
+        super().__init__(1, 1)
+        self.host = host
+
+    def forward(self, row, return_loss=True):
+        if self.training:
+            self.host.note_batch(row.tolist())
+        else:
+            self.host.validations += 1
+        return {"loss": super().forward(torch.ones(1)).square().sum() * self.training + 1}
+
+
+class Host:
+    """One process of a recipe, and what it has seen. options: None for the oracle."""
+
+    def __init__(self, recipe, me, options, resumes=False):
+        self.recipe, self.me, self.options, self.resumes = recipe, me, options, resumes
+        self.rows, self.rates, self.progress, self.validations, self.saves = [], [], [], 0, set()
+        self.batch, self.folder = recipe.batches[me], f"host-{me}-{options is None}"
+        self.per_epoch = math.ceil(ROWS / self.batch / recipe.accumulation)
+        self.steps = EPOCHS * self.per_epoch if recipe.plan == "steps" or recipe.data == "stream" \
+            else -1
+        self.callbacks, self.optimizer, self.pace = [], None, lambda rows: None
+
+    def note_batch(self, rows):
+        self.rows += rows
+        self.rates.append(self.optimizer().param_groups[0]["lr"])
+        if self.options is not None:
+            self.progress.append(self.callbacks[0].node.progress)
+            self.pace(rows)
+
+    def loader_options(self):
+        rows = [{"row": row} for row in range(ROWS)]
+        sampler = data.WeightedRandomSampler([1, 2] * (ROWS // 2), ROWS)
+        return {"stream": {"dataset": Stream()}, "weighted": {"dataset": rows, "sampler": sampler},
+                "shuffled": {"dataset": rows, "shuffle": True},
+                "in order": {"dataset": rows}}[self.recipe.data]
+
+    def result(self):
+        return types.SimpleNamespace(rows=self.rows, rates=self.rates, progress=self.progress,
+                                     validations=self.validations, saves=len(self.saves))
+
+
+def with_trainer(host):
+    import transformers
+
+    class Saves(transformers.TrainerCallback):
+        def on_save(self, args, state, control, **_):
+            host.saves.add(state.global_step)
+
+    class Trainer(transformers.Trainer):
+        def _get_train_sampler(self, *given):
+            return loader.get("sampler") or super()._get_train_sampler(*given)
+
+    recipe, loader = host.recipe, host.loader_options()
+    transformers.logging.set_verbosity_error()
+    stops = recipe.event == "early stop"
+    arguments = transformers.TrainingArguments(
+        host.folder, num_train_epochs=EPOCHS, max_steps=host.steps, learning_rate=RATE,
+        per_device_train_batch_size=host.batch, gradient_accumulation_steps=recipe.accumulation,
+        lr_scheduler_type="linear" if recipe.schedule == "step" else "cosine",
+        eval_strategy=recipe.duties, save_strategy=recipe.duties, eval_steps=10, save_steps=10,
+        dataloader_drop_last=recipe.drops_last, metric_for_best_model="loss" if stops else None,
+        per_device_eval_batch_size=1, enable_jit_checkpoint=recipe.event == "sigterm", use_cpu=True,
+        report_to=[], disable_tqdm=True, logging_strategy="no", save_total_limit=2,
+        **({"train_sampling_strategy": "sequential"} if recipe.data == "in order" else {}))
+    if host.options is not None:
+        host.callbacks.append(starling.transformers.StarlingCallback(**host.options))
+    trainer = Trainer(Model(host), arguments, train_dataset=loader["dataset"],
+                      eval_dataset=[{"row": 0}], callbacks=[*host.callbacks, Saves()]
+                      + [transformers.EarlyStoppingCallback(1)] * stops)
+    for callback in trainer.callback_handler.callbacks:
+        if manager := getattr(callback, "jit_manager", None):
+            manager.kill_wait = 0
+    trainer.remove_callback(transformers.PrinterCallback)
+    host.optimizer = lambda: trainer.optimizer
+    trainer.train(resume_from_checkpoint=host.resumes or None)
+
+
+def with_lightning(host):
+    from lightning import pytorch as lightning
+
+    class Module(lightning.LightningModule):
+        def __init__(self):
+            super().__init__()
+            self.model = Model(host)
+
+        def training_step(self, batch, _):
+            return self.model(**batch)
+
+        def validation_step(self, batch, _):
+            self.log("loss", self.model(**batch)["loss"], batch_size=1)
+
+        def on_save_checkpoint(self, _):
+            host.saves.add(self.global_step)
+
+        def configure_optimizers(self):
+            optimizer = torch.optim.SGD(self.parameters(), RATE)
+            length = {"step": self.trainer.estimated_stepping_batches, "epoch": EPOCHS}[
+                recipe.schedule]
+            scheduler = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, length)
+            return [optimizer], [{"scheduler": scheduler, "interval": recipe.schedule}]
+
+    recipe = host.recipe
+    logging.getLogger("lightning.pytorch").setLevel(logging.ERROR)
+    warnings.filterwarnings("ignore", module="lightning")
+    if host.options is not None:
+        host.callbacks.append(starling.lightning.StarlingCallback(**host.options))
+    keeper = lightning.callbacks.ModelCheckpoint(
+        host.folder, save_last=True, save_on_exception=True,
+        every_n_train_steps=10 if recipe.duties == "steps" else None)
+    stops = recipe.event == "early stop"
+    stoppers = [lightning.callbacks.EarlyStopping("loss", patience=1)] * stops
+    trainer = lightning.Trainer(
+        max_epochs=EPOCHS if host.steps < 0 else -1, max_steps=host.steps, accelerator="cpu",
+        accumulate_grad_batches=recipe.accumulation, callbacks=[*host.callbacks, keeper, *stoppers],
+        logger=False, enable_progress_bar=False, enable_model_summary=False, num_sanity_val_steps=0)
+    host.optimizer = lambda: trainer.optimizers[0]
+    loader = data.DataLoader(batch_size=host.batch, drop_last=recipe.drops_last,
+                             **host.loader_options())
+    with contextlib.suppress(SystemExit):  # after SIGTERM
+        trainer.fit(Module(), loader, data.DataLoader([{"row": 0}]),
+                    ckpt_path=f"{host.folder}/last.ckpt" if host.resumes else None)
+
+
+class Recipes:
+    def run_job(self, recipe, resumes=False):
+        """A host makes no batch while another has read fewer rows, so load does not matter."""
+        def work(me):
+            def pace(rows):
+                read[me] += len(rows)
+                if recipe.event == "sigterm" and not resumes and sum(read) > 1.4 * ROWS \
+                        and not signaled:
+                    signaled.append(os.kill(os.getpid(), signal.SIGTERM))
+                deadline = time.monotonic() + 0.2  # the other one may wait in a mix, or have ended
+                time.sleep(PAUSE)
+                while read[me] - len(rows) > min(read) and time.monotonic() < deadline \
+                        and recipe.mode != "bsp":
+                    time.sleep(0.001)
+
+            options = place(me, hosts, {"shared.synchrony.mode": recipe.mode,
+                                        "shared.topology.kind": "path"})
+            host, signaled = Host(recipe, me, {"share_epochs": True, **options}, resumes), []
+            host.pace = pace
+            try:
+                self.framework(host)
+            except starling.Refused as error:
+                return str(error)
+            return host.result()
+
+        hosts = len(recipe.batches)
+        read = multiprocessing.get_context("fork").RawArray("i", hosts)
+        return self.run_all(hosts, work)
+
+    def check(self, recipe):
+        def oracle():
+            self.framework(host := Host(recipe, 0, None))
+            return host.result()
+
+        hosts = self.run_job(recipe)
+        if recipe.data in ("weighted", "stream"):
+            return [self.assertIn("pass `total` instead", text) for text in hosts]
+        expected, lives = self.start(oracle)(), [[host] for host in hosts]
+        if recipe.event == "sigterm":
+            for life, later in zip(lives, self.run_job(recipe, resumes=True)):
+                life.append(later)
+                self.assertAlmostEqual(later.progress[0], max(one.progress[-1] for one in hosts),
+                                       delta=2 + 2 * len(hosts))
+        rows = collections.Counter(row for life in lives for part in life for row in part.rows)
+        # At the end of an epoch, each host may have a short step. A restart loses what is loaded.
+        step = max(recipe.batches) * recipe.accumulation
+        is_exact = len(hosts) == 1 and recipe.event != "sigterm"
+        short_steps = len(hosts) * (EPOCHS if recipe.drops_last or recipe.plan == "steps" else 1)
+        self.assertAlmostEqual(rows.total(), len(expected.rows),
+                               delta=0 if is_exact else 0.03 * rows.total() + short_steps * step)
+        self.assertLessEqual(max(rows.values()), math.ceil(len(expected.rows) / ROWS) + 2)
+        for life in lives:
+            tolerance = 1e-9 if is_exact else 0.15 * RATE
+            self.assertAlmostEqual(life[-1].rates[-1], expected.rates[-1], delta=tolerance)
+            if recipe.duties == "epoch":
+                slack = not is_exact and (recipe.event == "sigterm" or recipe.plan == "steps")
+                for name in "validations", "saves":
+                    self.assertAlmostEqual(sum(getattr(part, name) for part in life),
+                                           getattr(expected, name), delta=slack, msg=name)
+        if recipe.duties == "steps":  # each host counts its own, and saves at its end
+            self.assertAlmostEqual(sum(part.saves for life in lives for part in life),
+                                   expected.saves, delta=sum(map(len, lives)) * (not is_exact))
+
+    def check_seeds(self, seeds):
+        for seed in seeds:
+            with self.subTest(seed=seed, **vars(drawn(seed))):
+                self.setUp()
+                self.check(drawn(seed))
+
+    def test_a_few(self):
+        self.check_seeds(range(3))
+
+    @label("slow")
+    def test_many(self):
+        self.check_seeds(range(3, int(os.environ.get("STARLING_SEEDS", 40))))
+
+    def test_hosts_that_read_the_same_stream_are_told(self):
+        def work(me, has_own_seed):
+            def pace(_):
+                pathlib.Path(f"began-{me}").touch()
+                until(lambda: os.path.exists(f"began-{1 - me}"), 60, "the other host")
+                time.sleep(0.01)
+
+            Stream.__iter__ = lambda _: ({"row": row} for row in random.Random(
+                me * has_own_seed).sample(range(ROWS), ROWS))
+            host = Host(recipe, me, {"total": 60, **place(me, 2)})
+            host.pace = pace
+            with self.assertLogs("starling") as logs:
+                logging.getLogger("starling").warning("assertLogs() needs one line")
+                self.framework(host)
+            return sum("the same batch" in line for line in logs.output)
+
+        recipe = types.SimpleNamespace(**vars(drawn(0)) | dict(
+            data="stream", batches=[6, 6], accumulation=1, event=None, duties="epoch"))
+        for has_own_seed in False, True:
+            self.setUp()
+            self.assertEqual(self.run_all(2, work, has_own_seed), [not has_own_seed] * 2)
+
+
+class Trainer(Recipes, Job):
+    framework = staticmethod(with_trainer)
+
+    def setUp(self):
+        super().setUp()
+        require("transformers.trainer", "starling.transformers")
+
+    def test_it_may_begin_again_with_a_smaller_batch_and_stays_in_its_job(self):
+        def work(me):
+            import transformers
+
+            class Small(torch.nn.Linear):
+                def forward(self, x):
+                    rates.append(trainer.optimizer.param_groups[0]["lr"])
+                    if me and len(rates) > 5 and len(x) > 8:
+                        raise RuntimeError("CUDA out of memory.")
+                    return {"loss": super().forward(x).square().mean()}
+
+            arguments = transformers.TrainingArguments(
+                f"host-{me}", per_device_train_batch_size=9, auto_find_batch_size=True,
+                max_steps=40, use_cpu=True, save_strategy="no", report_to=[], disable_tqdm=True)
+            callback, rates = starling.transformers.StarlingCallback(total=40, **place(me, 2)), []
+            rows = [{"x": torch.randn(4)} for _ in range(400)]
+            trainer = transformers.Trainer(Small(4, 1), arguments, train_dataset=rows,
+                                           callbacks=[callback])
+            trainer.remove_callback(transformers.PrinterCallback)
+            trainer.train()
+            self.assertEqual(rates, sorted(rates, reverse=True))
+            return trainer.state.global_step, len(rates), trainer.model.weight.tolist()
+
+        (steps, calls, model), other = self.run_all(2, work)
+        self.assertEqual(other, (steps, calls + 1, model))
+
+
+class Lightning(Recipes, Job):
+    framework = staticmethod(with_lightning)
+
+    def setUp(self):
+        super().setUp()
+        require(*LIGHTNING)
+
+    def test_the_wrapper_of_ddp_hides_no_weighted_sampler(self):
+        from lightning.pytorch.overrides.distributed import DistributedSamplerWrapper
+
+        def loader_with(sampler):
+            wrapped = DistributedSamplerWrapper(sampler, num_replicas=2, rank=0)
+            return [data.DataLoader(range(ROWS), 4, sampler=wrapped)]
+
+        weighted = loader_with(data.WeightedRandomSampler([1] * ROWS, ROWS))
+        self.assertIn("a plain one", refusal(share_epochs, mock.Mock(), weighted, 2))
+        plain = loader_with(data.RandomSampler(range(ROWS)))
+        self.assertEqual(len(share_epochs(mock.Mock(), plain, 2)), ROWS / 2)
+
+
+if __name__ == "__main__":
+    unittest.main()
