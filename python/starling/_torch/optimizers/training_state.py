@@ -77,8 +77,7 @@ class Training:
             self.unhook()
             load_optimizer(new, state_of(old))
             self.optimizers, self._paces, self.has_stepped = [new], None, False
-            for by_id in (self._followers, self._rewound, self._missed, self._ends):
-                by_id.clear()
+            self._followers, self._rewound, self._missed, self._ends = set(), set(), {}, {}
             self.hook(self._after_step)
 
     def note_step(self) -> None:
