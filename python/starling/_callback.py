@@ -162,18 +162,22 @@ class CallbackRun:
         """Between two epochs: whether the job has no further one."""
         return bool(self.epochs and self.epochs.sampler.is_over())
 
-    def change_order(self, loaders: Sequence[Any], *, has_own_generator: bool = False) -> None:
+    def change_order(self, loaders: Sequence[Any], epoch: int, *,
+                     has_own_generator: bool = False) -> None:
+        """epoch: that of the framework. A checkpoint from the end of a job has no claims."""
         if self._shares_epochs:
-            self._share_epochs(loaders)
+            self._share_epochs(loaders, epoch)
             self.order.has_changed = True
         self.order.change(loaders, has_own_generator=has_own_generator)
 
-    def _share_epochs(self, loaders: Sequence[Any]) -> None:
+    def _share_epochs(self, loaders: Sequence[Any], epoch: int) -> None:
         node, earlier, planned = self.node, self.epochs, self._planned_epochs
         self.epochs = share_epochs(node, loaders, self._ranks,
                                    math.ceil(planned) if planned else math.inf, earlier)
         if self.epochs is earlier:
             return
+        if not self.has_moved:
+            self.epochs.sampler.skip_to(epoch)
         self._steps_at_sharing = node.optimizer_steps
         if planned and self.has_moved and not earlier:  # the count may be of a host with more steps
             self._steps_at_sharing = node.optimizer_steps = min(node.optimizer_steps,

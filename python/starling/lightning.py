@@ -135,8 +135,8 @@ class StarlingCallback(Callback):
     reseed  True: each process gets its own seed in the global generators and in the samplers.
             False: all seeds stay. None: as True with `total` or in an open job. Otherwise only the
             shuffling samplers of PyTorch and the frameworks get one, and a warning says so.
-    share_epochs  all hosts together read each sample once per epoch, as with node.sampler(), and an
-            epoch of Trainer is one of the job. Without `total`, its plan holds for the job.
+    share_epochs  all hosts together read each sample once per epoch, as with node.sampler(). The
+            epochs of Trainer are then those of the job, and so are its max_steps without `total`.
     node    the result of attach(), once the training has begun. It has is_chief, passed() and
             stop(), which ends the training on all hosts.
 
@@ -204,7 +204,7 @@ class StarlingCallback(Callback):
 
     def _change_order(self, trainer: Any, run: CallbackRun) -> None:
         self._loaders = trainer.fit_loop._combined_loader
-        run.change_order(self._loaders.flattened)
+        run.change_order(self._loaders.flattened, trainer.current_epoch)
         if run.epochs:
             run.epochs.is_endless = not _reads_whole_epochs(trainer)
 
@@ -241,14 +241,18 @@ class StarlingCallback(Callback):
         trainer.should_stop |= self._run.has_read_all()
 
     def _follow_epoch(self, trainer: Any, epochs: SharedEpochs) -> None:
-        """Lightning validates, and moves its schedulers, only after the batch that it takes for the
-        last one of an epoch."""
+        """Lightning validates, and moves its schedulers, only after certain batches of an epoch. So
+        when the job has reached such a batch, the present one gets its number."""
         if self._batches == 1 and epochs.sampler.epoch != trainer.current_epoch:
             _skip_epochs(trainer, epochs.sampler.epoch - trainer.current_epoch)
             self._advance_by_epoch(trainer)
+        made = trainer.fit_loop.epoch_loop.batch_progress.current.ready
+        length, interval = trainer.num_training_batches, trainer.val_check_batch or math.inf
+        of_job = self._batches + epochs.sampler.share_of_others() * length
         if epochs.ends_after(self._batches):
-            made = trainer.fit_loop.epoch_loop.batch_progress.current.ready
-            _shorten_epoch(trainer, trainer.num_training_batches - made)
+            _shorten_epoch(trainer, length - made)
+        elif interval < length and made + -made % interval <= min(of_job, length - 1):
+            _shorten_epoch(trainer, -made % interval)
 
     def on_train_batch_start(self, trainer: Any, module: Any, batch: Any, *_: Any) -> None:
         assert self._run

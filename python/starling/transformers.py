@@ -77,8 +77,8 @@ class StarlingCallback(TrainerCallback):
     reseed  True: each process gets its own seed in the global generators and in the samplers.
             False: all seeds stay. None: as True with `total` or in an open job. Otherwise only the
             shuffling samplers of PyTorch and the frameworks get one, and a warning says so.
-    share_epochs  all hosts together read each sample once per epoch, as with node.sampler(), and an
-            epoch of Trainer is one of the job. Without `total`, its plan holds for the job.
+    share_epochs  all hosts together read each sample once per epoch, as with node.sampler(). The
+            epochs of Trainer are then those of the job, and so are its max_steps without `total`.
     node    the result of attach(), once the training has begun. It has is_chief, passed() and
             stop(), which ends the training on all hosts.
 
@@ -120,7 +120,7 @@ class StarlingCallback(TrainerCallback):
         self._run, self.node = run, run.node
         if run.order.reseeds:  # Trainer may still restore the global generators from its checkpoint
             reseed(run.order.seed)
-        run.change_order([parts["train_dataloader"]], has_own_generator=run.has_moved)
+        run.change_order([parts["train_dataloader"]], self._epochs, has_own_generator=run.has_moved)
         has_moved = state.global_step != self.node.optimizer_steps
         self._losses = _Losses(self.node.optimizer_steps) if has_moved else None
         state.global_step = self.node.optimizer_steps
@@ -165,6 +165,9 @@ class StarlingCallback(TrainerCallback):
         self._run.follow(parts["lr_scheduler"])
 
     def on_step_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
+        if self._run and self._run.epochs and not self._run.epochs.is_endless:
+            sampler, own = self._run.epochs.sampler, state.epoch % 1 or 1.0
+            state.epoch = sampler.epoch + min(own + sampler.share_of_others(), 1.0)
         if self._run and self._run.is_done():  # as Trainer does at max_steps
             self._end_training(args, state, control)
 

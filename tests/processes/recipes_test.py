@@ -43,8 +43,15 @@ def drawn(seed):
         mode=pick(["pairwise", "pairwise", "bsp"]))
     if recipe.plan == "steps" or recipe.duties == "steps":  # else a step means different things
         recipe.batches = recipe.batches[:1] * len(recipe.batches)
+    recipe.checks = 1.0 if recipe.event else pick([1.0, 0.5, 0.7])  # Lightning's val_check_interval
     recipe.duties = "epoch" if recipe.event == "early stop" else recipe.duties
     return recipe
+
+
+def plain_recipe(**changes):
+    return types.SimpleNamespace(**dict(
+        batches=[6, 6], accumulation=1, data="shuffled", plan="epochs", schedule="step", checks=1.0,
+        duties="epoch", drops_last=False, event=None, mode="pairwise") | changes)
 
 
 class Stream(data.IterableDataset):
@@ -149,7 +156,8 @@ def with_lightning(host):
             self.log("loss", self.model(**batch)["loss"], batch_size=1)
 
         def on_save_checkpoint(self, _):
-            host.saves.add(self.global_step)
+            if host.options is None or host.callbacks[0]._run or self.trainer.interrupted:
+                host.saves.add(self.global_step)  # but not the last model, after close()
 
         def configure_optimizers(self):
             optimizer = torch.optim.SGD(self.parameters(), RATE)
@@ -171,7 +179,8 @@ def with_lightning(host):
     trainer = lightning.Trainer(
         max_epochs=EPOCHS if host.steps < 0 else -1, max_steps=host.steps, accelerator="cpu",
         accumulate_grad_batches=recipe.accumulation, callbacks=[*host.callbacks, keeper, *stoppers],
-        logger=False, enable_progress_bar=False, enable_model_summary=False, num_sanity_val_steps=0)
+        logger=False, enable_progress_bar=False, enable_model_summary=False, num_sanity_val_steps=0,
+        val_check_interval=1.0 if recipe.data == "stream" else recipe.checks)
     host.optimizer = lambda: trainer.optimizers[0]
     loader = data.DataLoader(batch_size=host.batch, drop_last=recipe.drops_last,
                              **host.loader_options())
@@ -272,8 +281,7 @@ class Recipes:
                 self.framework(host)
             return sum("the same batch" in line for line in logs.output)
 
-        recipe = types.SimpleNamespace(**vars(drawn(0)) | dict(
-            data="stream", batches=[6, 6], accumulation=1, event=None, duties="epoch"))
+        recipe = plain_recipe(data="stream")
         for has_own_seed in False, True:
             self.setUp()
             self.assertEqual(self.run_all(2, work, has_own_seed), [not has_own_seed] * 2)
@@ -285,6 +293,14 @@ class Trainer(Recipes, Job):
     def setUp(self):
         super().setUp()
         require("transformers.trainer", "starling.transformers")
+
+    def test_the_loader_of_several_ranks_is_a_plain_one(self):
+        from accelerate.data_loader import prepare_data_loader
+
+        loader = prepare_data_loader(data.DataLoader(range(ROWS), 4, shuffle=True), num_processes=2,
+                                     process_index=0, use_seedable_sampler=True)
+        epochs = share_epochs(mock.Mock(), [loader], 2)
+        self.assertIs(loader.batch_sampler.batch_sampler.sampler, epochs)
 
     def test_it_may_begin_again_with_a_smaller_batch_and_stays_in_its_job(self):
         def work(me):
@@ -320,8 +336,26 @@ class Lightning(Recipes, Job):
         super().setUp()
         require(*LIGHTNING)
 
+    def test_a_finished_job_continues_with_more_epochs(self):
+        def work(epochs):
+            global EPOCHS
+            EPOCHS = epochs
+            keys = {"shared.synchrony.mode": "pairwise", "shared.topology.kind": "path"}
+            host = Host(recipe, 0, {"share_epochs": True, **place(0, 1, keys)}, epochs > 2)
+            with_lightning(host)
+            return sorted(host.rows)
+
+        recipe = plain_recipe(batches=[40])
+        self.assertEqual(self.start(work, 2)(), sorted([*range(ROWS)] * 2))
+        self.assertEqual(self.start(work, 3)(), [*range(ROWS)])
+
+    def test_validations_inside_an_epoch_follow_the_job(self):
+        for checks in 0.5, 0.7:
+            self.setUp()
+            self.check(plain_recipe(batches=[6, 15], checks=checks))
+
     def test_the_wrapper_of_ddp_hides_no_weighted_sampler(self):
-        from lightning.pytorch.overrides.distributed import DistributedSamplerWrapper
+        from lightning.fabric.utilities.distributed import DistributedSamplerWrapper
 
         def loader_with(sampler):
             wrapped = DistributedSamplerWrapper(sampler, num_replicas=2, rank=0)

@@ -19,7 +19,7 @@ constexpr Instant kLeastPatience = std::chrono::milliseconds(20);  // for the sc
 constexpr int kMostRefusals = 4;  // then the sweep goes on without a transfer
 
 // A transfer should be short enough to arrive fresh, and long enough to keep the line busy.
-constexpr double kMixesPerTransfer = 1, kRoundTripsPerTransfer = 2, kLeastTransfer_s = 0.02;
+constexpr double kMixesPerTransfer = 1.5, kRoundTripsPerTransfer = 2, kLeastTransfer_s = 0.02;
 constexpr std::uint64_t kFirstLength = 1 << 16, kLeastLength = 1 << 12;  // values
 constexpr double kLargestGrowth = 8;
 

@@ -115,7 +115,8 @@ class EpochSampler(torch.utils.data.Sampler):
         self._size, self._epochs, self._seed, self._share = size, epochs, seed, share
         self._look, self._claim, self._siblings = look, claim, siblings
         self._count = min(size, _MOST_BLOCKS)
-        self._claims, self._own_blocks = Claims(size, tag=seed % _TAGS), 0
+        self._claims = Claims(size, tag=seed % _TAGS)
+        self._own_blocks = self._own_in_epoch = 0  # that this sampler has claimed
         self._random = random.Random(own_seed)  # so all ranks of a host choose the same blocks
         self._indices = self._share_of_rank(self._of_all_epochs())
         siblings.add(self._claims.key)
@@ -156,13 +157,16 @@ class EpochSampler(torch.utils.data.Sampler):
         size, count = self._size, self._count
         generator = torch.Generator().manual_seed(seed_of(self._seed, epoch))
         order = torch.randperm(size, generator=generator, device="cpu")
+        self._own_in_epoch = 0
         while not (status := self._hear()).is_stopping and self._open_epoch() == epoch:
             taken = self._claims.blocks if self._claims.epoch == epoch else 0
             block = self._random.choice([k for k in range(count) if not taken >> k & 1])
             self._claims = self._claims._replace(epoch=epoch, blocks=taken | 1 << block)
             self._siblings.note_claim(self, self._claims.key, status.claims)
             self._claim(self._claims)
-            self.epoch, self._own_blocks = epoch, self._own_blocks + 1
+            self.epoch = epoch
+            self._own_blocks += 1
+            self._own_in_epoch += 1
             yield from order[size * block // count:size * (block + 1) // count].tolist()
 
     # --- for shared_epochs.py
@@ -171,6 +175,12 @@ class EpochSampler(torch.utils.data.Sampler):
         """The epochs that the job has read."""
         self._hear()
         return self._open_epoch()
+
+    def skip_to(self, epoch: int) -> None:
+        """The job has read so many epochs, although no claim may say so."""
+        if epoch > self._claims.epoch:
+            self._claims = self._claims._replace(epoch=epoch, blocks=0)
+            self._claim(self._claims)
 
     def is_over(self) -> bool:
         return bool(self._hear().is_stopping) or self._open_epoch() >= self._epochs
@@ -185,3 +195,10 @@ class EpochSampler(torch.utils.data.Sampler):
         self._hear()
         blocks = self._claims.blocks.bit_count() - self._own_blocks
         return (self._claims.epoch * self._count + blocks) / self._count
+
+    def share_of_others(self) -> float:
+        """The same for the epoch of the latest index."""
+        self._hear()
+        is_open = self._claims.epoch == self.epoch
+        blocks = self._claims.blocks.bit_count() if is_open else self._count
+        return (blocks - self._own_in_epoch) / self._count

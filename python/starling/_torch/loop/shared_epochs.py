@@ -28,7 +28,8 @@ def _batch_sampler_in(loaders: Sequence[Any], ranks: int) -> Any:
     """Errors: Refused."""
     data = torch.utils.data
     owners = [one for loader in loaders for one in samplers_in(loader)
-              if isinstance(one, data.BatchSampler) and hasattr(one, "sampler")]
+              if isinstance(one, data.BatchSampler) and hasattr(one, "sampler")
+              and not hasattr(one, "batch_sampler")]  # Accelerate wraps it for several ranks
     if len(owners) == 1 and isinstance(owners[0].sampler, SharedEpochs):  # of an earlier training
         owners[0].sampler = owners[0].sampler.replaced
     old: Any = owners[0].sampler if len(owners) == 1 else None
