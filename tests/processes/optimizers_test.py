@@ -16,6 +16,7 @@ from harness import label, scratch  # noqa: E402
 from torch_jobs import Job, attach, values  # noqa: E402
 
 STEPS, SAMPLE = 120, 2
+ALONE = {"shared.topology.kind": "path"}
 PAIRWISE = {"shared.synchrony.mode": "pairwise"}
 
 
@@ -91,8 +92,7 @@ class Optimizers(Job):
                 return None
 
         def alone(case):
-            keys = {"shared.topology.kind": "path"}
-            return trained(case, 0, lambda *both: attach(0, 1, *both, keys))[0]
+            return trained(case, 0, lambda *both: attach(0, 1, *both, ALONE))[0]
 
         def pair(me, case, keys, shares):
             return trained(case, me, lambda *both: attach(me, 2, *both, keys, share_moments=shares))
@@ -105,6 +105,8 @@ class Optimizers(Job):
                     continue
                 checked += 1
                 self.assert_close(self.start(alone, case)(), expected, 0)
+                if case[1] is torch.optim.LBFGS:  # see test_lbfgs_is_named
+                    continue
                 losses = []
                 for keys, shares in ({}, True), ({}, False), (PAIRWISE, True):
                     self.setUp()
@@ -144,14 +146,23 @@ class StatesOfOtherKinds(Job):
         def work(me):
             model = torch.nn.ParameterList([torch.ones(3)])
             optimizer = WithSecondModel(model.parameters())
-            with self.assertWarnsRegex(UserWarning, "second model.*optimizer.eval"), \
-                    attach(me, 2, model, optimizer):
+            with self.assertLogs("starling") as logs, attach(me, 2, model, optimizer):
                 for _ in range(100):
                     model[0].grad = torch.full((3,), 1.0 + me)
                     optimizer.step()
+            self.assertRegex(str(logs.output), "second model.*optimizer.eval")
             return optimizer.state[model[0]]["exp_avg_sq"].mean().item()
 
         torch.testing.assert_close(self.run_all(2, work), [1.0, 4.0], rtol=1e-3, atol=0)
+
+    def test_lbfgs_is_named(self):
+        def work():
+            model = Model(False)
+            with self.assertLogs("starling") as logs:
+                attach(0, 1, model, torch.optim.LBFGS(model.parameters()), ALONE).close()
+            return str(logs.output)
+
+        self.assertIn("may diverge with several hosts", self.start(work)())
 
     def test_a_moment_that_a_host_lacks_has_no_weight(self):
         """Host 1 trains the first tensor with SGD. All squares of gradients are 1, or 9 there."""

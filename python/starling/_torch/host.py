@@ -27,7 +27,7 @@ from .mixing.extra_tensors import ExtraTensors
 from .mixing.moment_sync import MomentGossip, MomentMeans, MomentSync
 from .mixing.progress import Progress
 from .mixing.schedule import MixSchedule
-from .mixing.setting_warnings import check_every, check_outer_momentum
+from .mixing.setting_warnings import check_every, check_optimizers, check_outer_momentum
 from .mixing.slices import Slices, needs_slices
 from .mixing.staging import staging_for
 from .mixing.step import Step
@@ -78,6 +78,7 @@ class Host:
             api.rpc.expect_waits()
         check_outer_momentum(can.momentum, self._overlaps or can.holds_back)
         check_every(schedule.every, can.is_pairwise)
+        check_optimizers(replica.training.optimizers)
         self._collectives = Collectives(api, can, staging, progress, schedule, lambda: first.weight)
         self._models: list[AttachedModel] = []
         first = self._add(replica, schedule, weight, slots, set(carried if can.means else slots),

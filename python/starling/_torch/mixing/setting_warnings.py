@@ -1,6 +1,10 @@
 """Warns about settings of a mix that work, but make the model worse or slow the job down."""
 
 import warnings
+from collections.abc import Sequence
+from typing import Any
+
+import torch
 
 from ..log import say
 
@@ -29,6 +33,12 @@ def check_every(every: int, is_pairwise: bool) -> None:
     if is_pairwise and every > _MOST_PAIRWISE_EVERY:
         say(f"every={every} makes the model worse: pairwise gossip averages with one neighbor, and "
             "a mix late. It waits for nobody, so use every=1; slow_links=True saves bytes")
+
+
+def check_optimizers(optimizers: Sequence[Any]) -> None:
+    if any(isinstance(one, torch.optim.LBFGS) for one in optimizers):
+        say("LBFGS learns the curvature from its own steps, and knows nothing of the mixes between "
+            "them, so it may diverge with several hosts; use an optimizer such as Adam")
 
 
 def name_unequal_every(every: int, fragments: int) -> None:

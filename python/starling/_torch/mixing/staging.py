@@ -244,7 +244,7 @@ class ThreadedStaging(Staging):
         return self._thread is not None and self._thread.is_alive()
 
     def _carry(self, part: range, work: Callable[[float], None], weight: float) -> None:
-        def carry() -> None:
+        def carry(weight: float) -> None:
             try:
                 work(weight)
             except BaseException as error:
@@ -252,7 +252,7 @@ class ThreadedStaging(Staging):
 
         self._choose(part)
         self._pack()
-        self._thread = threading.Thread(target=carry, daemon=True)
+        self._thread = threading.Thread(target=carry, args=(weight,), daemon=True)
         self._thread.start()
 
     def _pack(self) -> None:

@@ -7,6 +7,7 @@ from typing import Any
 
 import torch
 
+from ..log import say
 from ..tensors.access import is_sharded, local
 from .optimizer_state import parameters_of
 
@@ -62,9 +63,10 @@ class MasterWeights:
         self._looks += 1
         if self._suspects and self._looks == 2:
             optimizer, self._suspects = min(self._suspects, key=distances.__getitem__), []
-            warnings.warn(f"starling: {type(optimizer).__name__} "
-                          + (_HAS_SECOND_MODEL if distances[optimizer] else _HAS_MASTERS),
-                          stacklevel=2)
+            if distances[optimizer]:  # the steps may not depend on it
+                say(f"{type(optimizer).__name__} {_HAS_SECOND_MODEL}")
+            else:
+                warnings.warn(f"starling: {type(optimizer).__name__} {_HAS_MASTERS}", stacklevel=2)
 
     @staticmethod
     def _distance_to_copy(optimizer: Any) -> float:
