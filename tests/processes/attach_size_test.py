@@ -249,7 +249,7 @@ class Learning(Hosts):
             gpu, charged, choose = fake_device.gpu, [], NodeApi.next_part
             NodeApi.next_part = lambda *given: charged.append(given[1]) or choose(*given)
             slices.time = mock.Mock(perf_counter=lambda: gpu.now)
-            while model[0].detach().cpu().mean() < 10:  # until results have arrived
+            while model[0].detach().cpu().mean() < 3 + 7 * me:  # so results have arrived
                 for _ in range(10):
                     gpu.default.work(1)
                     gpu.now = gpu.default.until if waits else gpu.now
@@ -271,7 +271,7 @@ class Learning(Hosts):
         def work(me, model, node):
             node._api.weight_by_speed = lambda: measured(9, [9] + [1] * 45)
             self.assertEqual(node._api.weight_by_speed().gain, 9 * 54 / 126)
-            for _ in range(200):
+            for _ in range(500):
                 model[0].data.fill_(1)
                 node.after_step()
                 yield

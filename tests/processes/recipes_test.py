@@ -237,9 +237,12 @@ class Recipes:
         step = max(recipe.batches) * recipe.accumulation
         is_exact = len(hosts) == 1 and recipe.event != "sigterm"
         short_steps = len(hosts) * (EPOCHS if recipe.drops_last or recipe.plan == "steps" else 1)
-        self.assertAlmostEqual(rows.total(), len(expected.rows),
-                               delta=0 if is_exact else 0.03 * rows.total() + short_steps * step)
-        self.assertLessEqual(max(rows.values()), math.ceil(len(expected.rows) / ROWS) + 2)
+        missed = 0 if is_exact else 0.03 * len(expected.rows) + short_steps * step
+        # A host that hears each claim one step late draws a taken row with the chance step / free.
+        twice = (len(hosts) - 1) * EPOCHS * step * math.log(ROWS / step)
+        self.assertGreaterEqual(rows.total(), len(expected.rows) - missed)
+        self.assertLessEqual(rows.total(), len(expected.rows) + missed + twice)
+        self.assertGreaterEqual(len(rows), 0.97 * len(set(expected.rows)))
         for life in lives:
             tolerance = 1e-9 if is_exact else 0.15 * RATE
             self.assertAlmostEqual(life[-1].rates[-1], expected.rates[-1], delta=tolerance)
