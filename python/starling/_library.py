@@ -124,8 +124,6 @@ def _load():
         ("open", node, (ctypes.POINTER(Options), node)),
         ("start", ctypes.c_int, (node, node)),
         ("start_part", ctypes.c_int, (node, node, count, count, weight)),
-        ("next_part", ctypes.c_int,
-         (node, ctypes.c_double, count, ctypes.c_int, *[ctypes.POINTER(count)] * 2)),
         ("next_slice", ctypes.c_int, (node, ctypes.c_double, count, ctypes.c_int, ctypes.c_double,
                                       ctypes.c_double, *[ctypes.POINTER(count)] * 2)),
         ("start_giving", ctypes.c_int, (node, node, count, count, weight)),

@@ -317,6 +317,8 @@ class StarlingCallback(Callback):
             self._keep(state, module)
 
     def _stop(self) -> None:
+        if self._run and self._run.epochs:
+            self._run.epochs.restore_sampler()
         for schedule, frequency in self._schedules:
             schedule.frequency = frequency
         self._run, self._loaders, self._schedules = None, None, []

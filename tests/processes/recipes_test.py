@@ -187,6 +187,7 @@ def with_lightning(host):
     with contextlib.suppress(SystemExit):  # after SIGTERM
         trainer.fit(Module(), loader, data.DataLoader([{"row": 0}]),
                     ckpt_path=f"{host.folder}/last.ckpt" if host.resumes else None)
+    assert sum(len(batch["row"]) for batch in loader) >= ROWS - host.batch, "it serves again"
 
 
 class Recipes:
@@ -242,6 +243,7 @@ class Recipes:
         twice = (len(hosts) - 1) * EPOCHS * step * math.log(ROWS / step)
         self.assertGreaterEqual(rows.total(), len(expected.rows) - missed)
         self.assertLessEqual(rows.total(), len(expected.rows) + missed + twice)
+        self.assertLessEqual(max(rows.values()), math.ceil(len(expected.rows) / ROWS) + 2)
         self.assertGreaterEqual(len(rows), 0.97 * len(set(expected.rows)))
         for life in lives:
             tolerance = 1e-9 if is_exact else 0.15 * RATE

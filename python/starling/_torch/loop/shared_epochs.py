@@ -31,7 +31,7 @@ def _batch_sampler_in(loaders: Sequence[Any], ranks: int) -> Any:
               if isinstance(one, data.BatchSampler) and hasattr(one, "sampler")
               and not hasattr(one, "batch_sampler")]  # Accelerate wraps it for several ranks
     if len(owners) == 1 and isinstance(owners[0].sampler, SharedEpochs):  # of an earlier training
-        owners[0].sampler = owners[0].sampler.replaced
+        owners[0].sampler.restore_sampler()
     old: Any = owners[0].sampler if len(owners) == 1 else None
     replicas = getattr(old, "num_replicas", 1)
     wrapped = getattr(getattr(old, "dataset", None), "_sampler", old)  # by Lightning, for DDP
@@ -52,7 +52,8 @@ class SharedEpochs:
 
     def __init__(self, sampler: EpochSampler, size: int) -> None:
         self.sampler, self.size, self.is_endless = sampler, size, False
-        self.replaced: Any = None
+        self._owner: Any = None  # the batch sampler
+        self._replaced: Any = None
         self._length = self._batch = self._least_batch = 1
         self._rest: Iterator[int] | None = None  # of the present epoch
         self._ahead: collections.deque[int] = collections.deque()
@@ -61,7 +62,11 @@ class SharedEpochs:
     def replace_sampler_of(self, owner: Any) -> None:
         self._length, self._batch = len(owner.sampler), owner.batch_size
         self._least_batch = owner.batch_size if owner.drop_last else 1
-        self.replaced, owner.sampler = owner.sampler, self
+        self._owner, self._replaced, owner.sampler = owner, owner.sampler, self
+
+    def restore_sampler(self) -> None:
+        """After the last epoch, the loader would be empty for any further use."""
+        self._owner.sampler = self._replaced
 
     def __len__(self) -> int:
         return self._length
