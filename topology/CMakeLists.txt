@@ -6,11 +6,11 @@ add_library(starling_topology STATIC
   spectrum/distinct_eigenvalues.cc schedules/laplacian_factors.cc schedules/rate.cc
   schedules/one_way.cc
   weights/barrier.cc weights/edge_flows.cc weights/extreme_pairs.cc weights/fastest.cc
-  weights/surrogate.cc
+  weights/surrogate.cc design.cc
   # These do not.
   diameter.cc digraph.cc generators.cc gossip_time.cc graph.cc mixing_matrix.cc random.cc
-  node_names.cc schedule.cc text.cc utf8.cc
-  drawing/draw.cc drawing/layout.cc drawing/svg.cc
+  design_schedule.cc link_table.cc node_names.cc schedule.cc text.cc utf8.cc
+  drawing/draw.cc drawing/layout.cc drawing/regions.cc drawing/svg.cc
   files/adjacency_list.cc files/adjacency_table.cc files/dense_matrix.cc files/framed_table.cc
   files/matrix_entries.cc
   files/edge_columns.cc files/edge_list.cc files/file_text.cc files/gml.cc files/graph_reader.cc

@@ -22,17 +22,12 @@ std::vector<Busy> busy_machines(const Graph& graph, const Links& links, const Ma
                                 const GossipLoad& load) {
   const NodeId n = graph.nodes();
   std::vector<Busy> busy((n + machines.processes - 1) / machines.processes);
-  const double per_link = load.messages * machines.message_s + load.bytes * machines.byte_s;
   for (NodeId i = 0; i < n; ++i) {
     Busy& own = busy[i / machines.processes];
-    const double work = machines.gossip_s + static_cast<double>(graph.degree(i)) * per_link;
+    const double work = node_work(machines, load, graph.degree(i));
     own.work += work;
     own.largest = std::max(own.largest, work);
-    for (const NodeId j : graph.neighbors(i)) {
-      if (j / machines.processes == i / machines.processes) continue;
-      own.wire += load.bytes / links.bandwidth_of(i, j);
-      if (!machines.full_duplex) own.wire += load.bytes / links.bandwidth_of(j, i);
-    }
+    for (const NodeId j : graph.neighbors(i)) own.wire += wire_time(links, machines, load, i, j);
   }
   return busy;
 }
@@ -65,12 +60,42 @@ std::optional<double> prefix_factor(std::string_view prefix) {
 
 }  // namespace
 
+Graph usable_links(const Links& links) {
+  std::vector<Edge> edges;
+  for (NodeId i = 0; i < links.nodes; ++i)
+    for (NodeId j = i + 1; j < links.nodes; ++j)
+      if (links.connects(i, j)) edges.push_back({i, j});
+  return Graph::from_edges(links.nodes, std::move(edges));
+}
+
+double node_work(const Machines& machines, const GossipLoad& load, std::size_t degree) {
+  const double per_link = load.messages * machines.message_s + load.bytes * machines.byte_s;
+  return machines.gossip_s + static_cast<double>(degree) * per_link;
+}
+
+double wire_time(const Links& links, const Machines& machines, const GossipLoad& load, NodeId from,
+                 NodeId to) {
+  if (!links.connects(from, to)) return HUGE_VAL;
+  if (from / machines.processes == to / machines.processes) return 0;
+  return load.bytes / links.bandwidth_of(from, to) +
+         (machines.full_duplex ? 0 : load.bytes / links.bandwidth_of(to, from));
+}
+
+double busy_time(const GossipLoad& load, double cores_s, double wire_s) {
+  return load.pieces > 1 ? std::max(cores_s, wire_s) : cores_s + wire_s;
+}
+
+double link_period(const Links& links, const GossipLoad& load, Edge link, double both_busy_s) {
+  const double latency = (links.latency_of(link.u, link.v) + links.latency_of(link.v, link.u)) / 2;
+  const double window = 2 * latency * (load.bytes / load.vectors) / load.window;
+  return std::max(latency + both_busy_s / (2 * load.pieces), window);
+}
+
 GossipTime gossip_time(const Graph& graph, const Links& links, const Machines& machines,
                        const GossipLoad& load) {
   const std::vector<Busy> busy = busy_machines(graph, links, machines, load);
   const auto whole = [&](const Busy& own) {
-    const double cores = std::max(own.work / machines.cores, own.largest);
-    return load.pieces > 1 ? std::max(cores, own.wire) : cores + own.wire;
+    return busy_time(load, std::max(own.work / machines.cores, own.largest), own.wire);
   };
   GossipTime time;
   for (const Busy& own : busy) {
@@ -82,10 +107,8 @@ GossipTime gossip_time(const Graph& graph, const Links& links, const Machines& m
     for (const NodeId j : graph.neighbors(i)) {
       const NodeId here = i / machines.processes, there = j / machines.processes;
       if (j < i || here == there) continue;
-      const double latency = (links.latency_of(i, j) + links.latency_of(j, i)) / 2;
-      const double first = (whole(busy[here]) + whole(busy[there])) / (2 * load.pieces);
-      const double window = 2 * latency * (load.bytes / load.vectors) / load.window;
-      time.period = std::max({time.period, latency + first, window});
+      time.period = std::max(
+          time.period, link_period(links, load, {i, j}, whole(busy[here]) + whole(busy[there])));
     }
   return time;
 }

@@ -11,18 +11,24 @@ namespace starling::topology {
 // The network between the nodes: seconds until the first byte arrives, and bytes per second.
 //
 // Shapes    latency_s, bandwidth: one value for all pairs, or n x n row by row: [i, j] from i to j.
+//           A bandwidth of 0 means that the two cannot connect.
 struct Links {
   NodeId nodes = 0;
   std::vector<double> latency_s{0}, bandwidth{1e9};
 
   double latency_of(NodeId i, NodeId j) const { return at(latency_s, i, j); }
   double bandwidth_of(NodeId i, NodeId j) const { return at(bandwidth, i, j); }
+  bool connects(NodeId i, NodeId j) const {
+    return bandwidth_of(i, j) > 0 && bandwidth_of(j, i) > 0;
+  }
 
  private:
   double at(const std::vector<double>& values, NodeId i, NodeId j) const {
     return values.size() == 1 ? values[0] : values[std::size_t{i} * nodes + j];
   }
 };
+
+Graph usable_links(const Links& links);  // all pairs that can connect
 
 // The machines that the nodes run on, all alike: node i runs on machine i / processes.
 struct Machines {
@@ -61,10 +67,19 @@ struct GossipTime {
 // The middle term is the mean weight of the cycle i -> j -> i. If latencies are equal in both
 // directions, no longer cycle has a larger mean. So this is the cycle time of the whole graph, the
 // largest cycle mean of its max-plus matrix. Latency and bandwidth within a machine count as free.
+// The period is infinite if a link cannot connect.
 // Requires  links.nodes = graph.nodes().
 // Source    [BaccelliEtAl1992], chapter 3.
 GossipTime gossip_time(const Graph& graph, const Links& links, const Machines& machines,
                        const GossipLoad& load);
+
+// The terms of that formula: cpu_i, the part of `wire` for one link, `busy`, and the least period
+// of a link whose ends are busy for `both_busy_s` together.
+double node_work(const Machines& machines, const GossipLoad& load, std::size_t degree);
+double wire_time(const Links& links, const Machines& machines, const GossipLoad& load, NodeId from,
+                 NodeId to);
+double busy_time(const GossipLoad& load, double cores_s, double wire_s);
+double link_period(const Links& links, const GossipLoad& load, Edge link, double both_busy_s);
 
 // Reads a matrix of n rows with n values between blanks or commas; "#" begins a comment. The
 // diagonal is ignored ("-" will do). `read` converts one value.

@@ -64,7 +64,7 @@ Panel panel_of(const DirectedMatrix& matrix, bool is_directed) {
 }  // namespace
 
 std::string draw(const MixingMatrix& matrix, std::string_view layout, const std::string& title,
-                 const std::string& weights, NodeNames names) {
+                 const std::string& weights, NodeNames names, const Retouch& retouch) {
   const Graph& graph = matrix.graph;
   require_drawable(layout, graph.nodes(), graph.edges());
   const Spectrum found = spectrum(matrix);
@@ -81,6 +81,7 @@ std::string draw(const MixingMatrix& matrix, std::string_view layout, const std:
   picture.panels = {panel_of(matrix)};
   picture.mode = graph.nodes() > 1 ? slowest_mode(matrix) : std::vector<double>{0};
   picture.names = names;
+  if (retouch) retouch(picture);
   return write_svg(picture);
 }
 
@@ -98,7 +99,8 @@ std::string draw(const DirectedMatrix& matrix, std::string_view layout, const st
   return write_svg(picture);
 }
 
-std::string draw(const Schedule& schedule, std::string_view layout, const std::string& title) {
+std::string draw(const Schedule& schedule, std::string_view layout, const std::string& title,
+                 const Retouch& retouch) {
   const auto period = schedule.period();
   const std::uint64_t shown = std::min(period.value_or(kDrawnRandomRounds), kDrawnRoundsMax);
   std::vector<Panel> panels;
@@ -115,6 +117,7 @@ std::string draw(const Schedule& schedule, std::string_view layout, const std::s
   picture.facts.emplace_back("period", period ? grouped(*period) : "none");
   if (shown != period) picture.facts.emplace_back("rounds shown", grouped(shown));
   picture.panels = std::move(panels);
+  if (retouch) retouch(picture);
   return write_svg(picture);
 }
 

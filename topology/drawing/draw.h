@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -16,17 +17,26 @@ namespace starling::topology {
 inline constexpr NodeId kDrawnNodesMax = 5000;
 inline constexpr std::size_t kDrawnEdgesMax = 50'000;
 
+struct Links;
+struct Picture;
+using Retouch = std::function<void(Picture&)>;  // changes a picture before it is written
+
 // An SVG picture of W on its graph.
 //
 // layout    circle, grid or spring
 // Errors    GraphError for an unknown layout (with the nearest name), for a graph that is too large
 //           or disconnected, and for weights that do not average.
 std::string draw(const MixingMatrix& matrix, std::string_view layout, const std::string& title,
-                 const std::string& weights, NodeNames names = {});
+                 const std::string& weights, NodeNames names = {}, const Retouch& retouch = {});
 std::string draw(const DirectedMatrix& matrix, std::string_view layout, const std::string& title,
                  const std::string& weights, NodeNames names = {});
 // The rounds of one period side by side, but at most 12.
-std::string draw(const Schedule& schedule, std::string_view layout, const std::string& title);
+std::string draw(const Schedule& schedule, std::string_view layout, const std::string& title,
+                 const Retouch& retouch = {});
+
+// Puts the nodes of each region together, and marks the links on which a vector of so many bytes
+// takes long: in proportion, their time is nearer to that of the slowest pair than of the fastest.
+void show_links(Picture& picture, const Links& links, double bytes);
 
 // The layout that shows the structure of a kind: the grid of a grid or torus, the circle of kinds
 // that are built on one.
@@ -65,6 +75,8 @@ struct Panel {
   struct Link {
     NodeId from = 0, to = 0;
     double weight = 0;
+    bool is_slow = false;
+    std::string note = {};  // for its tooltip
   };
   std::vector<Link> links;
   std::vector<double> own;  // the weight that each node keeps
@@ -81,6 +93,7 @@ struct Picture {
   bool is_grid = false;           // bend edges that would cross other nodes
   std::vector<double> mode = {};  // slowest_mode(matrix), or empty
   NodeNames names = {};
+  std::vector<std::vector<NodeId>> regions = {};  // each lies on a circle, in this order
 };
 
 // A self-contained SVG file: no script, font or second file. It follows the reader's preference for

@@ -17,7 +17,8 @@ namespace {
 constexpr double kWidth = 960, kMargin = 56, kHead = 96, kFoot = 92;
 constexpr double kField = kWidth - 2 * kMargin;  // the width of the graph itself
 constexpr double kThinnest = 0.5;                // px
-constexpr NodeId kNumbered = 100;                // larger graphs have no node numbers
+constexpr const char* kSlowStyle = " style=\"stroke: #d98200; stroke-opacity: .85\"";
+constexpr NodeId kNumbered = 100;  // larger graphs have no node numbers
 
 constexpr const char* kStyle = R"(
   .paper { fill: #fcfbf8 }
@@ -91,7 +92,9 @@ Page fit(const Picture& picture, double field) {
   }
   const double across = high.x - low.x, down = high.y - low.y;
   const bool has_text = !picture.names.empty() || picture.panels.size() > 1;
-  const double pad = picture.is_grid || has_text ? 48 : 18;  // for nodes, names and bent edges
+  const double pad = picture.is_grid || has_text || !picture.regions.empty()
+                         ? 48
+                         : 18;  // for nodes, names and bent edges
   const double room = field - 2 * pad;
   const double scale = std::max(across, down) > 0 ? room / std::max(across, down) : 1;
   const double inner = std::max(down * scale, field / 3) + 2 * pad;
@@ -166,13 +169,27 @@ void draw_edges(const Picture& picture, const Panel& panel, const Page& page, co
             "\" stroke-width=\"" + fixed(width, 2) + "\"";
     if (w < 0)
       text += " stroke-dasharray=\"" + fixed(2 * width + 2) + " " + fixed(width + 2) + "\"";
+    if (link.is_slow) text += kSlowStyle;
     if (panel.is_directed) text += " marker-end=\"url(#arrow)\"";
     text += "><title>" + name_in(picture, link.from) + (panel.is_directed ? " to " : " - ") +
             name_in(picture, link.to) + ": weight ";
     append_shortest(text, w);
-    text += "</title></path>\n";
+    text += (link.note.empty() ? "" : ", " + link.note) + "</title></path>\n";
   }
   text += "</g>\n";
+}
+
+// A pale area behind the nodes of each region: their polygon, with a wide and round rim.
+void draw_regions(const Picture& picture, const Page& page, std::string& text) {
+  for (const std::vector<NodeId>& region : picture.regions) {
+    text +=
+        "<path class=\"region\" fill=\"#7d8795\" stroke=\"#7d8795\" opacity=\".16\" "
+        "stroke-linejoin=\"round\" stroke-linecap=\"round\" stroke-width=\"" +
+        fixed(4.4 * page.radius) + "\" d=\"M";
+    for (const NodeId i : region)
+      text += fixed(page.places[i].x) + " " + fixed(page.places[i].y) + " ";
+    text += "Z\"><title>a region: short delays connect these nodes</title></path>\n";
+  }
 }
 
 void draw_nodes(const Picture& picture, const Panel& panel, const Page& page, std::string& text) {
@@ -263,6 +280,14 @@ void draw_width_scale(double y, const Pen& pen, std::string& text) {
   if (two) line(left + kBar, pen.largest, "end");
 }
 
+void draw_slow_key(double y, std::string& text) {
+  constexpr double kHalf = 55;
+  draw_label(kWidth / 2, y - 9, "middle", "a slow link", text);
+  text += "<path class=\"edge key\"" + std::string(kSlowStyle) + " stroke-width=\"4\" d=\"M" +
+          fixed(kWidth / 2 - kHalf) + " " + fixed(y + kBarHeight / 2) + "h" + fixed(2 * kHalf) +
+          "\"/>\n";
+}
+
 Pen pen_for(const Picture& picture, const Page& page) {
   Pen pen{0, HUGE_VAL, 0};
   double crowd = 1;
@@ -327,12 +352,17 @@ std::string write_svg(const Picture& picture) {
               fixed(static_cast<double>(row) * page.height) + ")\">\n";
       draw_label(kMargin, kHead + 20, "start", panel.caption, text);
     }
+    draw_regions(picture, page, text);
     draw_edges(picture, panel, page, pen, text);
     draw_nodes(picture, panel, page, text);
     if (count > 1) text += "</g>\n";
   }
   if (!picture.mode.empty()) draw_color_scale(height - 44, text);
   if (pen.least <= pen.largest) draw_width_scale(height - 44, pen, text);
+  if (std::ranges::any_of(picture.panels, [](const Panel& panel) {
+        return std::ranges::any_of(panel.links, &Panel::Link::is_slow);
+      }))
+    draw_slow_key(height - 44, text);
   return text + "</svg>\n";
 }
 
