@@ -23,6 +23,7 @@
 #include "node/participant/console.h"
 #include "node/participant/hub_host.h"
 #include "node/participant/live_node.h"
+#include "node/participant/measure_links.h"
 #include "node/site_report.h"
 #include "node/status/web_page.h"
 #include "node/transport/zmq_transport.h"
@@ -51,6 +52,7 @@ CliProgram describe() {
   program.versions = {{"CUDA", cuda_module_place()}, {"libzmq", zmq_version()}};
   program.options = config_options();
   for (const CliOption& option : std::vector<CliOption>{
+           {"measure", "FILE", "with check, on all hosts at once: measure all links, as a table"},
            {"id", "I", "the id of this node (default: from srun, mpirun, ...)"},
            {"meet", "DIR", "shared folder in which the nodes find each other"},
            {"sites", "FILE", "the lines that `starling keygen --id` printed at all sites"},
@@ -153,12 +155,17 @@ int body(const Arguments& arguments) {
   // A mistake in these keys shows before the data is loaded, and in --check.
   if (!config.local.web.empty())
     const WebPage checked(config.local.web, config.local.web_token_file);
-  if (arguments.has("check") && is_open(config))
+  const auto table = arguments.value("measure");
+  if ((arguments.has("check") || table) && is_open(config))
     throw ConfigError(
         "--check needs an address book; a host that joins says at once what is wrong");
-  if (arguments.has("check")) return check_node(config, id.number);
+  if (arguments.has("check") && !table) return check_node(config, id.number);
   const std::string meet = arguments.value("meet").value_or("");
   check_meeting(config, meet);
+  if (table) {
+    measure_links(config, id.number, meet, *table);
+    return exit_code(ExitCode::done);
+  }
 
   LiveNodeOptions options;
   options.id = id.number;

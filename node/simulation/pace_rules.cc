@@ -96,7 +96,7 @@ void judge_farewell(const SimOutcome& outcome, const FaultPlan& plan, const Conf
   constexpr double kRedial_s = 10, kTrips = 8, kLeastBandwidth = 1e6;
   const LinkModel& link = plan.link;
   if (plan.may_lose_nodes(config.local.grace) || plan.misconfigured || !outcome.earlier.empty() ||
-      !plan.firewalled.empty() || !link.slow.empty() || !plan.speeds.slow.empty() ||
+      !plan.firewalled.empty() || !link.slow.empty() || link.table || !plan.speeds.slow.empty() ||
       plan.speeds.gradient_s > config.local.grace / 10 ||
       (link.bandwidth > 0 && link.bandwidth < kLeastBandwidth))
     return;

@@ -33,6 +33,7 @@ constexpr const char* kOtherKey = "the handshake has failed";
 constexpr const char* kNoAnswer = "no connection in time";
 constexpr Instant kUntilNextHeartbeat = std::chrono::milliseconds(200);
 constexpr Instant kConnectTimeout = std::chrono::seconds(3);
+constexpr std::size_t kPacketBytes = 1500;  // such a frame does not wait for other connections
 }  // namespace
 
 SimNetwork::SimNetwork(EventQueue& events, const LinkModel& model, std::uint64_t seed, NodeId nodes,
@@ -141,12 +142,20 @@ std::uint64_t SimNetwork::bytes_received(ConnectionId connection) const {
   const Item& next = pipe.items.front();
   const double left_s = std::chrono::duration<double>(next.arrives - events_.now()).count();
   const auto bytes = static_cast<double>(next.bytes());
+  const double rate =
+      model_.table ? bytes / std::chrono::duration<double>(next.arrives - next.leaves).count()
+                   : model_.bandwidth;
   return pipe.delivered_bytes +
-         static_cast<std::uint64_t>(std::clamp(bytes - left_s * model_.bandwidth, 0.0, bytes));
+         (bytes > 0 ? static_cast<std::uint64_t>(std::clamp(bytes - left_s * rate, 0.0, bytes))
+                    : 0);
 }
 
-Instant SimNetwork::draw_delay(const Connection& c, Pipe& pipe) const {
-  const Instant normal = model_.draw(pipe.stream, pipe.lost);
+Instant SimNetwork::draw_delay(Connection& c, int from) const {
+  Pipe& pipe = c.pipes[static_cast<std::size_t>(from)];
+  Instant normal = model_.draw(pipe.stream, pipe.lost);
+  if (model_.table)
+    normal += seconds_of(model_.table->latency_of(c.host[from], c.host[1 - from])) -
+              seconds_of(model_.delay_s);
   const auto slow = model_.slow.find(std::minmax({c.host[0], c.host[1]}));
   if (slow == model_.slow.end()) return normal;
   return Instant(static_cast<std::int64_t>(static_cast<double>(normal.count()) * slow->second));
@@ -155,8 +164,17 @@ Instant SimNetwork::draw_delay(const Connection& c, Pipe& pipe) const {
 void SimNetwork::put(const Shared& c, int from, Item item) {
   Pipe& pipe = c->pipes[static_cast<std::size_t>(from)];
   item.leaves = std::max(events_.now(), pipe.free);
-  pipe.free = item.leaves + seconds_of(static_cast<double>(item.bytes()) / model_.bandwidth);
-  item.arrives = std::max(pipe.last, pipe.free + draw_delay(*c, pipe));
+  const auto bytes = static_cast<double>(item.bytes());
+  const double rate = model_.table ? model_.table->bandwidth_of(c->host[from], c->host[1 - from])
+                                   : model_.bandwidth;
+  const Instant sending = bytes > 0 ? seconds_of(bytes / rate) : Instant(0);
+  pipe.free = item.leaves + sending;
+  if (model_.table) {
+    Instant& card_free = hosts_[c->host[from]].card_free;
+    card_free = std::max(card_free, events_.now()) + sending;
+    if (item.bytes() > kPacketBytes) pipe.free = std::max(pipe.free, card_free);
+  }
+  item.arrives = std::max(pipe.last, pipe.free + draw_delay(*c, from));
   pipe.last = item.arrives;
   pipe.items.push_back(std::move(item));
   counts_.most_queued = std::max(counts_.most_queued, pipe.items.size());
@@ -174,7 +192,7 @@ void SimNetwork::arrive(const Shared& c, int from) {
   if (pipe.items.empty() || pipe.items.front().arrives > events_.now()) return;
   const auto blocked = blocked_.find({c->host[from], c->host[1 - from]});
   if (blocked != blocked_.end() && blocked->second > events_.now()) {
-    pipe.items.front().arrives = blocked->second + draw_delay(*c, pipe);
+    pipe.items.front().arrives = blocked->second + draw_delay(*c, from);
     return schedule(c, from);
   }
   Item item = std::move(pipe.items.front());
@@ -199,7 +217,8 @@ void SimNetwork::deliver(const Shared& c, int from, Item item) {
 void SimNetwork::accept(const Shared& c) {
   Host& host = hosts_[c->host[1]];
   if (c->end[0] == End::closed) return;
-  if (c->end[1] == End::closed || host.unreachable || host.firewalled)
+  if (c->end[1] == End::closed || host.unreachable || host.firewalled ||
+      (model_.table && !model_.table->connects(c->host[0], c->host[1])))
     return events_.at(events_.now() + kConnectTimeout,
                       [this, c] { notify_closed(c, 0, kNoAnswer); });
   if (!host.transport || host.refuses_until > events_.now()) {

@@ -17,7 +17,7 @@
 #include "node/simulation/trace.h"
 #include "node/transport/curve.h"
 #include "node/transport/transport.h"
-#include "topology/graph.h"
+#include "topology/gossip_time.h"
 #include "topology/random.h"
 
 namespace starling::simulation {
@@ -74,7 +74,10 @@ struct LinkModel {
   double retransmit_s = 0.2;      // first timeout; each further one is twice as long
   double retransmit_max_s = 0.6;  // limit for the sum of all timeouts of a frame
   // Between these two nodes (the lower id first), all delays are this many times as long.
-  std::map<std::pair<NodeId, NodeId>, double> slow;
+  std::map<std::pair<NodeId, NodeId>, double> slow = {};
+  // Replaces delay_s and bandwidth, which then hold its worst values. As in gossip_time(), the
+  // connections of a host share its card.
+  std::optional<Links> table = {};
 
   // Draws the delay of one frame after it has left the sender. lost: whether the previous frame
   // was lost; becomes whether this one was.
@@ -158,7 +161,7 @@ class SimNetwork {
   struct Host {
     SimTransport* transport = nullptr;
     bool unreachable = false, firewalled = false;
-    Instant refuses_until{0};
+    Instant refuses_until{0}, card_free{0};
     int key = 0;
   };
 
@@ -167,7 +170,7 @@ class SimNetwork {
   }
   std::pair<Shared, int> find(ConnectionId id) const;
   std::vector<Shared> connections_of(NodeId host) const;  // by ascending number
-  Instant draw_delay(const Connection& c, Pipe& pipe) const;
+  Instant draw_delay(Connection& c, int from) const;
   void put(const Shared& c, int from, Item item);
   void schedule(const Shared& c, int from);
   void arrive(const Shared& c, int from);

@@ -85,18 +85,18 @@ class Launched(unittest.TestCase):
             return False
         return True
 
-    def start(self, config: dict, settings=lambda i: "") -> Process:
+    def start(self, config: dict, settings=lambda i: "", task=None) -> Process:
         config.pop("shared.topology.nodes")  # the number of hosts
         (self.folder / "run.toml").write_text(toml(config), "utf-8")
         lines = [f"127.0.0.{i + 1} {settings(i)}\n" for i in range(HOSTS)]
         (self.folder / "hosts.txt").write_text("# one per line\n" + "".join(lines), "utf-8")
         return self.call("--hosts", self.folder / "hosts.txt", self.folder / "run.toml",
-                         "--out", self.out)
+                         *(task or ("--json", "--out", self.out)))
 
     def call(self, *words) -> Process:
         self.output = self.folder / f"output-{len(self.processes)}"
         with open(self.output, "wb") as output:
-            command = [sys.executable, ROOT / "tools/launch", "--bin", programs(), "--json"]
+            command = [sys.executable, ROOT / "tools/launch", "--bin", programs()]
             return Process([*command, "--ssh", self.ssh, *words], self.processes, stdout=output,
                            stderr=output)
 
@@ -118,7 +118,7 @@ class Launched(unittest.TestCase):
         process.popen.wait()
         before = size()
         until(lambda: size() > before, 100, "a step without the launcher")
-        again = self.call("--attach", self.out)
+        again = self.call("--json", "--attach", self.out)
         until(lambda: "Ctrl-C stops the run" in self.output.read_text("utf-8"), 100, "attached")
         again.signal(signal.SIGINT)
         self.finish(again)
@@ -126,6 +126,11 @@ class Launched(unittest.TestCase):
         self.assertEqual((summary["status"], summary["nodes"]), ("stopped", HOSTS))
         self.assertLess(summary["objective"], 0.6)
         self.assertTrue((self.out / "report.html").is_file())
+
+    def test_measures_the_links(self):
+        text = self.finish(self.start(heart(HOSTS), task=("--measure", self.folder / "links.csv")))
+        self.assertIn("round 1 of 1, from node 1: delay", text)
+        self.assertRegex((self.folder / "links.csv").read_text("utf-8"), r"\n0,1,\d.*\n1,0,\d.*\n$")
 
     def test_a_host_that_cannot_take_part_is_named_before_anything_starts(self):
         files = [DATA / "heart_scale.libsvm"] * HOSTS

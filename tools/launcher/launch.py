@@ -78,11 +78,15 @@ def parse(argv: list[str]) -> argparse.Namespace:
         help="override a key of the configuration")
     add("--attach", metavar="DIR", type=pathlib.Path,
         help="show and collect a run that was launched into DIR")
+    add("--measure", metavar="FILE", type=pathlib.Path,
+        help="start no run, but measure the links between the hosts, as a table")
     add("--ssh", metavar="COMMAND", default=SSH, help="ssh with other options")
     add("--bin", metavar="DIR", type=pathlib.Path, default=PROGRAMS,
         help="folder of the programs (default: those of this Starling)")
     add("--json", action="store_true", help="print the merged summary as JSON")
     given = parser.parse_args(argv)
+    if given.measure and (given.attach or given.out or given.json):
+        raise UsageError("--measure starts no run; remove --attach, --out and --json")
     if given.attach is not None:
         given.out = given.attach
         return given
@@ -145,14 +149,14 @@ def package(program: pathlib.Path, text: str) -> bytes:
     return archive.getvalue()
 
 
-def prepare(host: Host, archive: bytes) -> None:
+def prepare(host: Host, archive: bytes, task: tuple[str, ...] = ("--out", "run")) -> None:
     """Copies the files to a host, and checks there that its node can start."""
     folder = shlex.quote(host.folder)
     first = Host(host.node, host.name, ".", [], host.ssh)
     first.run(f"mkdir -p {folder} && cd {folder} && tar xzf -", archive)
     words = ["--config", "config.toml", "--id", str(host.node)]
     words += [word for setting in host.settings for word in ("--set", setting)]
-    line = shlex.join([*words, "--meet", "meet", "--out", "run"])
+    line = shlex.join([*words, "--meet", "meet", *task])
     script = START.replace("{words}", line.replace("'", "'\\''"))
     check = f'LD_LIBRARY_PATH="$PWD/lib" ./starling-node {shlex.join(words)} --check'
     host.run(f"cat >start && chmod 700 start && {check}", script.encode("utf-8"))
@@ -229,10 +233,31 @@ def fetch(host: Host, out: pathlib.Path) -> None:
             raise RunError(f"{host.name}: cannot fetch the results: {error}") from None
 
 
+def hosts_of(given: argparse.Namespace) -> list[Host]:
+    folder = f"starling-runs/{given.out.absolute().name}-{os.getpid()}"
+    return read_hosts(given.hosts, folder, given.ssh)
+
+
+def measure(given: argparse.Namespace) -> int:
+    """Runs `starling check --measure` on all hosts. Shows the first one, and fetches its table."""
+    if given.measure.is_dir() or not os.access(given.measure.absolute().parent, os.W_OK):
+        raise UsageError(f"--measure: cannot write the file '{given.measure}'")
+    hosts = hosts_of(given)
+    archive = package(find_program(given.bin, "starling-node"), effective_config(given, hosts))
+    print(f"copying {size(len(archive))} to each of {len(hosts)} hosts", file=sys.stderr)
+    on_all(hosts, lambda host: prepare(host, archive, ("--measure", "links.csv")))
+    on_all(hosts, lambda host: host.run("./start"))
+    introduce(hosts)
+    if code := subprocess.call(hosts[0].command(FOLLOW), stdin=subprocess.DEVNULL):
+        return code
+    given.measure.write_bytes(hosts[0].run("cat links.csv"))
+    print(f"written: {given.measure}")
+    return 0
+
+
 def launch(given: argparse.Namespace) -> tuple[list[Host], run_folder.RunFolder]:
     """Starts the run, and records where it is."""
-    folder = f"starling-runs/{given.out.absolute().name}-{os.getpid()}"
-    hosts = read_hosts(given.hosts, folder, given.ssh)
+    hosts = hosts_of(given)
     text = effective_config(given, hosts)
     config = run_folder.parse_config(text)
     out = run_folder.RunFolder(given.out, config)
@@ -260,6 +285,8 @@ def attach(given: argparse.Namespace) -> list[Host]:
 
 
 def run(given: argparse.Namespace) -> int:
+    if given.measure:
+        return measure(given)
     hosts, out = (attach(given), None) if given.attach else launch(given)
     introduce(hosts)
     config = run_folder.parse_config((given.out / "config.toml").read_text(encoding="utf-8"))

@@ -1,7 +1,8 @@
 #include "tools/sim/conditions.h"
 
 #include "node/cli/error.h"
-#include "topology/gossip_time.h"
+#include "node/files/file.h"
+#include "topology/link_table.h"
 
 namespace starling::tools {
 
@@ -11,6 +12,31 @@ constexpr double kGradient_s = 0.01;  // by default: ten times the delay of a li
 // Beyond these, nodes would not even find each other within their limits of time.
 constexpr double kMostLatency_s = 1.5, kMostGradient_s = 3600, kLeastBandwidth = 1e3;
 constexpr double kMostDeaths_per_s = 100;
+
+std::optional<Links> table_of(const Arguments& arguments) {
+  constexpr std::uint64_t kMostBytes = 64 << 20;
+  const auto path = arguments.value("links");
+  if (!path) return std::nullopt;
+  for (const std::string name : {"latency", "bandwidth"})
+    if (arguments.has(name)) throw ConfigError("--links and --" + name + " exclude each other");
+  try {
+    return read_link_table(read_text_file(*path, "--links", kMostBytes));
+  } catch (const GraphError& error) {
+    throw ConfigError(printable(*path) + ": " + error.what());
+  }
+}
+
+void use_table(const Links& table, FaultPlan& plan) {
+  if (table.nodes != plan.start_s.size())
+    throw ConfigError("--links: the table has " + std::to_string(table.nodes) +
+                      " nodes, and the run has " + std::to_string(plan.start_s.size()));
+  plan.link.table = table;
+  plan.link.delay_s = std::ranges::max(table.latency_s);
+  for (const double rate : table.bandwidth)
+    if (rate > 0) plan.link.bandwidth = std::min(plan.link.bandwidth, rate);
+  if (plan.link.delay_s > kMostLatency_s || plan.link.bandwidth < kLeastBandwidth)
+    throw ConfigError("--links: allowed are delays up to 1500 ms, and rates from 0.008 Mbit/s");
+}
 
 }  // namespace
 
@@ -22,6 +48,7 @@ std::vector<CliOption> Conditions::options() {
        true},
       {"latency", "T", "network: of every link, one way, as 25ms"},
       {"bandwidth", "B", "network: of every link and direction, as 100Mbit"},
+      {"links", "FILE", "network: of each pair, from `starling check --measure`"},
       {"deaths", "RATE", "network: deaths per second; each node returns a second later"},
   };
 }
@@ -43,11 +70,12 @@ Conditions Conditions::read(const Arguments& arguments) {
       quantity("latency", parse_seconds, 0, kMostLatency_s, "a time up to 1.5s, as 25ms"),
       quantity("bandwidth", parse_bytes_per_second, kLeastBandwidth, 1e15,
                "a rate from 8kbit, as 100Mbit or 125MB"),
-      arguments.real("deaths", 0, kMostDeaths_per_s)};
+      arguments.real("deaths", 0, kMostDeaths_per_s),
+      table_of(arguments)};
 }
 
 bool Conditions::any() const {
-  return speeds || !slow.empty() || gradient_s || latency_s || bandwidth || deaths_per_s;
+  return speeds || !slow.empty() || gradient_s || latency_s || bandwidth || deaths_per_s || table;
 }
 
 void Conditions::apply_to(FaultPlan& plan) const {
@@ -56,6 +84,7 @@ void Conditions::apply_to(FaultPlan& plan) const {
   plan.speeds.kind = Speeds::kind_of(speeds.value_or("constant"));
   plan.link.delay_s = latency_s.value_or(plan.link.delay_s);
   plan.link.bandwidth = bandwidth.value_or(plan.link.bandwidth);
+  if (table) use_table(*table, plan);
   plan.deaths_per_s = deaths_per_s.value_or(0);
   for (const std::string& one : slow)
     read_slow(one, static_cast<NodeId>(plan.start_s.size()), plan.speeds, plan.link);

@@ -14,6 +14,7 @@ struct Conditions {
   std::optional<std::string> speeds;  // how the time of a gradient varies (Speeds::kind_of)
   std::vector<std::string> slow;      // slow nodes and links (read_slow)
   std::optional<double> gradient_s, latency_s, bandwidth, deaths_per_s;
+  std::optional<Links> table;
 
   static std::vector<CliOption> options();
   static Conditions read(const Arguments& arguments);  // Errors: ConfigError

@@ -34,7 +34,7 @@ std::string replay_command(const Arguments& arguments) {
   std::string command = arguments.has("programs") ? "starling-sim --programs" : "starling-sim";
   if (arguments.has("vary-timings")) command += " --vary-timings";
   for (const char* name : {"config", "executor", "faults", "speeds", "slow", "compute-time",
-                           "latency", "bandwidth", "deaths", "nodes", "seed", "set"})
+                           "latency", "bandwidth", "links", "deaths", "nodes", "seed", "set"})
     for (const std::string& value : arguments.values(name)) {
       const bool plain = value.find_first_not_of(
                              "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUV"
@@ -65,8 +65,9 @@ int run_without_config(const Arguments& arguments, SeedsOptions options) {
                           : arguments.has("soak") ? ": --soak draws its own runs"
                                                   : ": --open-jobs draws its own runs";
   std::vector<std::string> others{
-      "config",  "set",       "faults", "nodes",    "seed",  "speeds", "slow",  "compute-time",
-      "latency", "bandwidth", "deaths", "programs", "curve", "out",    "trace", "vary-timings"};
+      "config", "set",          "faults",  "nodes",        "seed",   "speeds",
+      "slow",   "compute-time", "latency", "bandwidth",    "deaths", "programs",
+      "curve",  "out",          "trace",   "vary-timings", "links"};
   if (scenario) others.insert(others.end(), {"soak", "open-jobs", "seeds"});
   for (const std::string& name : others)
     if (arguments.has(name)) throw ConfigError("--" + name + why + "; remove one of the two");

@@ -4,12 +4,15 @@
 #include <cstdio>
 
 #include "node/cluster/rare_branch.h"
+#include "node/simulation/survey_trial.h"
 #include "tools/sim/exemptions.h"
 #include "tools/sim/seed_guard.h"
 #include "tools/sim/soak_case.h"
 
 namespace starling::tools {
 namespace {
+
+constexpr std::uint64_t kSeedsPerSurvey = 10;  // these seeds also measure links
 
 // Removes faults and settings, one at a time, while the same rule stays broken.
 void shrink(SoakCase& c, JudgedSeed& judged, const volatile std::sig_atomic_t* signal) {
@@ -55,13 +58,17 @@ int soak(const SeedsOptions& options, double minutes) {
     faults += judged.faults.size();
     compared += judged.verdict.compared;
     for (const std::string& why : judged.verdict.exemptions) exemptions.add(why, seed);
-    if (judged.verdict.violations.empty()) continue;
-    shrink(c, judged, options.signal);
-    data.keep_for(c.command());
-    failures.push_back(
-        {{"seed", seed}, {"violations", judged.verdict.violations}, {"replay", c.command()}});
-    if (!options.json)
-      std::printf("%s\n  replay: %s\n", judged.verdict.violations[0].c_str(), c.command().c_str());
+    std::vector<std::string>& violations = judged.verdict.violations;
+    std::string replay = "starling-sim --soak 1 --seeds " + std::to_string(seed);
+    if (!violations.empty()) {
+      shrink(c, judged, options.signal);
+      data.keep_for(replay = c.command());
+    } else if (seed % kSeedsPerSurvey == 0) {
+      violations = judge_survey(seed);
+    }
+    if (violations.empty()) continue;
+    failures.push_back({{"seed", seed}, {"violations", violations}, {"replay", replay}});
+    if (!options.json) std::printf("%s\n  replay: %s\n", violations[0].c_str(), replay.c_str());
     std::fflush(stdout);
     if (options.first_failure) break;
   }

@@ -1,0 +1,16 @@
+#pragma once
+
+#include <string>
+
+#include "node/config/config.h"
+
+namespace starling::participant {
+
+// starling check --measure: takes part in survey_links(), and writes the table to `path`.
+//
+// meet    the meeting folder; empty: the address book
+// Errors  ConfigError, RunError, TransportError, and those of survey_links().
+void measure_links(const Config& config, std::uint32_t id, const std::string& meet,
+                   const std::string& path);
+
+}  // namespace starling::participant
