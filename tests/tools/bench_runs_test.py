@@ -98,6 +98,11 @@ class WithoutTorch(Runs):
         for side in "raw TCP", "Starling":
             self.assertTrue(0 < float(row[f"{side}, Mbit/s"]) < 30, row)
 
+    def test_design(self):
+        require_network()
+        rows = self.table("design", "--hosts", 4, "--values", 1000, "--networks", "weak")
+        self.assertEqual([float(row["contraction"]) <= 0.05 for row in rows], [True] * 5)
+
     def test_neighbors(self):
         require_network()
         self.assertRegex(self.output("neighbors", "--hosts", 3, "--nodes", 3, "--calls", 10),

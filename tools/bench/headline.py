@@ -1,7 +1,7 @@
 """Measures the table of the README in one run, with default settings and keys.
 
 Run as `starling-bench headline`, as root. docs/internals/benchmarks.md gives the method of each
-row. The jobs are those of the benchmarks troubles, language, mean and fit.
+row. The jobs are those of the benchmarks design, troubles, language, mean and fit.
 
 Writes  the machine and a Markdown table to stdout, and the figures behind it to stderr.
 Exits   with 0, with 1 if a program is missing or a row fails, with 2 on a bad option.
@@ -16,6 +16,7 @@ import warnings
 from argparse import Namespace
 
 import data_sets
+import design
 import fit
 import headline_table as table
 import jobs
@@ -31,9 +32,9 @@ from launcher.project import RunError
 
 NAME = "starling-bench headline"
 FULL = Namespace(hosts=16, mortals=8, target=0.25, steps=2000, values=10**7, passes=3, rows=100_000,
-                 large_steps=40, tuned_steps=100)
+                 large_steps=40, tuned_steps=100, distant=12, vector=125_000)
 QUICK = Namespace(hosts=4, mortals=4, target=1.5, steps=40, values=10**5, passes=1, rows=2000,
-                  large_steps=2, tuned_steps=2)
+                  large_steps=2, tuned_steps=2, distant=4, vector=1000)
 SEED, PROCESSES = 1, 4
 SKEW, STRONG_SKEW = 0.5, 0.1  # of the Dirichlet distribution of the classes
 DEATH_TARGET = 0.5  # this loss is enough to show that a job goes on
@@ -60,6 +61,17 @@ def troubles_row(given: Namespace) -> str:
     uneven = (train(given, "pairwise", "all", hosts, STRONG_SKEW),
               train(given, "exact", "none", hosts, STRONG_SKEW))
     return table.troubles(hosts, gossip, exact, uneven)
+
+
+def design_row(given: Namespace) -> str:
+    found = design.measure(given.bin, given.size.distant, given.size.vector, weak=False)
+    note("\n".join(f"{role}: {one}" for role, one in found.items()))
+    ours = found["design, schedule"].seconds
+    best = min(found[f"standard, {kind}"].seconds for kind in ("schedule", "static"))
+    return table.times(f"{given.size.distant} hosts in three regions average a vector, on the "
+                       "graph that Starling designs for their links", "a standard graph",
+                       {"for the best one": (ours, best),
+                        "for the ring": (ours, found["ring"].seconds)})
 
 
 def death_row(given: Namespace) -> str:
@@ -121,8 +133,9 @@ def fit_row(given: Namespace) -> str:
                        "scikit-learn on the pooled rows", seconds)
 
 
-ROWS = {"troubles": troubles_row, "death": death_row, "language": language_row, "size": size_row,
-        "tuning": tuning_row, "mean": mean_row, "fit": fit_row}
+ROWS = {"design": design_row, "troubles": troubles_row, "death": death_row,
+        "language": language_row, "size": size_row, "tuning": tuning_row, "mean": mean_row,
+        "fit": fit_row}
 
 
 def parse(words: list[str]) -> Namespace:

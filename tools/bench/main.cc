@@ -26,6 +26,7 @@ constexpr const char* kUsage =
   neighbors   hops and processor time of a neighbor call; needs root
   codec       the codec of slow_links=True: time per million values
   links       vectors over slow and distant links, beside raw TCP; needs root
+  design      a graph for measured links beside the standard graphs; needs root
   rounds      newton over slow links, beside mudag and Newton's method around a server
   fit         a fit on two processes beside scikit-learn       [--sparse FILE]
   survival    a Cox model on two processes beside R's coxph    [--rscript FILE]

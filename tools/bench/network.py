@@ -23,7 +23,7 @@ from typing import NamedTuple
 
 MBIT = 125e3  # bytes
 Delay = Callable[[int, int], float]  # seconds from one host to another
-_DEVICE = "line"
+_DEVICE, _NEAR_DEVICE = "line", "near"
 _CLONE_NEWNET, _TUNSETIFF, _TUN_WITHOUT_HEADER = 0x40000000, 0x400454CA, 0x1001
 _LAST_BYTE_OF_TARGET = 19  # in an IPv4 header
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -97,6 +97,18 @@ def emulated(rates: Sequence[float], delay: float | Delay = 0, packet: int = 400
         yield hosts
 
 
+@contextlib.contextmanager
+def region(hosts: list[Host], rate: float) -> Iterator[None]:
+    """These hosts of emulated() reach each other over a second line, which has no delay."""
+    with contextlib.ExitStack() as stack:
+        _bridge(hosts, [rate] * len(hosts), _new_host(0, stack), _NEAR_DEVICE)
+        for host in hosts:
+            _configure(host, "ip", f"link set {_NEAR_DEVICE} up", *(
+                f"route add {other.address} dev {_NEAR_DEVICE} src {host.address}"
+                for other in hosts if other != host))
+        yield
+
+
 def _enter(namespace: int) -> None:
     if _libc.setns(namespace, _CLONE_NEWNET) != 0:
         raise OSError(ctypes.get_errno(), "cannot enter a network namespace; run as root")
@@ -125,12 +137,13 @@ def _configure(host: Host, program: str, *commands: str) -> None:
         subprocess.run([program, "-batch", "-"], input="\n".join(commands), text=True, check=True)
 
 
-def _bridge(hosts: list[Host], rates: Sequence[float], switch: Host) -> None:
+def _bridge(hosts: list[Host], rates: Sequence[float], switch: Host,
+            device: str = _DEVICE) -> None:
     _configure(switch, "ip", "link add switch up type bridge", *(
-        f"link add port{host.id} up master switch type veth peer name {_DEVICE} "
+        f"link add port{host.id} up master switch type veth peer name {device} "
         f"netns /proc/{os.getpid()}/fd/{host.namespace}" for host in hosts))
     for host, rate in zip(hosts, rates):
-        _configure(host, "tc", f"qdisc add dev {_DEVICE} root tbf rate {8 * rate:.0f}bit "
+        _configure(host, "tc", f"qdisc add dev {device} root tbf rate {8 * rate:.0f}bit "
                                "burst 256kb latency 50ms")
 
 

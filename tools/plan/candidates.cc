@@ -35,7 +35,7 @@ PlanGraph described(const std::string& name, const PlanQuestion& question) {
 }
 
 PlanGraph changing(PlanGraph result) {
-  result.schedule = make_schedule(result.kind, result.parameters);
+  if (!result.schedule) result.schedule = make_schedule(result.kind, result.parameters);
   const auto period = result.schedule->period();
   if (!period || !schedule_rate(*result.schedule).exact_after)
     throw GraphError(result.name + " of " + std::to_string(result.schedule->nodes()) +
@@ -93,6 +93,22 @@ std::vector<std::string> sensible(NodeId n) {
 constexpr NodeId kCompleteNodes = 2048;  // above, the edges need too much memory
 
 }  // namespace
+
+PlanGraph named_graph(const std::string& name, Graph graph) {
+  PlanGraph result;
+  result.name = name;
+  result.diameter = diameter(graph);
+  result.degree_max = largest_degree(graph);
+  result.graph = std::move(graph);
+  return result;
+}
+
+PlanGraph named_graph(const std::string& name, std::shared_ptr<const Schedule> schedule) {
+  PlanGraph result;
+  result.name = name;
+  result.schedule = std::move(schedule);
+  return changing(std::move(result));
+}
 
 std::vector<PlanGraph> plan_graphs(const PlanQuestion& question) {
   std::vector<PlanGraph> graphs;

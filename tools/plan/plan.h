@@ -17,6 +17,8 @@
 
 namespace starling::tools {
 
+inline constexpr double kAutoContraction = 0.05;  // what `mixing.steps = "auto"` wants of one mix
+
 // The question that `starling-topology plan` answers.
 struct PlanQuestion {
   NodeId nodes = 0;
@@ -30,7 +32,8 @@ struct PlanQuestion {
   Machines machines;
   double step_s = 30e-6;  // a node's own work per step besides mixes and gradient
   std::uint64_t chunk_bytes = 256 * 1024, link_window = 128 << 20;
-  std::uint64_t seed = 1;  // of random graphs
+  std::uint64_t seed = 1;                                    // of random graphs, and of the search
+  bool survives_a_death = true, needs_static_graph = false;  // for choose_graph()
   // Empty: all that make sense for this number of nodes.
   std::vector<std::string> topologies, weights, algorithms;
 
@@ -68,6 +71,10 @@ struct PlanWeights {
 // Errors    GraphError for a named graph that is unknown, impossible for n nodes, or a schedule
 //           that is not exact.
 std::vector<PlanGraph> plan_graphs(const PlanQuestion& question);
+
+// Requires  a connected graph, or an exact schedule.
+PlanGraph named_graph(const std::string& name, Graph graph);
+PlanGraph named_graph(const std::string& name, std::shared_ptr<const Schedule> schedule);
 
 // The weight rules that average nodes evenly and are practical on this graph, without rules that
 // give the same spectrum. Or the rules that the question names. Rules that solve an optimization
@@ -110,6 +117,10 @@ struct Traffic {
   std::uint64_t run_bytes(std::uint64_t steps, bool checked) const;
 };
 
+// What a gossip step sends over a link, and the duration of a mix of so many steps.
+GossipLoad gossip_load(const PlanQuestion& question, int vectors);
+GossipTime mix_time(const PlanQuestion& question, const PlanGraph& graph, int steps, int vectors);
+
 // One way to run, as a configuration would describe it.
 struct PlanChoice {
   const PlanGraph* graph = nullptr;
@@ -150,7 +161,10 @@ struct PlanRanking {
   std::vector<Prediction> best_first;
   std::size_t without_convergence = 0;
 };
-PlanRanking rank_plans(const PlanQuestion& question);
+PlanRanking rank_plans(const PlanQuestion& question, std::vector<PlanGraph> graphs);
+inline PlanRanking rank_plans(const PlanQuestion& question) {
+  return rank_plans(question, plan_graphs(question));
+}
 
 // One sentence: the winner, and why the best choices with another algorithm and on another graph
 // are slower.

@@ -14,49 +14,20 @@
 namespace starling::tools {
 namespace {
 
-constexpr double kAutoContraction = 0.05;  // what `mixing.steps = "auto"` wants of one mix
 constexpr long long kMixingStepsMax = 10'000;
 constexpr double kStepsMax = 1e15;
 
-// The duration of K gossip steps that carry `vectors` vectors at the same time.
-GossipTime mix_time(const PlanQuestion& question, const Prediction& p, int vectors) {
-  if (vectors == 0) return {};
-  const Traffic& traffic = p.traffic;
-  GossipLoad load;
-  load.vectors = vectors;
-  load.pieces = static_cast<double>(traffic.chunks());
-  load.messages = vectors * load.pieces;
-  load.bytes = static_cast<double>(static_cast<std::uint64_t>(vectors) * traffic.frame_bytes() +
-                                   traffic.piggyback_bytes());
-  load.window = static_cast<double>(std::max(question.link_window, question.chunk_bytes));
-  GossipTime total;
-  const auto add = [&](const Graph& links, const GossipLoad& carried, double times) {
-    const GossipTime time = gossip_time(links, question.links, question.machines, carried);
-    total.period += times * time.period;
-    total.busy += times * time.busy;
-    total.work += times * time.work;
-  };
-  const PlanGraph& graph = *p.choice.graph;
-  if (graph.rounds.empty()) add(graph.graph, load, traffic.mixing_steps);
-  for (const PlanGraph::Round& round : graph.rounds) {
-    GossipLoad carried = load;  // a link that carries one way causes half of the work
-    const auto links = static_cast<double>(std::max<std::size_t>(round.links.edges(), 1));
-    const double ways = static_cast<double>(round.arcs) / links;
-    carried.messages *= ways / 2;
-    carried.bytes *= ways / 2;
-    add(round.links, carried, 1);
-  }
-  return total;
-}
-
 void predict_times(const PlanQuestion& question, const StepModes& modes, Prediction& p) {
   const Machines& machines = question.machines;
+  const auto mix_of = [&](int vectors) {
+    return mix_time(question, *p.choice.graph, p.choice.mixing_steps, vectors);
+  };
   const double here = std::min(machines.processes, question.nodes);
   const double stretch = std::max(1.0, here / machines.cores);
   p.compute_s = question.compute_s * stretch;
   p.sync_s = question.step_s * stretch;
-  const GossipTime first = mix_time(question, p, modes.mixes - modes.beside_gradient);
-  const GossipTime all = mix_time(question, p, modes.mixes);
+  const GossipTime first = mix_of(modes.mixes - modes.beside_gradient);
+  const GossipTime all = mix_of(modes.mixes);
   const double beside = all.period - first.period;
   // However well the work overlaps, the cores must do all of it.
   const double work = (question.compute_s * here + all.work - first.work) / machines.cores;
@@ -70,8 +41,7 @@ void predict_times(const PlanQuestion& question, const StepModes& modes, Predict
   p.gossip_steps = k * (made + checks);
   p.bytes = p.traffic.run_bytes(made, checked);
   p.seconds = static_cast<double>(made) * p.step_seconds;
-  if (checks > 0)
-    p.seconds += static_cast<double>(checks) * (p.compute_s + mix_time(question, p, 2).period);
+  if (checks > 0) p.seconds += static_cast<double>(checks) * (p.compute_s + mix_of(2).period);
 }
 
 RunParameters agreement_for(const PlanQuestion& question, const PlanChoice& choice,
@@ -153,6 +123,43 @@ void add(PlanRanking& ranking, Prediction&& found) {
 
 }  // namespace
 
+GossipLoad gossip_load(const PlanQuestion& question, int vectors) {
+  Traffic traffic;
+  traffic.dimension = question.parameters;
+  traffic.value_bytes = question.value_bytes();
+  traffic.chunk_bytes = question.chunk_bytes;
+  GossipLoad load;
+  load.vectors = vectors;
+  load.pieces = static_cast<double>(traffic.chunks());
+  load.messages = vectors * load.pieces;
+  load.bytes = static_cast<double>(static_cast<std::uint64_t>(vectors) * traffic.frame_bytes() +
+                                   traffic.piggyback_bytes());
+  load.window = static_cast<double>(std::max(question.link_window, question.chunk_bytes));
+  return load;
+}
+
+GossipTime mix_time(const PlanQuestion& question, const PlanGraph& graph, int steps, int vectors) {
+  if (vectors == 0) return {};
+  const GossipLoad load = gossip_load(question, vectors);
+  GossipTime total;
+  const auto add = [&](const Graph& links, const GossipLoad& carried, double times) {
+    const GossipTime time = gossip_time(links, question.links, question.machines, carried);
+    total.period += times * time.period;
+    total.busy += times * time.busy;
+    total.work += times * time.work;
+  };
+  if (graph.rounds.empty()) add(graph.graph, load, steps);
+  for (const PlanGraph::Round& round : graph.rounds) {
+    GossipLoad carried = load;  // a link that carries one way causes half of the work
+    const auto links = static_cast<double>(std::max<std::size_t>(round.links.edges(), 1));
+    const double ways = static_cast<double>(round.arcs) / links;
+    carried.messages *= ways / 2;
+    carried.bytes *= ways / 2;
+    add(round.links, carried, 1);
+  }
+  return total;
+}
+
 std::optional<Prediction> predict(const PlanQuestion& question, const PlanChoice& choice,
                                   const Spectrum& spectrum) {
   const StepModes& modes = *find_algorithm(choice.algorithm)->modes;
@@ -206,9 +213,9 @@ void rank_schedule(const PlanQuestion& question, const PlanGraph& graph, PlanRan
 
 }  // namespace
 
-PlanRanking rank_plans(const PlanQuestion& question) {
+PlanRanking rank_plans(const PlanQuestion& question, std::vector<PlanGraph> graphs) {
   PlanRanking ranking;
-  for (PlanGraph& graph : plan_graphs(question)) {
+  for (PlanGraph& graph : graphs) {
     ranking.graphs.push_back(std::make_unique<const PlanGraph>(std::move(graph)));
     const PlanGraph* kept = ranking.graphs.back().get();
     if (kept->schedule) {

@@ -1,37 +1,14 @@
 #include <algorithm>
 #include <cmath>
-#include <cstdio>
 #include <functional>
 
 #include "consensus/mixing/relay.h"
 #include "tools/plan/plan.h"
 #include "tools/plan/sums.h"
-#include "topology/text.h"
+#include "tools/plan/wording.h"
 
 namespace starling::tools {
 namespace {
-
-std::string figure(double value, const char* unit) { return with_digits(value, 3) + " " + unit; }
-
-std::string duration(double s) {
-  if (s < 1e-3) return figure(s * 1e6, "us");
-  if (s < 1) return figure(s * 1e3, "ms");
-  if (s < 7200) return figure(s, "s");
-  return figure(s / 3600, "h");
-}
-
-std::string amount(double bytes) {
-  const char* units[] = {"B", "kB", "MB", "GB", "TB", "PB"};
-  int at = 0;
-  for (; bytes >= 999.5 && at < 5; ++at) bytes /= 1000;
-  return figure(bytes, units[at]);
-}
-
-std::string times(double ratio) {
-  char text[32];
-  std::snprintf(text, sizeof text, ratio < 9.95 ? "%.1f" : "%.0f", ratio);
-  return text;
-}
 
 std::string mixing(const PlanChoice& choice) {
   const std::string how = choice.mixer == "none" ? "plain" : choice.mixer;
@@ -84,11 +61,6 @@ nlohmann::ordered_json entry_json(const Prediction& p) {
           {"lap_steps", p.traffic.agreement_round_steps()}};
 }
 
-std::string padded(std::string text, std::size_t width, bool right) {
-  const std::string fill(width - std::min(width, text.size()), ' ');
-  return right ? fill + text : text + fill;
-}
-
 }  // namespace
 
 std::string reason_for_winner(const PlanRanking& ranking) {
@@ -131,17 +103,7 @@ std::string plan_table(const PlanRanking& ranking, std::size_t lines) {
                     std::to_string(p.steps), duration(p.step_seconds), duration(p.seconds),
                     amount(static_cast<double>(p.bytes))});
   }
-  std::string text;
-  for (const auto& row : rows) {
-    std::string line;
-    for (std::size_t column = 0; column < row.size(); ++column) {
-      std::size_t width = 0;
-      for (const auto& other : rows) width = std::max(width, other[column].size());
-      const bool words = column == 1 || column == 3 || column == 4 || column == 6;
-      line += (column ? "  " : "") + padded(row[column], width, !words);
-    }
-    text += line + "\n";
-  }
+  std::string text = table_text(rows, {1, 3, 4, 6});
   text += "\n" + reason_for_winner(ranking) + "\n";
   if (const auto [best, vectors, steps] = compare_relay(ranking); best)
     text += "With acceleration = \"relay\", a mix on " + best->choice.graph->name + " sends " +

@@ -314,8 +314,9 @@ const std::vector<Command>& commands() {
            {{"layout", "LAYOUT", "circle, grid or spring"}, weights, samples, output, out}),
        draw_subject},
       {"plan", "plan --nodes N --parameters D --bandwidth B --latency L --compute-time T --kappa K",
-       "Ranks graphs, weights, mixers and algorithms by the time they would take.", plan_options(),
-       plan, false},
+       "Ranks graphs, weights, mixers and algorithms by the time they would take.\n"
+       "Or designs a graph for measured links: plan --links FILE --config FILE --output DIR",
+       plan_options(), plan, false},
       {"keys",
        "keys --nodes N --output DIR | --id I [--listen HOST:PORT | --hub HOST:PORT]",
        "Makes a key pair for each node, or for this site only.",

@@ -30,7 +30,7 @@ nlohmann::ordered_json inspect(const DirectedMatrix& matrix, const std::string& 
 nlohmann::ordered_json inspect(const Schedule& schedule, const std::string& name);
 
 // `plan` ranks ways to run by their predicted time. With --output DIR it writes the topology.edges
-// and the config.toml of the winner there.
+// and the config.toml of the winner there. With --links, it designs the graph first.
 std::vector<CliOption> plan_options();
 int plan(const Arguments& arguments);
 

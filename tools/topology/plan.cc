@@ -7,10 +7,12 @@
 #include <system_error>
 
 #include "consensus/algorithms/registry.h"
-#include "tools/plan/plan.h"
+#include "consensus/execution/requirements.h"
+#include "node/experiment/experiment.h"
+#include "tools/plan/agreement.h"
 #include "tools/topology/commands.h"
 #include "tools/topology/subject.h"
-#include "topology/files/schedule_file.h"
+#include "topology/link_table.h"
 #include "topology/text.h"
 
 namespace starling::tools {
@@ -49,9 +51,10 @@ class PlanArguments {
     target = static_cast<Target>(*value);
   }
 
+  // The option is needed unless the target has a value other than 0.
   template <class Target, class Read>
   void require(const char* name, Target& target, const char* allowed, Read how) const {
-    if (!arguments_.has(name))
+    if (!arguments_.has(name) && target == 0)
       throw ConfigError("plan needs --" + std::string(name) + "; allowed: " + allowed);
     read(name, target, allowed, how);
   }
@@ -86,17 +89,88 @@ class PlanArguments {
   const Arguments& arguments_;
 };
 
+Links links_of_table(const Arguments& given, const std::string& path) {
+  for (const std::string name : {"latency", "bandwidth", "latency-matrix", "bandwidth-matrix"})
+    if (given.has(name)) throw ConfigError("--links and --" + name + " exclude each other");
+  try {
+    return read_link_table(read_text(path));
+  } catch (const GraphError& error) {
+    throw ConfigError(path + ": " + error.what());
+  }
+}
+
+// Without a table, `plan` ranks whole runs. With one, it does so if it gets their costs.
+bool ranks_runs(const Arguments& given) {
+  return !given.has("links") ||
+         std::ranges::any_of(
+             std::array{"compute-time", "kappa", "accuracy", "steps", "algorithms", "weights"},
+             [&](const char* name) { return given.has(name); });
+}
+
+bool refuses_schedules(const Settings& settings) {
+  GraphParameters parameters;
+  parameters.nodes = 4;
+  Mixing mixing;
+  mixing.schedule = make_schedule("base_graph", parameters);
+  return refusal(settings, *find_algorithm(settings.algorithm.kind), nature_of(mixing)).has_value();
+}
+
+// Options take precedence, so the data need not be on this host.
+void read_configuration(const Arguments& given, PlanQuestion& q) {
+  Identity identity;
+  if (q.nodes > 0)
+    identity.size = {q.nodes, given.has("links") ? "the nodes of --links" : "--nodes"};
+  const Config config = load_config(given, identity);
+  q.nodes = config.shared.topology.nodes;
+  q.precision = config.shared.precision;
+  q.chunk_bytes = config.shared.chunk;
+  q.link_window = config.local.link_window;
+  q.needs_static_graph = refuses_schedules(config.shared);
+  const bool needs_kappa = ranks_runs(given) && !given.has("kappa");
+  if (given.has("parameters") && !needs_kappa) return;
+  try {
+    const Experiment experiment = make_experiment(config);
+    const auto local = make_objective(config, experiment, 0);
+    q.parameters = local->objective->dimension();
+    if (!needs_kappa) return;
+    const Constants constants = constants_of(*local->objective);
+    if (constants.global_strong_convexity > 0)
+      q.kappa = constants.global_smoothness / constants.global_strong_convexity;
+  } catch (const ConfigError& error) {
+    throw ConfigError(std::string(error.what()) +
+                      "; without the objective, plan needs --parameters" +
+                      (needs_kappa ? " and --kappa" : ""));
+  }
+}
+
 PlanQuestion question_of(const Arguments& given) {
   const PlanArguments arguments(given);
   PlanQuestion q;
-  arguments.require("nodes", q.nodes, "a whole number, 2 .. 10000", whole(2, 1e4));
+  q.kappa = 0;
+  const char* const node_count = "a whole number, 2 .. 10000";
+  arguments.read("nodes", q.nodes, node_count, whole(2, 1e4));
+  const auto table = given.value("links");
+  if (table) q.links = links_of_table(given, *table);
+  if (table && q.nodes > 0 && q.nodes != q.links.nodes)
+    throw ConfigError("--nodes = " + std::to_string(q.nodes) + ": " + *table + " has " +
+                      std::to_string(q.links.nodes) + " nodes");
+  if (table) q.nodes = q.links.nodes;
+  if (given.has("config") || given.has("set")) read_configuration(given, q);
+  if (q.nodes < 2) throw ConfigError(std::string("plan needs --nodes; allowed: ") + node_count);
   arguments.require("parameters", q.parameters, kCount, whole(1, 1e15));
-  arguments.require("kappa", q.kappa, "a number, 1 or more",
-                    [](std::string_view text) { return number_from(text, 1); });
-  arguments.require("compute-time", q.compute_s, kTime, parse_seconds);
-  q.links.nodes = q.nodes;
-  arguments.read_links("latency", q.nodes, q.links.latency_s, kTime, parse_seconds);
-  arguments.read_links("bandwidth", q.nodes, q.links.bandwidth, kBandwidth, parse_bytes_per_second);
+  if (ranks_runs(given)) {
+    arguments.require("kappa", q.kappa, "a number, 1 or more",
+                      [](std::string_view text) { return number_from(text, 1); });
+    arguments.require("compute-time", q.compute_s, kTime, parse_seconds);
+  }
+  if (!table) {
+    if (given.has("survive")) throw ConfigError("--survive: only with --links");
+    q.links = {q.nodes, {0}, {0}};
+    arguments.read_links("latency", q.nodes, q.links.latency_s, kTime, parse_seconds);
+    arguments.read_links("bandwidth", q.nodes, q.links.bandwidth, kBandwidth,
+                         parse_bytes_per_second);
+  }
+  arguments.read("survive", q.survives_a_death, "0 1", whole(0, 1));
   arguments.read("accuracy", q.accuracy, "a number between 0 and 1, as 1e-6",
                  [](std::string_view text) {
                    const auto value = number_from(text, 1e-300);
@@ -141,24 +215,27 @@ void write_file(const std::filesystem::path& path, const std::string& text) {
   if (!file) throw RunError(path.string() + ": cannot be written");
 }
 
-void write_winner(const std::filesystem::path& folder, const PlanQuestion& question,
-                  const Prediction& winner) {
+using OutputFiles = std::vector<std::pair<std::string, std::string>>;  // name and text
+
+void write_files(const std::filesystem::path& folder, const OutputFiles& files) {
   std::error_code error;
   std::filesystem::create_directories(folder, error);
-  const PlanGraph& graph = *winner.choice.graph;
-  const std::string comment = "plan " + graph.name;
-  write_file(folder / "topology.edges",
-             graph.schedule ? write_schedule(*graph.schedule, graph.rounds.size(), comment)
-                            : write_edge_list(graph.graph, nullptr, comment));
-  write_file(folder / "config.toml", plan_config(question, winner, "topology.edges"));
-  std::cerr << "written: " << (folder / "topology.edges").string() << ", "
-            << (folder / "config.toml").string() << "\n";
+  std::string names;
+  for (const auto& [name, text] : files) {
+    write_file(folder / name, text);
+    names += (names.empty() ? "" : ", ") + (folder / name).string();
+  }
+  std::cerr << "written: " << names << "\n";
 }
 
 }  // namespace
 
 std::vector<CliOption> plan_options() {
-  return {{"nodes", "N", "number of nodes"},
+  return {{"links", "FILE", "the table of `starling check --measure`; designs a graph for it"},
+          {"survive", "N", "with --links: deaths after which the graph is connected, 0 or 1 (1)"},
+          {"config", "FILE", "gives nodes, parameters, precision, chunk, link window and kappa"},
+          {"set", "KEY=VALUE", "override one key of that file", true},
+          {"nodes", "N", "number of nodes"},
           {"parameters", "D", "values in the model"},
           {"bandwidth", "B", "of a node's network card, as 10Gbit, 1.25GB or 1e9 bytes per second"},
           {"latency", "T", "one way, as 50us, 2ms"},
@@ -172,7 +249,7 @@ std::vector<CliOption> plan_options() {
           {"topologies", "LIST", "only these, KIND or KIND:DEGREE, as ring,regular:4"},
           {"weights", "LIST", "only these weight rules"},
           {"algorithms", "LIST", "only these algorithms; auto: the automatic choice"},
-          {"seed", "S", "of random graphs (1)"},
+          {"seed", "S", "of random graphs, and of the design (1)"},
           {"processes-per-machine", "N", "nodes that share a machine (1)"},
           {"cores", "N", "of a machine (2)"},
           {"duplex", "MODE", "full or half (full)"},
@@ -182,24 +259,43 @@ std::vector<CliOption> plan_options() {
           {"step-time", "T", "its work per step (30us)"},
           {"chunk", "BYTES", "shared.chunk (262144)"},
           {"link-window", "BYTES", "local.link_window (134217728)"},
-          {"output", "DIR", "write the winner's topology.edges and config.toml there"},
+          {"output", "DIR", "write the winner there: topology.edges, and config.toml or a picture"},
           {"out", "DIR", "the same as --output"},
           {"json", "", "one JSON object"}};
 }
 
 int plan(const Arguments& arguments) {
   const PlanQuestion question = question_of(arguments);
-  const PlanRanking ranking = rank_plans(question);
-  if (ranking.best_first.empty())
-    throw ConfigError("none of the " + std::to_string(ranking.without_convergence) +
-                      " combinations converges; allow others with --topologies, --weights, "
-                      "--algorithms");
-  if (arguments.has("json"))
-    std::cout << plan_json(question, ranking).dump(2) << "\n";
-  else
-    std::cout << plan_table(ranking) << sums_text(question, ranking);
-  if (const auto folder = output_of(arguments))
-    write_winner(*folder, question, ranking.best_first[0]);
+  const auto folder = output_of(arguments);
+  std::string text;
+  nlohmann::ordered_json json{{"nodes", question.nodes}, {"parameters", question.parameters}};
+  OutputFiles files;
+  const auto choice = arguments.has("links") ? std::optional(choose_graph(question)) : std::nullopt;
+  if (choice) text = choice_text(question, *choice);
+  if (choice && choice->best_first[0].graph.schedule && !arguments.has("config"))
+    text += "It is a schedule, which some algorithms refuse. With --config, plan knows yours.\n";
+  if (choice && folder)
+    files = {{"topology.edges", graph_file_of(choice->best_first[0])},
+             {"topology.svg", picture_of(question, choice->best_first[0])}};
+  if (ranks_runs(arguments)) {
+    const PlanRanking ranking =
+        choice ? rank_plans(question, {choice->best_first[0].graph}) : rank_plans(question);
+    if (ranking.best_first.empty())
+      throw ConfigError("none of the " + std::to_string(ranking.without_convergence) +
+                        " combinations converges; allow others with --topologies, --weights, "
+                        "--algorithms");
+    if (arguments.has("json"))
+      json = plan_json(question, ranking);
+    else
+      text += (choice ? "\n" : "") + plan_table(ranking) + sums_text(question, ranking);
+    const Prediction& winner = ranking.best_first[0];
+    if (folder && !choice)
+      files.emplace_back("topology.edges", graph_file_of({*winner.choice.graph, {}}));
+    files.emplace_back("config.toml", plan_config(question, winner, "topology.edges"));
+  }
+  if (choice) json["design"] = choice_json(question, *choice);
+  std::cout << (arguments.has("json") ? json.dump(2) + "\n" : text) << std::flush;
+  if (folder) write_files(*folder, files);
   return 0;
 }
 

@@ -1,0 +1,151 @@
+#include "tools/plan/agreement.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "tools/plan/wording.h"
+#include "topology/design.h"
+#include "topology/drawing/draw.h"
+#include "topology/files/schedule_file.h"
+#include "topology/link_table.h"
+#include "topology/weights/rules.h"
+
+namespace starling::tools {
+namespace {
+
+Agreement timed(const PlanQuestion& question, PlanGraph graph,
+                std::optional<MixingMatrix> weights) {
+  const auto steps = weights
+                         ? static_cast<int>(chebyshev_steps(spectrum(*weights), kAutoContraction))
+                         : static_cast<int>(graph.rounds.size());
+  const double seconds = mix_time(question, graph, steps, 1).period;
+  return {std::move(graph), std::move(weights), steps, seconds};
+}
+
+std::string listed(const std::vector<NodeId>& nodes) {
+  std::string text;
+  for (const NodeId node : nodes) text += (text.empty() ? "" : " ") + std::to_string(node);
+  return text;
+}
+
+std::string about_deaths(const PlanQuestion& question, const GraphChoice& choice) {
+  const std::vector<NodeId> cuts = cut_nodes(choice.best_first[0].graph.graph);
+  const std::string splits = "It falls apart if one of these nodes dies: " + listed(cuts) + ". ";
+  const std::string cost = times(choice.sturdy_s / choice.fastest_s);
+  if (!cuts.empty() && cuts != cut_nodes(usable_links(question.links)))
+    return splits + "With --survive 1, it would take " + cost + " times as long.\n";
+  return (cuts.empty() ? "It stays connected if any one node dies. "
+                       : splits + "No links avoid that, but it survives any other death. ") +
+         (cost == "1.0" ? "This costs no time.\n"
+                        : "For this, it takes " + cost + " times as long as with --survive 0.\n");
+}
+
+}  // namespace
+
+GraphChoice choose_graph(const PlanQuestion& question) {
+  const Graph usable = usable_links(question.links);
+  const std::vector<NodeId> parts = components(usable);
+  if (const auto apart = std::ranges::find(parts, 1); apart != parts.end())
+    throw GraphError("no graph exists: no chain of links connects node 0 to node " +
+                     std::to_string(apart - parts.begin()));
+  const DesignProblem problem{question.links, question.machines, gossip_load(question, 1),
+                              kAutoContraction, question.seed};
+  std::vector<Agreement> all, placed;  // of equal times, the standard one comes first
+  std::vector<Graph> starts;
+  for (PlanGraph& graph : plan_graphs(question)) {
+    if (graph.schedule && question.needs_static_graph) continue;
+    if (graph.schedule && graph.schedule->symmetric())
+      placed.push_back(
+          timed(question,
+                named_graph("designed_schedule", design_schedule(problem, *graph.schedule)), {}));
+    std::optional<MixingMatrix> weights;
+    if (!graph.schedule) weights = make_mixing_matrix("auto", starts.emplace_back(graph.graph));
+    all.push_back(timed(question, std::move(graph), std::move(weights)));
+  }
+  const Designs designs = design_graphs(problem, starts);
+  for (const MixingMatrix* matrix : {&designs.sturdy, &designs.fastest}) {
+    const PlanGraph graph = named_graph("designed", matrix->graph);
+    all.push_back(timed(question, graph, make_mixing_matrix("auto", graph.graph)));
+    all.push_back(timed(question, graph, *matrix));
+    all.back().needs_its_weights = true;
+  }
+  std::ranges::move(placed, std::back_inserter(all));
+  std::ranges::stable_sort(all, {}, &Agreement::seconds);
+
+  GraphChoice choice{{}, HUGE_VAL, all[0].seconds};
+  const std::vector<NodeId> unavoidable = cut_nodes(usable);
+  for (Agreement& one : all) {
+    const bool is_sturdy =
+        !needs_all_links(one.graph.schedule.get()) && cut_nodes(one.graph.graph) == unavoidable;
+    if (is_sturdy) choice.sturdy_s = std::min(choice.sturdy_s, one.seconds);
+    const auto has_its_name = [&](const Agreement& other) {
+      return other.graph.name == one.graph.name;
+    };
+    if (std::isfinite(one.seconds) && (is_sturdy || !question.survives_a_death) &&
+        std::ranges::none_of(choice.best_first, has_its_name))
+      choice.best_first.push_back(std::move(one));
+  }
+  return choice;
+}
+
+std::string choice_text(const PlanQuestion& question, const GraphChoice& choice) {
+  std::vector<std::vector<std::string>> rows{
+      {"#", "topology", "degree", "links", "gossip steps", "time to agree", "ratio"}};
+  const Agreement& best = choice.best_first[0];
+  for (const Agreement& one : choice.best_first)
+    rows.push_back({std::to_string(rows.size()), one.graph.name,
+                    std::to_string(one.graph.degree_max), std::to_string(one.graph.graph.edges()),
+                    std::to_string(one.steps), duration(one.seconds),
+                    times(one.seconds / best.seconds)});
+  std::string text = table_text(rows, {1}) + "\n";
+  if (const auto regions = regions_of(question.links); regions.size() > 1)
+    for (const std::vector<NodeId>& region : regions) text += "region: " + listed(region) + "\n";
+  if (question.needs_static_graph)
+    text += "Schedules are left out: the algorithm of the configuration needs a static graph.\n";
+  return text + "The choice is " + best.graph.name + ": it shrinks the disagreement on " +
+         amount(static_cast<double>(question.parameters * question.value_bytes())) + " to 5 % in " +
+         duration(best.seconds) + ".\n" + about_deaths(question, choice) +
+         (best.needs_its_weights
+              ? "Its file has weights; a new run needs shared.topology.weights = \"file\".\n"
+              : "");
+}
+
+nlohmann::ordered_json choice_json(const PlanQuestion& question, const GraphChoice& choice) {
+  nlohmann::ordered_json report{{"regions", regions_of(question.links)},
+                                {"cut_nodes", cut_nodes(choice.best_first[0].graph.graph)},
+                                {"seconds_survive_1", choice.sturdy_s},
+                                {"seconds_survive_0", choice.fastest_s}};
+  for (const Agreement& one : choice.best_first)
+    report["graphs"].push_back({{"topology", one.graph.name},
+                                {"is_schedule", !one.weights},
+                                {"weights", one.needs_its_weights ? "file" : "auto"},
+                                {"degree_max", one.graph.degree_max},
+                                {"links", one.graph.graph.edges()},
+                                {"mixing_steps", one.steps},
+                                {"seconds", one.seconds}});
+  return report;
+}
+
+std::string graph_file_of(const Agreement& winner) {
+  const PlanGraph& graph = winner.graph;
+  const std::string comment = "plan " + graph.name;
+  if (graph.schedule) return write_schedule(*graph.schedule, graph.rounds.size(), comment);
+  if (!winner.needs_its_weights) return write_edge_list(graph.graph, nullptr, comment);
+  std::vector<double> weights;
+  for (NodeId i = 0; i < graph.graph.nodes(); ++i)
+    for (std::size_t k = 0; k < graph.graph.degree(i); ++k)
+      if (i < graph.graph.neighbors(i)[k]) weights.push_back(winner.weights->row(i)[k]);
+  return write_edge_list(graph.graph, &weights, comment);
+}
+
+std::string picture_of(const PlanQuestion& question, const Agreement& winner) {
+  const Retouch retouch = [&](Picture& picture) {
+    show_links(picture, question.links, gossip_load(question, 1).bytes);
+    picture.title += ": the nodes agree in " + duration(winner.seconds);
+  };
+  return winner.weights ? draw(*winner.weights, "circle", winner.graph.name,
+                               winner.needs_its_weights ? "file" : "auto", {}, retouch)
+                        : draw(*winner.graph.schedule, "circle", winner.graph.name, retouch);
+}
+
+}  // namespace starling::tools
