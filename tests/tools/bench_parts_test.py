@@ -135,36 +135,44 @@ class Headline(unittest.TestCase):
         row = headline_table.times("task", "other", {"a": (1, 4), "b": (6, 2), "c": (2, 2)})
         self.assertEqual(len(rows(row)[0]), len(rows(headline_table.HEAD)[0]))
         self.assertEqual(verdict(row),
-                         ["0.25 of its time a", "3.0 times its time b; 1.0 times its time c"])
+                         ["needs 25 % of the time a",
+                          "needs 3.0 times as much time b; needs 1.0 times as much time c"])
+
+    def test_a_designed_graph_can_beat_the_ring_and_lose_to_another_graph(self):
+        self.assertEqual(verdict(headline_table.design(12, 1000, 3, 2, 6.5)),
+                         ["takes 3.0 s, while a ring takes 6.5 s",
+                          "takes 3.0 s, while the best standard graph takes 2.0 s"])
 
     def test_bytes_and_loss_can_each_be_on_either_side(self):
         self.assertEqual(verdict(headline_table.slow_links(4, (5, 600), (1.53, 1.5))),
-                         ["1/120 of its bytes", "a 2.0 % higher loss"])
+                         ["needs 1/120 of the bytes on the network",
+                          "ends with a 2.0 % higher loss"])
         self.assertEqual(verdict(headline_table.slow_links(4, (9, 6), (1.47, 1.5))),
-                         ["a 2.0 % lower loss", "1.5 times its bytes"])
+                         ["ends with a 2.0 % lower loss",
+                          "needs 1.5 times as many bytes on the network"])
 
     def test_a_lead_that_gossip_also_has_without_troubles_is_no_win(self):
         better, worse = verdict(headline_table.troubles(
             16, (training(10), training(30)), (training(100), training(110)),
             (training(50), training(30))))
-        self.assertEqual(better, "in no figure")
-        self.assertIn("gossip takes 3.0 times as long (10 s to 30 s), and the all-reduce 1.1 times",
-                      worse)
+        self.assertEqual(better, headline_table.NOTHING)
+        self.assertIn("the training 3.0 times as long (30 s instead of 10 s), and with the "
+                      "all-reduce 1.1 times", worse)
 
     def test_an_all_reduce_at_its_limit_gives_a_bound_and_its_calm_run_gives_the_steps(self):
         better, worse = verdict(headline_table.troubles(
             16, (training(10), training(15, 1400)), (training(25), training(150, 300, False)),
             (training(50, 6000), training(30, 1500))))
-        self.assertIn("the all-reduce over 6.0 times as long (25 s to over 150 s)", better)
-        self.assertEqual(worse, "1.4 times its steps for the same loss; "
-                                "4.0 times its steps with very different data")
+        self.assertIn("the all-reduce over 6.0 times as long (over 150 s instead of 25 s)", better)
+        self.assertEqual(worse, "needs 1.4 times as many steps for the same loss; needs 4.0 times "
+                                "as many steps if the hosts have very different data")
 
     def test_gossip_at_its_limit_wins_nothing(self):
         late = training(150, 500, reached=False)
         better, worse = verdict(headline_table.troubles(
             16, (training(100), late), (training(10), training(100)), (late, training(30))))
-        self.assertEqual(better, "in no figure")
-        self.assertIn("over 0.50 of its steps with very different data", worse)
+        self.assertEqual(better, headline_table.NOTHING)
+        self.assertIn("needs over 50 % of the steps if the hosts have very different data", worse)
 
     def test_a_calm_run_at_its_limit_gives_no_row(self):
         done, late = training(10), training(150, reached=False)
@@ -175,9 +183,10 @@ class Headline(unittest.TestCase):
         failed = training(4, reached=False, failed=True, pause=0.5)
         self.assertEqual(verdict(headline_table.death(8, training(20, pause=3), failed)),
                          ["the others finish; with Gloo, they fail",
-                          "they continue after 3.0 s, while Gloo reports its error after 0.5 s"])
+                          "the others pause for 3.0 s, while Gloo reports its error after 0.5 s"])
         for both in failed, training(20):
-            self.assertEqual(verdict(headline_table.death(8, both, both))[0], "in no figure")
+            better, _ = verdict(headline_table.death(8, both, both))
+            self.assertEqual(better, headline_table.NOTHING)
 
 
 if __name__ == "__main__":

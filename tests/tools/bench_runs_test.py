@@ -204,8 +204,8 @@ class WithTorch(Runs):
         death, language, mean = self.table("headline", "--quick", "--text", self.text, "--rows",
                                            "death", "language", "mean")
         self.assertIn("the others finish; with Gloo, they fail", death["Starling is better"])
-        self.assertIn("its bytes", language["Starling is better"])
-        self.assertIn("for 1,000 values", "".join(mean.values()))
+        self.assertIn("of the bytes", language["Starling is better"])
+        self.assertIn("for 1,000 numbers", "".join(mean.values()))
 
     def test_the_headline_does_not_compare_with_the_reference_blas(self):
         folders = glob.glob("/usr/lib/*/blas") + glob.glob("/usr/lib/*/lapack")

@@ -68,10 +68,7 @@ def design_row(given: Namespace) -> str:
     note("\n".join(f"{role}: {one}" for role, one in found.items()))
     ours = found["design, schedule"].seconds
     best = min(found[f"standard, {kind}"].seconds for kind in ("schedule", "static"))
-    return table.times(f"{given.size.distant} hosts in three regions average a vector, on the "
-                       "graph that Starling designs for their links", "a standard graph",
-                       {"for the best one": (ours, best),
-                        "for the ring": (ours, found["ring"].seconds)})
+    return table.design(given.size.distant, given.size.vector, ours, best, found["ring"].seconds)
 
 
 def death_row(given: Namespace) -> str:
@@ -110,8 +107,8 @@ def mean_row(given: Namespace) -> str:
     for k, values in enumerate(job.values):
         ours, gloo = (statistics.median(one[k]["seconds"] for one in side) for side in zip(*runs))
         note(f"{values:,} values: {1e3 * ours:.3g} ms, Gloo {1e3 * gloo:.3g} ms")
-        seconds[f"for {values:,} values"] = ours, gloo
-    return table.times(f"the mean of a vector in {PROCESSES} processes, encrypted",
+        seconds[f"for {values:,} numbers"] = ours, gloo
+    return table.times(f"{PROCESSES} hosts average a vector over a fast network, encrypted",
                        "Gloo's all-reduce, which does not encrypt", seconds)
 
 
@@ -129,8 +126,8 @@ def fit_row(given: Namespace) -> str:
             raise RunError(f"Starling has stopped at {ours['objective']}, above {min(values)}")
         note(f"{case}: {ours['wall_seconds']:.3f} s, scikit-learn {min(took):.3f} s")
         seconds[case] = ours["wall_seconds"], min(took)
-    return table.times(f"logistic regression on 2 sites, {given.size.rows:,} x {fit.COLUMNS}",
-                       "scikit-learn on the pooled rows", seconds)
+    return table.times(f"2 sites fit a logistic regression to {given.size.rows:,} rows of "
+                       f"{fit.COLUMNS} columns", "scikit-learn with all rows in one place", seconds)
 
 
 ROWS = {"design": design_row, "troubles": troubles_row, "death": death_row,

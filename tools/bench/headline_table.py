@@ -11,6 +11,7 @@ from launcher.project import RunError
 from troubles import Training
 
 HEAD = "| task | compared with | Starling is better | Starling is worse |\n|---|---|---|---|"
+NOTHING = "in no measurement"
 Pair = tuple[float, float]  # of Starling, and of the other side
 
 
@@ -23,50 +24,66 @@ def row(task: str, other: str, findings: list[Finding]) -> str:
     """A tie is no win."""
     better = "; ".join(one.text for one in findings if one.ratio < 1)
     worse = "; ".join(one.text for one in findings if one.ratio >= 1)
-    return f"| {task} | {other} | {better or 'in no figure'} | {worse or 'in no figure'} |"
+    return f"| {task} | {other} | {better or NOTHING} | {worse or NOTHING} |"
 
 
-def relative(pair: Pair, cost: str, case: str = "") -> Finding:
+def relative(pair: Pair, cost: str, case: str = "", is_bound: bool = False) -> Finding:
+    """cost: "time", or a plural. is_bound: Starling's true cost is higher, which proves no win."""
     ratio = pair[0] / pair[1]
     if ratio < 0.1:
-        amount = f"1/{1 / ratio:.0f} of"
+        amount = f"1/{1 / ratio:.0f} of the"
+    elif ratio < 1:
+        amount = f"{100 * ratio:.0f} % of the"
     else:
-        amount = f"{ratio:.2f} of" if ratio < 1 else f"{ratio:.1f} times"
-    return Finding(ratio, f"{amount} its {cost} {case}".strip())
+        amount = f"{ratio:.1f} times as {'much' if cost == 'time' else 'many'}"
+    text = f"needs {'over ' if is_bound else ''}{amount} {cost} {case}".strip()
+    return Finding(max(ratio, 1) if is_bound else ratio, text)
 
 
 def times(task: str, other: str, seconds: Mapping[str, Pair]) -> str:
     return row(task, other, [relative(pair, "time", case) for case, pair in seconds.items()])
 
 
+def design(hosts: int, values: int, ours: float, best: float, ring: float) -> str:
+    """Seconds of one mix: on the designed graph, on the best standard graph, and on the ring."""
+    task = (f"{hosts} hosts in three regions average {values:,} numbers, on a graph that Starling "
+            "designs for their links")
+    return row(task, "Starling on standard graphs", [
+        Finding(ours / other, f"takes {ours:.1f} s, while {graph} takes {other:.1f} s")
+        for other, graph in ((best, "the best standard graph"), (ring, "a ring"))])
+
+
 def slow_links(processes: int, sent: Pair, loss: Pair) -> str:
     ratio = loss[0] / loss[1]
-    change = f"a {100 * abs(ratio - 1):.1f} % {'lower' if ratio < 1 else 'higher'} loss"
-    return row(f"a small transformer in {processes} processes, with `slow_links=True`",
-               "PyTorch DDP", [relative(sent, "bytes"), Finding(ratio, change)])
+    change = f"ends with a {100 * abs(ratio - 1):.1f} % {'lower' if ratio < 1 else 'higher'} loss"
+    task = f"{processes} hosts train a small transformer, with compression (`slow_links=True`)"
+    return row(task, "DDP", [relative(sent, "bytes", "on the network"), Finding(ratio, change)])
 
 
 def real_size(shares: Pair, steps_per_pass: float) -> str:
     """shares: of the time. DDP averages each value in each step."""
-    return row("distilgpt2 on 2 hosts over loopback, with steps of 0.5 s", "PyTorch DDP", [
+    task = "2 hosts average distilgpt2 (82 million parameters) between simulated steps of 0.5 s"
+    return row(task, "DDP", [
         Finding(shares[0] / shares[1],
-                f"mixing takes {100 * shares[0]:.0f} % of the time, and "
-                f"{100 * shares[1]:.0f} % with DDP"),
-        Finding(steps_per_pass, f"it averages each value once in {steps_per_pass:.0f} steps")])
+                f"spends {100 * shares[0]:.0f} % of the time on averaging instead of "
+                f"{100 * shares[1]:.0f} %"),
+        Finding(steps_per_pass, f"averages each parameter once in {steps_per_pass:.0f} steps "
+                                "instead of in every step")])
 
 
 def tuning(steps: int, losses: Pair, share: float) -> str:
     """share: of the time."""
-    task = f"a full fine-tuning of distilgpt2 on 2 hosts, with {steps} steps each"
-    return row(task, "one host alone", [
-        Finding(losses[0] / losses[1], f"a loss of {losses[0]:.3f} instead of {losses[1]:.3f}"),
-        Finding(1 / (1 - share), f"mixing takes {100 * share:.0f} % of the time")])
+    task = f"2 hosts fine-tune all of distilgpt2, for {steps} steps each"
+    return row(task, f"one host alone, for {steps} steps", [
+        Finding(losses[0] / losses[1],
+                f"ends with a loss of {losses[0]:.3f} instead of {losses[1]:.3f}"),
+        Finding(1 / (1 - share), f"spends {100 * share:.0f} % of the time on averaging")])
 
 
 def slowdown(calm: Training, troubled: Training) -> str:
     over = "" if troubled.reached else "over "
     return (f"{over}{troubled.seconds / calm.seconds:.1f} times as long "
-            f"({calm.seconds:.0f} s to {over}{troubled.seconds:.0f} s)")
+            f"({over}{troubled.seconds:.0f} s instead of {calm.seconds:.0f} s)")
 
 
 def troubles(hosts: int, gossip: tuple[Training, Training], exact: tuple[Training, Training],
@@ -82,15 +99,13 @@ def troubles(hosts: int, gossip: tuple[Training, Training], exact: tuple[Trainin
     ours, theirs = (troubled.seconds / calm.seconds for calm, troubled in (gossip, exact))
     # A lower bound of our cost proves no win.
     findings = [Finding(ours / theirs if gossip[1].reached else max(ours / theirs, 1),
-                        f"with these hosts, gossip takes {slowdown(*gossip)}, and the all-reduce "
-                        f"{slowdown(*exact)}")]
+                        f"these troubles make the training {slowdown(*gossip)}, and with the "
+                        f"all-reduce {slowdown(*exact)}")]
     for (own, other), case in (((gossip[1], exact[0]), "for the same loss"),
-                               (uneven, "with very different data")):
-        steps = relative((own.periods, other.periods), "steps", case)
-        findings.append(steps if own.reached else Finding(max(steps.ratio, 1),
-                                                          f"over {steps.text}"))
-    return row(f"pairwise gossip on {hosts} distant hosts, some of them slow or freezing",
-               "an all-reduce: Starling's exact mean on a complete graph", findings)
+                               (uneven, "if the hosts have very different data")):
+        findings.append(relative((own.periods, other.periods), "steps", case, not own.reached))
+    return row(f"{hosts} distant hosts train a small model by averaging in pairs, while some are "
+               "slow or freeze", "Starling's own all-reduce", findings)
 
 
 def death(hosts: int, ours: Training, gloo: Training) -> str:
@@ -101,6 +116,7 @@ def death(hosts: int, ours: Training, gloo: Training) -> str:
                         f"the others {outcome(ours)}; with Gloo, they {outcome(gloo)}")]
     if ours.reached and gloo.failed:
         findings.append(Finding(ours.pause / gloo.pause,
-                                f"they continue after {ours.pause:.1f} s, while Gloo reports its "
+                                f"the others pause for {ours.pause:.1f} s, while Gloo reports its "
                                 f"error after {gloo.pause:.1f} s"))
-    return row(f"one of {hosts} hosts dies in a training", "Gloo's all-reduce", findings)
+    task = f"{hosts} hosts train a small model, and one is killed"
+    return row(task, "Gloo's all-reduce", findings)
