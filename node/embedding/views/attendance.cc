@@ -114,16 +114,15 @@ void Attendance::miss(Missing one, const char* why) {
 
 // First the hosts that are back themselves, so that they do not count for others of their origin.
 //
-// After a power cut, this process may have joined while its predecessor still counted as a member.
-// It has then seen both at once. Of any other such process, it cannot tell when that has come.
+// After a power cut, this process may have joined while its silent predecessor still counted as a
+// member. It knows when it has come itself, which it cannot tell of any other such process.
 void Attendance::forget_returned() {
   for (const bool is_same_host : {true, false})
     std::erase_if(missing_, [&](const Missing& lost) {
       for (auto& [key, one] : present_)
         if (!one.is_return && one.origin == lost.origin &&
             (!is_same_host || one.incarnation == lost.incarnation) && one.since >= lost.lost_by &&
-            (one.host.id == self_ ? one.since == lost.since && lost.host.why == "silent"
-                                  : one.since > lost.since))
+            (one.host.id == self_ ? lost.host.why == "silent" : one.since > lost.since))
           return one.is_return = true;
       return false;
     });
