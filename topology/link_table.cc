@@ -118,8 +118,9 @@ class LinkRows {
   }
 
   [[noreturn]] static void refuse_header(std::size_t line, std::string_view column) {
-    throw GraphError("row " + std::to_string(line) + " names no column " + std::string(column) +
-                     "; a table of links begins with from,to,delay_ms,mbit_per_s");
+    throw GraphError(
+        "row " + std::to_string(line) + " names no column '" + std::string(column) +
+        "'; a table of links is a CSV file that begins with from,to,delay_ms,mbit_per_s");
   }
 
   std::string_view rest_;
@@ -165,7 +166,7 @@ Links read_link_table(std::string_view bytes) {
     n = std::max(from, to) + 1;
     highest = rows.name_of(from > to ? kSender : kReceiver);
   }
-  if (n == 0) throw GraphError("the table has no links");
+  if (n == 0) throw GraphError("the table has no links below its header");
   Links links{n, std::vector<double>(std::size_t{n} * n), std::vector<double>(std::size_t{n} * n)};
   for (NodeId i = 0; i < n; ++i)
     for (NodeId j = 0; j < n; ++j) {
@@ -173,8 +174,8 @@ Links read_link_table(std::string_view bytes) {
       const auto row = found.find(found.contains({i, j}) ? Edge{i, j} : Edge{j, i});
       if (row == found.end())
         throw GraphError("the nodes " + std::to_string(i) + " and " + std::to_string(j) +
-                         " have no row; each pair up to node " + std::to_string(n - 1) + " (" +
-                         highest + ") needs one, with none if they cannot connect");
+                         " have no row; each pair from node 0 to node " + std::to_string(n - 1) +
+                         " (" + highest + ") needs one, with none if they cannot connect");
       links.latency_s[i * n + j] = row->second.delay_s;
       links.bandwidth[i * n + j] = row->second.bandwidth;
     }

@@ -58,7 +58,7 @@ class LinkSurvey final : public TransportEvents {
     Links links{n_, {}, {}};
     for (NodeId from = 0; from < n_; ++from)
       for (NodeId to = 0; to < n_; ++to) {
-        links.latency_s.push_back(rows_[to][from].delay_s);
+        links.latency_s.push_back(std::min(rows_[to][from].delay_s, rows_[from][to].delay_s));
         links.bandwidth.push_back(rows_[to][from].rate);
       }
     return links;
@@ -68,8 +68,9 @@ class LinkSurvey final : public TransportEvents {
     ProbeBody request;
     request.id = self_;
     request.shared = options_.shared;
-    if (const auto to = links_.find(connection); to != links_.end())
-      peers_[to->second.peer].why_not = "it does not answer as one that measures";
+    Link& link = links_[connection];
+    link.opened_at = transport_.now();
+    peers_[link.peer].why_not = "it does not answer as one that measures";
     send(connection, Kind::greeting, 0, 0, encode(request));
   }
 
@@ -88,8 +89,7 @@ class LinkSurvey final : public TransportEvents {
     if (frame && verify(frame, head.bytes()) == FrameError::none &&
         frame.header.type == FrameType::PROBE && understands(connection, frame))
       return;
-    transport_.close(connection);
-    closed(connection, {"it has sent something unreadable"});
+    hang_up(connection, "it has sent something unreadable");
   }
 
  private:
@@ -97,7 +97,7 @@ class LinkSurvey final : public TransportEvents {
   static constexpr Instant kPoll = std::chrono::milliseconds(50), kBeat = std::chrono::seconds(1);
   static constexpr Instant kRedial = std::chrono::milliseconds(500), kFarewell = kBeat;
   static constexpr Instant kPatience = std::chrono::seconds(10);  // for a first connection
-  static constexpr Instant kSilence = std::chrono::seconds(20);
+  static constexpr Instant kSilence = std::chrono::seconds(20), kStale = kSilence / 3;
   static constexpr int kQuietPings = 3;  // before the blocks; those of the beats wait in queues
   static constexpr char kAbsent = '0', kPresent = '1', kHasRow = '2';
 
@@ -118,6 +118,7 @@ class LinkSurvey final : public TransportEvents {
   struct Link {
     NodeId peer = 0;
     bool is_greeted = false, has_state = false;
+    Instant opened_at = Instant::max();
   };
   struct Peer {
     ConnectionId dialed = 0, connection = 0;  // ours, and the newest that has brought a state
@@ -144,6 +145,11 @@ class LinkSurvey final : public TransportEvents {
     if (!failure_.empty() || is_complete(known_)) return;
     failure_ = why;
     is_misconfigured_ = is_misconfigured;
+  }
+
+  void hang_up(ConnectionId connection, const std::string& why) {
+    transport_.close(connection);
+    closed(connection, {why});
   }
 
   // The other node of a turn; with an odd number of nodes, n_ stands for a pause.
@@ -209,8 +215,7 @@ class LinkSurvey final : public TransportEvents {
                             (others > 0 ? " and " + std::to_string(others) + " more" : "");
     const double waited_s = Seconds(transport_.now() - began_at_).count();
     if (waited_s > options_.start_limit_s)
-      fail("waited in vain for " + who +
-           "; give --measure on all hosts at the same time, or raise local.start_limit");
+      fail("waited in vain for " + who + "; all hosts need --measure within local.start_limit");
     if (waited_s < next_notice_s_) return;
     next_notice_s_ *= 2;
     options_.on_progress("waiting for " + who);
@@ -268,6 +273,10 @@ class LinkSurvey final : public TransportEvents {
 
   void beat() {
     next_beat_ = transport_.now() + kBeat;
+    // The other end may be gone without a word, and unable to call us.
+    for (const auto& [connection, link] : std::map(links_))
+      if (transport_.now() - kStale > std::max(link.opened_at, peers_[link.peer].heard_at))
+        hang_up(connection, peers_[link.peer].why_not);
     for (NodeId i = 0; i < n_; ++i) {
       send_state(i);
       if (turn_ <= last_turn_) ask_block(peers_[i], 0);
@@ -331,8 +340,7 @@ class LinkSurvey final : public TransportEvents {
     if (body->is_answer ? peers_[body->id].dialed != connection
                         : !transport_.authenticated_as(connection, body->id))
       return false;
-    links_[connection].peer = body->id;
-    links_[connection].is_greeted = true;
+    links_[connection] = {body->id, true, false, transport_.now()};
     transport_.trust(connection);
     if (!body->is_answer)
       send(connection, Kind::greeting, 0, 0,

@@ -4,6 +4,7 @@
 
 #include <cstdio>
 #include <filesystem>
+#include <fstream>
 #include <random>
 
 #include "node/config/address_book.h"
@@ -28,6 +29,9 @@ void measure_links(const Config& config, std::uint32_t id, const std::string& me
       path.empty() || std::filesystem::is_directory(path, ignored) ||
       access(std::filesystem::absolute(path).parent_path().c_str(), W_OK) != 0)
     throw ConfigError("--measure: cannot write the file '" + printable(path) + "'");
+  if (std::string first;
+      std::getline(std::ifstream(path), first) && first.find("starling links") == std::string::npos)
+    throw ConfigError("--measure: '" + printable(path) + "' exists, and is no table of links");
   std::optional<MeetingFolder> meeting;
   if (!meet.empty()) meeting.emplace(meet, id, n, config.shared.security != "none");
   const std::string& bind = config.local.bind;

@@ -19,6 +19,8 @@ FaultPlan plain_plan(NodeId nodes) {
 }
 
 bool FaultPlan::may_lose_nodes(double grace_s) const {
+  const std::size_t n = start_s.size();
+  if (link.table && usable_links(*link.table).edges() < n * (n - 1) / 2) return true;
   // The rest of the grace is for the time since the last heartbeat (0.2 s) and for retransmissions.
   const double longest = 0.25 * grace_s;
   // A long link gets its longer grace only when the first ping has returned.

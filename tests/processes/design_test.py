@@ -35,7 +35,7 @@ class Measuring(unittest.TestCase):
         self.assertIn("round 2 of 3, from node 0: delay ", cluster.nodes[2].errors())
         done = run("starling-topology", "plan", "--links", cluster.folder / "0.csv", "--config",
                    cluster.config_file, "--output", cluster.folder)
-        self.assertIn("needs a static graph", done.stdout, done.stderr)
+        self.assertIn("The choice is", done.stdout, done.stderr)
         self.assertNotRegex((cluster.folder / "topology.edges").read_text("utf-8"), r"\n0 1 ")
         cluster.start().reach(3)
         done = run("starling", "switch", cluster.out, cluster.folder / "topology.edges")
@@ -51,6 +51,9 @@ class Measuring(unittest.TestCase):
         self.assertEqual(self.measure(cluster, (0, 1)).wait(60), {0: 2, 1: 2})
         self.assertIn("shared.seed", cluster.nodes[0].errors())
         self.assertEqual(list(cluster.folder.glob("*.csv")), [])
+        done = run("starling", "check", "--config", cluster.config_file, "--id", 0,
+                   "--measure", cluster.config_file)
+        self.assertIn("is no table of links", done.stderr)
 
     def test_a_node_in_a_run_is_named_and_goes_on(self):
         cluster = Cluster(self, heart(2)).start([0])
@@ -123,9 +126,32 @@ class Planning(unittest.TestCase):
 
         self.assertRegex(text(hub), r"any one node dies. For this, it takes \d\d times as long")
         self.assertIn("one of these nodes dies: 0. With --survive 1", text(hub, "--survive", 0))
-        self.assertIn("dies: 0. No links avoid that", text(lambda i, _: "none,none" if i else "1,1"))
+        self.assertIn("dies: 0. So does every graph", text(lambda i, _: "none,none" if i else "1,1"))
         self.assertIn("node 0 to node 3", text(lambda _, j: "none,none" if j == 3 else "1,1"))
         self.assertIn("links.csv: cell D2", text(lambda *_: "1,fast"))
+
+    def test_the_configuration_takes_the_graph_that_is_chosen_for_it(self):
+        table = self.table(6, lambda i, j: "1,1000" if i % 2 == j % 2 else "30,20")
+        self.config.write_text(toml(heart(6, **{"shared.stop.steps": 2})), "utf-8")
+        for settings in ([], ["topology.weights=fdla"], ["topology.spectrum=gossip"],
+                         ["mixing.acceleration=chebyshev"], ["algorithm.kind=extra"],
+                         ["mixing.aggregator=krum", "algorithm.kind=dgd_atc"]):
+            words = ["--config", self.config, *(f"--set=shared.{one}" for one in settings)]
+            design = self.plan(table, *words, "--parameters", 1e6, "--output", self.folder)["design"]
+            self.assertEqual(bool(design["left_out"]), bool(settings), design)
+            done = run("starling-sim", *words,
+                       f"--set=shared.topology.file={self.folder / 'topology.edges'}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+        report = self.plan(table, "--parameters", 1e6, "--algorithms", "extra", "--kappa", 10,
+                           "--compute-time", 0)
+        self.assertEqual(report["ranking"][0]["algorithm"], "extra")
+
+    def test_the_simulator_names_a_link_that_cannot_connect_and_runs_without_it(self):
+        table = self.table(4, lambda i, j: "none,none" if (i, j) == (1, 2) else "1,100")
+        self.config.write_text(toml(heart(4, **{"shared.stop.steps": 5})), "utf-8")
+        done = run("starling-sim", "--config", self.config, "--executor=network", "--links", table)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        self.assertIn("nodes 1 and 2", done.stderr)
 
     def test_with_a_time_of_a_gradient_it_also_ranks_algorithms_on_that_graph(self):
         self.config.write_text(toml(heart(4)), "utf-8")

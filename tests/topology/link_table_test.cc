@@ -61,12 +61,13 @@ TEST(LinkTable, NamesTheWrongCell) {
       {kHead + "0,1.5,1,1", "cell B2 (to)"},
       {kHead + "256,1,1,1", "cell A2 (from)"},
       {kHead + "0,1,1,1\n0,1,2,2", "cell A3: row 2 is also from 0 to 1"},
-      {kHead + "0,1,1,1\n0,12,2,2", "0 and 2 have no row; each pair up to node 12 (cell B3)"},
+      {kHead + "0,1,1,1\n0,12,2,2",
+       "0 and 2 have no row; each pair from node 0 to node 12 (cell B3)"},
       {kHead + "0,1,\"1,1", "row 2: a quote"},
-      {"from,to,delay,mbit_per_s\n0,1,1,1", "row 1 names no column delay_ms"},
+      {"from,to,delay,mbit_per_s\n0,1,1,1", "row 1 names no column 'delay_ms'"},
       {replaced(kTable, "links 1", "links 2"), "format '2'"},
       {kHead, "no links"},
-      {"", "names no column from"}};
+      {"", "names no column 'from'"}};
   for (const auto& [text, message] : cases) {
     std::string complaint;
     try {

@@ -242,6 +242,8 @@ def measure(given: argparse.Namespace) -> int:
     """Runs `starling check --measure` on all hosts. Shows the first one, and fetches its table."""
     if given.measure.is_dir() or not os.access(given.measure.absolute().parent, os.W_OK):
         raise UsageError(f"--measure: cannot write the file '{given.measure}'")
+    if given.measure.is_file() and b"starling links" not in given.measure.read_bytes()[:40]:
+        raise UsageError(f"--measure: '{given.measure}' exists, and is no table of links")
     hosts = hosts_of(given)
     archive = package(find_program(given.bin, "starling-node"), effective_config(given, hosts))
     print(f"copying {size(len(archive))} to each of {len(hosts)} hosts", file=sys.stderr)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <set>
 
 #include "tools/plan/wording.h"
 #include "topology/design.h"
@@ -35,25 +36,20 @@ std::string about_deaths(const PlanQuestion& question, const GraphChoice& choice
   if (!cuts.empty() && cuts != cut_nodes(usable_links(question.links)))
     return splits + "With --survive 1, it would take " + cost + " times as long.\n";
   return (cuts.empty() ? "It stays connected if any one node dies. "
-                       : splits + "No links avoid that, but it survives any other death. ") +
-         (cost == "1.0" ? "This costs no time.\n"
+                       : splits +
+                             "So does every graph on these links. It stays connected if another "
+                             "node dies. ") +
+         (cost == "1.0" ? "This makes it no slower.\n"
                         : "For this, it takes " + cost + " times as long as with --survive 0.\n");
 }
 
-}  // namespace
-
-GraphChoice choose_graph(const PlanQuestion& question) {
-  const Graph usable = usable_links(question.links);
-  const std::vector<NodeId> parts = components(usable);
-  if (const auto apart = std::ranges::find(parts, 1); apart != parts.end())
-    throw GraphError("no graph exists: no chain of links connects node 0 to node " +
-                     std::to_string(apart - parts.begin()));
+// The standard graphs and the designed ones, the fastest first.
+std::vector<Agreement> all_graphs(const PlanQuestion& question) {
   const DesignProblem problem{question.links, question.machines, gossip_load(question, 1),
                               kAutoContraction, question.seed};
   std::vector<Agreement> all, placed;  // of equal times, the standard one comes first
   std::vector<Graph> starts;
   for (PlanGraph& graph : plan_graphs(question)) {
-    if (graph.schedule && question.needs_static_graph) continue;
     if (graph.schedule && graph.schedule->symmetric())
       placed.push_back(
           timed(question,
@@ -72,19 +68,38 @@ GraphChoice choose_graph(const PlanQuestion& question) {
   std::ranges::move(placed, std::back_inserter(all));
   std::ranges::stable_sort(all, {}, &Agreement::seconds);
 
-  GraphChoice choice{{}, HUGE_VAL, all[0].seconds};
+  return all;
+}
+
+}  // namespace
+
+GraphChoice choose_graph(const PlanQuestion& question, const Objection& objection) {
+  const Graph usable = usable_links(question.links);
+  const std::vector<NodeId> parts = components(usable);
+  if (const auto apart = std::ranges::find(parts, 1); apart != parts.end())
+    throw GraphError("no graph exists: no chain of links connects node 0 to node " +
+                     std::to_string(apart - parts.begin()));
+  GraphChoice choice{{}, HUGE_VAL, HUGE_VAL};
   const std::vector<NodeId> unavoidable = cut_nodes(usable);
-  for (Agreement& one : all) {
+  std::set<std::string> objections, names;
+  for (Agreement& one : all_graphs(question)) {
+    if (!std::isfinite(one.seconds) ||
+        (names.contains(one.graph.name) && choice.sturdy_s < HUGE_VAL))
+      continue;
+    if (const std::string why = objection(one); !why.empty()) {
+      if (objections.insert(why).second && choice.best_first.empty())
+        choice.left_out.push_back(one.graph.name + ": " + why);
+      continue;
+    }
     const bool is_sturdy =
         !needs_all_links(one.graph.schedule.get()) && cut_nodes(one.graph.graph) == unavoidable;
+    choice.fastest_s = std::min(choice.fastest_s, one.seconds);
     if (is_sturdy) choice.sturdy_s = std::min(choice.sturdy_s, one.seconds);
-    const auto has_its_name = [&](const Agreement& other) {
-      return other.graph.name == one.graph.name;
-    };
-    if (std::isfinite(one.seconds) && (is_sturdy || !question.survives_a_death) &&
-        std::ranges::none_of(choice.best_first, has_its_name))
+    if ((is_sturdy || !question.survives_a_death) && names.insert(one.graph.name).second)
       choice.best_first.push_back(std::move(one));
   }
+  if (choice.best_first.empty())
+    throw GraphError("the run takes no graph; " + choice.left_out.at(0));
   return choice;
 }
 
@@ -100,9 +115,9 @@ std::string choice_text(const PlanQuestion& question, const GraphChoice& choice)
   std::string text = table_text(rows, {1}) + "\n";
   if (const auto regions = regions_of(question.links); regions.size() > 1)
     for (const std::vector<NodeId>& region : regions) text += "region: " + listed(region) + "\n";
-  if (question.needs_static_graph)
-    text += "Schedules are left out: the algorithm of the configuration needs a static graph.\n";
-  return text + "The choice is " + best.graph.name + ": it shrinks the disagreement on " +
+  for (const std::string& one : choice.left_out) text += "Faster, but left out: " + one + "\n";
+  return text + "The choice is " + best.graph.name +
+         (best.weights ? ": with Chebyshev steps, it" : ": it") + " shrinks the disagreement on " +
          amount(static_cast<double>(question.parameters * question.value_bytes())) + " to 5 % in " +
          duration(best.seconds) + ".\n" + about_deaths(question, choice) +
          (best.needs_its_weights
@@ -113,6 +128,7 @@ std::string choice_text(const PlanQuestion& question, const GraphChoice& choice)
 nlohmann::ordered_json choice_json(const PlanQuestion& question, const GraphChoice& choice) {
   nlohmann::ordered_json report{{"regions", regions_of(question.links)},
                                 {"cut_nodes", cut_nodes(choice.best_first[0].graph.graph)},
+                                {"left_out", choice.left_out},
                                 {"seconds_survive_1", choice.sturdy_s},
                                 {"seconds_survive_0", choice.fastest_s}};
   for (const Agreement& one : choice.best_first)

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <string>
@@ -20,12 +21,17 @@ struct Agreement {
 
 // What `plan --links` finds: a graph that is designed for the links, beside the standard graphs.
 struct GraphChoice {
-  std::vector<Agreement> best_first;   // not empty; all are allowed by the question
-  double sturdy_s = 0, fastest_s = 0;  // the best that survives a death, and the best of all
+  std::vector<Agreement> best_first;       // not empty; all are allowed by the question
+  double sturdy_s = 0, fastest_s = 0;      // the best that survives a death, and the best of all
+  std::vector<std::string> left_out = {};  // "NAME: OBJECTION", for each different objection
 };
 
-// Errors  GraphError if the links do not connect all nodes, and as plan_graphs().
-GraphChoice choose_graph(const PlanQuestion& question);
+// Why the user's run cannot take a graph; empty if it can.
+using Objection = std::function<std::string(const Agreement&)>;
+
+// Errors  GraphError if the links do not connect all nodes, if the run takes no graph, and as
+//         plan_graphs().
+GraphChoice choose_graph(const PlanQuestion& question, const Objection& objection);
 
 std::string choice_text(const PlanQuestion& question, const GraphChoice& choice);
 nlohmann::ordered_json choice_json(const PlanQuestion& question, const GraphChoice& choice);

@@ -32,8 +32,8 @@ struct PlanQuestion {
   Machines machines;
   double step_s = 30e-6;  // a node's own work per step besides mixes and gradient
   std::uint64_t chunk_bytes = 256 * 1024, link_window = 128 << 20;
-  std::uint64_t seed = 1;                                    // of random graphs, and of the search
-  bool survives_a_death = true, needs_static_graph = false;  // for choose_graph()
+  std::uint64_t seed = 1;        // of random graphs, and of the search
+  bool survives_a_death = true;  // for choose_graph()
   // Empty: all that make sense for this number of nodes.
   std::vector<std::string> topologies, weights, algorithms;
 

@@ -12,7 +12,7 @@
 namespace starling::tools {
 
 inline std::string figure(double value, const char* unit) {
-  return with_digits(value, 3) + " " + unit;
+  return with_digits(value, value < 999.5 ? 3 : 4) + " " + unit;
 }
 
 inline std::string duration(double s) {

@@ -1,5 +1,7 @@
 #include "tools/sim/conditions.h"
 
+#include <cstdio>
+
 #include "node/cli/error.h"
 #include "node/files/file.h"
 #include "topology/link_table.h"
@@ -76,6 +78,15 @@ Conditions Conditions::read(const Arguments& arguments) {
 
 bool Conditions::any() const {
   return speeds || !slow.empty() || gradient_s || latency_s || bandwidth || deaths_per_s || table;
+}
+
+void Conditions::warn_of_missing_links(const Graph& graph) const {
+  if (!table || table->nodes != graph.nodes()) return;
+  for (const auto [u, v] : graph.edge_list())
+    if (!table->connects(u, v))
+      std::fprintf(stderr,
+                   "starling-sim: warning: the graph links nodes %u and %u, which cannot connect\n",
+                   u, v);
 }
 
 void Conditions::apply_to(FaultPlan& plan) const {

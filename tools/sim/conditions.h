@@ -20,6 +20,7 @@ struct Conditions {
   static Conditions read(const Arguments& arguments);  // Errors: ConfigError
 
   bool any() const;
+  void warn_of_missing_links(const Graph& graph) const;
   void apply_to(FaultPlan& plan) const;  // Errors: ConfigError
 };
 

@@ -139,6 +139,7 @@ class Seeds {
         make_cluster(config, wants_summary_ && !options_.recipe->draws() ? std::vector<double>()
                                                                          : roundings(nodes));
     Cluster& cluster = *setup->cluster;
+    options_.conditions.warn_of_missing_links(cluster.experiment.graph);
     for (NodeId i = 0; i < nodes; ++i) setup->objectives.push_back(&cluster.objective(i));
     if (moves_rows(cluster.config.shared))
       for (NodeId i = 0; i < nodes; ++i)

@@ -7,7 +7,8 @@
 #include <system_error>
 
 #include "consensus/algorithms/registry.h"
-#include "consensus/execution/requirements.h"
+#include "consensus/execution/derive_parameters.h"
+#include "node/config/configured_graph.h"
 #include "node/experiment/experiment.h"
 #include "tools/plan/agreement.h"
 #include "tools/topology/commands.h"
@@ -107,16 +108,25 @@ bool ranks_runs(const Arguments& given) {
              [&](const char* name) { return given.has(name); });
 }
 
-bool refuses_schedules(const Settings& settings) {
-  GraphParameters parameters;
-  parameters.nodes = 4;
-  Mixing mixing;
-  mixing.schedule = make_schedule("base_graph", parameters);
-  return refusal(settings, *find_algorithm(settings.algorithm.kind), nature_of(mixing)).has_value();
+// Prepares the mixes as a node does at its start.
+std::string objection_of(Settings settings, const Agreement& one) try {
+  TopologySettings& topology = settings.topology;
+  topology.file = "topology.edges";
+  topology.file_text = graph_file_of(one);
+  if (one.needs_its_weights || topology.weights == "file")
+    topology.weights = one.needs_its_weights ? "file" : "auto";
+  read_edge_weights(topology);
+  ConfiguredTopology graph = configured_topology(topology);
+  const Mixing mixing = make_mixing(settings, graph.graph, std::move(graph.schedule), {});
+  require_runnable(settings, mixing);
+  propose(settings, mixing, {1, 1, 1, 1});
+  return {};
+} catch (const std::runtime_error& error) {
+  return error.what();
 }
 
 // Options take precedence, so the data need not be on this host.
-void read_configuration(const Arguments& given, PlanQuestion& q) {
+Settings read_configuration(const Arguments& given, PlanQuestion& q) {
   Identity identity;
   if (q.nodes > 0)
     identity.size = {q.nodes, given.has("links") ? "the nodes of --links" : "--nodes"};
@@ -125,25 +135,28 @@ void read_configuration(const Arguments& given, PlanQuestion& q) {
   q.precision = config.shared.precision;
   q.chunk_bytes = config.shared.chunk;
   q.link_window = config.local.link_window;
-  q.needs_static_graph = refuses_schedules(config.shared);
+
   const bool needs_kappa = ranks_runs(given) && !given.has("kappa");
-  if (given.has("parameters") && !needs_kappa) return;
+  if (given.has("parameters") && !needs_kappa) return config.shared;
+  const std::string instead = needs_kappa ? "give --parameters and --kappa" : "give --parameters";
+  if (const std::string& own = config.local.data; !own.empty() && with_id(own, 0) == own)
+    throw ConfigError("plan cannot read the local.data of the other hosts; " + instead);
   try {
     const Experiment experiment = make_experiment(config);
     const auto local = make_objective(config, experiment, 0);
     q.parameters = local->objective->dimension();
-    if (!needs_kappa) return;
+    if (!needs_kappa) return config.shared;
     const Constants constants = constants_of(*local->objective);
     if (constants.global_strong_convexity > 0)
       q.kappa = constants.global_smoothness / constants.global_strong_convexity;
   } catch (const ConfigError& error) {
-    throw ConfigError(std::string(error.what()) +
-                      "; without the objective, plan needs --parameters" +
-                      (needs_kappa ? " and --kappa" : ""));
+    throw ConfigError(std::string(error.what()) + "; to plan without the objective, " + instead);
   }
+  return config.shared;
 }
 
-PlanQuestion question_of(const Arguments& given) {
+// settings  becomes those of --config
+PlanQuestion question_of(const Arguments& given, std::optional<Settings>& settings) {
   const PlanArguments arguments(given);
   PlanQuestion q;
   q.kappa = 0;
@@ -155,7 +168,7 @@ PlanQuestion question_of(const Arguments& given) {
     throw ConfigError("--nodes = " + std::to_string(q.nodes) + ": " + *table + " has " +
                       std::to_string(q.links.nodes) + " nodes");
   if (table) q.nodes = q.links.nodes;
-  if (given.has("config") || given.has("set")) read_configuration(given, q);
+  if (given.has("config") || given.has("set")) settings = read_configuration(given, q);
   if (q.nodes < 2) throw ConfigError(std::string("plan needs --nodes; allowed: ") + node_count);
   arguments.require("parameters", q.parameters, kCount, whole(1, 1e15));
   if (ranks_runs(given)) {
@@ -265,15 +278,23 @@ std::vector<CliOption> plan_options() {
 }
 
 int plan(const Arguments& arguments) {
-  const PlanQuestion question = question_of(arguments);
+  std::optional<Settings> settings;
+  const PlanQuestion question = question_of(arguments, settings);
+  const Objection objection = [&](const Agreement& one) -> std::string {
+    if (one.graph.schedule && ranks_runs(arguments) &&
+        rank_plans(question, {one.graph}).best_first.empty())
+      return "it is a schedule, which --algorithms or --weights exclude";
+    return settings ? objection_of(*settings, one) : "";
+  };
   const auto folder = output_of(arguments);
   std::string text;
   nlohmann::ordered_json json{{"nodes", question.nodes}, {"parameters", question.parameters}};
   OutputFiles files;
-  const auto choice = arguments.has("links") ? std::optional(choose_graph(question)) : std::nullopt;
+  const auto choice =
+      arguments.has("links") ? std::optional(choose_graph(question, objection)) : std::nullopt;
   if (choice) text = choice_text(question, *choice);
-  if (choice && choice->best_first[0].graph.schedule && !arguments.has("config"))
-    text += "It is a schedule, which some algorithms refuse. With --config, plan knows yours.\n";
+  if (choice && choice->best_first[0].graph.schedule && !settings)
+    text += "It is a schedule, which some settings refuse. With --config, plan checks yours.\n";
   if (choice && folder)
     files = {{"topology.edges", graph_file_of(choice->best_first[0])},
              {"topology.svg", picture_of(question, choice->best_first[0])}};
