@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "topology/gossip_time.h"
+#include "topology/mixing_matrix.h"
 #include "topology/schedule.h"
 
 namespace starling::topology {

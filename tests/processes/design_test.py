@@ -126,7 +126,8 @@ class Planning(unittest.TestCase):
 
         self.assertRegex(text(hub), r"any one node dies. For this, it takes \d\d times as long")
         self.assertIn("one of these nodes dies: 0. With --survive 1", text(hub, "--survive", 0))
-        self.assertIn("dies: 0. So does every graph", text(lambda i, _: "none,none" if i else "1,1"))
+        self.assertIn("dies: 0. So does every graph",
+                      text(lambda i, _: "none,none" if i else "1,1"))
         self.assertIn("node 0 to node 3", text(lambda _, j: "none,none" if j == 3 else "1,1"))
         self.assertIn("links.csv: cell D2", text(lambda *_: "1,fast"))
 
@@ -137,8 +138,8 @@ class Planning(unittest.TestCase):
                          ["mixing.acceleration=chebyshev"], ["algorithm.kind=extra"],
                          ["mixing.aggregator=krum", "algorithm.kind=dgd_atc"]):
             words = ["--config", self.config, *(f"--set=shared.{one}" for one in settings)]
-            design = self.plan(table, *words, "--parameters", 1e6, "--output", self.folder)["design"]
-            self.assertEqual(bool(design["left_out"]), bool(settings), design)
+            report = self.plan(table, *words, "--parameters", 1e6, "--output", self.folder)
+            self.assertEqual(bool(report["design"]["left_out"]), bool(settings), report)
             done = run("starling-sim", *words,
                        f"--set=shared.topology.file={self.folder / 'topology.edges'}")
             self.assertEqual(done.returncode, 0, done.stderr)

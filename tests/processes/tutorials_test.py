@@ -65,7 +65,7 @@ class Tutorials(unittest.TestCase):
         self.assertEqual(len(BLOCK.findall(page(name))), page(name).count("```") // 2)
         # `timeout` ends its whole process group, so also the nodes in the background.
         script = f"trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n{script}"
-        done = subprocess.run(["timeout", str(patience(90)), "bash", "-e", "-c", script], text=True,
+        done = subprocess.run(["timeout", str(patience(240)), "bash", "-e", "-c", script], text=True,
                               cwd=self.folder, env=variables, capture_output=True, check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         outputs = done.stdout.split(NEXT + "\n")[:-1]
@@ -75,14 +75,14 @@ class Tutorials(unittest.TestCase):
         return outputs
 
     def test_gossip_over_a_changing_graph(self):
-        # `starling run` chooses loopback addresses itself, so only `starling node` gets one.
+        # `starling run` chooses loopback addresses itself, so it gets none.
         variables, wrapper = environment(sys.executable), scratch(self) / "starling"
-        wrapper.write_text('#!/bin/sh\n[ "$1" = node ] || unset STARLING_LOCAL_BIND\n'
+        wrapper.write_text('#!/bin/sh\n[ "$1" != run ] || unset STARLING_LOCAL_BIND\n'
                            f'exec "{programs().absolute()}/starling" "$@"\n', "utf-8")
         wrapper.chmod(0o755)
         variables["PATH"] = f"{wrapper.parent}:{variables['PATH']}"
         outputs = self.follow("tutorials/gossip.md", variables)
-        logistic, local_steps, svm = map(
+        logistic, local_steps, svm, designed = map(
             float, re.findall(r"global objective f\(mean\) +(\S+)", "".join(outputs)))
         rows, labels = load_svmlight_file(str(self.folder / "breast_cancer.libsvm.gz"))
         rows, count = StandardScaler().fit_transform(rows.toarray()), len(labels)
@@ -90,6 +90,7 @@ class Tutorials(unittest.TestCase):
         best = log_loss(labels, fit.predict_proba(rows)) + 0.01 / 2 * (fit.coef_ ** 2).sum()
         self.assertAlmostEqual(logistic, best, delta=1e-9)
         self.assertAlmostEqual(local_steps, best, delta=1e-9)
+        self.assertAlmostEqual(designed, best, delta=1e-9)
         fit = LinearSVC(C=1 / (0.1 * count), fit_intercept=False, dual=False, tol=1e-10)
         misses = (1 - labels * fit.fit(rows, labels).decision_function(rows)).clip(0)
         self.assertAlmostEqual(svm, (misses ** 2).mean() + 0.1 / 2 * (fit.coef_ ** 2).sum(),

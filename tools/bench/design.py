@@ -8,7 +8,6 @@ mixes counts, because TCP gathers speed in the first.
 Writes  a Markdown table to stdout, and the accuracy of the measured links to stderr.
 """
 
-import argparse
 import contextlib
 import csv
 import json
@@ -88,7 +87,8 @@ def measure(programs: pathlib.Path, count: int, values: int, weak: bool) -> dict
         (folder / "run.toml").write_text(
             f'[shared]\nobjective = {{ kind = "vectors", random = {values} }}\n'
             f"topology.nodes = {count}\n"
-            + address_book([f"tcp://{host.address}:{PORT}" for host in hosts], keys.public), "utf-8")
+            + address_book([f"tcp://{host.address}:{PORT}" for host in hosts], keys.public),
+            "utf-8")
 
         def run(*options: object) -> None:
             node = [programs / "starling-node", "--config", folder / "run.toml", *options]
@@ -106,7 +106,8 @@ def measure(programs: pathlib.Path, count: int, values: int, weak: bool) -> dict
                               / (NEAR if is_near else min(rates[i], rates[j])))
         note(f"measured in {seconds:.0f} s: delays {min(delays):.2f} to {max(delays):.2f} of the "
              f"true ones, bandwidths {min(bandwidths):.2f} to {max(bandwidths):.2f}")
-        return compare(run, folder, programs)
+        found = compare(run, folder, programs)
+    return found
 
 
 def run(words: list[str]) -> int:

@@ -67,7 +67,6 @@ std::vector<Agreement> all_graphs(const PlanQuestion& question) {
   }
   std::ranges::move(placed, std::back_inserter(all));
   std::ranges::stable_sort(all, {}, &Agreement::seconds);
-
   return all;
 }
 
