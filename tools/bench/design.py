@@ -17,6 +17,7 @@ import random
 import tempfile
 import time
 from collections.abc import Callable
+from statistics import fmean
 from typing import Any, NamedTuple
 
 import jobs
@@ -43,12 +44,12 @@ Run = Callable[..., None]  # runs all nodes with these options
 
 
 def timed(run: Run, folder: pathlib.Path, graph: dict[str, Any], *settings: str) -> Timed:
-    mixes = min(math.ceil(SECONDS / graph["seconds"]), MOST_MIXES)
+    mixes = min(1 + math.ceil(SECONDS / graph["seconds"]), MOST_MIXES)
     keys = [f"stop.steps={2 * mixes + 1}", *(f"topology.{one}" for one in settings)]
     run("--out", folder / "run", *(word for key in keys for word in ("--set", f"shared.{key}")))
     nodes = [{line["step"]: line for line in map(json.loads, path.read_text("utf-8").splitlines())}
              for path in folder.glob("run/node-*/metrics.jsonl")]
-    seconds = max(own[2 * mixes]["elapsed"] - own[mixes]["elapsed"] for own in nodes) / mixes
+    seconds = fmean(own[2 * mixes]["elapsed"] - own[mixes]["elapsed"] for own in nodes) / mixes
     left = max(line["contraction_measured"] or 0 for line in nodes[0].values())
     return Timed(graph["topology"], graph["seconds"], seconds, left)
 
