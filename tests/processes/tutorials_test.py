@@ -65,8 +65,9 @@ class Tutorials(unittest.TestCase):
         self.assertEqual(len(BLOCK.findall(page(name))), page(name).count("```") // 2)
         # `timeout` ends its whole process group, so also the nodes in the background.
         script = f"trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT\n{script}"
-        done = subprocess.run(["timeout", str(patience(240)), "bash", "-e", "-c", script], text=True,
-                              cwd=self.folder, env=variables, capture_output=True, check=False)
+        done = subprocess.run(["timeout", str(patience(240)), "bash", "-e", "-c", script],
+                              text=True, cwd=self.folder, env=variables, capture_output=True,
+                              check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         outputs = done.stdout.split(NEXT + "\n")[:-1]
         for expected, output in zip(printed, outputs, strict=True):
