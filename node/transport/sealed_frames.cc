@@ -47,8 +47,10 @@ class CipherUse {
 // Null: not available. The ciphers stay until the process ends.
 const EVP_CIPHER* algorithm_of(Cipher cipher) {
   static const std::array<const EVP_CIPHER*, 3> kAlgorithms = [] {
+#if OPENSSL_VERSION_MAJOR < 4  // later versions do not clean up at the exit
     OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr);
     OPENSSL_atexit(CipherUse::end);
+#endif
     const std::array<const EVP_CIPHER*, 3> found{
         nullptr, EVP_CIPHER_fetch(nullptr, "ChaCha20-Poly1305", nullptr),
         EVP_CIPHER_fetch(nullptr, "AES-256-GCM", nullptr)};

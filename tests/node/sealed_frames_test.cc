@@ -28,6 +28,7 @@ Parts sealed(FrameSeal& seal, const Parts& plain) {
   return out;
 }
 
+#if OPENSSL_VERSION_MAJOR < 4
 // That happens at the exit of a program that has used OpenSSL before its node.
 TEST(SealedDeathTest, NoFrameIsSealedAfterTheCleanupOfOpenSsl) {
   const auto seal_after_cleanup = [] {
@@ -40,6 +41,23 @@ TEST(SealedDeathTest, NoFrameIsSealedAfterTheCleanupOfOpenSsl) {
   };
   EXPECT_EXIT(seal_after_cleanup(), testing::ExitedWithCode(0), "");
 }
+#else
+// A handler that is older than the first use of OpenSSL runs after all handlers of OpenSSL.
+TEST(SealedDeathTest, FramesAreStillSealedAtTheExit) {
+  GTEST_FLAG_SET(death_test_style, "threadsafe");  // a new process, which has not used OpenSSL
+  static constexpr auto kSeals = [] {
+    Crew alone(0);
+    FrameSeal seal(best_cipher(), derive_key(pattern(32, 1), "test"), alone);
+    Bytes head;
+    return seal.seal(pattern(64, 2), {}, head, nullptr);
+  };
+  const auto seal_at_exit = [] {
+    std::atexit([] { std::_Exit(kSeals() ? 0 : 1); });
+    if (kSeals()) std::exit(1);
+  };
+  EXPECT_EXIT(seal_at_exit(), testing::ExitedWithCode(0), "");
+}
+#endif
 
 // --- the format
 
