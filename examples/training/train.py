@@ -12,10 +12,14 @@ import argparse
 import pathlib
 import subprocess
 import sys
-import tomllib
 
 import starling.torch
 import torch
+
+if sys.version_info >= (3, 11):
+    import tomllib
+else:
+    import tomli as tomllib
 
 HERE = pathlib.Path(__file__).resolve().parent
 STEPS = 1800  # of all nodes together

@@ -15,6 +15,7 @@ import os
 import pathlib
 import pickle
 import signal
+import sys
 import tempfile
 import time
 import traceback
@@ -232,12 +233,18 @@ def _has_ended(children: list[Child], graph: Graph) -> bool:
     return all(child.end for child in children)
 
 
+def _add_note(error: Any, note: str) -> None:
+    """As error.add_note(), which Python 3.10 lacks."""
+    vars(error).setdefault("__notes__", []).append(note)
+
+
 def _raise(failure: _Failure, id: int, returned: list[int], graph: Graph) -> NoReturn:
-    cause = NodeFailed(f"{_name(id, graph)} has failed:\n\n{failure.trace}", id)
     hints = [f"this process has {call} before starling.run(), and on a host with a GPU, PyTorch "
              "then forbids that in the forks that are the nodes; start Python again, and do it "
              "only after the last run(), or inside a run()"
              for text, call in _NOT_AFTER_FORK.items() if text in failure.trace]
+    shown = hints if sys.version_info < (3, 11) else []  # Python 3.10 prints no notes
+    cause = NodeFailed("\n".join([f"{_name(id, graph)} has failed:\n", failure.trace, *shown]), id)
     if failure.is_end and returned:
         early = ", ".join(_name(other, graph) for other in returned)
         raise NodeFailed(f"{early} returned early: {_name(id, graph)} has made a further call, "
@@ -245,11 +252,11 @@ def _raise(failure: _Failure, id: int, returned: list[int], graph: Graph) -> NoR
     try:
         error = pickle.loads(failure.error or b"")
         error.node = id
-        error.add_note(f"raised on {_name(id, graph)}")
+        _add_note(error, f"raised on {_name(id, graph)}")
     except Exception:
         error = cause
     for hint in hints:
-        error.add_note(hint)
+        _add_note(error, hint)
     raise error from (None if error is cause else cause)
 
 

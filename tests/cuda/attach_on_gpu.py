@@ -152,7 +152,7 @@ def run_after_backward(_):
     try:
         starling.run(backward, "ring", 3)
     except RuntimeError as error:
-        assert "backward()" in error.__notes__[-1]
+        assert "backward()" in vars(error)["__notes__"][-1]
 
 
 def succeeds(function, workers, device, folder):

@@ -6,5 +6,5 @@ and every process test starts in processes.py.
 
 import sys
 
-if sys.version_info < (3, 11):
-    sys.exit(f"Starling needs Python 3.11 or newer; this is Python {sys.version.split()[0]}")
+if sys.version_info < (3, 10):
+    sys.exit(f"Starling needs Python 3.10 or newer; this is Python {sys.version.split()[0]}")

@@ -6,10 +6,10 @@ import random
 import shutil
 import socket
 import tempfile
-import tomllib
 from collections.abc import Iterator
 
 from launcher.processes import output_of
+from launcher.toml import tomllib
 
 
 def _ports() -> range:

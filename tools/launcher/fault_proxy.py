@@ -8,7 +8,6 @@ import resource
 import signal
 import socket
 import sys
-import tomllib
 from dataclasses import replace
 
 from launcher import fault_rules
@@ -16,6 +15,7 @@ from launcher.addresses import TcpAddresses
 from launcher.fault_edges import Proxy
 from launcher.processes import PIPE, Process, end, output_of
 from launcher.project import ROOT, ArgumentParser, RunError, UsageError, exit_code_of
+from launcher.toml import tomllib
 
 NAME = "tools/fault-proxy"
 FAULTS = """

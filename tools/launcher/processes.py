@@ -40,6 +40,7 @@ class Process:
         mask = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM))
 
         def in_child():
+            os.setpgid(0, 0)
             _libc.prctl(_PR_SET_PDEATHSIG, last_signal)
             if os.getppid() != parent:  # it ended before the kernel knew about last_signal
                 os._exit(1)
@@ -52,7 +53,6 @@ class Process:
             self.popen = subprocess.Popen(
                 list(map(str, command)),
                 stdin=subprocess.DEVNULL,
-                process_group=0,
                 preexec_fn=in_child,
                 **options,
             )

@@ -5,7 +5,6 @@ import os
 import pathlib
 import re
 import sys
-import tomllib
 from collections.abc import Callable
 
 from launcher import earlier_model
@@ -13,6 +12,7 @@ from launcher.addresses import address_book
 from launcher.processes import output_of
 from launcher.project import RunError, UsageError
 from launcher.set_aside import SetAside
+from launcher.toml import tomllib
 
 Remove = Callable[[pathlib.Path], None]
 FILES = (

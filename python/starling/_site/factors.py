@@ -219,7 +219,8 @@ def require_row_by_row(code: str, data: pd.DataFrame, variables: Mapping[str, An
     for row in sorted(_telling_rows(data, values)):
         alone = data.iloc[[row]].reset_index(drop=True)
         try:
-            with warnings.catch_warnings(action="ignore"), np.errstate(all="ignore"):
+            with warnings.catch_warnings(), np.errstate(all="ignore"):
+                warnings.simplefilter("ignore")
                 is_same = _same_row(values, row, evaluate(code, alone, variables))
         except Refused as error:
             if alone.isna().any(axis=None):

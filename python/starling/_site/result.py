@@ -45,9 +45,12 @@ def variables_of_caller() -> dict[str, Any]:
 
 def start_report(folder: pathlib.Path) -> "subprocess.Popen[bytes]":
     """It takes longer than a small fit, so the next one does not wait for it."""
+    # Ctrl-C must not reach it. A new session is second best: Linux may ignore its niceness there.
+    apart: dict[str, Any] = \
+        {"process_group": 0} if sys.version_info >= (3, 11) else {"start_new_session": True}
     writer = subprocess.Popen(
         [_program("starling"), "collect", "--site", "--", folder], stdin=subprocess.DEVNULL,
-        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, process_group=0,
+        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, **apart,
         env={**os.environ, "STARLING_PYTHON": sys.executable})
     niceness = max(os.getpriority(os.PRIO_PROCESS, 0), _REPORT_NICENESS)
     os.setpriority(os.PRIO_PROCESS, writer.pid, niceness)

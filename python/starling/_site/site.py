@@ -289,7 +289,7 @@ class Site:
              sitting_out: list[int]) -> list[str]:
         """Returns the warnings in the log of the node."""
         links = self._links
-        run = int.from_bytes(hashlib.sha256(" ".join(call.round).encode()).digest()[:8]) | 1
+        run = int.from_bytes(hashlib.sha256(" ".join(call.round).encode()).digest()[:8], "big") | 1
         while self._tables and not links.ask("end", milliseconds=PAUSE):  # an abandoned fit
             call.require_others()
         self._tables[:] = [model.table]
