@@ -34,15 +34,17 @@ elseif(STARLING_CUDA)
   if(nvcc_release AND nvcc_release VERSION_LESS 12)  # its cuBLAS has no 64-bit sizes
     set(STARLING_CUDA_WHY_NOT "nvcc ${nvcc_release} is older than CUDA 12")
   elseif(CMAKE_CUDA_COMPILER)
-    # "native" fails on a machine without a device.
-    if(NOT DEFINED CMAKE_CUDA_ARCHITECTURES)
-      # Code for 80 also runs on 86 and 89, but not on 87 (Jetson Orin). 90 also gets PTX, which the
-      # driver compiles for each later GPU that has no code here.
-      if(nvcc_release VERSION_LESS 12.8)
-        set(CMAKE_CUDA_ARCHITECTURES "75-real;80-real;87-real;90")
-      else()
-        set(CMAKE_CUDA_ARCHITECTURES "75-real;80-real;87-real;90;100-real;120-real")
+    if(NOT DEFINED CMAKE_CUDA_ARCHITECTURES AND NOT "$ENV{CUDAARCHS}" STREQUAL "")
+      set(CMAKE_CUDA_ARCHITECTURES $ENV{CUDAARCHS})
+    elseif(NOT DEFINED CMAKE_CUDA_ARCHITECTURES)
+      set(where anywhere)
+      if(SKBUILD)  # what pip compiles stays on this host
+        set(where here)
       endif()
+      execute_process(COMMAND sh ${CMAKE_CURRENT_LIST_DIR}/../cuda/architectures.sh
+        ${CMAKE_CUDA_COMPILER} ${where}
+        OUTPUT_VARIABLE CMAKE_CUDA_ARCHITECTURES OUTPUT_STRIP_TRAILING_WHITESPACE
+        COMMAND_ERROR_IS_FATAL ANY)
     endif()
     enable_language(CUDA)
     find_package(CUDAToolkit)
