@@ -34,13 +34,13 @@ jobs:
             command: tools/install-deps --fuzz && CXX=clang++-14 tools/test release
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # tools/lint compares with a release
       - if: matrix.name == 'release'
         run: apt-get install -y --no-install-recommends bzip2
       - if: matrix.name == 'release'
-        uses: mamba-org/setup-micromamba@v2  # for a Python that the newest NumPy supports
+        uses: mamba-org/setup-micromamba@v3  # for a Python that the newest NumPy supports
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba

@@ -19,13 +19,13 @@ jobs:
     container: debian:12
     steps:
       - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
       - run: tools/install-deps && tools/build release starling-sim
         timeout-minutes: 60
       - run: tools/soak 240 2>&1 | tee soak.log
         timeout-minutes: 285
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: failing-seeds
           path: soak.log
@@ -58,10 +58,10 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends bzip2 ca-certificates git \
             munge slurm-client slurmctld slurmd
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # some tests read earlier releases
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba
@@ -71,7 +71,7 @@ jobs:
       - run: ${{ matrix.command }} 2>&1 | tee test.log
         timeout-minutes: 310
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v6
         with:
           name: failures-of-${{ matrix.name }}
           path: test.log
