@@ -28,9 +28,9 @@ STEPS, EVERY, SECONDS = 12, 4, 300
 TIMEOUT = 5  # seconds, of the collectives beside a slow host
 
 
-def attach(model, optimizer, host, folder, hosts=2, **options):
+def attach(model, optimizer, host, folder, hosts=2, keys=None, **options):
     keys = {"shared.topology.nodes": hosts, "local.bind": "tcp://127.0.0.1:*",
-            "local.silence_limit": SECONDS, "local.start_limit": SECONDS}
+            "local.silence_limit": SECONDS, "local.start_limit": SECONDS, **(keys or {})}
     return starling.torch.attach(model, optimizer, id=host, meet=f"{folder}/meet",
                                  out=f"{folder}/out", set=keys, **options)
 

@@ -149,7 +149,8 @@ class Nodes(StandInCase):
         """The programs load the module from their own folder, so the tests use copies of them."""
         super().setUp()
         folder = scratch(self)
-        for file in (programs() / "starling-node", module("unchanged")):
+        for file in (programs() / "starling-node", programs() / "starling-sim",
+                     module("unchanged")):
             shutil.copy2(file, folder)
         self.set_environment(STARLING_BIN=str(folder))
 
@@ -173,6 +174,15 @@ class Nodes(StandInCase):
 
     def test_local_steps_on_devices_reach_the_optimum_of_the_cpu(self) -> None:
         self.reach_the_optimum("exact_diffusion", "SgdUpdate")
+
+    def test_the_cluster_of_gpu_check_has_the_models_of_the_cpu(self) -> None:
+        script = pathlib.Path(__file__).with_name("cluster_twins.py")
+        done = subprocess.run([sys.executable, script, programs()], capture_output=True, text=True,
+                              timeout=1500)
+        self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        updating = [counters for counters in self.reports()
+                    if any(n for name, n in launches(counters).items() if "Update" in name)]
+        self.assertEqual(len(updating), 3)
 
     def test_hessians_on_devices_reach_the_optimum_of_the_cpu(self) -> None:
         self.reach_the_optimum("newton", "weigh_rows")

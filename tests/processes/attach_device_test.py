@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """The path of a model on a GPU, on a fake one that counts copies and checks its streams."""
 
+import contextlib
+import io
 import subprocess
 import sys
 import threading
@@ -168,6 +170,24 @@ class Device(Job):
                               capture_output=True, text=True, timeout=patience(120))
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
         self.assertGreaterEqual(done.stdout.count("ok\t"), 4)
+
+    def test_the_check_of_slices_works_on_the_fake_device(self):
+        def work(me):
+            sys.path.insert(0, str(ROOT / "tests/cuda"))
+            import slices_on_gpu as check
+
+            if me == 0:
+                fake_device.install()
+                place = check.place
+                check.place = lambda *arguments: fake_device.on_device(place(*arguments))
+            with contextlib.redirect_stdout(io.StringIO()) as printed:
+                check.train(me, torch.device("cpu"), check.SIZES["cpu"], "bfloat16", self.folder)
+            return printed.getvalue(), gpu.counts["pinned bytes"], gpu.all_faults()
+
+        (line, pinned, faults), _ = self.run_all(2, work)
+        self.assertRegex(line, r"^slices\t\d+ values in bfloat16(\t-?[\d.]+){3}\n$")
+        self.assertGreater(pinned, 0)
+        self.assertEqual(faults, [])
 
 
 if __name__ == "__main__":

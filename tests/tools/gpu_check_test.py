@@ -25,11 +25,17 @@ MEASURED = (
     "device copy\tGB/s\t4000\t1.0000\t500.000\t499.000\t600.000\t20\n"
     "update adam, float32\tGB/s\t3900\t0.9750\t480.000\t479.000\t490.000\t20\n"
 )
+PARTS = {
+    "attach": "not run: no torch\n",
+    "slices": "slices\t8 values in bfloat16\t0.100\t0.095\t16.5\nok\tslices\n",
+    "cluster": "FAILED\ta value\tdiffers\n",
+}
 
 
 def run(*arguments, timeout=60):
     return subprocess.run(
-        list(map(str, arguments)), capture_output=True, text=True, check=False, timeout=timeout
+        list(map(str, arguments)), input="", capture_output=True, text=True, check=False,
+        timeout=timeout
     )
 
 
@@ -73,6 +79,27 @@ class GpuCheck(unittest.TestCase):
         nvcc = self.script("nvcc", "echo 'Cuda compilation tools, release 11.8, V11.8.89'")
         self.refused("nvcc 11.8 is older than CUDA 12", "--nvcc", nvcc)
 
+    def architectures(self, where, *gpus, known="75 80 86 87 90"):
+        nvcc = self.script("nvcc", f"printf 'sm_%s\\n' {known}")
+        self.script("nvidia-smi", f"printf '%s\\n' {' '.join(gpus)}" if gpus else "exit 9")
+        with unittest.mock.patch.dict("os.environ", PATH=f"{self.folder}:/usr/bin:/bin"):
+            done = run(ROOT / "cuda/architectures.sh", nvcc, where)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout.strip(), done.stderr
+
+    def test_only_the_gpus_of_this_host_get_code(self):
+        self.assertEqual(self.architectures("here", "8.6", "7.5", "8.6"), ("75;86", ""))
+        self.assertEqual(self.architectures("here", "12.0"), ("90", ""))  # newer than nvcc
+        chosen, warning = self.architectures("here", "7.0", "8.0")
+        self.assertEqual(chosen, "80")
+        self.assertIn("cannot compile for the GPU sm_70", warning)
+
+    def test_all_gpus_get_code_for_other_hosts_and_without_a_gpu(self):
+        usual = "75-real;80-real;87-real;90"
+        self.assertEqual(self.architectures("here"), (usual, ""))
+        self.assertEqual(self.architectures("anywhere", "8.6", known="75 90 100 103 120"),
+                         (f"{usual};100-real;120-real", ""))
+
     def test_every_source_that_it_compiles_exists(self):
         patterns = re.findall(r"[\w/*]+\.(?:cc|cu)\b", CHECK.read_text("utf-8"))
         patterns = [pattern for pattern in patterns if "/" in pattern]
@@ -82,11 +109,14 @@ class GpuCheck(unittest.TestCase):
 
     def test_the_report_has_all_measurements_in_json_and_in_markdown(self):
         (self.folder / "roofline.tsv").write_text(MEASURED, "utf-8")
+        for name, text in PARTS.items():
+            (self.folder / f"{name}.tsv").write_text(text, "utf-8")
         values = {"date": "today", "sanitizer": "clean", "checked": 3, "failed": 0}
         values |= {"json": self.folder / "a.json", "markdown": self.folder / "a.md"}
         settings = [word for key, value in values.items() for word in ("-v", f"{key}={value}")]
         script = ROOT / "cuda/report.awk"
-        done = run("awk", *settings, "-f", script, self.folder / "roofline.tsv")
+        done = run("awk", *settings, "-f", script,
+                   *(self.folder / f"{name}.tsv" for name in ("roofline", *PARTS)))
         self.assertEqual(done.returncode, 0, done.stderr)
         report = json.loads((self.folder / "a.json").read_text("utf-8"))
         self.assertEqual((report["device"], report["equal"]), ("One GPU", 3))
@@ -94,6 +124,31 @@ class GpuCheck(unittest.TestCase):
         self.assertEqual(report["roofline"][1]["name"], "update adam, float32")
         table = (self.folder / "a.md").read_text("utf-8")
         self.assertIn("| update adam, float32 | 3900 GB/s | 0.9750 |", table)
+        self.assertEqual(report["slices"], [{"model": "8 values in bfloat16", "step_s": 0.1,
+                                             "share_of_time": 0.095, "steps_per_pass": 16.5}])
+        self.assertIn("| 8 values in bfloat16 | 0.100 s | 9.5 % | 16.5 |", table)
+        self.assertEqual(report["not_run"], ["attach"])
+        self.assertIn("- attach, not run: no torch\n- cluster, FAILED: a value: differs\n", table)
+
+    def test_each_part_gets_the_device_and_runs_after_a_failure(self):
+        """The fake compilers write programs that print their arguments."""
+        program = self.script("program", 'printf "ok\\t%s\\n" "$*"')
+        compiler = self.script("nvcc", f'while [ $# -gt 1 ]; do [ "$1" != -o ] || cp {program} "$2"'
+                                       "; shift; done; cat")
+        python = self.script("python", f'case $1 in *attach*) exit 3 ;; esac\n{program} "$@"')
+        self.script("pkg-config", f"echo {self.folder}")
+        for name in ("bin/starling", "lib/libstarling.so.0"):
+            (self.folder / name).parent.mkdir()
+            shutil.copy(program, self.folder / name)
+        out = self.folder / "out"
+        with unittest.mock.patch.dict("os.environ", CXX=str(compiler), PYTHON=str(python),
+                                      PATH=f"{self.folder}:/usr/bin:/bin"):
+            done = run(CHECK, "--out", out, "--device", 5, "--no-sanitizer", timeout=600)
+        self.assertEqual(done.returncode, 1, done.stderr)
+        self.assertIn("5 checks passed, 1 failed", done.stdout)
+        self.assertIn("- attach, FAILED: attach ended with code 3", done.stdout)
+        for part in ("slices", "cluster", "roofline"):
+            self.assertRegex((out / f"{part}.tsv").read_text("utf-8"), r"\s5\n$")
 
     @label("slow")
     def test_the_whole_script_builds_and_reports_or_says_that_there_is_no_gpu(self):
