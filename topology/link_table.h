@@ -21,7 +21,7 @@ inline constexpr double kBytesPerMbit = 125e3;
 std::string write_link_table(const Links& links);
 
 // Also reads what a spreadsheet makes of it: any order of rows and columns, more columns, quotes,
-// semicolons or tabs, decimal commas, UTF-16. A pair with one row has its values in both directions.
+// semicolons or tabs, decimal commas, UTF-16. One row of a pair holds for both directions.
 // Errors    GraphError "cell C7: ...", or with the pair that has no row.
 Links read_link_table(std::string_view bytes);
 
