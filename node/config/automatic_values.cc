@@ -17,7 +17,8 @@ void complete_topology(Config& config) {
   TopologySettings& t = config.shared.topology;
   const std::string section = "shared.topology.";
   if (!t.file.empty()) {
-    for (const char* name : kKeysOfKinds) {
+    for (const char* name :
+         {"kind", "degree", "rows", "columns", "probability", "radius", "graphs"}) {
       const auto given = config.values.find(section + name);
       if (given != config.values.end() && given->second.origin != "default")
         throw ConfigError(printable(given->second.origin) + ": " + shown(config, section + name) +

@@ -4,10 +4,6 @@
 
 namespace starling::config {
 
-// The keys of [shared.topology] that a graph file replaces.
-inline constexpr const char* kKeysOfKinds[] = {"kind",        "degree", "rows",  "columns",
-                                               "probability", "radius", "graphs"};
-
 // Replaces each "auto" of config.shared that follows from the settings alone: the number of nodes,
 // the budget, the algorithm and the synchrony.
 //

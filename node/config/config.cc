@@ -7,7 +7,6 @@
 
 #include "consensus/objectives/objective.h"
 #include "node/config/address_book.h"
-#include "node/config/automatic_values.h"
 #include "node/config/given_values.h"
 #include "node/config/old_names.h"
 #include "node/config/open_job.h"
@@ -122,16 +121,6 @@ bool opens_job(TextOf text_of) {
   return !text_of("local.listen").empty() || !text_of("local.join").empty();
 }
 
-// A graph file on the command line replaces the kind of graph that a weaker source names.
-bool yields_to_graph_file(const RawEntry& entry, const Config& config) {
-  const auto file = config.values.find("shared.topology.file");
-  return file != config.values.end() && file->second.origin == "--set" &&
-         !file->second.text.empty() && entry.place != "--set" &&
-         std::ranges::any_of(kKeysOfKinds, [&](const std::string& name) {
-           return entry.key == "shared.topology." + name;
-         });
-}
-
 }  // namespace
 
 GivenValues given_values(ConfigSources sources) {
@@ -209,7 +198,6 @@ Config load_config(const ConfigSources& sources) {
       }
       const Option& option = require_option(table, entry);
       const std::string text = canonical_value(option, entry);
-      if (yields_to_graph_file(entry, config)) continue;
       const bool by_default =
           sources.kept.contains(option.key) ||
           (text == option.standard && (text == "auto" || marked.contains(entry.place)));

@@ -133,7 +133,9 @@ class Planning(unittest.TestCase):
 
     def test_the_configuration_takes_the_graph_that_is_chosen_for_it(self):
         table = self.table(6, lambda i, j: "1,1000" if i % 2 == j % 2 else "30,20")
-        self.config.write_text(toml(heart(6, **{"shared.stop.steps": 2})), "utf-8")
+        self.config.write_text(toml({key: value for key, value in heart(6).items()
+                                     if key != "shared.topology.kind"}
+                                    | {"shared.stop.steps": 2}), "utf-8")
         for settings in ([], ["topology.weights=fdla"], ["topology.spectrum=gossip"],
                          ["mixing.acceleration=chebyshev"], ["algorithm.kind=extra"],
                          ["mixing.aggregator=krum", "algorithm.kind=dgd_atc"]):
