@@ -99,11 +99,13 @@ class Resume(unittest.TestCase):
         cluster = self.killed_at(3 * EVERY)
         cluster.config["shared.objective.l2"] = 2e-3
         cluster.config_file = cluster.write_config("other.toml", cluster.addresses)
-        before = {path: path.read_bytes() for path in cluster.out.glob("*/checkpoints/*")}
+        complete = "*/checkpoints/*.safetensors"  # a start removes what the kill has left unfinished
+        before = {path: path.read_bytes() for path in cluster.out.glob(complete)}
+        self.assertGreaterEqual(len(before), NODES)
         self.assertEqual(set(cluster.start().wait(60).values()), {2}, cluster.messages())
         for node in cluster.nodes.values():
             self.assertRegex(node.errors(), r"shared.objective.l2 was \S+ and is now 0.002")
-        after = {path: path.read_bytes() for path in cluster.out.glob("*/checkpoints/*")}
+        after = {path: path.read_bytes() for path in cluster.out.glob(complete)}
         self.assertEqual(after, before)
 
 
