@@ -140,8 +140,8 @@ class Headline(unittest.TestCase):
 
     def test_a_designed_graph_can_beat_the_ring_and_lose_to_another_graph(self):
         self.assertEqual(verdict(headline_table.design(12, 1000, 3, 2, 6.5)),
-                         ["takes 3.0 s, while a ring takes 6.5 s",
-                          "takes 3.0 s, while the best standard graph takes 2.0 s"])
+                         ["is 2.2 times as fast as a ring",
+                          "takes 3.0 s, and the best standard graph 2.0 s"])
 
     def test_bytes_and_loss_can_each_be_on_either_side(self):
         self.assertEqual(verdict(headline_table.slow_links(4, (5, 600), (1.53, 1.5))),
@@ -156,14 +156,13 @@ class Headline(unittest.TestCase):
             16, (training(10), training(30)), (training(100), training(110)),
             (training(50), training(30))))
         self.assertEqual(better, headline_table.NOTHING)
-        self.assertIn("the training 3.0 times as long (30 s instead of 10 s), and with the "
-                      "all-reduce 1.1 times", worse)
+        self.assertIn("from 10 s to 30 s, and that of the all-reduce from 100 s to 110 s", worse)
 
     def test_an_all_reduce_at_its_limit_gives_a_bound_and_its_calm_run_gives_the_steps(self):
         better, worse = verdict(headline_table.troubles(
             16, (training(10), training(15, 1400)), (training(25), training(150, 300, False)),
             (training(50, 6000), training(30, 1500))))
-        self.assertIn("the all-reduce over 6.0 times as long (over 150 s instead of 25 s)", better)
+        self.assertIn("the all-reduce from 25 s to over 150 s", better)
         self.assertEqual(worse, "needs 1.4 times as many steps for the same loss; needs 4.0 times "
                                 "as many steps if the hosts have very different data")
 

@@ -11,7 +11,7 @@ from launcher.project import RunError
 from troubles import Training
 
 HEAD = "| task | compared with | Starling is better | Starling is worse |\n|---|---|---|---|"
-NOTHING = "in no measurement"
+NOTHING = "not in this test"
 Pair = tuple[float, float]  # of Starling, and of the other side
 
 
@@ -46,11 +46,11 @@ def times(task: str, other: str, seconds: Mapping[str, Pair]) -> str:
 
 def design(hosts: int, values: int, ours: float, best: float, ring: float) -> str:
     """Seconds of one mix: on the designed graph, on the best standard graph, and on the ring."""
-    task = (f"{hosts} hosts in three regions average {values:,} numbers, on a graph that Starling "
-            "designs for their links")
+    task = (f"{hosts} hosts in three regions average {values:,} numbers, on a changing graph that "
+            "Starling designs for their links")
     return row(task, "Starling on standard graphs", [
-        Finding(ours / other, f"takes {ours:.1f} s, while {graph} takes {other:.1f} s")
-        for other, graph in ((best, "the best standard graph"), (ring, "a ring"))])
+        Finding(ours / best, f"takes {ours:.1f} s, and the best standard graph {best:.1f} s"),
+        Finding(ours / ring, f"is {ring / ours:.1f} times as fast as a ring")])
 
 
 def slow_links(processes: int, sent: Pair, loss: Pair) -> str:
@@ -62,7 +62,8 @@ def slow_links(processes: int, sent: Pair, loss: Pair) -> str:
 
 def real_size(shares: Pair, steps_per_pass: float) -> str:
     """shares: of the time. DDP averages each value in each step."""
-    task = "2 hosts average distilgpt2 (82 million parameters) between simulated steps of 0.5 s"
+    task = ("2 hosts average the 82 million parameters of distilgpt2; a pause of 0.5 s stands in "
+            "for each training step")
     return row(task, "DDP", [
         Finding(shares[0] / shares[1],
                 f"spends {100 * shares[0]:.0f} % of the time on averaging instead of "
@@ -82,8 +83,7 @@ def tuning(steps: int, losses: Pair, share: float) -> str:
 
 def slowdown(calm: Training, troubled: Training) -> str:
     over = "" if troubled.reached else "over "
-    return (f"{over}{troubled.seconds / calm.seconds:.1f} times as long "
-            f"({over}{troubled.seconds:.0f} s instead of {calm.seconds:.0f} s)")
+    return f"from {calm.seconds:.0f} s to {over}{troubled.seconds:.0f} s"
 
 
 def troubles(hosts: int, gossip: tuple[Training, Training], exact: tuple[Training, Training],
@@ -99,13 +99,13 @@ def troubles(hosts: int, gossip: tuple[Training, Training], exact: tuple[Trainin
     ours, theirs = (troubled.seconds / calm.seconds for calm, troubled in (gossip, exact))
     # A lower bound of our cost proves no win.
     findings = [Finding(ours / theirs if gossip[1].reached else max(ours / theirs, 1),
-                        f"these troubles make the training {slowdown(*gossip)}, and with the "
-                        f"all-reduce {slowdown(*exact)}")]
+                        f"with such hosts, its time to a given loss goes {slowdown(*gossip)}, and "
+                        f"that of the all-reduce {slowdown(*exact)}")]
     for (own, other), case in (((gossip[1], exact[0]), "for the same loss"),
                                (uneven, "if the hosts have very different data")):
         findings.append(relative((own.periods, other.periods), "steps", case, not own.reached))
     return row(f"{hosts} distant hosts train a small model by averaging in pairs, while some are "
-               "slow or freeze", "Starling's own all-reduce", findings)
+               "slow or freeze", "an all-reduce (Starling's exact mean)", findings)
 
 
 def death(hosts: int, ours: Training, gloo: Training) -> str:
