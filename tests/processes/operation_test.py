@@ -12,7 +12,7 @@ import threading
 import time
 import unittest
 
-from harness import Node, programs, run, scratch, until
+from harness import ROOT, Node, programs, run, scratch, until
 from hub_test import meet_at, start_hub
 from job_test import Processes, np, opened, starling, tell, wait_for
 from sites import Sites
@@ -259,6 +259,13 @@ class Leftovers(Processes):
                        self.folder / f"run-{nodes}")
             self.assertEqual(done.returncode, 1, done.stderr)
             self.assertEqual(done.stderr.count("as asked"), nodes, done.stderr)
+
+    def test_the_table_has_no_counts_if_an_error_has_left_none(self):
+        done = run("starling", "run", ROOT / "configs/gossip.toml", "--nodes", 2, "--kill", "0@5",
+                   "--set", "local.hold_limit=0.1", "--out", self.folder / "run")
+        self.assertEqual(done.returncode, 4, done.stderr)
+        self.assertRegex(done.stdout, r"status +failed")
+        self.assertNotRegex(done.stdout, r"(?m)^(steps|bytes sent|wall time)")
 
 
 class Token(unittest.TestCase):

@@ -164,6 +164,8 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
         table.append(("samples", f"{count(used)} of {total}: nodes are missing"))
     if missing := get("missing_nodes"):
         table.append(("without the data of node", ", ".join(map(str, missing))))
+    if get("status") == "failed" and get("wall_seconds") == 0:  # an error leaves no counts
+        return table
     return table + [
         ("steps", count(get("steps"))),
         ("gossip steps", count(get("gossip_steps"))),
