@@ -163,10 +163,10 @@ Task<bool> Runner<Real>::begin_mixing() {
   interval_ = parameters_->spectrum;
   watch_ = {};
   estimate_.reset();
-  if (settings_.topology.spectrum == "gossip") {
+  if (latest_settings().topology.spectrum == "gossip") {
     SpectrumEstimate found = co_await estimate_spectrum(context_, self_, settings_.seed);
     estimate_ = std::move(found);
-    tune(forced(settings_, estimate_->interval));
+    tune(forced(latest_settings(), estimate_->interval));
   }
   monitor_.begin(context_.plan(), parameters_->matrix.stationary[self_]);
   progress_.contraction_promised = promised();
@@ -200,7 +200,7 @@ int Runner<Real>::reach() const {
 template <class Real>
 void Runner<Real>::tune(const Spectrum& interval) {
   interval_ = interval;
-  Tuning tuning = execution::tune(settings_, *parameters_, interval);
+  Tuning tuning = execution::tune(latest_settings(), *parameters_, interval);
   step_doubt_ = tuning.step_doubt;
   context_.tune(std::move(tuning));
   context_.recorder().clear();  // its records belong to another plan
@@ -230,14 +230,15 @@ bool Runner<Real>::mixes_keep_the_mean() const {
 template <class Real>
 Task<bool> Runner<Real>::handle_mismatch() {
   const ContractionMonitor::Breach breach = *monitor_.breach();
-  const bool know_graph = settings_.topology.spectrum == "edges" && !parameters_->schedule;
+  const Settings& settings = latest_settings();
+  const bool know_graph = settings.topology.spectrum == "edges" && !parameters_->schedule;
   const Finding finding =
       co_await diagnose_mixing(context_, self_, piggyback_.probe, reach(), know_graph);
   std::string what = describe(breach, monitor_.promised(), interval_, finding);
   std::optional<Spectrum> safe;
   if (finding.keeps_mean && !breach.one_sided && !parameters_->schedule && !context_.plan().relay)
     safe = safe_interval(interval_, finding);
-  if (safe && settings_.mixing.on_mismatch == "safe") {
+  if (safe && settings.mixing.on_mismatch == "safe") {
     try {
       tune(*safe);
     } catch (const SettingsError& error) {  // needs too many gossip steps
@@ -245,7 +246,7 @@ Task<bool> Runner<Real>::handle_mismatch() {
       what += "; " + std::string(error.what());
     }
   }
-  if (!safe || settings_.mixing.on_mismatch == "stop") {
+  if (!safe || settings.mixing.on_mismatch == "stop") {
     mismatches_.push_back({step_, what});
     mixing_failed_ = true;
     end(RunStatus::failed);
@@ -452,7 +453,7 @@ bool Runner<Real>::decide() {
     end(RunStatus::converged);
   } else if (!(piggyback_.requests & (Piggyback::kTogether | Piggyback::kDiverged)) &&
              !monitor_.breach()) {
-    fail(is_apart_ ? why_nodes_fly_apart(settings_) : why_objective_has_grown(settings_));
+    fail((is_apart_ ? why_nodes_fly_apart : why_objective_has_grown)(latest_settings()));
   } else {
     end_on_request();
   }
@@ -488,7 +489,7 @@ void Runner<Real>::fail(const std::string& why) {
 template <class Real>
 void Runner<Real>::end(RunStatus status) {
   if (has_grown_ && (status == RunStatus::stopped || status == RunStatus::budget))
-    return fail(why_objective_has_grown(settings_));
+    return fail(why_objective_has_grown(latest_settings()));
   // The last steps come after the last agreement, so the other nodes may not know of this failure.
   const bool has_result = status != RunStatus::left && !settings_.attack.by(self_);
   status_ = has_result && !has_finite_result() ? RunStatus::failed : status;
@@ -496,11 +497,12 @@ void Runner<Real>::end(RunStatus status) {
   if (algorithm_->uses_sums() || status_ == RunStatus::failed || status_ == RunStatus::left) return;
   evaluates_ = settings_.objective.is_function() && !settings_.privacy.on();
   if (status_ == RunStatus::converged) return;
-  context_.fit().note = !step_doubt_.empty() ? step_doubt_
-                        : growth_.deserves_warning()
-                            ? doubt_about_growth(settings_)
-                            : note_on_short_steps(settings_, *algorithm_, context_.constants(),
-                                                  *parameters_, context_.start_step_size());
+  context_.fit().note =
+      !step_doubt_.empty() ? step_doubt_
+      : growth_.deserves_warning()
+          ? doubt_about_growth(latest_settings())
+          : note_on_short_steps(latest_settings(), *algorithm_, context_.constants(), *parameters_,
+                                context_.start_step_size());
 }
 
 template <class Real>

@@ -171,6 +171,8 @@ class Runner {
   bool own_steps() const { return settings_.synchrony.parcels() && !relative(); }
   void begin_agreement_round();
   void make_switch();
+  // Their topology and mixing are those in force.
+  const Settings& latest_settings() const { return switched_ ? switched_->settings : settings_; }
   bool decide();
   void end(RunStatus status);
   void fail(const std::string& why);

@@ -110,6 +110,7 @@ struct PlannedSwitch {
   std::uint64_t at_step = 0;  // switch when the first agreement round ends at or after this step
   std::string what;           // for the log: "kind = torus, weights = fdla"
   RunParameters parameters;
+  Settings settings;  // from which they follow; only topology and mixing differ from the run's
 };
 
 }  // namespace starling::program

@@ -126,6 +126,7 @@ std::vector<NodeId> Switching::complete() {
   if (awaited = unconnected_members(); !awaited.empty()) return awaited;
   auto plan = std::make_shared<PlannedSwitch>();
   plan->parameters = agree(next.settings, next.mixing, records);
+  plan->settings = next.settings;
   plan->digest = key_of(next.request) | 1;
   plan->at_step = next.settings.topology.from_step;
   plan->what = describe_topology(next.settings.topology);

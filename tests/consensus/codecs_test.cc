@@ -330,7 +330,7 @@ TEST(CompressedMixes, ContinueAfterAChangeOfTheGraph) {
   Scenario<double> scenario(settings, graph_of("ring", 16), kEasyQuadratic);
   Scenario<double> torus(settings, graph_of("torus", 16), kEasyQuadratic);
   const auto next = std::make_shared<PlannedSwitch>(
-      PlannedSwitch{.digest = 1, .at_step = 40, .what = "", .parameters = torus.parameters});
+      PlannedSwitch{1, 40, "torus", torus.parameters, torus.settings});
   scenario.settings.stop.steps = 600;
   const auto executor = scenario.start();
   executor->plan_switches({next});

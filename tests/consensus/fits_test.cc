@@ -85,8 +85,8 @@ TEST_P(EverySumMethod, GivesTheSameBitsOnEveryGraphAndAfterASwitch) {
   Scenario<double> ring(settings_of(GetParam().name), graph_of("ring", 9), kLogistic);
   Scenario<double> star(settings_of(GetParam().name, 0, "relay"), graph_of("star", 9), kLogistic);
   const auto switching = ring.start();
-  switching->plan_switches(
-      {std::make_shared<PlannedSwitch>(PlannedSwitch{1, 2, "star", star.parameters})});
+  switching->plan_switches({std::make_shared<PlannedSwitch>(
+      PlannedSwitch{1, 2, "star", star.parameters, star.settings})});
   EXPECT_EQ(switching->run(), RunStatus::converged);
   EXPECT_EQ(switching->runner(4).mixing().route, "relay");
   EXPECT_EQ(common_model(*switching, 9), common_model(*ring.after(200), 9));

@@ -6,12 +6,9 @@
 namespace starling::tests::switch_test {
 namespace {
 
-// Plans a switch to another graph and weight rule.
 template <class Real>
 std::shared_ptr<const PlannedSwitch> switch_to(Scenario<Real>& scenario, std::string_view kind,
-                                               const std::string& weights, std::uint64_t at_step) {
-  Settings settings = scenario.settings;
-  settings.topology.weights = weights;
+                                               const Settings& settings, std::uint64_t at_step) {
   const Graph graph = graph_of(kind, scenario.nodes());
   const std::vector<double> samples(scenario.nodes(), 1.0);
   const Mixing mixing = make_mixing(settings, graph, nullptr, samples);
@@ -22,7 +19,17 @@ std::shared_ptr<const PlannedSwitch> switch_to(Scenario<Real>& scenario, std::st
   planned->digest = at_step + 1;
   planned->at_step = at_step;
   planned->parameters = agree(settings, mixing, records);
+  planned->settings = settings;
   return planned;
+}
+
+// Plans a switch to another graph and weight rule.
+template <class Real>
+std::shared_ptr<const PlannedSwitch> switch_to(Scenario<Real>& scenario, std::string_view kind,
+                                               const std::string& weights, std::uint64_t at_step) {
+  Settings settings = scenario.settings;
+  settings.topology.weights = weights;
+  return switch_to(scenario, kind, settings, at_step);
 }
 
 Rows random_rows(NodeId nodes, Eigen::Index d) {
@@ -76,6 +83,41 @@ TEST(ASwitch, ChangesTheContractionToThatOfTheNewGraph) {
       measured_contraction(records, scenario.parameters.matrix.stationary, 1e-9);
   EXPECT_LE(measured, promised + 1e-12);
   EXPECT_GT(measured, 0.99 * promised);
+}
+
+// The oracle is a run that has begun with the settings of the switch.
+TEST(ASwitch, MixesByItsOwnSettings) {
+  std::vector<Settings> all;
+  for (const char* spectrum : {"edges", "gossip"})
+    for (const char* acceleration : {"none", "chebyshev"})
+      for (const int steps : {0, 3}) {
+        Settings& settings = all.emplace_back();
+        settings.algorithm.kind = "gradient_tracking";
+        settings.topology.weights = "metropolis";
+        settings.topology.spectrum = spectrum;
+        settings.mixing.acceleration = acceleration;
+        settings.mixing.steps = steps;
+        settings.stop.steps = 12;
+      }
+  const char* const objective = R"({"kind":"reference_quadratic","kappa":3})";
+  for (const Settings& then : all) {
+    Scenario<double> direct(then, graph_of("path", 6), objective);
+    const auto oracle = direct.start();
+    oracle->run();
+    const auto expected = oracle->runner(0).mixing();
+    for (const Settings& first : all) {
+      Scenario<double> scenario(first, graph_of("ring", 6), objective);
+      const auto executor = scenario.start();
+      executor->plan_switches({switch_to(scenario, "path", direct.settings, 2)});
+      executor->run();
+      const auto found = executor->runner(0).mixing();
+      SCOPED_TRACE(testing::Message() << &first - all.data() << " to " << &then - all.data());
+      EXPECT_EQ(found.estimate.has_value(), expected.estimate.has_value());
+      EXPECT_EQ(found.steps, expected.steps);
+      EXPECT_NEAR(found.contraction_promised, expected.contraction_promised, 1e-9);
+      EXPECT_NEAR(found.step_size, expected.step_size, 1e-9);
+    }
+  }
 }
 
 // Algorithms continue, and their invariants still hold.

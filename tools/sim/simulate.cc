@@ -85,6 +85,7 @@ std::shared_ptr<const PlannedSwitch> planned_switch(Cluster& cluster) {
   planned->at_step = then.topology.from_step;
   planned->what = "the switch file";
   planned->parameters = parameters_of(cluster, then, topology.graph, topology.schedule);
+  planned->settings = then;
   return planned;
 }
 
