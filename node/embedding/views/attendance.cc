@@ -1,7 +1,6 @@
 #include "node/embedding/views/attendance.h"
 
 #include <algorithm>
-#include <tuple>
 #include <utility>
 
 #include "node/cluster/network/network.h"
@@ -30,6 +29,14 @@ Evidence evidence_on(NodeId lost, const std::vector<NodeId>& neighbors, const Cl
                               : found.has_ended) = true;
   }
   return found;
+}
+
+bool has_closed_edge(NodeId host, const std::vector<NodeId>& neighbors, const ClusterState& state) {
+  return std::ranges::any_of(neighbors, [&](NodeId j) {
+    if (!state.graph().adjacent(host, j)) return false;
+    const auto& edge = state.edge(state.edge_index(host, j));
+    return !edge.up() && edge.cause == Cause::closed;
+  });
 }
 
 }  // namespace
@@ -70,9 +77,12 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
     const std::uint64_t key = slot.incarnation * kSlots + i;
     Present& one = present_[key] = {slot.origin, slot.incarnation, {i, slot.address}, now};
     if (i == self_) one.since = arrived_at_.emplace(arrived_at_.value_or(now));
-    if (const auto before = absent.extract(key))
-      std::tie(one.since, one.is_return) =
-          std::pair(before.mapped().since, before.mapped().is_return);
+    if (const auto found = absent.extract(key)) {
+      const Present& before = found.mapped();
+      one.since = before.since;
+      one.is_return = before.is_return;
+      one.closed_at = has_closed_edge(i, before.neighbors, state) ? now : before.closed_at;
+    }
     for (const NodeId rank : view_.graph.neighbors(view_.rank(i)))
       one.neighbors.push_back(view_.members[rank]);
   }
@@ -81,7 +91,10 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
     if (seen.has_left && !at_end) continue;
     // A process that one neighbor has seen end may have finished while another heard nothing.
     const bool is_silent = seen.is_silent && !seen.has_left;
-    const bool has_ended = !is_silent && (seen.has_ended || seen.has_left);
+    // If two neighbors die within one grace, the edge between them stays up. The first one then
+    // remains in the view until the end of the second one is noticed.
+    const bool has_just_closed = one.closed_at && now - *one.closed_at < 2 * limits.grace;
+    const bool has_ended = !is_silent && (seen.has_ended || seen.has_left || has_just_closed);
     if (at_end) loss_at_end_ = now;
     miss({std::move(one), now, now - (is_silent ? limits.silence() : limits.grace), !has_ended,
           at_end || present_.size() == 1},

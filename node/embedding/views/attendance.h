@@ -52,8 +52,9 @@ class Attendance {
     std::uint64_t incarnation = 0;
     LastMeanHosts::Host host;
     Instant since{0};
-    bool is_return = false;              // of a missing one
-    std::vector<NodeId> neighbors = {};  // whose edges to it were up last
+    bool is_return = false;                 // of a missing one
+    std::vector<NodeId> neighbors = {};     // whose edges to it were up last
+    std::optional<Instant> closed_at = {};  // a connection to it has ended, but others seemed up
   };
   struct Missing : Present {
     Instant missed_at{0}, lost_by{0};  // it was gone for a while before this host has noticed it
