@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <map>
+#include <tuple>
 
 #include "node/config/in_place.h"
 #include "node/simulation/open/open_hosts.h"
@@ -77,7 +78,8 @@ class OpenJudge {
       violate("untrained", process.name() + " has lost its trained model for start values");
     if (process.x.empty()) check_newcomer(process, x);
     for (const HostProcess& other : hosts_.processes)
-      if (other.program->entries.empty()) work_at_entry_[{&other, &process}] = x[Record::kWork];
+      if (other.program->entries.empty())
+        work_at_entry_[{&other, &process, process.program->entries.size()}] = x[Record::kWork];
     const bool changes_job =
         !process.x.empty() &&
         std::abs(x[Record::kForeign] - process.x[Record::kForeign]) > kModelTolerance;
@@ -91,7 +93,8 @@ class OpenJudge {
   }
 
   // Half of the work is what an average with its start values would give. The members go on while
-  // it fetches, so their work counts as it was when the newcomer entered.
+  // it fetches, so their work counts as it was when the newcomer entered. A member that has moved to
+  // another partition since then has dropped that work.
   void check_newcomer(const HostProcess& process, const Values& x) {
     constexpr double kLeastShare = 0.6;
     std::optional<double> least;
@@ -99,10 +102,13 @@ class OpenJudge {
       if (!other.program->entries.empty() && &other != &process &&
           other.program->entries.back().job == process.program->entries.back().job &&
           other.lives() && (!other.x.empty() || other.program->entries.back().founds))
-        least = std::min(least.value_or(INFINITY), work_at_entry_[{&process, &other}]);
+        least = std::min(least.value_or(INFINITY),
+                         work_at_entry_[{&process, &other, other.program->entries.size()}]);
     if (least && scenario_.has_slices) *least -= ModelRecord::kSlices;  // a node is a pass behind
     if (least >= kTrainedWork && x[ModelRecord::kWork] < kLeastShare * *least)
-      violate("untrained", process.name() + " has joined with far less work than any member has");
+      violate("untrained", process.name() + " has joined with the work " +
+                               with_digits(x[ModelRecord::kWork], 3) +
+                               ", but each member has at least " + with_digits(*least, 3));
   }
 
   // In pairwise gossip, each frame of a transfer sees the model at another moment.
@@ -398,8 +404,8 @@ class OpenJudge {
   const bool is_pairwise_;
   double rounding_ = 0;  // relative, of a transfer
   bool is_stuck_ = false;
-  // By newcomer and member.
-  std::map<std::pair<const HostProcess*, const HostProcess*>, double> work_at_entry_;
+  // By newcomer, member, and the number of that member's entries.
+  std::map<std::tuple<const HostProcess*, const HostProcess*, std::size_t>, double> work_at_entry_;
   std::vector<HostProcess*> members_;  // from the calm phase on
   std::uint64_t progress_at_calm_ = 0, steps_at_calm_ = 0;
 };
