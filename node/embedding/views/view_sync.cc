@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "node/cli/error.h"
+#include "node/cli/invariant.h"
 #include "node/cluster/leader.h"
 
 namespace starling::embedding {
@@ -187,10 +188,13 @@ bool share_model(ProgramContext& context, Lock& lock, const Standings& standings
   const ProgramState& program = context.program;
   const NodeId leader = standings.leader_rank();
   const Storage common = program.way->memory().value_or(Way::Memory{}).common;
-  // A late transfer may have moved the model of the leader since its program has got the last mean.
-  const bool gives_result =
-      rank == leader && standings.leader().has_finished && program.way->has_own_pace();
-  for (const Storage& own : {gives_result ? program.model->seen : program.model->values, common}) {
+  Storage model = program.model->values;
+  if (rank == leader && standings.leader().has_finished) {
+    const Unlocked unlocked(context.cluster.driver, lock);
+    model = program.way->result_of_finish();
+    require(model.owner != nullptr, "a leader sends the model that the others wait for");
+  }
+  for (const Storage& own : {model, common}) {
     if (!own.owner) continue;
     const auto needs = needs_vector(context, lock, standings, rank, own, perform);
     if (!needs) return false;

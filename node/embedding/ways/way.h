@@ -81,6 +81,8 @@ class Way {
     std::uint64_t* updated = nullptr;                      // values so far; null: it counts none
   };
   virtual std::optional<Memory> memory() { return std::nullopt; }  // for checkpoints and joiners
+  // The last mean as the program has got it. Requires History::has_finished.
+  virtual Storage result_of_finish() { return model_.values; }
   virtual void describe(ParticipantReport&) {}
   virtual Payload conclude(ParticipantResult&) { return model_.values; }  // for the run's folder
 

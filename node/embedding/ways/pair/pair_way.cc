@@ -364,6 +364,12 @@ void PairWay::catch_up(History next, std::vector<Storage> state) {
   Way::catch_up(next, std::move(state));
 }
 
+// A late transfer may have moved the model since.
+Storage PairWay::result_of_finish() {
+  keep_seen();
+  return model_.seen;
+}
+
 void PairWay::describe(ParticipantReport& report) {
   report.transfers = gossip_ ? gossip_->counts() : TransferCounts{};
   report.transfers->steps_per_pass = gauge_.steps_per_pass();

@@ -42,6 +42,7 @@ class PairWay : public Way {
   void catch_up(History next, std::vector<Storage> state) override;
 
   void describe(ParticipantReport& report) override;
+  Storage result_of_finish() override;
   Payload conclude(ParticipantResult&) override;
 
  protected:
