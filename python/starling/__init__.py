@@ -208,7 +208,12 @@ class Node:
     def _new_folder(self) -> pathlib.Path:
         """A temporary folder that ends with this node, but not with a fork of the process."""
         folder, process = tempfile.mkdtemp(prefix="starling-"), os.getpid()
-        weakref.finalize(self, lambda: os.getpid() == process and shutil.rmtree(folder, True))
+
+        def remove() -> None:
+            if os.getpid() == process:
+                shutil.rmtree(folder, True)
+
+        weakref.finalize(self, remove)
         return pathlib.Path(folder)
 
     def mix(self, x, *, weight=1.0, begin=None):

@@ -99,7 +99,7 @@ class Resume(unittest.TestCase):
         cluster = self.killed_at(3 * EVERY)
         cluster.config["shared.objective.l2"] = 2e-3
         cluster.config_file = cluster.write_config("other.toml", cluster.addresses)
-        complete = "*/checkpoints/*.safetensors"  # a start removes what the kill has left unfinished
+        complete = "*/checkpoints/*.safetensors"  # a start removes the unfinished ones
         before = {path: path.read_bytes() for path in cluster.out.glob(complete)}
         self.assertGreaterEqual(len(before), NODES)
         self.assertEqual(set(cluster.start().wait(60).values()), {2}, cluster.messages())
