@@ -93,8 +93,8 @@ class OpenJudge {
   }
 
   // Half of the work is what an average with its start values would give. The members go on while
-  // it fetches, so their work counts as it was when the newcomer entered. A member that has moved to
-  // another partition since then has dropped that work.
+  // it fetches, so their work counts as it was when the newcomer entered. A member that has since
+  // moved to another partition has dropped that work.
   void check_newcomer(const HostProcess& process, const Values& x) {
     constexpr double kLeastShare = 0.6;
     std::optional<double> least;
