@@ -8,6 +8,7 @@ last mean. Elsewhere, its node keeps that model current.
 import array
 import collections
 import contextlib
+import ctypes
 import dataclasses
 import warnings
 from typing import Any
@@ -139,6 +140,8 @@ class Close(Operation):
     def _agree(self, model: AttachedModel, is_last: bool) -> None:
         """Makes the extra tensors equal, then copies of the model, and then the model itself."""
         api, waits = self._api, self._can.waits
+        if self._has_slices:
+            _return_free_memory()
         self._await_others()
         weight = 0.0 if model.is_outdated else model.weight
         steps = model.training.steps + 1 if model.weight else 0
@@ -158,6 +161,12 @@ class Close(Operation):
             self._collectives.mean(self._staging.read(), weight, 0)
         if model is self._first:
             self._staging.write(last=True)
+
+
+def _return_free_memory() -> None:
+    """glibc keeps freed buffers of the slices, and the last mean is the peak of the memory."""
+    if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):
+        trim(ctypes.c_size_t(0))
 
 
 def _average_copies_of(model: AttachedModel, weight: float) -> None:

@@ -120,7 +120,9 @@ class Staging:
     def give_whole(self, weight: float) -> None:
         """Gives the node the whole model, and waits for that. The model stays as it is."""
         self.receive()
-        whole = self._copier.read(self._flat, self._memory.new_empty(self._flat.size))
+        # The vector already has the pages of a slice, but it may still hold a change.
+        room = self.vector if self._change is None else self._memory.new_empty(self._flat.size)
+        whole = self._copier.read(self._flat, room)
         self._api.start_giving(whole, 0, weight).wait(whole)
         self.holds_steps = False
 
