@@ -97,7 +97,7 @@ bool timing_decides(const Settings& settings) {
 bool may_diverge(const Settings& settings) {
   return settings.optimizer.kind == "lbfgs" &&
          (settings.synchrony.late_gradients() || settings.algorithm.participation < 1 ||
-          settings.privacy.on() || settings.optimizer.clips());
+          settings.privacy.on());
 }
 
 class Judge {
@@ -133,7 +133,7 @@ class Judge {
                  : "misconfigured: " + describe(end);
     }
     if (may_diverge_ && end.code == exit_code(ExitCode::failed) && mentions(end, "diverged"))
-      return exempt("ends: L-BFGS has diverged with late, noisy, clipped or missing steps");
+      return exempt("ends: L-BFGS has diverged with steps that are late, noisy or left out");
     if (!may_lose_) return violation_without_losses(end, i);
     if (reference_.allows(end.code) || end.result.status == RunStatus::left) return {};
     // The node was asked to leave while it waited for others. Before the start, all end with it.
