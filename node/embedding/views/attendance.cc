@@ -28,6 +28,12 @@ Evidence evidence_on(NodeId lost, const std::vector<NodeId>& neighbors, const Cl
      : cause == Cause::silent ? found.is_silent
                               : found.has_ended) = true;
   }
+  // A host stays in the view, or returns to it, while any edge to it seems up. If that was the edge
+  // of another lost host, only the edges that went down earlier tell what has happened.
+  if (!found.has_ended)
+    for (const NodeId j : state.graph().neighbors(lost))
+      found.is_silent |=
+          view.holds(j) && state.edge(state.edge_index(lost, j)).cause == Cause::silent;
   return found;
 }
 
@@ -159,10 +165,9 @@ std::vector<LastMeanHosts::Host> Attendance::may_have_other_model() const {
 }
 
 bool Attendance::expects_host(const ClusterState& state) const {
-  const auto expected = std::ranges::count_if(missing_, [&](const Missing& one) {
+  return std::ranges::any_of(missing_, [&](const Missing& one) {
     return one.host.why == "absent" && state.slot(one.host.id).belongs_to(one.incarnation);
   });
-  return expected >= std::ssize(present_);
 }
 
 LastMeanHosts Attendance::hosts() const {

@@ -40,8 +40,8 @@ class Attendance {
   std::optional<Instant> in_doubt_since() const;
   std::vector<LastMeanHosts::Host> may_have_other_model() const;
   const std::optional<Instant>& loss_at_end() const { return loss_at_end_; }  // the latest one
-  // Whether hosts that were lost only with their neighbors still have their slots, and may be
-  // dialing. Fewer than the present ones do not count, so that they cannot delay most of a job.
+  // Whether a host that was lost only with its neighbors still has its slot, and may be dialing. If
+  // the others ended before it reached them, it would take their refusals for deaths.
   bool expects_host(const ClusterState& state) const;
   LastMeanHosts hosts() const;
   std::vector<LastMeanHosts::Host> heard_since(Instant moment) const;  // missing, but may live
