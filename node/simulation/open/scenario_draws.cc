@@ -41,6 +41,7 @@ class ScenarioDraw {
     scenario_.has_one_origin = with(0.15);
     scenario_.varies_timings = with(0.25);
     if (with(0.2)) draw_nats();
+    if (scenario_.events.back().phase != Phase::finish && with(0.3)) draw_losses_in_finish();
     std::ranges::stable_sort(scenario_.events, {},
                              [](const HostEvent& e) { return std::pair(e.phase, e.at_s); });
     return std::move(scenario_);
@@ -184,6 +185,17 @@ class ScenarioDraw {
     const bool lasts = kind == Kind::freeze || kind == Kind::partition;
     add(Phase::finish, at_s, kind, kind == Kind::partition ? side() : std::vector{host},
         lasts ? between(0.5, kLongestSilence_s) : 0);
+  }
+
+  // Several hosts go almost together, so another one may lose all its neighbors.
+  void draw_losses_in_finish() {
+    constexpr double kWithin_s = 0.15;
+    const double at_s = between(0, 0.1 + 10 * scenario_.delay_s);
+    for (auto losses = 2 + stream_.below(3); losses > 0; --losses) {
+      const Kind kind = one_of({Kind::kill, Kind::leave, Kind::power_off});
+      const NodeId host = any_host();
+      add(Phase::finish, at_s + between(0, kWithin_s), kind, {host});
+    }
   }
 
   // Together they just exceed the silence limit, so the others finish while this host comes back.
