@@ -9,6 +9,9 @@ namespace starling::optimizers {
 namespace {
 
 constexpr double kLeastCurvature = 1e-10;  // s.y, relative to |s| |y|
+// s.y with clipping, relative to s.y without. At the automatic step size of 0.1, no step is then
+// longer than Newton's.
+constexpr double kLeastShareOfCurvature = 0.1;
 
 // The ring of pairs (s, y), in states of the context. Real stores the small integers exactly.
 template <class Real>
@@ -62,25 +65,34 @@ Vector<Real> two_loops(Context<Real>& self, Pairs<Real>& pairs, const Vector<Rea
 }  // namespace
 
 template <class Real>
-Vector<Real> lbfgs(Context<Real>& self, const Vector<Real>& x, const Vector<Real>& g, int history) {
+Vector<Real> lbfgs(Context<Real>& self, const Vector<Real>& x, const Vector<Real>& g,
+                   const Vector<Real>* cut, int history) {
   Pairs<Real> pairs(self, history);
   auto& last_x = self.state("optimizer.x");
   auto& last_g = self.state("optimizer.g");
   auto& t = self.state("optimizer.t", 1);
   if ((t[0] += 1) > 1) {
-    const Vector<Real> s = self.evaluate(x - last_x), y = self.evaluate(g - last_g);
+    const Vector<Real> s = self.evaluate(x - last_x);
+    Vector<Real> y = self.evaluate(g - last_g);
+    if (cut) {
+      Vector<Real> unclipped = self.evaluate(y + (*cut - self.state("optimizer.cut")));
+      if (self.dot(s, y) < kLeastShareOfCurvature * self.dot(s, unclipped)) y.swap(unclipped);
+    }
     const double sy = self.dot(s, y);
     if (sy > kLeastCurvature * std::sqrt(self.dot(s, s)) * std::sqrt(self.dot(y, y)))
       pairs.keep(s, y, sy);
   }
   last_x = x;
   last_g = g;
+  if (cut) self.state("optimizer.cut") = *cut;
   if (pairs.count() > 0) return two_loops(self, pairs, g);
   const double length = g.template cast<double>().cwiseAbs().sum();
   return self.evaluate(g * static_cast<Real>(length > 1 ? 1 / length : 1));
 }
 
-template Vector<float> lbfgs(Context<float>&, const Vector<float>&, const Vector<float>&, int);
-template Vector<double> lbfgs(Context<double>&, const Vector<double>&, const Vector<double>&, int);
+template Vector<float> lbfgs(Context<float>&, const Vector<float>&, const Vector<float>&,
+                             const Vector<float>*, int);
+template Vector<double> lbfgs(Context<double>&, const Vector<double>&, const Vector<double>&,
+                              const Vector<double>*, int);
 
 }  // namespace starling::optimizers

@@ -25,7 +25,8 @@ double momentum_step(const OptimizerSettings& o, double rule) { return rule * (1
 double small_step(const OptimizerSettings&, double) { return 1e-3; }
 double larger_step(const OptimizerSettings&, double) { return 1e-2; }
 // A tenth of Newton's step.
-double newton_step(const OptimizerSettings&, double) { return 0.1; }
+constexpr double kShareOfNewton = 0.1;
+double newton_step(const OptimizerSettings&, double) { return kShareOfNewton; }
 
 template <class Update, bool linear, bool decoupled = false, bool quasi_newton = false>
 OptimizerEntry entry(std::string_view name, std::string_view summary, std::string_view source,
@@ -94,17 +95,35 @@ double states_after(Context<Real>& self, const OptimizerEntry& entry, int count,
   return static_cast<double>(self.state(names[3], 1)[0] += static_cast<Real>(count));
 }
 
+// Two mini-batches differ more by their noise than by the curvature between them, so the steps
+// would explode or die away. No true direction is shorter than |g| / L. And a step that is longer
+// than that may be unstable, so the automatic one is not.
+template <class Real>
+void bound_if_noisy(const Context<Real>& self, Vector<Real>& direction, const Vector<Real>& g) {
+  const std::uint64_t batch = self.parameters().sampling.batch;
+  if (batch == 0 || batch >= self.rows()) return;
+  const double length = std::sqrt(self.dot(direction, direction));
+  const double least = std::sqrt(self.dot(g, g)) / self.constants().smoothness;
+  if (length > 0 && least > 0)  // an objective that states no L has an infinite one
+    direction *= static_cast<Real>(std::clamp(length, least, least / kShareOfNewton) / length);
+}
+
 // The L-BFGS direction. Clipping and weight decay act on the gradient before L-BFGS sees it, so
 // this function takes them out of the update.
 template <class Real>
 Vector<Real> quasi_newton(Context<Real>& self, const Vector<Real>& from, const Vector<Real>& g,
                           VectorUpdate<Real>& update) {
-  const Vector<Real> whole = self.evaluate(
-      (update.scale * g).cwiseMax(-update.bound).cwiseMin(update.bound) + update.decay * from);
+  const OptimizerSettings& o = self.parameters().optimizer;
+  const auto clipped = (update.scale * g).cwiseMax(-update.bound).cwiseMin(update.bound);
+  const Vector<Real> whole = self.evaluate(clipped + update.decay * from);
+  const bool clips = o.clip_norm > 0 || o.clip_value > 0;
+  const Vector<Real> cut = clips ? self.evaluate(g - clipped) : Vector<Real>();
   update.scale = 1;
   update.bound = std::numeric_limits<Real>::infinity();
   update.decay = 0;
-  return lbfgs(self, from, whole, self.parameters().optimizer.history);
+  Vector<Real> direction = lbfgs(self, from, whole, clips ? &cut : nullptr, o.history);
+  bound_if_noisy(self, direction, whole);
+  return direction;
 }
 
 template <class Real>

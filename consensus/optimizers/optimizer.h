@@ -61,13 +61,18 @@ starling_local_steps updates(Context<Real>& self, int count, const Vector<Real>*
 // There is no line search; step size 1 is Newton's method. Without any pair, H g = g min(1, 1 /
 // |g|_1), so the first step is at most as long as the step size. s includes the effect of mixing.
 //
+// With clipping, `cut` is what it has taken from g_t; otherwise null. A clipped gradient hardly
+// changes along a step, so the function looks flat, and the next step would be huge. If s.y is
+// below a tenth of its value without clipping, the pair therefore gets the y without clipping.
+//
 // Keeps     2 (m + 1) vectors of d: "optimizer.x" and "optimizer.g" of the last step, the pairs
 //           "optimizer.s.K" and "optimizer.y.K", K = 0 .. m - 1. "optimizer.pairs": each s.y, the
-//           number of pairs, and the index of the next one.
+//           number of pairs, and the index of the next one. With clipping also "optimizer.cut".
 // Source    [LiuNocedal1989]; the first step is PyTorch's. Departure: dropping pairs of little
 //           curvature replaces the line search.
 template <class Real>
-Vector<Real> lbfgs(Context<Real>& self, const Vector<Real>& x, const Vector<Real>& g, int history);
+Vector<Real> lbfgs(Context<Real>& self, const Vector<Real>& x, const Vector<Real>& g,
+                   const Vector<Real>* cut, int history);
 
 // The step size of an outer optimizer, also for "auto".
 double outer_step_size(const OuterSettings& outer);

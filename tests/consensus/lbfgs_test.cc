@@ -139,5 +139,22 @@ TEST(Lbfgs, UsesTheGradientAfterClippingAndWeightDecay) {
   }
 }
 
+// The gradients at the start are far above the limit, and those at the optimum are below it. On
+// a sparse graph, mixing also changes the tracked gradient, and can still spoil the pairs.
+TEST(Lbfgs, ReachesTheOptimumWithClipping) {
+  for (const auto limit : {&OptimizerSettings::clip_norm, &OptimizerSettings::clip_value})
+    for (const double most : {0.1, 0.3, 1.0})
+      for (const NodeId nodes : {1u, 4u}) {
+        Settings settings = settings_of("gradient_tracking");
+        settings.optimizer = lbfgs_of(10);
+        settings.optimizer.*limit = most;
+        Scenario<double> scenario(settings, graph_of("complete", nodes), kQuadratic);
+        const Rows x = state_of(*scenario.after(2000), nodes);
+        const Eigen::VectorXd optimum = scenario.quadratic_optimum();
+        EXPECT_LT((x.rowwise() - optimum.transpose()).norm(), 1e-8 * optimum.norm())
+            << "limit " << most << ", " << nodes << " nodes";
+      }
+}
+
 }  // namespace
 }  // namespace starling::tests::lbfgs_test

@@ -92,8 +92,11 @@ TEST(ASnapshot, HoldsThePairsOfAnOptimizerThatKeepsMany) {
   Settings settings = settings_of("gradient_tracking", 0.05);
   settings.optimizer.kind = "lbfgs";
   settings.optimizer.history = 4;
-  Scenario<double> scenario(settings, graph_of("ring", 5), kQuadratic);
-  expect_exact_resume(scenario, 15);
+  for (const double clip_norm : {0.0, 0.1}) {
+    settings.optimizer.clip_norm = clip_norm;
+    Scenario<double> scenario(settings, graph_of("ring", 5), kQuadratic);
+    expect_exact_resume(scenario, 15);
+  }
 }
 
 TEST(ASnapshot, HoldsTheCopiesOfCompressedVectors) {

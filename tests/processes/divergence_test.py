@@ -62,6 +62,22 @@ class Growth(unittest.TestCase):
                                                      "shared.stop.steps": 300})
                 self.assertEqual(codes, [0, 0], text)
 
+    def test_the_optimizer_lbfgs_stays_near_the_optimum_with_mini_batches(self):
+        """The model must make at least three quarters of the way from f(0) to NumPy's optimum."""
+        for way, seed in itertools.product(("in step", "pairwise"), range(8)):
+            with self.subTest(way, seed=seed):
+                rows = np.random.default_rng(seed).normal(size=(400, 4))
+                rows[:, 3] += rows[:, :3].sum(axis=1)
+                start = np.mean(rows[:, 3] ** 2) / 2
+                best = np.linalg.lstsq(rows[:, :3], rows[:, 3], rcond=None)[1][0] / len(rows) / 2
+                cluster = self.cluster(rows, WAYS[way] | {
+                    "shared.optimizer.kind": "lbfgs", "shared.algorithm.batch": 8,
+                    "shared.stop.steps": 200})
+                done = run("starling-sim", "--config", cluster.config_file,
+                           "--executor", "network", "--compute-time", "1ms", "--json")
+                self.assertEqual(done.returncode, 0, done.stderr)
+                self.assertLess(json.loads(done.stdout)["objective"], best + (start - best) / 4)
+
     def test_huge_columns_and_labels_are_no_divergence(self):
         rows = np.random.default_rng(0).normal(size=(400, 4))
         for kind, scales in (("acc_gt", [1e4, 1, 1, 1]), ("acc_gt", [1, 1, 1, 1e9]),
