@@ -114,7 +114,7 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
              std::chrono::abs(other.missed_at - one.missed_at) < timings.reunion;
     });
   if (present_.size() > 1) moved_at_.reset();
-  forget_returned();
+  forget_returned(limits.grace);
 }
 
 // It has met a partition that is ahead. If it does not get in, that one may still go on.
@@ -133,15 +133,22 @@ void Attendance::miss(Missing one, const char* why) {
 
 // First the hosts that are back themselves, so that they do not count for others of their origin.
 //
-// After a power cut, this process may have joined while its silent predecessor still counted as a
-// member. It knows when it has come itself, which it cannot tell of any other such process.
-void Attendance::forget_returned() {
+// This process may have joined while its dead predecessor still counted as a member. It knows when
+// it has come itself, which it cannot tell of any other such process. The predecessor then falls
+// silent after a power cut, or it is absent if its neighbors go within their grace. Of two living
+// hosts, only the later one can take the other for its absent predecessor.
+void Attendance::forget_returned(Instant grace) {
+  const auto follows = [&](const Present& one, const Missing& lost) {
+    if (one.host.id != self_) return one.since >= lost.lost_by && one.since > lost.since;
+    if (lost.host.why == "silent") return one.since >= lost.lost_by;
+    return lost.host.why == "absent" && one.host.address == lost.host.address &&
+           one.since >= std::max(lost.since, lost.lost_by - grace);
+  };
   for (const bool is_same_host : {true, false})
     std::erase_if(missing_, [&](const Missing& lost) {
       for (auto& [key, one] : present_)
         if (!one.is_return && one.origin == lost.origin &&
-            (!is_same_host || one.incarnation == lost.incarnation) && one.since >= lost.lost_by &&
-            (one.host.id == self_ ? lost.host.why == "silent" : one.since > lost.since))
+            (!is_same_host || one.incarnation == lost.incarnation) && follows(one, lost))
           return one.is_return = true;
       return false;
     });

@@ -67,7 +67,7 @@ class Attendance {
                       Instant now);
   bool has_company(const Missing& one) const;  // a host that was lost at about that time may go on
   void miss(Missing one, const char* why);
-  void forget_returned();
+  void forget_returned(Instant grace);
 
   std::map<std::uint64_t, Present> present_;  // by incarnation and slot
   std::deque<Missing> missing_;               // the latest ones
