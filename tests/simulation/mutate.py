@@ -79,6 +79,11 @@ BUGS = {
         "state_.merge_in_force(made)",
         "false",
     ),
+    "ranks_change_with_a_switch": (
+        "node/cluster/membership/membership.cc",
+        "view.members == member_.view.members",
+        "true",
+    ),
     "record_of_another_view": (
         "node/cluster/membership/records.cc",
         "!member_.has_prepared(node, view)",

@@ -39,6 +39,11 @@ simulation_seeds(rewires_of_unequal_rows rewires 1..3 NODES 3..7 CONFIG sums
       --set shared.objective.partition=sizes:powerlaw --set shared.objective.l2=0.01)
 simulation_seeds(rewires_of_programs rewires 1..5 NODES 3..7 CONFIG programs
   SET --programs --set shared.synchrony.mode=pairwise)
+# A node learns of a death in the same moment as of the result of the vote for a switch.
+simulation_seeds(death_with_the_result_of_a_vote rewires 353765776..353765776 NODES 7..7
+  CONFIG programs BUG ranks_change_with_a_switch survivors
+  SET --programs --set shared.topology.kind=star --set local.link_window=256
+      --set shared.chunk=262144 --set shared.membership.checkpoint_every=0)
 simulation_seeds(mixed mixed 1..40)
 simulation_seeds(lies lies 1..25 NODES 4..10)
 simulation_seeds(swizzles swizzles 1..10)

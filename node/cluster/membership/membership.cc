@@ -330,7 +330,12 @@ void Membership::on_switched(const RunParameters& parameters, std::uint64_t step
   member_.schedule = parameters.schedule;
   state_.require(graph);
   state_.apply(made.sequence);
-  member_.view = state_.view_with_leavers(member_.self, member_.started_counters);
+  // The new weights are for the ranks of the view that has voted, so these stay until it ends.
+  View view = state_.view_with_leavers(member_.self, member_.started_counters);
+  if (view.members == member_.view.members)
+    member_.view = std::move(view);
+  else
+    member_.is_broken = true;
   generation_ = state_.generation();
   if (state_.merge_in_force(made)) network_.broadcast_state();
 }
