@@ -96,8 +96,8 @@ double states_after(Context<Real>& self, const OptimizerEntry& entry, int count,
 }
 
 // Two mini-batches differ more by their noise than by the curvature between them, so the steps
-// would explode or die away. No true direction is shorter than |g| / L. And a step that is longer
-// than that may be unstable, so the automatic one is not.
+// would explode or die away. The true curvature would give a direction of at least |g| / L, which
+// is the lower bound. The upper bound keeps the automatic step at or below that length.
 template <class Real>
 void bound_if_noisy(const Context<Real>& self, Vector<Real>& direction, const Vector<Real>& g) {
   const std::uint64_t batch = self.parameters().sampling.batch;
@@ -116,12 +116,11 @@ Vector<Real> quasi_newton(Context<Real>& self, const Vector<Real>& from, const V
   const OptimizerSettings& o = self.parameters().optimizer;
   const auto clipped = (update.scale * g).cwiseMax(-update.bound).cwiseMin(update.bound);
   const Vector<Real> whole = self.evaluate(clipped + update.decay * from);
-  const bool clips = o.clip_norm > 0 || o.clip_value > 0;
-  const Vector<Real> cut = clips ? self.evaluate(g - clipped) : Vector<Real>();
+  const Vector<Real> cut = o.clips() ? self.evaluate(g - clipped) : Vector<Real>();
   update.scale = 1;
   update.bound = std::numeric_limits<Real>::infinity();
   update.decay = 0;
-  Vector<Real> direction = lbfgs(self, from, whole, clips ? &cut : nullptr, o.history);
+  Vector<Real> direction = lbfgs(self, from, whole, o.clips() ? &cut : nullptr, o.history);
   bound_if_noisy(self, direction, whole);
   return direction;
 }
