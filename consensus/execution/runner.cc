@@ -157,7 +157,7 @@ Task<bool> Runner<Real>::evaluate_result() {
 }
 
 // At the start and after a switch: estimates the spectrum if so configured, and restarts the
-// monitor.
+// monitor. Keeps x if strengthen_mixes() may need it.
 template <class Real>
 Task<bool> Runner<Real>::begin_mixing() {
   interval_ = parameters_->spectrum;
@@ -170,6 +170,10 @@ Task<bool> Runner<Real>::begin_mixing() {
   }
   monitor_.begin(context_.plan(), parameters_->matrix.stationary[self_]);
   progress_.contraction_promised = promised();
+  x_at_switch_.reset();
+  if ((switched_ || parameters_->follows_switch) && !step_doubt_.empty() && !resumed_ &&
+      latest_settings().mixing.on_mismatch == "safe")
+    x_at_switch_ = context_.state("x");
   co_return true;
 }
 
@@ -252,14 +256,46 @@ Task<bool> Runner<Real>::handle_mismatch() {
     end(RunStatus::failed);
     co_return true;
   }
+  continue_with_new_plan(
+      what, "on the safe interval [-r, r] with r = " + std::to_string(interval_.lambda_2()));
+  co_return false;
+}
+
+// For nodes that fly apart. Returns whether the run continues. The nodes go back to earlier models,
+// because the rounding errors of huge ones would stay in the sums that an algorithm keeps.
+template <class Real>
+bool Runner<Real>::strengthen_mixes() {
+  if (!x_at_switch_ || step_doubt_.empty()) return false;
+  RunParameters as_after_loss = *parameters_;
+  as_after_loss.follows_loss = true;
+  Tuning tuning = execution::tune(latest_settings(), as_after_loss, interval_);
+  if (!tuning.step_doubt.empty()) return false;
+  context_.tune(std::move(tuning));
+  context_.return_to(*std::exchange(x_at_switch_, std::nullopt));
+  reset_tracked_means();
+  entered_any_value_ = has_grown_ = false;
+  report_ = {};
+  growth_ = {};
+  continue_with_new_plan("the nodes fly apart; " + std::exchange(step_doubt_, ""),
+                         "with " + std::to_string(context_.plan().steps()) +
+                             " gossip steps, and with the models from before they flew apart");
+  return true;
+}
+
+template <class Real>
+void Runner<Real>::reset_tracked_means() {
+  piggyback_.objective = entered_value_ = 0;
+  piggyback_.disagreement = entered_disagreement_ = piggyback_.drift = entered_drift_ = 0;
+}
+
+template <class Real>
+void Runner<Real>::continue_with_new_plan(const std::string& cause, const std::string& how) {
   agreement_round_end_ = step_;
   monitor_.begin(context_.plan(), parameters_->matrix.stationary[self_]);
   progress_.contraction_promised = promised();
-  what += "; the run continues from step " + std::to_string(step_) +
-          " on the safe interval [-r, r] with r = " + std::to_string(interval_.lambda_2());
-  mismatches_.push_back({step_, what});
+  mismatches_.push_back(
+      {step_, cause + "; the run continues from step " + std::to_string(step_) + " " + how});
   restart_program();
-  co_return false;
 }
 
 template <class Real>
@@ -419,8 +455,7 @@ void Runner<Real>::make_switch() {
     choice_ = parameters_->algorithm;
     algorithm_ = find_algorithm(choice_.kind);
     monitors_ = mixes_keep_the_mean();
-    piggyback_.objective = entered_value_ = 0;
-    piggyback_.disagreement = entered_disagreement_ = piggyback_.drift = entered_drift_ = 0;
+    reset_tracked_means();
     restart_program();
   }
   next_switch_(true);
@@ -453,6 +488,7 @@ bool Runner<Real>::decide() {
     end(RunStatus::converged);
   } else if (!(piggyback_.requests & (Piggyback::kTogether | Piggyback::kDiverged)) &&
              !monitor_.breach()) {
+    if (strengthen_mixes()) return false;  // a switch waits until the new program runs
     fail((is_apart_ ? why_nodes_fly_apart : why_objective_has_grown)(latest_settings()));
   } else {
     end_on_request();

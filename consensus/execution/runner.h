@@ -85,7 +85,10 @@ struct SharedDistances {
 //                     restart the algorithm from the current x. If the mean is not preserved, or
 //                     with on_mismatch = "stop", the run fails and names the cause.
 //   divergence        The run fails if a value is not finite, or if all nodes find that they fly
-//                     apart or that their objective has grown (divergence_watch.h).
+//                     apart or that their objective has grown (divergence_watch.h). But a number of
+//                     gossip steps that a switch has kept may be too small for the new graph. If
+//                     that explains it, the nodes raise the number, and restart from their x at the
+//                     switch.
 //
 // Threads   one. advance() returns when the program waits for the executor, or has ended.
 template <class Real>
@@ -158,6 +161,9 @@ class Runner {
   Task<bool> begin_mixing();
   Task<bool> evaluate_result();
   Task<bool> handle_mismatch();
+  bool strengthen_mixes();
+  void reset_tracked_means();
+  void continue_with_new_plan(const std::string& cause, const std::string& how);
   void start_program();
   void restart_program();
   bool mixes_keep_the_mean() const;
@@ -228,6 +234,7 @@ class Runner {
   bool entered_any_value_ = false;
   double start_distance_ = -1;  // sum over nodes of pi_i |x_i - x*|^2 at the start
   std::optional<Vector<Real>> voted_x_;
+  std::optional<Vector<Real>> x_at_switch_;  // or at the start of a later view
   NextSwitch next_switch_;
   std::shared_ptr<const PlannedSwitch> entered_switch_, switched_;
   std::function<void(const Snapshot&)> keep_;

@@ -24,7 +24,8 @@ struct Mixing {
   std::shared_ptr<const Schedule> schedule;  // W of each gossip round; null: W never changes
   // The factor of each f_i, n pi_i: the rounds of a schedule average nodes, not samples. Empty: 1.
   std::vector<double> objective_scale;
-  bool follows_loss = false;  // of a node or an edge, so this is not the graph of the settings
+  bool follows_loss = false;    // of a node or an edge, so this is not the graph of the settings
+  bool follows_switch = false;  // in an earlier view, so the run has begun on another graph
 };
 
 // Row i of W in one gossip round: from which nodes i receives, with what weights, and to which

@@ -236,6 +236,15 @@ void Context<Real>::restart() {
 }
 
 template <class Real>
+void Context<Real>::return_to(Vector<Real> x) {
+  state("x").swap(x);
+  last_value_ = 0;
+  has_value_ = false;
+  drift_meter_ = {};
+  recorder_.clear();
+}
+
+template <class Real>
 void Context<Real>::save(Snapshot& snapshot, ScalarArchive& archive) {
   archive(round_, step_, gossip_steps_.algorithm, gossip_steps_.monitor, draws_, last_value_,
           has_value_, expects_late_);

@@ -165,6 +165,8 @@ class Context {
   // Begins a new view: keeps x, and sets every other state to zero. The caller then makes a new
   // program.
   void restart();
+  // Before such a restart: takes an earlier x, and forgets what it has measured since.
+  void return_to(Vector<Real> x);
   // Saves everything that one step hands to the next. Between two steps, without a mix in flight.
   void save(Snapshot& snapshot, ScalarArchive& archive);
   // Before the program is made; fresh() is then false.

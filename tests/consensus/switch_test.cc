@@ -120,6 +120,43 @@ TEST(ASwitch, MixesByItsOwnSettings) {
   }
 }
 
+// One gossip step suits the complete graph, and is too weak for most of the later ones.
+TEST(ASwitch, GetsMoreGossipStepsIfTheNodesFlyApartWithTheOldNumber) {
+  int diverging = 0;
+  for (const char* algorithm : {"mudag", "quasi_global"})
+    for (const char* spectrum : {"edges", "gossip"})
+      for (const char* graph : {"path", "ring", "star", "barbell"})
+        for (const int steps : {1, 2, 3}) {
+          SCOPED_TRACE(testing::Message() << algorithm << spectrum << graph << steps);
+          const auto run = [&](const char* on_mismatch) {
+            Settings settings;
+            settings.algorithm.kind = algorithm;
+            settings.topology.spectrum = spectrum;
+            settings.mixing.steps = steps;
+            settings.mixing.on_mismatch = on_mismatch;
+            settings.stop.steps = 2000;
+            Scenario<double> scenario(settings, graph_of("complete", 8),
+                                      R"({"kind":"reference_quadratic","kappa":30})");
+            const auto executor = scenario.start();
+            executor->plan_switches({switch_to(scenario, graph, settings, 5)});
+            const RunStatus status = executor->run();
+            const Eigen::VectorXd optimum = scenario.quadratic_optimum();
+            return std::tuple(status, executor->runner(0).mixing(),
+                              (executor->model(0) - optimum).norm() / optimum.norm());
+          };
+          const bool diverges = std::get<RunStatus>(run("stop")) == RunStatus::failed;
+          const auto [status, mixing, error] = run("safe");
+          diverging += diverges;
+          EXPECT_EQ(status, RunStatus::stopped);
+          EXPECT_EQ(mixing.steps > steps, diverges);
+          EXPECT_EQ(mixing.mismatches.size(), diverges ? 1u : 0u);
+          if (diverges && find_algorithm(algorithm)->exact) {
+            EXPECT_LT(error, 1e-8);
+          }
+        }
+  EXPECT_GE(diverging, 10);
+}
+
 // Algorithms continue, and their invariants still hold.
 TEST(ASwitch, LetsEveryExactAlgorithmReachTheOptimum) {
   for (const AlgorithmEntry& entry : gossip_algorithms()) {

@@ -44,6 +44,11 @@ simulation_seeds(death_with_the_result_of_a_vote rewires 353765776..353765776 NO
   CONFIG programs BUG ranks_change_with_a_switch survivors
   SET --programs --set shared.topology.kind=star --set local.link_window=256
       --set shared.chunk=262144 --set shared.membership.checkpoint_every=0)
+# A switch keeps three gossip steps, with which the nodes fly apart on a path.
+simulation_seeds(weak_mixes_after_a_switch rewires 715337640..715337655 NODES 8..8 CONFIG plain
+  SET --set shared.stop.steps=114 --set shared.stop.relative_error=1e-3 --vary-timings
+      --set shared.topology.kind=grid --set shared.algorithm.kind=mudag --set shared.mixing.steps=3
+      --set shared.topology.spectrum=gossip --set shared.membership.checkpoint_every=0)
 simulation_seeds(mixed mixed 1..40)
 simulation_seeds(lies lies 1..25 NODES 4..10)
 simulation_seeds(swizzles swizzles 1..10)

@@ -80,6 +80,7 @@ Mixing Member::mixing_in(const View& some, bool is_whole, MixingNeed need,
   Mixing mixing = make_mixing(used, Graph::from_edges(some.size(), std::move(edges)),
                               std::move(rounds), samples);
   mixing.follows_loss = follows_loss;
+  mixing.follows_switch = state.applied() > 0;
   return mixing;
 }
 
