@@ -138,6 +138,21 @@ TEST(FailureDetector, PausesAndGapsAddUpInAnyOrderWithOldFramesBetweenThem) {
   }
 }
 
+// The neighbor has hung up during the pause, so only the refusal tells when it has gone.
+TEST(FailureDetector, AnEndThatAPauseExplainsDoesNotDateTheDeath) {
+  for (Instant paused = 1800ms; paused < 3700ms; paused += 200ms)
+    for (Instant refused = paused; refused < 10s; refused += 200ms)
+      for (const bool reads_end_first : {false, true}) {
+        FailureDetector detector = in_session();
+        if (reads_end_first) detector.note_end_of_connection(kLastFrame + paused);
+        detector.exclude(paused, kLastFrame + paused);
+        if (!reads_end_first) detector.note_end_of_connection(kLastFrame + paused);
+        detector.note_refused_call(kLastFrame + refused);
+        EXPECT_EQ(detector.has_ended_in_touch(), refused < 3750ms)
+            << "a pause of " << paused / 1ms << " ms, a refusal after " << refused / 1ms << " ms";
+      }
+}
+
 TEST(FailureDetector, TheGreetingOfAProcessThatWasLostIsNoContactWithoutAnAnswer) {
   for (const bool answers : {false, true}) {
     FailureDetector detector = in_session();

@@ -110,7 +110,7 @@ void FailureDetector::count_from_waking(Instant woke_at) {
 void FailureDetector::explain_end() {
   if (connection_ != Connection::ended || !woke_at_) return;
   if (std::chrono::abs(ended_at_ - *woke_at_) > limits_.grace / 2) return;
-  connection_ = Connection::replaced;
+  note_replacement();
   count_from_waking(*woke_at_);
 }
 

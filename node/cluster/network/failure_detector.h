@@ -61,7 +61,7 @@ class FailureDetector {
   // Another sign of life, such as a part of a frame; or a reason to begin counting anew.
   void restart(Instant now);
   void note_end_of_connection(Instant now);
-  void note_replacement();  // of a silent one, by this node
+  void note_replacement();  // of a silent one
   void note_refused_call(Instant now);
   void exclude(Instant paused, Instant now);  // this node did not run for so long, until now
 
