@@ -38,6 +38,7 @@ struct Timings {
   Instant growth = 6 * connect;       // the nodes of a later book may begin one after the other
   Instant least_excuse = free(600);   // that moving vectors give to a wait
   Instant between_votes = free(0.5);  // for a switch
+  Instant paces_settle = answer / 5;  // before they divide the rows anew
 
   // --- the model for a guest (model_transfer.h)
   Instant ask_again = free(2), guest_is_gone = 5 * ask_again, unused_copy = 12 * guest_is_gone;

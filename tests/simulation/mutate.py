@@ -84,6 +84,16 @@ BUGS = {
         "view.members == member_.view.members",
         "true",
     ),
+    "member_stays_kept_out": (
+        "node/cluster/membership/losses.cc",
+        "flapping_.note_present(i, member_.now());",
+        "static_cast<void>(i);",
+    ),
+    "paces_count_at_once": (
+        "node/cluster/membership/membership.cc",
+        "latest.paces != view.paces",
+        "false",
+    ),
     "record_of_another_view": (
         "node/cluster/membership/records.cc",
         "!member_.has_prepared(node, view)",

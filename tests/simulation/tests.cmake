@@ -44,6 +44,12 @@ simulation_seeds(death_with_the_result_of_a_vote rewires 353765776..353765776 NO
   CONFIG programs BUG ranks_change_with_a_switch survivors
   SET --programs --set shared.topology.kind=star --set local.link_window=256
       --set shared.chunk=262144 --set shared.membership.checkpoint_every=0)
+# One member keeps a node out that the others have let in, and a switch needs the edge between them.
+simulation_seeds(switch_with_a_node_that_flaps rewires 159022864..159022864 NODES 4..4
+  CONFIG programs BUG member_stays_kept_out switches
+  SET --programs --set shared.topology.kind=complete --set shared.synchrony.mode=async
+      --set shared.mixing.acceleration=none --set shared.membership.checkpoint_every=3
+      --set shared.chunk=64 --set local.link_window=134217728)
 # A switch keeps three gossip steps, with which the nodes fly apart on a path.
 simulation_seeds(weak_mixes_after_a_switch rewires 715337640..715337655 NODES 8..8 CONFIG plain
   SET --set shared.stop.steps=114 --set shared.stop.relative_error=1e-3 --vary-timings
@@ -112,6 +118,13 @@ simulation_seeds(missing_node ${simulation}/missing_node.faults 1..20 NODES 5..9
   SET --set shared.topology.degree=1 --set shared.membership.min_nodes=3)
 simulation_seeds(mudag_after_a_death crashes 1..20 NODES 5..7
   SET --set shared.algorithm.kind=mudag)
+# All nodes slow down together. No rows move, so no view ends.
+simulation_seeds(common_slowdown distant 107340543..107340543 NODES 5..5 CONFIG balance
+  BUG paces_count_at_once progress
+  SET --vary-timings --set shared.topology.kind=star --set shared.mixing.acceleration=none
+      --set shared.objective.kind=least_squares --set shared.objective.l2=0.5
+      --set shared.objective.intercept=false --set shared.algorithm.kind=auto
+      --set shared.stop.steps=51 --set shared.stop.gradient_norm=0 --set local.link_window=64)
 simulation_seeds(rows_that_return switches 1..30 NODES 3..6 CONFIG balance)
 simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..13)
 simulation_seeds(repair_during_switch ${simulation}/repair_during_switch.faults 1..8 NODES 10..10

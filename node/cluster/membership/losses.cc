@@ -64,6 +64,12 @@ void Losses::count(const View& view, const ClusterKind& kind) {
     flapping_.admit_all();
 }
 
+// The last records may have come after the last count().
+void Losses::begin_view(const View& view) {
+  for (const NodeId i : view.members) flapping_.note_present(i, member_.now());
+  seen_counters_.clear();
+}
+
 // A frozen node stays a member as long as one neighbor is patient with it, and then changes the
 // view twice at each freeze. So when an edge falls silent, this node stops waiting for its ends.
 void Losses::share_impatience(const View& view) {

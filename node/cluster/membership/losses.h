@@ -20,7 +20,7 @@ class Losses {
   void count(const View& view, const ClusterKind& kind);
   void share_impatience(const View& view);
   void measure_change_of_view();  // while records are missing
-  void begin_view() { seen_counters_.clear(); }
+  void begin_view(const View& view);
 
  private:
   std::uint32_t counter_at_start(const Edge& edge) const;

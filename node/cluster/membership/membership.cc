@@ -8,6 +8,7 @@
 #include "node/cli/invariant.h"
 #include "node/cluster/network/neighbor.h"
 #include "node/cluster/rare_branch.h"
+#include "node/cluster/timings.h"
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 
@@ -169,8 +170,17 @@ Membership::State Membership::step_running(const MayHaveEnded& may_have_ended) {
   models_.send_parts();
   kind_.tend_view();
   bool changed = member_.is_broken;
-  if (std::exchange(generation_, state_.generation()) != state_.generation())
-    changed |= state_.view_with_leavers(member_.self, member_.started_counters).id != view.id;
+  if (std::exchange(generation_, state_.generation()) != state_.generation()) {
+    const View latest = state_.view_with_leavers(member_.self, member_.started_counters);
+    // Nodes that slow down together say so one after the other, and seem unequal for a moment.
+    if (latest.paces != view.paces && state_.counters() == member_.started_counters) {
+      other_paces_at_ = other_paces_at_.value_or(member_.now());
+    } else {
+      other_paces_at_.reset();
+      changed |= latest.id != view.id;
+    }
+  }
+  changed |= other_paces_at_ && member_.now() - *other_paces_at_ >= timings.paces_settle;
   // After a switch, a member that has seen another change prepares the view that runs here.
   if (view.id != member_.started_id)
     for (const NodeId i : view.members) changed |= member_.has_prepared(i, view);
@@ -230,12 +240,13 @@ Start Membership::begin_view(Attempt& attempt) {
     member_.options.warn(
         "the weights of the file need all its nodes and links; until those are back, the members "
         "use \"metropolis\"");
-  losses_.begin_view();
+  losses_.begin_view(view);
   network_.begin_view(view.id);
   member_.view = view;
   member_.started_id = view.id;
   member_.started_counters = state_.counters();
   member_.is_broken = false;
+  other_paces_at_.reset();
   generation_ = state_.generation();
   if (OwnRows* const rows = member_.options.own_rows.get()) {
     rows->begin();  // nodes that join later use the same scaling
@@ -330,9 +341,10 @@ void Membership::on_switched(const RunParameters& parameters, std::uint64_t step
   member_.schedule = parameters.schedule;
   state_.require(graph);
   state_.apply(made.sequence);
-  // The new weights are for the ranks of the view that has voted, so these stay until it ends.
+  // The new weights are for the ranks and rows of the view that has voted, so these stay until it
+  // ends.
   View view = state_.view_with_leavers(member_.self, member_.started_counters);
-  if (view.members == member_.view.members)
+  if (view.members == member_.view.members && view.paces == member_.view.paces)
     member_.view = std::move(view);
   else
     member_.is_broken = true;
