@@ -77,6 +77,18 @@ TEST(FailureDetector, OnlyRefusalsThatGoOnTellADeathFromResets) {
   EXPECT_TRUE(detector.may_live()) << "those refusals were no death";
 }
 
+TEST(FailureDetector, ABurstOfResetsIsNoDeathAfterAnySilence) {
+  for (Instant silence = 0s; silence < 5s; silence += 250ms) {
+    FailureDetector detector = in_session();
+    Instant now = kLastFrame + silence;
+    detector.note_end_of_connection(now);
+    for (int calls = 0; calls < 9; ++calls) detector.note_refused_call(now += 50ms);
+    EXPECT_TRUE(detector.may_live()) << silence / 1ms;
+    for (int calls = 0; calls < 3; ++calls) detector.note_refused_call(now += 50ms);
+    EXPECT_FALSE(detector.may_live()) << silence / 1ms;
+  }
+}
+
 TEST(FailureDetector, AnEndAfterALongSilenceOrPauseMayBeThatOfANeighborThatHasGoneOn) {
   FailureDetector killed = in_session(), cut_off = in_session(), frozen = in_session();
   killed.note_end_of_connection(kLastFrame + 100ms);

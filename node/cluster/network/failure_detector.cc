@@ -89,7 +89,10 @@ void FailureDetector::note_replacement() {
 void FailureDetector::note_refused_call(Instant now) {
   connection_ = Connection::refused;
   gone_at_ = gone_at_.value_or(now);
-  if (now - last_frame_at_ >= limits_.grace / 2) ++late_refusals_;
+  // After a long silence, a short burst of resets would otherwise be enough.
+  const bool decides = late_refusals_ + 1 == kRefusalsOfADeath;
+  const Instant from = decides ? std::max(last_frame_at_, *gone_at_) : last_frame_at_;
+  if (now - from >= limits_.grace / 2) ++late_refusals_;
 }
 
 void FailureDetector::exclude(Instant paused, Instant now) {
