@@ -103,6 +103,7 @@ const Entry& JoinHandshake::enter(const Checkpoints* disk, const AskForEnd& end_
   entry_.own_progress = standing_.progress;
   if (entry_.founds) entry_.descent = standing_.descent;
   met_rival_at_.reset();
+  only_rival_ = {};
   return entry_;
 }
 
@@ -196,8 +197,11 @@ void JoinHandshake::call() {
     return true;
   });
   if (next_ || (roster_ && !is_inside())) return;
-  if (roster_) seeds_.follow(*state_, roster_->missing());
-  if (roster_) count_losses();
+  if (roster_) {
+    seeds_.follow(*state_, roster_->missing());
+    count_losses();
+    forget_rival_that_has_joined();
+  }
   const auto hosts = static_cast<Instant::rep>(roster_ ? state_->listed().size() : 0);
   const Instant pause = roster_
                             ? std::max(timings.calls_of_host, hosts * timings.calls_of_partition)
@@ -301,10 +305,27 @@ std::optional<JoinMessage> JoinHandshake::meet(const JoinMessage& other,
   }
   if (roster_ && other.job != 0 && is_behind(own_message(Kind::answer), other) &&
       !(other.job == entry_.job && state_->slot(other.slot).belongs_to(other.incarnation)))
-    met_rival_at_ = now();
+    note_rival(other);
   if (other.kind == Kind::invitation) accept(other, address);
   if (other.kind == Kind::invitation || other.kind == Kind::wait) return std::nullopt;
   return compare(other, address);
+}
+
+void JoinHandshake::note_rival(const JoinMessage& other) {
+  const bool is_only_one =
+      other.hosts <= 1 && (!met_rival_at_ || only_rival_.instance == other.instance);
+  only_rival_ = {is_only_one ? other.instance : ""};
+  met_rival_at_ = now();
+}
+
+// A host that was ahead may fall behind. Once it has taken the model of this partition, its own is
+// gone.
+void JoinHandshake::forget_rival_that_has_joined() {
+  const Slot& slot = state_->slot(only_rival_.slot);
+  if (!only_rival_.incarnation || !slot.belongs_to(*only_rival_.incarnation) || !slot.has_model)
+    return;
+  met_rival_at_.reset();
+  only_rival_ = {};
 }
 
 void JoinHandshake::note_refusal(const JoinMessage& other, const std::string& text) {
@@ -360,6 +381,8 @@ JoinMessage JoinHandshake::invitation_for(const JoinMessage& other, const std::s
   const NodeId slot = message.offered = free[draw() % free.size()];
   roster_->merge_slot(slot, {state_->slot(slot).next_incarnation(draw()), false, 0, false,
                              other.address, other.origin});
+  if (other.instance == only_rival_.instance)
+    only_rival_ = {other.instance, slot, state_->slot(slot).incarnation};
   if (!address.empty()) roster_->introduce(slot, address, true);
   std::ranges::sort(members, {}, [slot](NodeId i) { return distance_of(slot, i); });
   members.resize(std::min(members.size(), kSlotsInInvitation));

@@ -116,6 +116,8 @@ class JoinHandshake final : public Transport, TransportEvents {
   bool takes_turn(ConnectionId connection);
   JoinMessage own_message(JoinMessage::Kind kind) const;
   void tell(ConnectionId connection, const JoinMessage& message);
+  void note_rival(const JoinMessage& other);
+  void forget_rival_that_has_joined();
   void note_refusal(const JoinMessage& other, const std::string& text);
   // Returns the answer; nothing: there is none. address: empty if the other host has dialed.
   std::optional<JoinMessage> meet(const JoinMessage& other, const std::string& address);
@@ -151,6 +153,11 @@ class JoinHandshake final : public Transport, TransportEvents {
   std::optional<Instant> waits_since_;  // for the model of the job
   Instant named_after_{0};
   std::optional<Instant> met_rival_at_;
+  struct {
+    std::string instance;  // empty: the partitions that were ahead had several hosts in all
+    NodeId slot = 0;       // to which this host has invited it
+    std::optional<std::uint64_t> incarnation = {};
+  } only_rival_;
   std::uint32_t num_failed_entries_ = 0;
   std::uint64_t num_draws_ = 0;
   std::string warning_, ending_;
