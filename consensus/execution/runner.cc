@@ -270,15 +270,18 @@ bool Runner<Real>::strengthen_mixes() {
   as_after_loss.follows_loss = true;
   Tuning tuning = execution::tune(latest_settings(), as_after_loss, interval_);
   if (!tuning.step_doubt.empty()) return false;
+  const int too_few = context_.plan().steps();
   context_.tune(std::move(tuning));
+  step_doubt_.clear();
   context_.return_to(*std::exchange(x_at_switch_, std::nullopt));
   reset_tracked_means();
   entered_any_value_ = has_grown_ = false;
   report_ = {};
   growth_ = {};
-  continue_with_new_plan("the nodes fly apart; " + std::exchange(step_doubt_, ""),
-                         "with " + std::to_string(context_.plan().steps()) +
-                             " gossip steps, and with the models from before they flew apart");
+  continue_with_new_plan(
+      "the nodes fly apart with shared.mixing.steps = " + std::to_string(too_few),
+      "with " + std::to_string(context_.plan().steps()) +
+          " gossip steps, and the nodes go back to their first models on this graph");
   return true;
 }
 

@@ -90,7 +90,7 @@ class Membership {
   std::uint64_t generation_ = 0;  // of the state, when this node last derived a view from it
   bool members_leave_ = false;
   std::optional<Instant> other_paces_at_;  // since then, only the paces call for another view
-  Proposal refused_switch_;  // it claims to be in force, but nobody can make it
+  Proposal refused_switch_;                // it claims to be in force, but nobody can make it
 };
 
 }  // namespace starling::cluster
