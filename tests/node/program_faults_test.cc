@@ -295,6 +295,41 @@ TEST(ProgramFaults, AMajorityThatReturnsAtOnceContinuesFromTheSurvivor) {
   }
 }
 
+// All programs add 1 in each step, so x counts the steps. A mix that a death has cut short leaves a
+// node with a model that already holds its next step, and a process that joins may get that model.
+TEST(ProgramFaults, NoStepCountsTwiceWhenProcessesJoin) {
+  for_each_seed([&](std::uint64_t seed, RandomStream& draw) {
+    constexpr NodeId kNodes = 5;
+    constexpr std::uint64_t kSteps = 400;
+    SimProgram::World world({"shared.topology.nodes=5", "shared.topology.kind=complete",
+                             "shared.chunk=128"},
+                            seed, uneven_links());
+    std::deque<SimProgram> programs;
+    std::vector<SimProgram*> newest(kNodes);
+    const auto start = [&](NodeId id) {
+      const auto step = [&, has_mixed = false](SimProgram& program, Values x) mutable {
+        if (std::exchange(has_mixed, true)) {
+          EXPECT_NEAR(x[0], static_cast<double>(program.step), 1e-9) << program.log;
+        }
+        if (program.step >= kSteps) return program.close();
+        x[0] += 1;
+        program.ask(Kind::mix, x);
+      };
+      newest[id] = &programs.emplace_back(world, id, Values(kValues), step);
+    };
+    for (NodeId i = 0; i < kNodes; ++i) start(i);
+    for (const double at : {1.0, 2.0, 3.0})
+      for (const NodeId id : {static_cast<NodeId>(draw.below(2)), NodeId{kNodes - 1}})
+        world.after(at + 0.1 * draw.uniform(), [&, id] {
+          newest[id]->kill();
+          world.after(0.1 * draw.uniform(), [&, id] { start(id); });
+        });
+    while (!programs[2].ended() && !testing::Test::HasFailure() && world.seconds() < 300)
+      world.events.step();
+    EXPECT_EQ(programs[2].step, kSteps) << programs[2].log;
+  });
+}
+
 // Nodes 0 and 1 have begun again with an old and a blank disk, and their means count as
 // collectives. Node 2 brings the best model. Node 1 dies before it has passed that on.
 TEST(ProgramFaults, TheBestCheckpointWinsIfItsFirstViewBreaks) {

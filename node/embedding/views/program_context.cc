@@ -161,7 +161,11 @@ void ProgramContext::announce_view(Lock& lock, const View& view, const RunParame
 void ProgramContext::open_program(Lock& lock) {
   if (std::exchange(program.opened, true)) return;
   const Unlocked unlocked(cluster.driver, lock);
-  program.slot.answer({program.calls->whole_model(), {}});
+  Payload model = program.calls->whole_model();
+  // After an interrupted mix, the model holds the next step of the leader. It must not count twice.
+  if (program.model->history.spoiled && !program.way->has_own_models())
+    program.calls->fall_behind();
+  program.slot.answer({std::move(model), {}});
 }
 
 void ProgramContext::take_request(Lock& lock) {
