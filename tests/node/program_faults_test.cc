@@ -301,9 +301,9 @@ TEST(ProgramFaults, NoStepCountsTwiceWhenProcessesJoin) {
   for_each_seed([&](std::uint64_t seed, RandomStream& draw) {
     constexpr NodeId kNodes = 5;
     constexpr std::uint64_t kSteps = 400;
-    SimProgram::World world({"shared.topology.nodes=5", "shared.topology.kind=complete",
-                             "shared.chunk=128"},
-                            seed, uneven_links());
+    SimProgram::World world(
+        {"shared.topology.nodes=5", "shared.topology.kind=complete", "shared.chunk=128"}, seed,
+        uneven_links());
     std::deque<SimProgram> programs;
     std::vector<SimProgram*> newest(kNodes);
     const auto start = [&](NodeId id) {
