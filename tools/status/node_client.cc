@@ -86,7 +86,7 @@ std::vector<NodeClient> find_nodes(const std::string& folder, std::optional<std:
                       other);
   throw ConfigError(printable(folder) + ": " +
                     (error ? error.message() : "no node has started here") +
-                    "; give the folder that the node has as --out");
+                    "; give the folder that the node has as --out, or wait until it has started");
 }
 
 std::string only_active_run() {
