@@ -9,6 +9,7 @@ import unittest
 
 import oracles
 from harness import Cluster, heart, label
+from launcher import results
 
 NODES = 8
 
@@ -70,7 +71,9 @@ class Spectrum(unittest.TestCase):
             found = cluster.summary(node)["mixing"]["mismatches"]
             self.assertIn("the interval [0, 0.5] does not contain the spectrum", found[0]["what"])
             self.assertIn("does not contain the spectrum", cluster.log(node))
-        self.assertEqual(cluster.summarize()["status"], "converged")
+        table = dict(results.rows(cluster.summarize()))
+        self.assertEqual(table["status"], "converged")
+        self.assertEqual(table[f"warning at step {found[0]['step']}"], found[0]["what"])
 
         narrow["shared.mixing.on_mismatch"] = "stop"
         cluster = Cluster(self, self.config("ring", **narrow)).start()

@@ -127,10 +127,12 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
     """The table as pairs of a name and a value. It leaves out what the run does not have."""
     get = summary.get
     is_vague = get("status") == "stopped" and not get("outcome")
+    mismatches = (get("mixing") or {}).get("mismatches", [])
     table = [
         ("status", str(get("outcome") or get("status", "-"))),
         *([("ending", str(get("ending")))] if is_vague and get("ending") else []),
         *([("warning", str(get("warning")))] if get("warning") else []),
+        *((f"warning at step {one['step']}", one["what"]) for one in mismatches),
         ("algorithm", _algorithm(summary)),
         ("nodes", _nodes(summary)),
         ("global objective f(mean)", number(get("objective"), 12)),
