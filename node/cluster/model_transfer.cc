@@ -143,12 +143,14 @@ void ModelFetch::begin(NodeId donor, Network& network, Instant now) {
 }
 
 // A program that only receives has no state of an optimizer to give. If others have trained, one of
-// them gets the grace to connect.
+// them gets the grace to connect. The news of the donor tell whether they have.
 bool ModelFetch::awaits_trainer(const Network& network, NodeId donor, Instant now) {
   const auto& news = network.gossip.news;
   if (!news || news->counts_of(donor).made > 0) return false;
+  const bool others_have_trained = news->made() > news->counts_of(news->self()).made;
+  if (!others_have_trained && network.find(donor)->has_told_news) return false;
   if (!first_poll_at_) first_poll_at_ = now;
-  const Instant patience = news->made() > 0 ? network.options.grace : Instant(0);
+  const Instant patience = others_have_trained ? network.options.grace : Instant(0);
   return now - *first_poll_at_ < std::clamp(patience, timings.trainer_connects, timings.next_donor);
 }
 

@@ -238,6 +238,10 @@ simulation_order(checkpoint_a_little_ahead 5 286..290 CONFIG plain
 simulation_seeds(pairwise_node_cannot_leave "at 0.606 node 1 leave" 1..30 NODES 5..5 CONFIG plain
   SET --set shared.synchrony.mode=pairwise --set shared.membership.on_death=wait
   --set shared.stop.steps=51)
+# A node flaps before anybody has made a step, and the others must wait for it.
+simulation_seeds(flaps_in_the_first_step flaps 1..12 NODES 3..4 CONFIG plain
+  SET --set shared.synchrony.mode=pairwise --set shared.membership.on_death=wait
+  --set shared.algorithm.local_steps=3 --set shared.stop.steps=20)
 # Node 0 completes the last round, and the only neighbor of node 6 dies in it.
 foreach(fault kill power-off)
   simulation_seeds(cut_off_by_a_${fault} "at 1.13 node 5 ${fault}" 1..3 NODES 7..7 CONFIG plain

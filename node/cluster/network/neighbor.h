@@ -51,6 +51,7 @@ struct PeerState {
   std::uint64_t keys = 0;           // their digest
   JobNews::Told told;               // in this session
   Instant news_due_at{0};
+  bool has_told_news = false;  // those from before this session, if it had any
 
   // --- model_transfer.h: bytes of x that it has acknowledged in this session, and that were sent
   std::optional<std::uint64_t> parts_acknowledged;

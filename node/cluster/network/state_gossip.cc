@@ -30,6 +30,7 @@ void StateGossip::begin_session(const Sessions& sessions, Neighbor& n, std::uint
   n.known_version = n.start_version = 0;
   n.told = {};
   n.news_due_at = Instant(0);
+  n.has_told_news = false;
   n.spared = !sessions.own.has_model && counter == 2 && !n.is_repair &&
              !in_start_tree(sessions.state, sessions.options.self, n.id);
 }
@@ -116,6 +117,7 @@ void StateGossip::compare_keys(Neighbor& n, std::uint64_t digest) {
 }
 
 void StateGossip::on_state(Neighbor& from, StateBody body) {
+  from.has_told_news = true;  // Network::flush() sends them before the state
   if (const std::string forged = signatures_.check(body, state_, options_.keys_arrive_late);
       !forged.empty()) {
     const std::string what = "node " + std::to_string(from.id) + " sent a forged entry";
