@@ -15,7 +15,7 @@ enum class ReasonCode : std::uint8_t {
   start_limit = 4,   // the node has only run out of patience
   lost_node = 5,     // the loss of one node has ended a view
   outdated = 6,      // as has_grown, and the later book removes nodes or has begun to run
-  flaps = 7,         // the caller has been lost too often, and must wait
+  must_wait = 7,     // the caller gets in later: it flaps, or the members are admitting it
   lost_slot = 16     // another host has the slot of the caller, or it counts as gone
 };
 
@@ -30,7 +30,7 @@ struct Reason {
   }
   // Such a refusal ends neither node.
   bool is_temporary() const {
-    return names_later_book() || code == ReasonCode::not_admitted || code == ReasonCode::flaps;
+    return names_later_book() || code == ReasonCode::not_admitted || code == ReasonCode::must_wait;
   }
   auto operator<=>(const Reason&) const = default;
 };

@@ -95,6 +95,20 @@ TEST_F(Membership, ANewNodeWaitsUntilAllMembersHaveAdmittedIt) {
   }
 }
 
+// The first member admits it after a third of that time, and so within the limit of 60 s.
+TEST_F(Membership, ANewNodeOutlastsItsStartLimitWhileTheMembersAdmitIt) {
+  plan_.speeds.kind = Speeds::Kind::constant;
+  plan_.speeds.gradient_s = 0.7;
+  for (const char* seconds : {"55", "65", "100", "150"}) {
+    const SimOutcome outcome = run(std::string("at 1 node 3 join ") + seconds, {});
+    expect_in(outcome.nodes[3].log, "node 0 has read a new address book, and waits");
+    for (const SimEnding& end : outcome.nodes) {
+      ASSERT_EQ(end.code, 0) << seconds << end.reason;
+      EXPECT_EQ(end.views.back().members.size(), kNodes);
+    }
+  }
+}
+
 // Node 0 admits node 3 after 1 s, node 1 after 2 s and node 2 after 3 s.
 TEST_F(Membership, AMajorityGrowsWithoutADeadMember) {
   plan_.link.delay_s = 0.05;

@@ -28,7 +28,7 @@ void BookRoster::on_refusal(Neighbor& n, const Refusal& refusal) {
   n.last_error = refusal;
   if (refusal.is_mismatch()) sessions_.explain(n, refusal);
   update.has_met_later_book |= refusal.names_later_book();
-  update.must_wait |= refusal.code == ReasonCode::flaps;
+  update.must_wait |= refusal.code == ReasonCode::must_wait;
   if (refusal.code == ReasonCode::outdated) later_books_[n.id] = refusal;
   const auto refused =
       std::ranges::count_if(refusals_, [](auto& other) { return !other.second.is_temporary(); });
@@ -54,7 +54,12 @@ std::optional<Refusal> BookRoster::compare_books(const Greeting& hello) {
     return Refusal{"the cluster is growing", ReasonCode::not_admitted};
   if (!sessions_.own.has_model && !hello.has_model && !options_.awaits_books) return std::nullopt;
   const Book ours = book_in(options_.shared), theirs = book_in(hello.shared);
-  if (hello.id >= sessions_.state.graph().nodes())
+  const bool is_new = hello.id >= sessions_.state.graph().nodes();
+  if (is_new && sessions_.state.wishes(options_.self).admits != 0)
+    return Refusal{"not admitted yet: node " + std::to_string(options_.self) +
+                       " has read a new address book, and waits until all members have it",
+                   ReasonCode::must_wait};
+  if (is_new)
     return Refusal{"not admitted yet: " + book_of_node(options_.self) + " lacks node " +
                        std::to_string(hello.id) + "; add it there and send SIGHUP",
                    ReasonCode::not_admitted};

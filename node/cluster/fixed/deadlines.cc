@@ -41,7 +41,7 @@ void Deadlines::check(const View& view) {
   check_request(member_, view);
   const double waited = member_.waited_s();
   if (waited > options_.start_limit_s) quorum_.give_up_restarts();
-  // The others are running, and will let this node in again.
+  // The others are running, and will let this node in.
   if (kept_out_at_ && member_.seconds_since(*kept_out_at_) < in_seconds(timings.rejoin) &&
       waited < in_seconds(timings.least_excuse))
     return;

@@ -165,7 +165,7 @@ std::optional<Roster::Rejection> Handshake::screen_caller(Greeting& hello,
     return {{"a HELLO of a node that is kept out",
              Refusal{"the others go on without this node for " + in_whole_seconds(*pause) +
                          ", because they have lost it again and again",
-                     ReasonCode::flaps}}};
+                     ReasonCode::must_wait}}};
   if (hello.is_repair && hello.id < nodes && hello.id != self) {
     // Only a partition that has lost us needs another edge.
     if (sessions_.own.view != 0 && !sessions_.state.required().adjacent(self, hello.id) &&

@@ -69,7 +69,7 @@ struct NetworkUpdate {
   std::optional<Refusal> refusal;  // this node must end: another configuration, or a duplicate id
   std::vector<std::string> notes, audit;      // for the log; for its file only
   bool has_met_later_book = false;            // at a node of this cluster
-  bool must_wait = false;                     // a neighbor keeps this node out, because it flaps
+  bool must_wait = false;                     // a neighbor will let this node in later
   Instant paused{0};                          // this process did not run for so long
   std::optional<StartFailure> gave_up;        // before the first view: why a neighbor has ended
   std::optional<StartFailure> failed_in_run;  // the same, of one that had begun that view
