@@ -11,6 +11,23 @@
 
 namespace starling::participant {
 
+namespace {
+
+// A new node must pass the check of its key to hear that the members are admitting it. It gets no
+// session yet, and the other entries of the later book wait until the cluster follows that.
+void accept_keys_of_new_nodes(Network& network, const std::vector<NodeAddress>& in_force,
+                              Config later, std::uint32_t id) {
+  auto keys = key_book(later, id);
+  if (!keys) return;
+  std::erase_if(keys->nodes, [&](const auto& entry) { return entry.node < in_force.size(); });
+  for (const NodeAddress& node : in_force)
+    keys->nodes.push_back({node.id, node.listen, node.public_key});
+  later.nodes = in_force;
+  network.update_addresses({endpoints_of(later), std::nullopt, keys});
+}
+
+}  // namespace
+
 void update_addresses(Network& network, const Config& before, const Config& now, std::uint32_t id) {
   if (!std::ranges::equal(now.nodes, before.nodes, {}, &NodeAddress::id, &NodeAddress::id) ||
       book_of(now) != book_of(before) || encrypted(now) != encrypted(before))
@@ -25,15 +42,18 @@ void update_addresses(Network& network, const Config& before, const Config& now,
 }
 
 void take_address_book(Network& network, const Config& before, const Config& now, std::uint32_t id,
-                       LargerCluster& larger, OwnAddress& own, spdlog::logger& log) {
+                       std::vector<NodeAddress>& in_force, LargerCluster& larger, OwnAddress& own,
+                       spdlog::logger& log) {
   if (const Book book = book_of(now); book.follows(book_of(before))) {
     larger.admit(before, now, id);
+    accept_keys_of_new_nodes(network, in_force, now, id);
     return log.info("this node admits a cluster of {} nodes; the run {} when all members do",
                     book.listed().size(),
                     book.ids > before.shared.topology.nodes ? "grows" : "shrinks");
   }
   const std::string listen = listen_address(now, id);
   update_addresses(network, before, now, id);
+  in_force = now.nodes;
   larger.withdraw();
   own.move_to(listen);
   log.info("the address book was read again");

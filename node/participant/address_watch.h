@@ -49,8 +49,10 @@ class Regularly {
 void update_addresses(Network& network, const Config& before, const Config& now, std::uint32_t id);
 
 // After SIGHUP: admits a larger cluster, or else calls update_addresses() and moves `own`.
+// in_force: the addresses and keys that the network uses; at first those of `before`.
 void take_address_book(Network& network, const Config& before, const Config& now, std::uint32_t id,
-                       LargerCluster& larger, OwnAddress& own, spdlog::logger& log);
+                       std::vector<NodeAddress>& in_force, LargerCluster& larger, OwnAddress& own,
+                       spdlog::logger& log);
 
 // Looks for new files in the meeting folder.
 void meet(Network& network, MeetingFolder& folder, const Config& config, spdlog::logger& log);

@@ -83,7 +83,7 @@ void FixedHost::watch(Network& network) try {
   if (meeting_) meet(network, *meeting_, config_, *process_.log);
   if (newcomers_) newcomers_->poll(config_, process_.larger);
   if (!meeting_ && options_.reload_requested())
-    take_address_book(network, config_, options_.reload(), options_.id, process_.larger,
+    take_address_book(network, config_, options_.reload(), options_.id, addresses_, process_.larger,
                       *own_address_, *process_.log);
 } catch (const std::exception& error) {
   process_.log->warn("the address book stays as it was: {}", error.what());

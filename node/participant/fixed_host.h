@@ -31,6 +31,7 @@ class FixedHost final : public Host {
   Process& process_;
   const LentLinks* const lent_;
   const Config& config_ = process_.config;
+  std::vector<NodeAddress> addresses_ = config_.nodes;  // SIGHUP changes them
   const LiveNodeOptions& options_ = process_.options;
   std::optional<MeetingFolder> meeting_;
   std::optional<Newcomers> newcomers_;  // in a meeting folder of programs that mix in place

@@ -180,6 +180,20 @@ class Restarts(unittest.TestCase):
         self.assertGreaterEqual(self.stop([3, 0, 1, 2]), reached - EVERY)
         sites.expect_pooled_optimum()
 
+    def test_a_new_site_with_a_key_hears_that_it_is_being_admitted(self):
+        sites = self.study(4, TRAINING, first=3)
+        for i in range(3):
+            sites.running(i, range(3))
+        sites.keygen(3)
+        sites.send_lines([3])
+        self.start([3])
+        sites.logged(3, "add it there and send SIGHUP")
+        self.reload([0])
+        sites.logged(3, "node 0 has read a new address book, and waits")
+        self.reload([1, 2])
+        sites.running(3, range(4))
+        self.stop(range(4))
+
     def test_sites_outlast_a_reboot_of_the_one_that_listens(self):
         sites = self.study(3, TRAINING, listens=0)
         reached = sites.running(1, range(3), EVERY)["step"]

@@ -87,7 +87,7 @@ void Sessions::note_closed(ConnectionId connection, const Closure& closure) {
   // That a node which has ended refuses calls is no news, and would hide its reason.
   if (!n->last_error.text.starts_with("it has ended: ")) n->last_error = {closure.text};
   if (closure.code == Closure::Code::unknown_key && !options.keys_arrive_late)
-    n->last_error.text += "; if that book has removed this node, stop it";
+    n->last_error.text += "; add it there and send SIGHUP, unless that book has removed this node";
   if (n->dialer.attempt() == connection) {
     if (!n->dialer.is_open() && !n->session && !closure.is_timeout)
       n->detector.note_refused_call(transport.now());
