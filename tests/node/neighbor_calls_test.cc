@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cmath>
 #include <cstring>
 #include <deque>
 #include <functional>
@@ -19,6 +20,7 @@ namespace starling::tests::neighbor_calls {
 using Values = SimProgram::Values;
 using Kind = embedding::Collective::Kind;
 using Call = embedding::NeighborCall;
+using simulation::seconds_of;
 
 std::shared_ptr<Call> call_with(const Values& x, const std::string& name = "") {
   auto call = std::make_shared<Call>();
@@ -175,8 +177,8 @@ TEST(NeighborCalls, ASenderWithoutSourcesWaitsOnceItsTargetHoldsEnough) {
 
 // A small cluster whose connections break, with a victim for further faults.
 struct TroubledJob : Job {
-  TroubledJob(const std::string& way, std::uint64_t seed)
-      : TroubledJob(way, seed, RandomStream(seed, Purpose::simulation, 0, UINT32_MAX)) {}
+  TroubledJob(const std::vector<std::string>& settings, std::uint64_t seed)
+      : TroubledJob(settings, seed, RandomStream(seed, Purpose::simulation, 0, UINT32_MAX)) {}
 
   NodeId any_node() { return static_cast<NodeId>(draw.below(nodes)); }
   std::string logs() const {
@@ -207,15 +209,17 @@ struct TroubledJob : Job {
   const NodeId nodes = world.experiment.nodes(), victim = any_node();
 
  private:
-  static std::vector<std::string> settings_of(const std::string& way, RandomStream& random) {
+  static std::vector<std::string> settings_of(const std::vector<std::string>& given,
+                                              RandomStream& random) {
     const char* const kinds[] = {"ring", "complete", "exponential"};
     const char* const kind = kinds[random.below(3)];
     std::vector<std::string> all = graph_of(kind, static_cast<NodeId>(4 + random.below(5)));
-    all.insert(all.end(), {way, "shared.chunk=128", "local.link_window=512"});
+    all.insert(all.end(), given.begin(), given.end());
+    all.insert(all.end(), {"shared.chunk=128", "local.link_window=512"});
     return all;
   }
-  TroubledJob(const std::string& way, std::uint64_t seed, RandomStream random)
-      : Job(settings_of(way, random), seed, uneven_links()), draw(random) {
+  TroubledJob(const std::vector<std::string>& settings, std::uint64_t seed, RandomStream random)
+      : Job(settings_of(settings, random), seed, uneven_links()), draw(random) {
     length = 150;
     for (int cut = 0; cut < 20; ++cut)
       world.after(2 * draw.uniform(),
@@ -223,13 +227,14 @@ struct TroubledJob : Job {
   }
 };
 
-void in_each_way(const std::function<void(TroubledJob&)>& test) {
+void in_each_way(const std::function<void(TroubledJob&)>& test,
+                 const std::string& on_death = "drop") {
   const std::uint64_t seeds = (program_seeds() + 5) / 6;  // each takes long
   for (const char* way : {"shared.synchrony.mode=bsp", "shared.mixing.steps=1",
                           "shared.synchrony.mode=auto", "shared.synchrony.mode=pairwise"})
     for (std::uint64_t seed = 1; seed <= seeds && !testing::Test::HasFailure(); ++seed) {
       SCOPED_TRACE(std::string(way) + ", seed " + std::to_string(seed));
-      TroubledJob job(way, seed);
+      TroubledJob job({way, "shared.membership.on_death=" + on_death}, seed);
       test(job);
       EXPECT_FALSE(testing::Test::HasFailure()) << job.logs();
     }
@@ -302,6 +307,53 @@ TEST(NeighborCalls, NoCallLacksANodeForWhichTheOthersWait) {
       for (std::uint64_t call = 0; call < job.calls; ++call)
         EXPECT_EQ(job.processes[i].heard[call], std::set<NodeId>{(i + 5) % 6}) << i << " " << call;
   }
+}
+
+// The victim is a member as soon as one of its edges is back, and another one comes seconds later.
+TEST(NeighborCalls, NoCallLacksALateEdgeIfTheMembersWait) {
+  const auto test = [](TroubledJob& job) {
+    const Graph& graph = job.world.experiment.graph;
+    const NodeId victim = job.victim,
+                 far = graph.neighbors(victim)[job.draw.below(graph.neighbors(victim).size())];
+    const auto fail = [&job, victim, far] {
+      job.processes[victim].program->kill(job.draw.below(2) == 0);
+      job.world.after(std::pow(10, 2 * job.draw.uniform() - 1), [&job, victim, far] {
+        const Instant until = job.world.events.now() + seconds_of(1 + 2 * job.draw.uniform());
+        job.world.network.block(victim, far, until);
+        job.world.network.block(far, victim, until);
+        job.start(victim);
+      });
+    };
+    job.prepare = [&](Job::Process& process) {
+      if (&process != &job.processes[victim] || process.number != 7) return 0.0;
+      job.world.after(4, fail);  // its last letters have arrived
+      return 5.0;
+    };
+    job.run();
+    job.check_survivors();
+    job.processes[victim].heard.merge(job.processes.back().heard);
+    for (const NodeId j : graph.neighbors(victim))
+      for (std::uint64_t call = 0; call < job.calls; ++call)
+        ASSERT_TRUE(job.processes[victim].heard[call].contains(j) &&
+                    job.processes[j].heard[call].contains(victim))
+            << "edge " << victim << "-" << j << ", call " << call;
+  };
+  in_each_way(test, "wait");
+}
+
+TEST(NeighborCalls, MembersThatWaitGiveUpAnEdgeThatStaysDown) {
+  std::vector<std::string> settings = graph_of("ring", 4);
+  settings.insert(settings.end(), {"shared.membership.on_death=wait", "local.hold_limit=0"});
+  Job job(settings, 1, distant_links());
+  job.prepare = [&job](Job::Process& process) {
+    if (process.program->id() == 0 && process.number == 7)
+      for (const NodeId end : {0u, 1u}) job.world.network.block(end, 1 - end, seconds_of(1000));
+    return 0.0;
+  };
+  job.run();
+  for (const Job::Process& process : job.processes)
+    EXPECT_EQ(process.program->end, "stopped") << process.program->log;
+  EXPECT_EQ(job.processes[0].heard[job.calls - 1], std::set<NodeId>{3});
 }
 
 TEST(NeighborCalls, AMismatchEndsTheRunWithOneTextOnAllNodes) {

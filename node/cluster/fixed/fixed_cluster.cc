@@ -74,7 +74,7 @@ void FixedCluster::await_records(Lock& lock, const View& view, const Mixing& mix
 }
 
 bool FixedCluster::may_start(const View& view, std::span<const Prepared> records) {
-  if (member_.needs_whole_graph() && !is_whole(view)) return false;
+  if ((member_.needs_whole_graph() && !is_whole(view)) || quorum_.awaits_edges(view)) return false;
   const std::uint64_t step = std::ranges::max(records, {}, &Prepared::step).step;
   if (!member_.has_all(view) &&
       (quorum_.lacks_needed_node(view) || quorum_.awaits_cut_off_nodes(view) ||

@@ -76,6 +76,23 @@ bool Quorum::awaits_cut_off_nodes(const View& view) const {
   });
 }
 
+// A node that returns is a member as soon as one of its edges is up. But a program may have a weight
+// for each neighbor, so its other edges matter too. After a quick restart the node may never have
+// been missing, so any lost edge counts. check_hold_limit() allows this time.
+bool Quorum::awaits_edges(const View& view) const {
+  const auto stops = [this](NodeId i) { return state_.wishes(i).stop; };
+  if (!needs_all_nodes() || !member_.workload.mixes_in_place() || options_.is_asked_to_end() ||
+      std::ranges::any_of(view.members, stops) ||
+      member_.now() - std::max(member_.wait.since, member_.wait.too_few_at) >= timings.agreement)
+    return false;
+  const View& before = member_.view;
+  return std::ranges::any_of(before.graph.edge_list(), [&](const Edge& by_rank) {
+    const NodeId u = before.members[by_rank.u], v = before.members[by_rank.v];
+    return view.holds(u) && view.holds(v) && state_.current().adjacent(u, v) &&
+           !state_.last_known({u, v}).up();
+  });
+}
+
 bool Quorum::awaits_restart(const View& view, std::uint64_t step) const {
   return !gave_up_restarts_ && std::ranges::any_of(options_.awaited, [&](const auto& awaited) {
     return step >= awaited.step && !view.holds(awaited.node);

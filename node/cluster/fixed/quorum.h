@@ -24,6 +24,7 @@ class Quorum {
 
   // --- waits, although the view is large enough
   bool awaits_cut_off_nodes(const View& view) const;
+  bool awaits_edges(const View& view) const;
   bool awaits_restart(const View& view, std::uint64_t step) const;  // ParticipantOptions::awaited
   void give_up_restarts() { gave_up_restarts_ = true; }
 
