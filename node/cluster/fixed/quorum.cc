@@ -76,9 +76,9 @@ bool Quorum::awaits_cut_off_nodes(const View& view) const {
   });
 }
 
-// A node that returns is a member as soon as one of its edges is up. But a program may have a weight
-// for each neighbor, so its other edges matter too. After a quick restart the node may never have
-// been missing, so any lost edge counts. check_hold_limit() allows this time.
+// A node that returns is a member as soon as one of its edges is up. But a program may have a
+// weight for each neighbor, so its other edges matter too. After a quick restart the node may never
+// have been missing, so any lost edge counts. check_hold_limit() allows this time.
 bool Quorum::awaits_edges(const View& view) const {
   const auto stops = [this](NodeId i) { return state_.wishes(i).stop; };
   if (!needs_all_nodes() || !member_.workload.mixes_in_place() || options_.is_asked_to_end() ||
