@@ -515,7 +515,8 @@ class Node:
         Where mixes do not wait for slow programs, this waits until all have closed. With `end`, the
         run ends at once in every mode. After SIGTERM, this node leaves, unless `end` is given.
 
-        Returns  the exit code: 0 for success, and 1 if an exception has left the `with` block
+        Returns  the exit code: 0 for success, 1 if an exception has left the `with` block, and 130
+                 if the run was waiting for a node
         Errors   Refused if the neighbor calls of the nodes differ, and no earlier call has said so
         """
         if leave and end:

@@ -356,6 +356,48 @@ TEST(NeighborCalls, MembersThatWaitGiveUpAnEdgeThatStaysDown) {
   EXPECT_EQ(job.processes[0].heard[job.calls - 1], std::set<NodeId>{3});
 }
 
+TEST(NeighborCalls, AProgramThatClosesEndsTheWaitForAnEdge) {
+  for (const double closes_after : {0.0, 1.0, 2.0, 3.0, 4.0, 6.0, 9.0}) {
+    SCOPED_TRACE(closes_after);
+    std::vector<std::string> settings = graph_of("ring", 4);
+    settings.emplace_back("shared.membership.on_death=wait");
+    Job job(settings, 1, distant_links());
+    double closed_at = 0;
+    job.prepare = [&](Job::Process& process) {
+      if (process.program->id() != 2 || process.number != 7) return 0.0;
+      for (const NodeId end : {0u, 1u}) job.world.network.block(end, 1 - end, seconds_of(1000));
+      job.world.network.reset(0, 1);
+      closed_at = job.world.seconds() + closes_after;
+      job.world.after(closes_after, [&process] { process.program->close(); });
+      return 1000.0;
+    };
+    job.run();
+    for (const Job::Process& process : job.processes)
+      EXPECT_EQ(process.program->end, "stopped") << process.program->log;
+    EXPECT_LT(job.world.seconds() - closed_at, 3);
+  }
+}
+
+// The others hear of the stop while all nodes are still present, so it is old news later.
+TEST(NeighborCalls, NobodyWaitsForANodeThatHasStoppedTheRun) {
+  for (const double dies_after : {0.0, 0.05, 0.1}) {
+    SCOPED_TRACE(dies_after);
+    std::vector<std::string> settings = graph_of("ring", 4);
+    settings.emplace_back("shared.membership.on_death=wait");
+    Job job(settings, 1, distant_links());
+    job.prepare = [&](Job::Process& process) {
+      if (process.program->id() != 2 || process.number != 7) return 0.0;
+      for (const NodeId end : {0u, 1u}) job.world.network.block(end, 1 - end, seconds_of(1000));
+      job.world.network.reset(0, 1);
+      job.world.after(5, [&process] { process.program->close(); });
+      job.world.after(5 + dies_after, [&job] { job.processes[1].program->kill(); });
+      return 1000.0;
+    };
+    job.run();
+    EXPECT_LT(job.world.seconds(), 20) << job.processes[0].program->log;
+  }
+}
+
 TEST(NeighborCalls, AMismatchEndsTheRunWithOneTextOnAllNodes) {
   in_each_way([](TroubledJob& job) {
     job.prepare = [&job](Job::Process& process) {

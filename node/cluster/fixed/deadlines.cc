@@ -38,6 +38,11 @@ void Deadlines::poll(const NetworkUpdate& update) {
 void Deadlines::check(const View& view) {
   report(view);
   check_requests_to_stop(view);
+  // A signed stop ends the wait for edges on all members. Their view then gets its time to begin.
+  if (options_.is_asked_to_end() && quorum_.awaits_edges(view) && !quorum_.lacks_nodes(view)) {
+    member_.sign_stop();
+    member_.wait.since = member_.now();
+  }
   check_request(member_, view);
   const double waited = member_.waited_s();
   if (waited > options_.start_limit_s) quorum_.give_up_restarts();
@@ -79,13 +84,16 @@ void Deadlines::report(const View& view) {
 }
 
 // Without a view, no vector carries a request to stop. So those who wait heed the signed one. It
-// stays in the state when its node has ended, so it counts only when it is new.
+// stays in the state when its node has ended, so it counts only when it is new, or when the run
+// would wait for that node in vain. A run that ends in order does so within the two graces.
 void Deadlines::check_requests_to_stop(const View& view) {
+  const bool needs_all = quorum_.needs_all_nodes() && member_.waited_s() > 2 * options_.grace_s;
   std::optional<NodeId> asking;
   for (const NodeId i : member_.view.members)
     if (i == member_.self || !state_.wishes(i).stop)
       stoppers_.erase(i);
-    else if (stoppers_.insert(i).second && quorum_.lacks_nodes(view))
+    else if ((stoppers_.insert(i).second || (needs_all && !view.holds(i))) &&
+             quorum_.lacks_nodes(view))
       asking = i;
   if (!asking || options_.is_asked_to_end()) return;
   member_.network.flush();

@@ -81,7 +81,7 @@ bool Quorum::awaits_cut_off_nodes(const View& view) const {
 // have been missing, so any lost edge counts. check_hold_limit() allows this time.
 bool Quorum::awaits_edges(const View& view) const {
   const auto stops = [this](NodeId i) { return state_.wishes(i).stop; };
-  if (!needs_all_nodes() || !member_.workload.mixes_in_place() || options_.is_asked_to_end() ||
+  if (!needs_all_nodes() || !member_.workload.mixes_in_place() ||
       std::ranges::any_of(view.members, stops) ||
       member_.now() - std::max(member_.wait.since, member_.wait.too_few_at) >= timings.agreement)
     return false;
