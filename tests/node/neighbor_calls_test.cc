@@ -114,22 +114,29 @@ LinkModel distant_links() {
   return links;
 }
 
-TEST(NeighborCalls, ACallTakesOneHopAndItsControlBytesDoNotGrowWithTheNodes) {
-  std::map<NodeId, double> bytes;
-  for (const NodeId nodes : {16u, 64u}) {
-    Job job(graph_of("ring", nodes), 1, distant_links());
-    job.calls = 120;
-    job.run();
-    for (const Job::Process& process : job.processes) {
-      ASSERT_EQ(process.times.size(), job.calls) << process.program->log;
-      EXPECT_LT((process.times[119] - process.times[39]) / 80, 1.02 * kHop);
-      bytes[nodes] += static_cast<double>(process.control_bytes[119] - process.control_bytes[39]) /
-                      (80.0 * nodes);
-    }
+// Every second node begins `lag` seconds after the others.
+double control_bytes_per_call(NodeId nodes, double lag) {
+  Job job(graph_of("ring", nodes), 1, distant_links());
+  job.calls = 120;
+  job.prepare = [&](Job::Process& process) {
+    return process.number > 0 ? 0 : 10 - job.world.seconds() + lag * (process.program->id() % 2);
+  };
+  job.run();
+  double bytes = 0;
+  for (const Job::Process& process : job.processes) {
+    EXPECT_LT((process.times.at(119) - process.times.at(39)) / 80, 1.02 * kHop);
+    bytes += static_cast<double>(process.control_bytes.at(119) - process.control_bytes.at(39));
   }
-  EXPECT_LT(bytes[64], 1.02 * bytes[16]);
-  std::printf("control bytes per call and node: %.1f of 16 nodes, %.1f of 64\n", bytes[16],
-              bytes[64]);
+  return bytes / (80.0 * nodes);
+}
+
+// Neighbors that are out of phase send letters in pairs, and a pair may cost an acknowledgment.
+TEST(NeighborCalls, ACallTakesOneHopAndItsControlBytesDoNotGrowWithTheNodes) {
+  for (const double lag : {0.0, 2 * kHop}) {
+    const double few = control_bytes_per_call(16, lag), many = control_bytes_per_call(64, lag);
+    EXPECT_LT(many, 1.02 * few);
+    std::printf("control bytes per call and node: %.1f of 16 nodes, %.1f of 64\n", few, many);
+  }
 }
 
 // Node 0 sleeps before its first call. Returns the calls that each node has completed meanwhile.
@@ -229,7 +236,8 @@ struct TroubledJob : Job {
 
 void in_each_way(const std::function<void(TroubledJob&)>& test,
                  const std::string& on_death = "drop") {
-  const std::uint64_t seeds = (program_seeds() + 5) / 6;  // each takes long
+  // Each takes long, but even and odd seeds have different faults.
+  const std::uint64_t seeds = std::max<std::uint64_t>(2, (program_seeds() + 5) / 6);
   for (const char* way : {"shared.synchrony.mode=bsp", "shared.mixing.steps=1",
                           "shared.synchrony.mode=auto", "shared.synchrony.mode=pairwise"})
     for (std::uint64_t seed = 1; seed <= seeds && !testing::Test::HasFailure(); ++seed) {

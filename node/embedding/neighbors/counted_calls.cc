@@ -26,8 +26,8 @@ const CallCounts& latest_of(std::span<const CallCounts> all) {
 
 // A member whose offer the latest view has used was present in it, even if it could not begin.
 bool was_absent(const CallCounts& member, const CallCounts& latest) {
-  return member.views < latest.views &&
-         !(member.views + 1 == latest.views && member.offered_in == latest.view);
+  const bool has_offered = std::ranges::count(member.offered_in, latest.view) > 0;
+  return member.views < latest.views && !(member.views + 1 == latest.views && has_offered);
 }
 
 }  // namespace
@@ -258,7 +258,8 @@ void CountedCalls::set_neighbors(std::vector<NodeId> ids) {
 
 CallCounts CountedCalls::offer(std::uint64_t view) {
   const CallCounts before = counts_;
-  counts_.offered_in = view;
+  std::shift_right(counts_.offered_in.begin(), counts_.offered_in.end(), 1);
+  counts_.offered_in[0] = view;
   return before;
 }
 
