@@ -124,6 +124,7 @@ double control_bytes_per_call(NodeId nodes, double lag) {
   job.run();
   double bytes = 0;
   for (const Job::Process& process : job.processes) {
+    EXPECT_EQ(process.times.size(), job.calls) << process.program->log;
     EXPECT_LT((process.times.at(119) - process.times.at(39)) / 80, 1.02 * kHop);
     bytes += static_cast<double>(process.control_bytes.at(119) - process.control_bytes.at(39));
   }

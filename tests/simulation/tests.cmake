@@ -50,6 +50,11 @@ simulation_seeds(switch_with_a_node_that_flaps rewires 159022864..159022864 NODE
   SET --programs --set shared.topology.kind=complete --set shared.synchrony.mode=async
       --set shared.mixing.acceleration=none --set shared.membership.checkpoint_every=4
       --set shared.chunk=262144 --set local.link_window=134217728)
+simulation_seeds(switch_with_a_node_that_flaps_in_small_chunks rewires 159022864..159022864
+  NODES 4..4 CONFIG programs
+  SET --programs --set shared.topology.kind=complete --set shared.synchrony.mode=async
+      --set shared.mixing.acceleration=none --set shared.membership.checkpoint_every=3
+      --set shared.chunk=64 --set local.link_window=134217728)
 # A switch keeps three gossip steps, with which the nodes fly apart on a path.
 simulation_seeds(weak_mixes_after_a_switch rewires 715337640..715337655 NODES 8..8 CONFIG plain
   SET --set shared.stop.steps=114 --set shared.stop.relative_error=1e-3 --vary-timings
