@@ -13,10 +13,7 @@ endif()
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)  # the CUDA module is a shared library
-find_program(STARLING_CCACHE ccache)
-if(STARLING_CCACHE)
-  set(CMAKE_CXX_COMPILER_LAUNCHER ${STARLING_CCACHE})
-endif()
+include(cmake/ccache.cmake)
 if(SKBUILD)  # pip starts more compilers than cores, and each needs about 1.5 GB
   cmake_host_system_information(RESULT megabytes QUERY AVAILABLE_PHYSICAL_MEMORY)
   math(EXPR compilers "${megabytes} / 1500")
