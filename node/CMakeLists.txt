@@ -3,7 +3,8 @@ starling_module(cli SMALL USES program)
 # g++ refuses it if their macros differ.
 target_link_libraries(starling_cli INTERFACE $<LINK_ONLY:Boost::program_options>)
 starling_module(files SMALL USES cli execution LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
-starling_module(data USES cli objectives LIBRARIES ZLIB::ZLIB starling::csv)
+starling_module(data USES cli objectives
+  LIBRARIES ZLIB::ZLIB starling::bzip2 starling::lzma starling::zstd starling::zip starling::csv)
 starling_module(transport USES cli LIBRARIES cppzmq PkgConfig::sodium OpenSSL::Crypto)
 starling_module(status SMALL USES files LIBRARIES nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS})
 starling_module(config SMALL USES files transport

@@ -354,8 +354,10 @@ std::map<std::string, std::string> shared_values(const Config& config) {
     const auto value = config.values.find(option.key);
     if (value == config.values.end() || !option.key.starts_with("shared.")) continue;
     const std::string& text = value->second.text;
+    const bool is_data =
+        option.key == "shared.objective.data" || option.key == "shared.objective.labels";
     if (option.path && !text.starts_with("label="))
-      result[option.key] = file_digest(text, option.key);
+      result[option.key] = (is_data ? data_digest : file_digest)(text, option.key);
     else if (option.key == "shared.objective.partition" && text.starts_with(groups))
       result[option.key] = groups + file_digest(text.substr(groups.size()), option.key);
     else

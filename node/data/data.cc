@@ -1,26 +1,23 @@
 #include "node/data/data.h"
 
 #include <algorithm>
-#include <charconv>
-#include <cmath>
 #include <filesystem>
 
 #include "consensus/objectives/objective.h"
 #include "node/cli/error.h"
+#include "node/cli/invariant.h"
 #include "node/data/categories.h"
 #include "node/data/classes.h"
 #include "node/data/disclosure.h"
 #include "node/data/event.h"
+#include "node/data/loaders/numbers.h"
+#include "node/data/loaders/parts.h"
 #include "node/data/loaders/records.h"
-#include "topology/text.h"
 
 namespace starling::data {
 
 bool parse_number(std::string_view text, double& number) {
-  if (text.starts_with('+')) text.remove_prefix(1);
-  if (text.starts_with('+')) return false;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return error == std::errc() && end == text.data() + text.size() && std::isfinite(number);
+  return take_number(text, number) && text.empty();
 }
 
 std::string in_quotes(std::string_view text) {
@@ -70,37 +67,15 @@ Dataset dense_rows(Array<double> values, std::uint64_t columns) {
 
 namespace {
 
-Array<double> load_labels(const std::string& file, const DataStore& store) {
-  const auto source = Source::open(file);
-  if (is_npy(source->peek())) return parse_npy_labels(*source, store);
-  if (is_idx(source->peek())) return parse_idx_labels(*source, store);
-  source->fail("a label file must be IDX or NPY");
-}
-
-// IDX and NPY have their labels in a second file.
-Dataset load_binary(Source& source, const std::string& labels, const DataStore& store) {
-  const bool npy = is_npy(source.peek());
-  Dataset data = npy ? parse_npy(source, store) : parse_idx(source, store);
-  if (labels.empty()) {
-    if (!npy) source.fail("an IDX file of images needs a label file: set labels");
-    return data;
-  }
-  data.label = load_labels(labels, store);
-  if (data.label.size() != data.rows())
-    throw ConfigError(labels + ": " + std::to_string(data.label.size()) + " labels for " +
-                      std::to_string(data.rows()) + " rows of " + source.name());
-  return data;
-}
-
 bool consecutive(std::span<const std::uint64_t> rows) {
   for (std::size_t k = 0; k < rows.size(); ++k)
     if (rows[k] != rows[0] + k) return false;
   return !rows.empty();
 }
 
-void refuse_columns(const Source& source, const TableOptions& options) {
+void refuse_columns(const Parts& parts, const TableOptions& options) {
   if (!options.label.empty() || !options.columns.empty() || !options.ignore.empty())
-    source.fail("is not a table: remove the keys label, columns and ignore");
+    parts.fail("is not a table: remove the keys label, columns and ignore");
   for (const auto& [key, absent] :
        {std::pair("names", options.names.empty()),
         std::pair("missing_codes", options.missing_codes.empty()),
@@ -111,58 +86,45 @@ void refuse_columns(const Source& source, const TableOptions& options) {
         std::pair("exposure", options.exposure.empty()),
         std::pair("weights", options.weights.empty()), std::pair("time", options.time.empty()),
         std::pair("cluster", options.cluster.empty()), std::pair("trials", options.trials.empty())})
-    if (!absent) source.fail("is not a table: remove the key " + std::string(key));
+    if (!absent) parts.fail("is not a table: remove the key " + std::string(key));
 }
 
-// LIBSVM has "index:value" behind the label, or only labels. Any other text is a table.
-bool is_libsvm(std::string_view start) {
-  while (!start.empty()) {
-    std::string_view line = next_line(start);
-    line = line.substr(0, line.find('#'));
-    const bool separated = line.find_first_of(",;|") != std::string_view::npos;
-    const auto label = next_word(line);
-    if (separated && label.find_first_not_of("0123456789,") == label.npos &&
-        line.find_first_not_of("0123456789.e+-: \r") == line.npos && !label.ends_with(',') &&
-        std::ranges::count(line, ':') > 1 &&
-        std::ranges::count(line, ':') == std::ranges::count(line, ' '))
-      return true;  // with several labels, which the parser explains
-    if (double number = 0; !label.empty() && !parse_number(label, number) &&
-                           start.substr(0, start.find(':')).find_first_of(",;|") != start.npos)
-      return false;  // a title, perhaps with a time of day
-    const auto pair = next_word(line);
-    if (separated || !pair.empty()) return !separated && pair.find(':') != std::string_view::npos;
-  }
-  return true;
-}
-
-Dataset load_text(Source& source, const std::string& labels, LabelKind kind, const DataStore& store,
-                  TableOptions options, const Dataset* trained) {
-  constexpr std::string_view kLabel = "label=", kByteOrderMark = "\xEF\xBB\xBF";
-  char mark[kByteOrderMark.size()];  // Excel writes one
-  if (source.peek().starts_with(kByteOrderMark)) source.read(mark, sizeof mark);
+Dataset load_text(Parts& parts, LabelKind kind, const DataStore& store, TableOptions options,
+                  const Dataset* trained) {
+  const std::string_view start = parts.source().peek();
+  const std::string labels = parts.labels();
   const bool one_column =
       trained ? trained->columns - trained->intercept == 1 || !trained->form.only_numbers()
               : !options.needs_label;
-  const bool table = !is_libsvm(source.peek()) ||
-                     (one_column && source.peek().find(':') == std::string_view::npos);
-  if (labels.starts_with(kLabel)) options.label = labels.substr(kLabel.size());
-  if (!labels.empty() && !labels.starts_with(kLabel))
-    throw ConfigError("labels = " + double_quoted(labels) + ": " + source.name() +
+  const bool table = !is_libsvm(start) || (one_column && start.find(':') == std::string_view::npos);
+  if (labels.starts_with(kLabelColumn)) options.label = labels.substr(kLabelColumn.size());
+  if (!labels.empty() && !labels.starts_with(kLabelColumn))
+    throw ConfigError("labels = " + double_quoted(labels) + ": " + parts.name() +
                       (table ? " is a table, which contains the labels: use label = " +
                                    double_quoted(std::filesystem::path(labels).filename().string())
                              : " is a LIBSVM file, which contains the labels: remove this key"));
-  if (table) return parse_csv(source, options, kind, store, trained);
-  if (!trained) refuse_columns(source, options);
-  return parse_libsvm(source, store, trained);
+  if (table) return parse_csv(parts, options, kind, store, trained);
+  if (!trained) refuse_columns(parts, options);
+  return parse_libsvm(parts, store, trained);
+}
+
+Dataset parse_parts(Parts& parts, LabelKind kind, const DataStore& store,
+                    const TableOptions& options, const Dataset* trained) {
+  if (parts.format() == Parts::Format::text) {
+    const bool numbers = !options.trials.empty() || (!options.survival && Threshold::of(options));
+    return load_text(parts, numbers ? LabelKind::values : kind, store, options, trained);
+  }
+  if (!trained) refuse_columns(parts, options);
+  return parse_arrays(parts, store);
 }
 
 // Only sparse rows can have more columns than their file shows.
-void set_features(const Source& source, Dataset& data, std::uint64_t features) {
+void set_features(const Parts& parts, Dataset& data, std::uint64_t features) {
   const std::string key = "shared.objective.features = " + std::to_string(features);
   if (features > kMaxColumns)
     throw ConfigError(key + ": expected at most " + std::to_string(kMaxColumns));
-  if (data.dense() ? data.columns != features : data.columns > features)
-    source.fail("has " + counted(data.columns, "column") + ", but " + key);
+  if (parts.has_sparse_rows() ? data.columns > features : data.columns != features)
+    parts.fail("has " + counted(data.columns, "column") + ", but " + key);
   data.columns = features;
 }
 
@@ -175,11 +137,55 @@ void arrange_classes(const std::string& file, Dataset& data, const TableOptions&
   for (const std::string& name : options.classes) names.push_back(class_name(name));
   if (names.empty()) {
     names = data.class_names;
-    refuse_targets(names, data.rows(), file);
+    refuse_targets(names, data.label.size(), file);
   }
   sort_classes(names, file);
   if (!options.own_rows) put_event_last(names, options);
   set_classes(data, names, file);
+}
+
+// All rows, or an outline.
+Dataset load_described(Parts parts, LabelKind kind, const DataStore& store,
+                       const TableOptions& options, const Dataset* trained) {
+  const std::string& file = parts.name();
+  const auto threshold = options.survival ? std::nullopt : Threshold::of(options);
+  if (!options.trials.empty()) kind = LabelKind::values;
+  Dataset data = parse_parts(parts, kind, store, options, trained);
+  if (options.features > 0 && !trained) set_features(parts, data, options.features);
+  if (!options.labels) data.label.clear();
+  if (threshold) threshold->classify(data);
+  if (kind == LabelKind::classes && !data.label.empty())
+    arrange_classes(file, data, options, trained);
+  if (!options.trials.empty()) {
+    data.class_names = {"failure", "success"};
+    data.classes = data.class_names.size();
+  }
+  if (options.counts) data.label_kind = Dataset::Label::count;
+  if (options.survival) data.label_kind = Dataset::Label::event;
+  data.sparse_levels = options.sparse_levels;
+  if (trained) {
+    encode_categories(data, std::vector(data.form.variables));
+  } else if (!options.own_rows) {
+    if (parts.choice().is_whole()) refuse_identifiers(data, file, true);  // else parse_csv() has
+    TableForm form = data.form;
+    settle_levels(form, options, file);
+    encode_categories(data, form.variables);
+  }
+  for (std::string& text : data.notes) text = file + ": " + text;
+  if (!data.description.empty()) data.description = file + ": " + data.description;
+  if (parts.choice().is_outline()) {
+    data.row_begin.clear();
+    for (std::uint64_t row = 0; row <= parts.choice().passed(); ++row) data.row_begin.push_back(0);
+  }
+  data.seal();
+  return data;
+}
+
+Array<double> picked(const Array<double>& all, std::span<const std::uint64_t> rows) {
+  Array<double> some(all.store());
+  if (!all.empty())
+    for (const std::uint64_t row : rows) some.push_back(all[row]);
+  return some;
 }
 
 }  // namespace
@@ -216,41 +222,38 @@ TableOptions table_options(const program::ObjectiveSettings& settings) {
 
 Dataset load_rows(const std::string& file, const std::string& labels, LabelKind kind,
                   const DataStore& store, TableOptions options, const Dataset* trained) {
-  const auto source = Source::open(file);
-  if (source->peek().empty()) source->fail("is empty");
-  const bool binary = is_npy(source->peek()) || is_idx(source->peek());
-  if (const auto format = foreign_format(source->peek()); !binary && !format.empty())
-    source->fail(format);
-  if (binary && !trained) refuse_columns(*source, options);
-  const auto threshold = options.survival ? std::nullopt : Threshold::of(options);
-  if (!options.trials.empty()) kind = LabelKind::values;
-  Dataset data = binary ? load_binary(*source, labels, store)
-                        : load_text(*source, labels, threshold ? LabelKind::values : kind, store,
-                                    options, trained);
-  if (options.features > 0 && !trained) set_features(*source, data, options.features);
-  if (!options.labels) data.label.clear();
-  if (threshold) threshold->classify(data);
-  if (kind == LabelKind::classes && !data.label.empty())
-    arrange_classes(file, data, options, trained);
-  if (!options.trials.empty()) {
-    data.class_names = {"failure", "success"};
-    data.classes = data.class_names.size();
-  }
-  if (options.counts) data.label_kind = Dataset::Label::count;
-  if (options.survival) data.label_kind = Dataset::Label::event;
-  data.sparse_levels = options.sparse_levels;
-  if (trained) {
-    encode_categories(data, std::vector(data.form.variables));
-  } else if (!options.own_rows) {
-    refuse_identifiers(data, file, true);
-    TableForm form = data.form;
-    settle_levels(form, options, file);
-    encode_categories(data, form.variables);
-  }
-  for (std::string& text : data.notes) text = source->name() + ": " + text;
-  if (!data.description.empty()) data.description = source->name() + ": " + data.description;
-  data.seal();
-  return data;
+  return load_described(Parts(files_of(file, labels)), kind, store, options, trained);
+}
+
+Dataset load_dataset(const DataFiles& files, LabelKind kind, const DataStore& store,
+                     const TableOptions& options) {
+  return load_described(Parts(files), kind, store, options, nullptr);
+}
+
+Dataset load_outline(const DataFiles& files, LabelKind kind, const DataStore& store,
+                     const TableOptions& options) {
+  return load_described(Parts(files, RowChoice::none()), kind, store, options, nullptr);
+}
+
+Dataset load_share(const DataFiles& files, LabelKind kind, const DataStore& store,
+                   const TableOptions& options, const Dataset& outline,
+                   std::span<const std::uint64_t> rows) {
+  require(std::ranges::adjacent_find(rows, std::greater_equal()) == rows.end() &&
+              (rows.empty() || rows.back() < outline.rows()),
+          "a share has ascending rows of its outline");
+  Parts parts(files, RowChoice(outline, rows));
+  Dataset values = parse_parts(parts, kind, store, options, nullptr);
+  values.sparse_levels = options.sparse_levels;
+  if (!options.own_rows) encode_categories(values, outline.form.variables);
+  if (values.rows() != rows.size() || values.columns != outline.columns) parts.fail_changed();
+  Dataset share = outline;
+  share.row_begin = std::move(values.row_begin);
+  share.column = std::move(values.column);
+  share.value = std::move(values.value);
+  share.label = picked(outline.label, rows);
+  for (const auto term : Dataset::kRowTerms) share.*term = picked(outline.*term, rows);
+  share.seal();
+  return share;
 }
 
 Dataset load_dataset(const std::string& file, const std::string& labels, LabelKind kind,

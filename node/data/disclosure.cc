@@ -27,6 +27,8 @@ class Tally {
     }
   }
 
+  Tally(const std::vector<std::string>& names, std::uint64_t rows) : names_(names), rows_(rows) {}
+
   bool all_single() const { return rows_ > 0 && names_.size() == rows_; }
   bool mostly_single() const {
     return (all_single() && rows_ >= 3) || (names_.size() >= 6 && 2 * names_.size() >= rows_);
@@ -141,22 +143,30 @@ class SmallCells {
 
 }  // namespace
 
+void refuse_identifier(const TableForm& form, const Variable& variable, std::uint64_t rows,
+                       const std::string& file, bool trusts_declared) {
+  if (variable.role != Variable::Role::category || (variable.declared && trusts_declared)) return;
+  const Tally tally(variable.levels, rows);
+  if (!tally.mostly_single() &&
+      (variable.declared || !(tally.all_single() || tally.many() || tally.like_codes())))
+    return;
+  std::string remedy = ": leave it out with ignore = " + toml_quoted(variable.name);
+  if (!variable.declared) remedy += ", or list it in `categorical` if these are levels";
+  if (tally.mostly_single() && !trusts_declared)
+    remedy += std::string(variable.declared ? ", or" : ", and") +
+              " set local.min_level_rows = 1 if the other hosts may see these values";
+  throw ConfigError(
+      (file + ": ").append(form.title(variable)).append(tally.complaint()).append(remedy));
+}
+
 void refuse_identifiers(const Dataset& data, const std::string& file, bool trusts_declared) {
   for (std::size_t j = 0; j < data.form.variables.size(); ++j) {
     const Variable& variable = data.form.variables[j];
-    if (variable.role != Variable::Role::category || (variable.declared && trusts_declared))
-      continue;
-    const Tally tally(variable.levels, data.value, j, data.columns);
-    if (!tally.mostly_single() &&
-        (variable.declared || !(tally.all_single() || tally.many() || tally.like_codes())))
-      continue;
-    std::string remedy = ": leave it out with ignore = " + toml_quoted(variable.name);
-    if (!variable.declared) remedy += ", or list it in `categorical` if these are levels";
-    if (tally.mostly_single() && !trusts_declared)
-      remedy += std::string(variable.declared ? ", or" : ", and") +
-                " set local.min_level_rows = 1 if the other hosts may see these values";
-    throw ConfigError(
-        (file + ": ").append(data.form.title(variable)).append(tally.complaint()).append(remedy));
+    if (variable.role != Variable::Role::category) continue;
+    std::uint64_t rows = 0;
+    for (std::size_t k = j; k < data.value.size(); k += data.columns)
+      rows += !std::isnan(data.value[k]);
+    refuse_identifier(data.form, variable, rows, file, trusts_declared);
   }
 }
 

@@ -16,6 +16,9 @@ namespace starling::data {
 //
 // trusts_declared  whether a column of `categorical` may even have mostly single rows
 void refuse_identifiers(const Dataset& data, const std::string& file, bool trusts_declared);
+// The same for one variable, which has a value in so many rows.
+void refuse_identifier(const TableForm& form, const Variable& variable, std::uint64_t rows,
+                       const std::string& file, bool trusts_declared);
 // The same for the classes. Other hosts may see this message.
 void refuse_identifier_as_label(const Dataset& data, std::uint32_t node);
 

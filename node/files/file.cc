@@ -9,16 +9,20 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <map>
 #include <memory>
+#include <mutex>
+#include <tuple>
 #include <vector>
 
+#include "node/cli/data_parts.h"
 #include "node/cli/error.h"
 
 namespace starling::files {
 
 namespace {
 
-constexpr std::size_t kBlock = 1 << 20;
+constexpr std::size_t kBlock = 1 << 17;   // it stays in the cache of the processor
 constexpr std::size_t kTextBlock = 4096;  // a node reads many short files of a meeting folder
 
 // A regular file, open for reading.
@@ -27,15 +31,16 @@ class InputFile {
   InputFile(const std::string& path, const std::string& key) : path_(path), key_(key) {
     descriptor_ = open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
     if (descriptor_ < 0) fail(std::strerror(errno));
-    struct stat status {};
-    if (fstat(descriptor_, &status) != 0 || !S_ISREG(status.st_mode)) {
+    if (fstat(descriptor_, &status_) != 0 || !S_ISREG(status_.st_mode)) {
       close(descriptor_);
-      fail(S_ISDIR(status.st_mode) ? "it is a folder" : "it is not a regular file");
+      fail(S_ISDIR(status_.st_mode) ? "it is a folder" : "it is not a regular file");
     }
   }
   ~InputFile() { close(descriptor_); }
   InputFile(const InputFile&) = delete;
   InputFile& operator=(const InputFile&) = delete;
+
+  const struct stat& status() const { return status_; }
 
   // Returns the number of bytes; 0 at the end.
   std::size_t read(char* buffer, std::size_t size) {
@@ -54,6 +59,7 @@ class InputFile {
  private:
   std::string path_, key_;
   int descriptor_;
+  struct stat status_ {};
 };
 
 }  // namespace
@@ -71,22 +77,66 @@ std::string read_text_file(const std::string& path, const std::string& key,
   return text;
 }
 
-std::string file_digest(const std::string& path, const std::string& key) {
-  InputFile file(path, key);
+namespace {
+
+std::string digest_text(std::uint64_t hash, std::uint64_t bytes) {
+  char text[64];
+  std::snprintf(text, sizeof text, "xxh3:%016llx:%llu", static_cast<unsigned long long>(hash),
+                static_cast<unsigned long long>(bytes));
+  return text;
+}
+
+std::string digest_of(InputFile& file) {
   const std::unique_ptr<XXH3_state_t, XXH_errorcode (*)(XXH3_state_t*)> state(XXH3_createState(),
                                                                               XXH3_freeState);
   if (!state) file.fail("out of memory");
   XXH3_64bits_reset(state.get());
   std::vector<char> block(kBlock);
-  unsigned long long bytes = 0;
+  std::uint64_t bytes = 0;
   while (const std::size_t count = file.read(block.data(), block.size())) {
     XXH3_64bits_update(state.get(), block.data(), count);
     bytes += count;
   }
-  char text[64];
-  std::snprintf(text, sizeof text, "xxh3:%016llx:%llu",
-                static_cast<unsigned long long>(XXH3_64bits_digest(state.get())), bytes);
-  return text;
+  return digest_text(XXH3_64bits_digest(state.get()), bytes);
+}
+
+}  // namespace
+
+// A node asks several times. A small file could change within one tick of the file system's clock,
+// so only large ones are remembered.
+std::string file_digest(const std::string& path, const std::string& key) {
+  constexpr off_t kLargeBytes = 8 << 20;
+  static std::mutex mutex;
+  static std::map<std::tuple<dev_t, ino_t, off_t, time_t, long>, std::string> known;
+  InputFile file(path, key);
+  const struct stat& status = file.status();
+  if (status.st_size < kLargeBytes) return digest_of(file);
+  const std::lock_guard lock(mutex);
+  std::string& digest = known[{status.st_dev, status.st_ino, status.st_size, status.st_ctim.tv_sec,
+                               status.st_ctim.tv_nsec}];
+  if (digest.empty()) digest = digest_of(file);
+  return digest;
+}
+
+std::string data_digest(const std::string& path, const std::string& key) {
+  if (!names_parts(path)) return file_digest(path, key);
+  std::vector<std::string> parts;
+  try {
+    parts = parts_of(path);
+  } catch (const ConfigError& error) {
+    throw ConfigError(key + ": cannot read " + error.what());
+  }
+  std::string marks;
+  std::uint64_t bytes = 0;
+  std::vector<char> start(kTextBlock);
+  for (const std::string& part : parts) {
+    InputFile file(part, key);
+    const auto size = static_cast<std::uint64_t>(file.status().st_size);
+    marks += std::filesystem::path(part).filename().string() + "/" +
+             digest_text(XXH3_64bits(start.data(), file.read(start.data(), start.size())), size);
+    bytes += size;
+  }
+  return "parts:" + digest_text(XXH3_64bits(marks.data(), marks.size()), bytes);
 }
 
 namespace {

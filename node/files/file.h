@@ -21,6 +21,9 @@ std::string read_text_file(const std::string& path, const std::string& key,
 //
 // Errors  as read_text_file().
 std::string file_digest(const std::string& path, const std::string& key);
+// The same for data, which may be a folder or a pattern of parts. A node reads only some of these,
+// so the digest covers only the name, the size and the first bytes of each part.
+std::string data_digest(const std::string& path, const std::string& key);
 
 // Replaces a file by the parts, one after the other. At every moment `path` holds the old file or
 // the complete new one, even after a power failure. Other users cannot read it: it may be a model.

@@ -22,10 +22,10 @@ std::map<std::string, std::string> values_of_node(const Config& config, std::uin
   auto values = shared_values(config);
   values[kNodeSetting] = std::to_string(id);
   if (config.local.data.empty()) return values;
-  values["local.data"] = file_digest(own_data_file(config, id), "local.data");
+  values["local.data"] = data_digest(own_data_file(config, id), "local.data");
   if (const std::string& labels = config.local.labels; !labels.empty())
     values["local.labels"] =
-        labels.starts_with("label=") ? labels : file_digest(labels, "local.labels");
+        labels.starts_with("label=") ? labels : data_digest(labels, "local.labels");
   return values;
 }
 

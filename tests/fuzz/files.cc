@@ -8,7 +8,7 @@
 #include "node/config/config.h"
 #include "node/data/categories.h"
 #include "node/data/data.h"
-#include "node/data/loaders/loaders.h"
+#include "node/data/loaders/parts.h"
 #include "node/experiment/model_table.h"
 #include "node/files/safetensors.h"
 #include "tests/fuzz/targets.h"
@@ -47,7 +47,8 @@ void check_data(Bytes input, Parse parse) {
   Dataset data;
   try {
     const auto source = Source::memory("fuzz", text_of(input));
-    data = parse(*source);
+    Parts parts(*source);
+    data = parse(parts);
   } catch (const ConfigError&) {
     return;
   }
@@ -92,8 +93,9 @@ void run_model_table(Bytes input) {
   try {
     TrainedTable table = trained_table(model);
     table.options.labels = input.size() % 2 == 0;
-    Dataset rows =
-        parse_csv(*Source::memory("fuzz", text), table.options, LabelKind::values, {}, &table.data);
+    const auto source = Source::memory("fuzz", text);
+    Parts parts(*source);
+    Dataset rows = parse_csv(parts, table.options, LabelKind::values, {}, &table.data);
     encode_categories(rows, std::vector(rows.form.variables));
     split_row_terms(rows, {});
     if (rows.columns != model.inputs || !rows.dense()) std::abort();
@@ -108,12 +110,11 @@ constexpr FuzzTarget kFileTargets[] = {
     {"model_table", run_model_table},
     {"csv",
      [](Bytes in) {
-       check_data(in, [](Source& source) { return parse_csv(source, {}, LabelKind::classes); });
+       check_data(in, [](Parts& parts) { return parse_csv(parts, {}, LabelKind::classes); });
      }},
-    {"idx", [](Bytes in) { check_data(in, [](Source& source) { return parse_idx(source); }); }},
-    {"libsvm",
-     [](Bytes in) { check_data(in, [](Source& source) { return parse_libsvm(source); }); }},
-    {"npy", [](Bytes in) { check_data(in, [](Source& source) { return parse_npy(source); }); }},
+    {"idx", [](Bytes in) { check_data(in, [](Parts& parts) { return parse_arrays(parts); }); }},
+    {"libsvm", [](Bytes in) { check_data(in, [](Parts& parts) { return parse_libsvm(parts); }); }},
+    {"npy", [](Bytes in) { check_data(in, [](Parts& parts) { return parse_arrays(parts); }); }},
 };
 
 }  // namespace

@@ -108,19 +108,29 @@ def effective_config(given: argparse.Namespace, hosts: list[Host]) -> str:
     return run_folder.without_address_book(text)
 
 
+def parts_of(path: pathlib.Path) -> dict[str, pathlib.Path]:
+    """The files of a folder or a pattern, by their paths below the last folder that it names."""
+    top = next(step for step in (path, *path.parents) if step.exists())
+    found = top.glob("*" if top == path else str(path.relative_to(top)))
+    return {str(part.relative_to(top)): part for part in found if not part.name.startswith(".")}
+
+
 def shared_files(text: str) -> dict[str, pathlib.Path]:
     """The files that [shared] names, by their names on the hosts. What [local] names stays there.
+    A folder or a pattern of parts is one entry, and its name keeps the pattern.
     """
     found: dict[str, pathlib.Path] = {}
 
     def look(values: dict) -> None:
-        for value in values.values():
+        for key, value in values.items():
             if isinstance(value, dict):
                 look(value)
             elif isinstance(value, str) and value.removeprefix("groups:").startswith("/"):
                 path = pathlib.Path(value.removeprefix("groups:"))
-                if path.is_file() and path not in found.values():
-                    found[f"files/{len(found)}-{path.name}"] = path
+                is_data = key in ("data", "labels") and parts_of(path)
+                if (path.is_file() or is_data) and path not in found.values():
+                    top = next(step for step in (path, *path.parents) if step.exists())
+                    found[f"files/{len(found)}-{path.relative_to(top.parent)}"] = path
 
     look(run_folder.parse_config(text).get("shared", {}))
     return found
@@ -142,7 +152,11 @@ def package(program: pathlib.Path, text: str) -> bytes:
     archive = io.BytesIO()
     with tarfile.open(fileobj=archive, mode="w:gz", compresslevel=1, dereference=True) as tar:
         for name, path in files.items():
-            tar.add(path, name)
+            if path.exists():
+                tar.add(path, name)
+                continue
+            for part, file in parts_of(path).items():
+                tar.add(file, "/".join([*name.split("/")[:2], part]))
         entry = tarfile.TarInfo("config.toml")
         entry.size = len(text.encode("utf-8"))
         tar.addfile(entry, io.BytesIO(text.encode("utf-8")))

@@ -44,9 +44,13 @@ bool ColumnReader::Table::parse(std::string_view field, double& number) {
   } else if (!parse_decimal(field, records.decimal_comma(), number)) {
     return false;
   }
+  take_mark(field);
+  return true;
+}
+
+void ColumnReader::Table::take_mark(std::string_view field) {
   if (const std::string complaint = marks.take(field, records.line()); !complaint.empty())
     records.fail(complaint);
-  return true;
 }
 
 ColumnReader::ColumnReader(Table& table, Variable& variable, std::uint64_t trained_field)
@@ -98,6 +102,15 @@ double ColumnReader::read_any(const Fields& fields) {
         "is not a number: correct it, list it in `missing_codes`, or set categorical or ignore = " +
             toml_quoted(variable_.name));
   variable_.role = Variable::Role::category;
+  return 0;
+}
+
+double ColumnReader::skim(const Fields& fields) {
+  if (!decided_ || variable_.role != Variable::Role::number || !codes_.empty()) return read(fields);
+  const std::string_view field = fields[variable_.field];
+  if (field.empty() || field.back() < '0' || field.back() > '9') return read(fields);
+  plain_ = !table_.records.decimal_comma() || table_.marks.settled();
+  if (!plain_) table_.take_mark(field);
   return 0;
 }
 

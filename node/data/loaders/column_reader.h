@@ -4,6 +4,7 @@
 #include <string>
 #include <vector>
 
+#include "node/data/loaders/numbers.h"
 #include "node/data/loaders/table_layout.h"
 
 namespace starling::data {
@@ -38,6 +39,7 @@ class ColumnReader {
     DecimalMarks marks = {};
 
     bool parse(std::string_view field, double& number);  // also checks its decimal mark
+    void take_mark(std::string_view field);
   };
 
   // variable       receives role and levels
@@ -47,8 +49,15 @@ class ColumnReader {
   // The number, or 0 for any level, or NaN for a missing value.
   double read(const Fields& fields) {
     double number = 0;
-    return plain_ && parse_number(fields[variable_.field], number) ? number : read_any(fields);
+    if (!plain_) return read_any(fields);
+    std::string_view field = fields[variable_.field];
+    return take_number(field, number) && field.empty() ? number : read_any(fields);
   }
+  // As read(), for a row whose numbers nobody needs: what looks like the number of a term is 0.
+  double skim(const Fields& fields);
+  // Whether further numbers can teach nothing about the column or the table.
+  bool is_plain() const { return plain_; }
+  void keep_role() { decided_ = true; }
   // The position of the level. A new one is added, so this is only for rows that are used.
   double level(const Fields& fields);
 

@@ -44,6 +44,7 @@ class ColumnSource final : public Source {
  public:
   explicit ColumnSource(const ColumnTable& table)
       : Source(table.name, kBlockBytes), rows_(table.rows), columns_(table.columns) {
+    hide_progress();
     for (ColumnTable::Column& column : columns_) {
       block_ += as_csv_field(column.name) + ",";
       std::size_t widest = kNumberBytes;
@@ -107,8 +108,12 @@ class ColumnSource final : public Source {
 OfferedTable::OfferedTable(const ColumnTable& table) { offered_table = &table; }
 OfferedTable::~OfferedTable() { offered_table = nullptr; }
 
+bool OfferedTable::has(const std::string& name) {
+  return offered_table && offered_table->name == name;
+}
+
 std::unique_ptr<Source> OfferedTable::open(const std::string& name) {
-  if (!offered_table || offered_table->name != name) return nullptr;
+  if (!has(name)) return nullptr;
   return std::make_unique<ColumnSource>(*offered_table);
 }
 

@@ -32,6 +32,7 @@ class OfferedTable {
   OfferedTable(const OfferedTable&) = delete;
   OfferedTable& operator=(const OfferedTable&) = delete;
 
+  static bool has(const std::string& name);
   static std::unique_ptr<Source> open(const std::string& name);  // null: no such table
 };
 

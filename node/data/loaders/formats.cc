@@ -71,7 +71,7 @@ std::string foreign_format(std::string_view start) {
   if (is_utf16(start)) return "looks like UTF-16: save it as UTF-8 (in Excel: \"CSV UTF-8\")";
   for (const Format& format : kCompressions)
     if (start.starts_with(format.start))
-      return "looks like " + std::string(format.name) + ": unpack it, or compress it with gzip";
+      return "looks like " + std::string(format.name) + ": unpack it";
   const auto text = start.substr(std::min(start.find_first_not_of(" \t\r\n"), start.size()));
   for (const Format& format : kFormats)
     if (text.starts_with(format.start))

@@ -1,53 +1,43 @@
+#include <algorithm>
 #include <charconv>
 #include <optional>
 
-#include "node/data/loaders/loaders.h"
+#include "node/data/loaders/numbers.h"
+#include "node/data/loaders/parts.h"
+#include "topology/text.h"
 
 namespace starling::data {
 namespace {
 
 constexpr std::uint64_t kManyColumns = 1'000'000, kManyColumnsPerValue = 10'000;
 
+bool is_gap(char c) { return c == ' ' || c == '\t'; }
+
+void skip_gap(std::string_view& line) {
+  while (!line.empty() && is_gap(line.front())) line.remove_prefix(1);
+}
+
 // Removes the next word from `line`; empty at the end.
 std::string_view word(std::string_view& line) {
-  const auto begin = line.find_first_not_of(" \t");
-  if (begin == std::string_view::npos) return line = {};
-  line.remove_prefix(begin);
-  const auto result = line.substr(0, line.find_first_of(" \t"));
+  skip_gap(line);
+  const std::string_view result(line.begin(), std::ranges::find_if(line, is_gap));
   line.remove_prefix(result.size());
   return result;
 }
 
-// Appends one "index:value". `last` is the previous index of the row. The column is the index - 1
-// until count_from_zero().
-void append(Source& source, std::string_view pair, std::optional<std::uint64_t>& last,
-            Dataset& data) {
-  const auto colon = pair.find(':');
-  std::uint64_t index = 0;
-  double value = 0;
-  const char* end = pair.data() + std::min(colon, pair.size());
-  const auto [stop, error] = std::from_chars(pair.data(), end, index);
-  if (colon == std::string_view::npos || error != std::errc() || stop != end ||
-      !parse_number(pair.substr(colon + 1), value))
-    source.fail_line(in_quotes(pair) + " is not index:value");
-  if (index > kMaxColumns)
-    source.fail_line("index " + std::to_string(index) + ": expected 1 to " +
-                     std::to_string(kMaxColumns));
-  if (last && index <= *last)
-    source.fail_line("index " + std::to_string(index) + " after " + std::to_string(*last) +
-                     ": indices must ascend");
-  if (data.value.size() == data.store().max_values()) source.fail_line(too_many(data.store()));
-  data.column.push_back(static_cast<std::uint32_t>(index - 1));
-  data.value.push_back(value);
-  data.columns = std::max(data.columns, index);
-  data.form.from_zero |= index == 0;
-  last = index;
+// Removes "index:" from the front of `text`.
+bool take_index(std::string_view& text, std::uint64_t& index) {
+  const char* const end = text.data() + text.size();
+  const auto [colon, error] = std::from_chars(text.data(), end, index);
+  if (error != std::errc() || colon == end || *colon != ':') return false;
+  text = {colon + 1, end};
+  return true;
 }
 
 // A file whose first column is empty has no index 0, although it may count from 0.
 //
 // declared  by the comment of scikit-learn
-bool counts_from_zero(const Source& source, Dataset& data, std::optional<bool> declared,
+bool counts_from_zero(const Parts& parts, Dataset& data, std::optional<bool> declared,
                       const Dataset* trained) {
   const bool has_zero = data.form.from_zero;
   if (!trained) return has_zero || declared == true;
@@ -58,7 +48,7 @@ bool counts_from_zero(const Source& source, Dataset& data, std::optional<bool> d
   if (declared && !has_zero) return false;
   if (has_zero ? !trained->form.from_zero && !is_table && data.columns + 1 != columns
                : trained->form.from_zero && data.columns == columns)
-    source.fail(
+    parts.fail(
         std::string("its indices seem to count from ") +
         (has_zero ? "0, but those of the training from 1" : "1, but those of the training from 0") +
         ": write both files with the same zero_based, and with a comment");
@@ -73,52 +63,173 @@ void count_from_zero(Dataset& data) {
   data.description = "the indices count from 0";
 }
 
+// A column is the index - 1 until count_from_zero().
+class LibsvmReader {
+ public:
+  LibsvmReader(Parts& parts, const DataStore& store)
+      : parts_(parts), choice_(parts.choice()), data_(store) {
+    parts.mark_sparse();
+    data_.row_begin.push_back(0);
+  }
+
+  Dataset read(const Dataset* trained) {
+    read_part();
+    while (parts_.next()) {
+      if (!is_libsvm(parts_.source().peek())) parts_.fail_unlike("is a table", "is LIBSVM");
+      read_part();
+    }
+    if (const Dataset* outline = choice_.outline()) {
+      if (outline->form.from_zero) count_from_zero(data_);
+      if (data_.columns > outline->columns || data_.form.from_zero > outline->form.from_zero)
+        parts_.fail_changed();
+      data_.columns = outline->columns;
+      return std::move(data_);
+    }
+    if (data_.label.empty()) parts_.fail("has no rows");
+    if (parsed_ == 0) parts_.fail("has no 'index:value' in any row");
+    data_.form.from_zero = counts_from_zero(parts_, data_, declared_, trained);
+    if (data_.form.from_zero) count_from_zero(data_);
+    // A model has a parameter for each column. A wrong index must not cost gigabytes.
+    static_assert(kMaxColumns / kManyColumnsPerValue < kOutlineValues);
+    if (data_.columns > kManyColumns && data_.columns / kManyColumnsPerValue > parsed_)
+      parts_.fail("index " + std::to_string(data_.columns) + " in a file with only " +
+                  std::to_string(parsed_) +
+                  " values: almost every column would be empty; is the index correct?");
+    return std::move(data_);
+  }
+
+ private:
+  void read_part() {
+    Source& source = parts_.source();
+    std::string_view line;
+    while (!choice_.has_all() && source.line(line)) {
+      const std::size_t bytes = line.size();
+      if (line.starts_with("# Column indices are "))
+        declared_ = line.find("zero-based") != line.npos;
+      skip_gap(line);
+      if (line.empty() || line.front() == '#') {
+        source.skip_line(bytes);
+        continue;
+      }
+      if (choice_.wants_next() || choice_.is_outline()) read_row(line.substr(0, line.find('#')));
+      choice_.pass();
+    }
+  }
+
+  void read_row(std::string_view line) {
+    read_label(line);
+    skip_gap(line);
+    if (line.starts_with("qid:")) {
+      if (data_.notes.empty()) data_.notes.emplace_back("left out qid, the number of the query");
+      word(line);
+      skip_gap(line);
+    }
+    if (choice_.is_outline() && parsed_ >= kOutlineValues && read_ends(line)) return;
+    read_pairs(line);
+    if (choice_.is_outline()) return;
+    if (data_.value.size() + values_.size() > data_.store().max_values())
+      refuse(too_many(data_.store()));
+    data_.column.append(columns_.data(), columns_.size());
+    data_.value.append(values_.data(), values_.size());
+    data_.row_begin.push_back(data_.value.size());
+  }
+
+  void read_label(std::string_view& line) {
+    const auto first = word(line);
+    double label = 0;
+    if (!parse_number(first, label)) {
+      const bool several = first.find(':') != first.npos ||
+                           (first.find(',') != first.npos && line.find(':') != line.npos);
+      refuse(in_quotes(first) + " is not a label: expected " +
+             (several ? "one label in front of each row; write one file for each label of a "
+                        "multilabel problem"
+                      : "'label index:value ...', or a table with the separator , ; tab or |"));
+    }
+    if (data_.label.size() == data_.store().max_values())
+      refuse("rows: " + too_many(data_.store()));
+    data_.label.push_back(label);
+  }
+
+  // Indices ascend, so the first and the last one tell all that an outline needs. False if they
+  // are not as expected.
+  bool read_ends(std::string_view pairs) {
+    while (!pairs.empty() && is_gap(pairs.back())) pairs.remove_suffix(1);
+    std::string_view last_pair(std::find_if(pairs.rbegin(), pairs.rend(), is_gap).base(),
+                               pairs.end());
+    std::uint64_t first = 0, last = 0;
+    if (!take_index(pairs, first) || !take_index(last_pair, last) || first > last ||
+        last > kMaxColumns)
+      return false;
+    note_indices(first, last);
+    return true;
+  }
+
+  void read_pairs(std::string_view line) {
+    columns_.clear();
+    values_.clear();
+    std::uint64_t first = 0, last = 0;
+    for (; !line.empty(); skip_gap(line)) {
+      std::string_view pair = line;
+      std::uint64_t index = 0;
+      double value = 0;
+      if (!take_index(line, index) || !take_number(line, value) ||
+          !(line.empty() || is_gap(line.front())))
+        refuse(in_quotes(word(pair)) + " is not index:value");
+      if (index > kMaxColumns)
+        refuse("index " + std::to_string(index) + ": expected 1 to " + std::to_string(kMaxColumns));
+      if (values_.empty())
+        first = index;
+      else if (index <= last)
+        refuse("index " + std::to_string(index) + " after " + std::to_string(last) +
+               ": indices must ascend");
+      last = index;
+      columns_.push_back(static_cast<std::uint32_t>(index - 1));
+      values_.push_back(value);
+    }
+    parsed_ += values_.size();
+    if (!values_.empty()) note_indices(first, last);
+  }
+
+  void note_indices(std::uint64_t first, std::uint64_t last) {
+    data_.columns = std::max(data_.columns, last);
+    data_.form.from_zero |= first == 0;
+  }
+
+  [[noreturn]] void refuse(const std::string& why) const { parts_.source().fail_line(why); }
+
+  Parts& parts_;
+  RowChoice& choice_;
+  Dataset data_;
+  std::optional<bool> declared_;
+  std::uint64_t parsed_ = 0;            // values
+  std::vector<std::uint32_t> columns_;  // of one row
+  std::vector<double> values_;
+};
+
 }  // namespace
 
-Dataset parse_libsvm(Source& source, const DataStore& store, const Dataset* trained) {
-  Dataset data(store);
-  data.row_begin.push_back(0);
-  std::string_view line;
-  std::optional<bool> declared;
-  while (source.line(line)) {
-    const std::size_t bytes = line.size();
-    if (line.starts_with("# Column indices are ")) declared = line.find("zero-based") != line.npos;
+bool is_libsvm(std::string_view start) {
+  while (!start.empty()) {
+    std::string_view line = next_line(start);
     line = line.substr(0, line.find('#'));
-    const auto first = word(line);
-    if (first.empty()) {
-      source.skip_line(bytes);
-      continue;
-    }
-    double label = 0;
-    if (first.find(':') != first.npos ||
-        (first.find(',') != first.npos && line.find(':') != line.npos))
-      source.fail_line(in_quotes(first) + " is not a label: expected one label in front of each " +
-                       "row; write one file for each label of a multilabel problem");
-    if (!parse_number(first, label))
-      source.fail_line(in_quotes(first) +
-                       " is not a label: expected 'label index:value ...', or a table with "
-                       "the separator , ; tab or |");
-    if (data.label.size() == store.max_values()) source.fail_line("rows: " + too_many(store));
-    auto pair = word(line);
-    if (pair.starts_with("qid:")) {
-      if (data.notes.empty()) data.notes.emplace_back("left out qid, the number of the query");
-      pair = word(line);
-    }
-    for (std::optional<std::uint64_t> last; !pair.empty(); pair = word(line))
-      append(source, pair, last, data);
-    data.label.push_back(label);
-    data.row_begin.push_back(data.value.size());
+    const bool separated = line.find_first_of(",;|") != std::string_view::npos;
+    const auto label = next_word(line);
+    if (separated && label.find_first_not_of("0123456789,") == label.npos &&
+        line.find_first_not_of("0123456789.e+-: \r") == line.npos && !label.ends_with(',') &&
+        std::ranges::count(line, ':') > 1 &&
+        std::ranges::count(line, ':') == std::ranges::count(line, ' '))
+      return true;  // with several labels, which the parser explains
+    if (double number = 0; !label.empty() && !parse_number(label, number) &&
+                           start.substr(0, start.find(':')).find_first_of(",;|") != start.npos)
+      return false;  // a title, perhaps with a time of day
+    const auto pair = next_word(line);
+    if (separated || !pair.empty()) return !separated && pair.find(':') != std::string_view::npos;
   }
-  if (data.label.empty()) source.fail("has no rows");
-  if (data.value.empty()) source.fail("has no 'index:value' in any row");
-  data.form.from_zero = counts_from_zero(source, data, declared, trained);
-  if (data.form.from_zero) count_from_zero(data);
-  // A model has a parameter for each column. A wrong index must not cost gigabytes.
-  if (data.columns > kManyColumns && data.columns / kManyColumnsPerValue > data.value.size())
-    source.fail("index " + std::to_string(data.columns) + " in a file with only " +
-                std::to_string(data.value.size()) +
-                " values: almost every column would be empty; is the index correct?");
-  return data;
+  return true;
+}
+
+Dataset parse_libsvm(Parts& parts, const DataStore& store, const Dataset* trained) {
+  return LibsvmReader(parts, store).read(trained);
 }
 
 }  // namespace starling::data

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -11,9 +12,16 @@
 
 namespace starling::data {
 
-// Reads a data file from its begin to its end: from disk, plain or gzip, or from memory.
+class Parts;
+class ReadProgress;
+class RowChoice;
+struct DataFiles;
+
+inline constexpr std::size_t kSourceBufferBytes = 256 * 1024;
+
+// Reads a data file from its begin to its end: from disk, plain or compressed, or from memory.
 //
-// Errors  ConfigError that begins with the name of the file, also for a damaged gzip stream.
+// Errors  ConfigError that begins with the name of the file, also for a damaged stream.
 class Source {
  public:
   static std::unique_ptr<Source> open(const std::string& file);
@@ -28,10 +36,15 @@ class Source {
 
   // The path of an uncompressed file, else empty.
   virtual std::string plain_file() const { return {}; }
+  // The size, if fetch() reads at offset(), wherever that is.
+  virtual std::optional<std::uint64_t> seekable_size() const { return {}; }
+  void hide_progress() { progress_.reset(); }
 
   std::string_view peek();                           // the next bytes in the buffer, not consumed
   std::size_t read(void* target, std::size_t size);  // returns less than `size` only at the end
   void read_exactly(void* target, std::size_t size, std::string_view what);
+  void skip(std::uint64_t size, std::string_view what) { go_to(offset_ + size, what); }
+  void go_to(std::uint64_t offset, std::string_view what);  // back only with a seekable_size()
   bool line(std::string_view& line);  // the next line without its end; false at the end
   void expect_end();
   // Counts a line without a row. A small gzip file could otherwise keep a reader busy for days.
@@ -45,37 +58,43 @@ class Source {
   virtual std::size_t fetch(char* target, std::size_t size) = 0;  // 0 at the end
 
  private:
+  std::size_t fetch_and_count(char* target, std::size_t size);
   void find_line_end(std::string_view start);
 
+  std::shared_ptr<ReadProgress> progress_;
   std::string name_, long_line_;
   std::vector<char> buffer_;
   std::size_t begin_ = 0, end_ = 0;
   std::uint64_t offset_ = 0, line_ = 0, skipped_ = 0;
   char line_end_ = '\n';
+  bool jumped_ = false;  // the next read may be the only one at this place
 };
+
+// Errors  ConfigError if no real data would shrink so much.
+void refuse_expansion(const Source& source, std::uint64_t packed, std::uint64_t unpacked);
 
 // One parser per format. Labels are as in the file; load_dataset() numbers the classes. Memory
 // grows with the bytes that were read: a header cannot reserve any.
+//
+// The result has only the rows that Parts::choice() wants. An outline also has all labels and row
+// terms; a share has nothing but values.
 //
 // Errors  ConfigError with file, line or byte, and what was expected.
 
 // Lines "label index:value ...", with ascending indices. '#' begins a comment. The indices count
 // from 0 if the comment of scikit-learn says so, if one of them is 0, or if those of `trained` did.
-Dataset parse_libsvm(Source& source, const DataStore& store = {}, const Dataset* trained = nullptr);
+Dataset parse_libsvm(Parts& parts, const DataStore& store = {}, const Dataset* trained = nullptr);
 // Fields separated by ',', ';', tab, '|' or blanks. The labels are positions in `class_names`, or
 // numbers. Categories are not encoded yet (categories.h).
 //
 // trained  for test data: the training data, whose columns are found by name
-Dataset parse_csv(Source& source, const TableOptions& options, LabelKind kind,
+Dataset parse_csv(Parts& parts, const TableOptions& options, LabelKind kind,
                   const DataStore& store = {}, const Dataset* trained = nullptr);
-// Bytes with 2 to 4 dimensions, the first one for the rows. No labels.
-Dataset parse_idx(Source& source, const DataStore& store = {});
-// Little-endian float32, float64, int32, int64 or uint8, in C or Fortran order. No labels.
-Dataset parse_npy(Source& source, const DataStore& store = {});
-// Labels: one dimension.
-Array<double> parse_idx_labels(Source& source, const DataStore& store = {});
-Array<double> parse_npy_labels(Source& source, const DataStore& store = {});
+// IDX: bytes with 2 to 4 dimensions, the first one for the rows. NPY: little-endian numbers in C or
+// Fortran order. The labels are in files of their own.
+Dataset parse_arrays(Parts& parts, const DataStore& store = {});
 
+inline constexpr std::string_view kLabelColumn = "label=";  // in the place of a label file
 inline constexpr std::uint64_t kMaxColumns = 100'000'000;
 
 // Whether all of `text` is a finite number. A '+' in front is accepted.
@@ -91,6 +110,8 @@ std::string counted(std::uint64_t number, std::string_view what);
 std::string too_many(const DataStore& store);
 // "looks like Parquet: ..." for a file that begins so; empty for a format that Starling reads.
 std::string foreign_format(std::string_view start);
+// LIBSVM has "index:value" behind the label, or only labels. Any other text is a table.
+bool is_libsvm(std::string_view start);
 bool is_idx(std::string_view start);
 bool is_npy(std::string_view start);
 

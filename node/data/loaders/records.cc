@@ -1,6 +1,8 @@
 #include "node/data/loaders/records.h"
 
 #include <algorithm>
+#include <bit>
+#include <cstring>
 #include <map>
 #include <tuple>
 
@@ -15,12 +17,49 @@ constexpr std::size_t kSampleLines = 40, kSampleBytes = 1 << 20;
 constexpr std::size_t kMaxRecordBytes = 64 * 1024 * 1024;
 constexpr std::size_t kMaxFields = 1 << 21;
 constexpr char kNoSeparator = '\0';
-constexpr std::string_view kBlanks = " \t";
+
+bool is_space(char c) { return c == ' ' || c == '\t'; }
 
 std::string_view trimmed(std::string_view text) {
-  const auto begin = text.find_first_not_of(kBlanks);
-  if (begin == std::string_view::npos) return {};
-  return text.substr(begin, text.find_last_not_of(kBlanks) - begin + 1);
+  while (!text.empty() && is_space(text.front())) text.remove_prefix(1);
+  while (!text.empty() && is_space(text.back())) text.remove_suffix(1);
+  return text;
+}
+
+// The loops over bytes below take eight at a time.
+constexpr std::size_t kWordBytes = sizeof(std::uint64_t);
+constexpr std::uint64_t kEachByte = 0x0101010101010101;
+static_assert(std::endian::native == std::endian::little);
+
+// A word that has 1 in each byte that is `wanted` at this place, and 0 in the others.
+std::uint64_t matches_at(const char* place, char wanted) {
+  constexpr std::uint64_t kLowBits = 0x7F * kEachByte;
+  std::uint64_t word = 0;
+  std::memcpy(&word, place, kWordBytes);
+  word ^= static_cast<unsigned char>(wanted) * kEachByte;
+  return ~(((word & kLowBits) + kLowBits) | word | kLowBits) >> 7;
+}
+
+std::size_t count_separators(std::string_view line, char separator) {
+  std::size_t count = 0, at = 0;
+  for (; at + kWordBytes <= line.size(); at += kWordBytes)
+    count += matches_at(&line[at], separator) * kEachByte >> 56;  // the sum of its bytes
+  for (; at < line.size(); ++at) count += line[at] == separator;
+  return count;
+}
+
+void split_plain(std::string_view line, char separator, Fields& fields) {
+  std::size_t begin = 0, at = 0;
+  const auto end_field = [&](std::size_t end) {
+    fields.push_back(trimmed({line.data() + begin, end - begin}));
+    begin = end + 1;
+  };
+  for (; at + kWordBytes <= line.size(); at += kWordBytes)
+    for (std::uint64_t found = matches_at(&line[at], separator); found != 0; found &= found - 1)
+      end_field(at + static_cast<std::size_t>(std::countr_zero(found)) / 8);
+  for (; at < line.size(); ++at)
+    if (line[at] == separator) end_field(at);
+  end_field(line.size());
 }
 
 // How a separator splits the first lines.
@@ -96,7 +135,7 @@ std::string_view Splitter::with_single_blanks(std::string_view line) {
   bool quoted = open_;
   for (const char c : trimmed(line)) {
     quoted ^= c == '"';
-    if (quoted || kBlanks.find(c) == kBlanks.npos)
+    if (quoted || !is_space(c))
       spaced_ += c;
     else if (!spaced_.ends_with(' '))
       spaced_ += ' ';
@@ -108,12 +147,8 @@ Splitter::State Splitter::take(std::string_view line, Fields& fields) {
   fields.clear();
   if (separator_ == ' ') line = with_single_blanks(line);
   if (!open_ && line.find('"') == std::string_view::npos) {
-    for (;;) {
-      const auto end = line.find(separator_);
-      fields.push_back(trimmed(line.substr(0, end)));
-      if (end == std::string_view::npos) return State::complete;
-      line.remove_prefix(end + 1);
-    }
+    split_plain(line, separator_, fields);
+    return State::complete;
   }
   if (!open_) {
     text_.clear();
@@ -135,7 +170,7 @@ Splitter::State Splitter::take(std::string_view line, Fields& fields) {
   return State::complete;
 }
 
-Records::Records(Source& source, const TableForm* single) : source_(source) {
+Records::Records(Source& source, const TableForm* single) : source_(&source) {
   read_first_lines();
   choose_separator();
   if (single && (width_ < 2 || is_single_column(*single))) {
@@ -152,6 +187,17 @@ Records::Records(Source& source, const TableForm* single) : source_(source) {
   for (const Record& record : sample_)
     for (const std::string& field : record)
       decimal_comma_ |= field.find(',') != field.npos && is_value(field, true);
+}
+
+void Records::continue_with(Source& source) {
+  source_ = &source;
+  first_lines_.clear();
+  next_ = line_ = reached_ = 0;
+  read_first_lines();
+  Fields title;
+  if (titles_ > 0)
+    for (auto k = count_titles(split_by(separator_, first_lines_).records, width_); k > 0; --k)
+      next(title);
 }
 
 bool Records::is_single_column(const TableForm& form) const {
@@ -173,10 +219,10 @@ bool Records::has_quotes() const {
 void Records::read_first_lines() {
   std::size_t bytes = 0;
   std::string_view line;
-  while (first_lines_.size() < kSampleLines && bytes < kSampleBytes && source_.line(line)) {
+  while (first_lines_.size() < kSampleLines && bytes < kSampleBytes && source_->line(line)) {
     if (first_lines_.empty() && trimmed(line).empty()) {
       ++reached_;
-      source_.skip_line(line.size());
+      source_->skip_line(line.size());
       continue;
     }
     refuse_too_wide(line);
@@ -213,7 +259,7 @@ bool Records::next_line(std::string_view& line) {
     line = first_lines_[next_++];
     return true;
   }
-  if (!source_.line(line)) return false;
+  if (!source_->line(line)) return false;
   refuse_too_wide(line);
   return true;
 }
@@ -224,16 +270,29 @@ void Records::refuse_too_wide(std::string_view line) const {
   for (const char separator : {',', ';', '\t', '|', ' '})
     if ((!splitter_ || separator == separator_) &&
         static_cast<std::size_t>(std::ranges::count(line, separator)) >= kMaxFields)
-      source_.fail_line("has more than " + std::to_string(kMaxFields) +
-                        " fields, the limit of a table: check its line ends, or use NPY or LIBSVM");
+      source_->fail_line(
+          "has more than " + std::to_string(kMaxFields) +
+          " fields, the limit of a table: check its line ends, or use NPY or LIBSVM");
 }
 
-bool Records::next(Fields& fields, bool also_blank) {
+// False if the line needs the splitter: it may be blank, or it has quotes or another width.
+bool Records::take_ends(std::string_view line, Fields& fields) const {
+  if (separator_ == ' ' || line.find('"') != line.npos ||
+      count_separators(line, separator_) + 1 != width_)
+    return false;
+  fields.resize(width_);
+  fields.front() = trimmed(line.substr(0, line.find(separator_)));
+  fields.back() = trimmed(line.substr(line.rfind(separator_) + 1));
+  return !fields.front().empty();
+}
+
+bool Records::next(Fields& fields, bool also_blank, bool only_ends) {
   std::string_view line;
   std::size_t bytes = 0;
   bool open = false;
   while (next_line(line)) {
     if (!open) line_ = reached_;
+    if (only_ends && !open && take_ends(line, fields)) return true;
     const auto state = splitter_->take(line, fields);
     if (state == Splitter::State::wrong)
       fail("a quote (\") inside a field: write \"\" for it, and put quotes around the field");
@@ -241,7 +300,7 @@ bool Records::next(Fields& fields, bool also_blank) {
     if (open && (bytes += line.size() + 1) > kMaxRecordBytes) break;
     if (open) continue;
     if (!is_blank(fields)) return true;
-    source_.skip_line(line.size());
+    source_->skip_line(line.size());
     if (also_blank) return true;
   }
   if (open) fail("a field begins with a quote (\") that is never closed");
@@ -257,7 +316,7 @@ void Records::require_width(const Fields& fields) const {
 }
 
 void Records::fail(const std::string& why) const {
-  throw ConfigError(source_.name() + ":" + std::to_string(line_) + ": " + why);
+  throw ConfigError(source_->name() + ":" + std::to_string(line_) + ": " + why);
 }
 
 std::vector<std::string> split_names(std::string_view key, const std::string& names) {

@@ -64,7 +64,11 @@ class Records {
   std::size_t width() const { return width_; }
 
   // Begins with the first record of the table; false at the end.
-  bool next(Fields& fields, bool also_blank = false);
+  //
+  // only_ends  the fields between the first and the last one may be invalid, which is faster
+  bool next(Fields& fields, bool also_blank = false, bool only_ends = false);
+  // Continues with the next part of the table, which has the same separator.
+  void continue_with(Source& source);
   std::uint64_t line() const { return line_; }  // where the last record begins, from 1
   // Refuses a record whose number of fields is not `width`.
   void require_width(const Fields& fields) const;
@@ -75,9 +79,10 @@ class Records {
   void choose_separator();
   bool is_single_column(const TableForm& form) const;
   bool next_line(std::string_view& line);
+  bool take_ends(std::string_view line, Fields& fields) const;
   void refuse_too_wide(std::string_view line) const;
 
-  Source& source_;
+  Source* source_;
   std::vector<std::string> first_lines_;
   std::size_t next_ = 0;  // of first_lines_
   std::uint64_t line_ = 0, reached_ = 0;

@@ -1,86 +1,18 @@
 #include "node/data/loaders/loaders.h"
 
-#include <sys/stat.h>
-#include <unistd.h>
-#include <zlib.h>
-
 #include <algorithm>
-#include <cerrno>
-#include <cstdio>
-#include <cstring>
 #include <utility>
 
-#include "node/cli/cli.h"
 #include "node/cli/error.h"
-#include "node/data/loaders/column_source.h"
+#include "node/cli/invariant.h"
+#include "node/data/loaders/read_progress.h"
 
 namespace starling::data {
 namespace {
 
-constexpr std::size_t kBufferBytes = 256 * 1024;
 constexpr std::size_t kMemoryBufferBytes = 64;  // small, so that lines of a test cross its end
 constexpr std::size_t kMaxLineBytes = 64 * 1024 * 1024;
-
-// Shows how much of a large file has been read: in place on a terminal, else in ever rarer lines.
-class ReadProgress {
- public:
-  ~ReadProgress() {
-    if (terminal_ && shown_) std::fputs("\r\033[K", stderr);
-  }
-  void add(std::size_t bytes, const std::string& file) {
-    if ((read_ += bytes) < next_ || !runs_as_program()) return;
-    next_ += terminal_ ? kStep : next_;
-    shown_ = true;
-    const std::string name = printable(file.substr(file.rfind('/') + 1));
-    std::fprintf(stderr, terminal_ ? "\rreading %s: %zu MiB\033[K" : "reading %s: %zu MiB\n",
-                 name.c_str(), read_ >> 20);
-  }
-
- private:
-  static constexpr std::size_t kStep = 16 << 20;
-  const bool terminal_ = isatty(STDERR_FILENO) != 0;
-  std::size_t read_ = 0, next_ = terminal_ ? kStep : 16 * kStep;
-  bool shown_ = false;
-};
-
-// zlib also reads files without compression.
-class FileSource final : public Source {
- public:
-  explicit FileSource(const std::string& file)
-      : Source(file, kBufferBytes), file_(nullptr, gzclose) {
-    struct stat status {};
-    if (stat(file.c_str(), &status) != 0) fail(std::strerror(errno));
-    if (S_ISDIR(status.st_mode)) fail("is a folder");
-    errno = 0;
-    file_.reset(gzopen(file.c_str(), "rb"));
-    if (!file_) fail(errno ? std::strerror(errno) : "cannot be opened");
-  }
-
-  std::string plain_file() const override { return gzdirect(file_.get()) ? name() : ""; }
-
- private:
-  std::size_t fetch(char* target, std::size_t size) override {
-    const int count = gzread(file_.get(), target, static_cast<unsigned>(size));
-    int code = Z_OK;
-    const char* text = gzerror(file_.get(), &code);
-    if (code == Z_BUF_ERROR) fail(kCutOff);
-    if (code == Z_ERRNO) fail(std::strerror(errno));
-    if (count < 0 || code != Z_OK) fail(std::string("the gzip stream is damaged (") + text + ")");
-    if (std::exchange(at_start_, false))
-      refuse_unread_gzip({target, static_cast<std::size_t>(count)});
-    progress_.add(static_cast<std::size_t>(count), name());
-    return static_cast<std::size_t>(count);
-  }
-  // Newer versions of zlib take a file for plain text unless four bytes of its header are right.
-  void refuse_unread_gzip(std::string_view start) {
-    if (!gzdirect(file_.get()) || !start.starts_with("\x1f\x8b")) return;
-    fail(start.size() < 4 ? kCutOff : "the gzip stream is damaged (incorrect header)");
-  }
-  static constexpr const char* kCutOff = "the gzip stream ends early: the file is cut off";
-  bool at_start_ = true;
-  ReadProgress progress_;
-  std::unique_ptr<gzFile_s, int (*)(gzFile)> file_;
-};
+constexpr std::size_t kPageBytes = 4096;  // to copy fewer costs less than a call of the system
 
 class MemorySource final : public Source {
  public:
@@ -98,37 +30,62 @@ class MemorySource final : public Source {
 
 }  // namespace
 
-std::unique_ptr<Source> Source::open(const std::string& file) {
-  if (auto table = OfferedTable::open(file)) return table;
-  return std::make_unique<FileSource>(file);
-}
-
 std::unique_ptr<Source> Source::memory(std::string name, std::string_view bytes) {
   return std::make_unique<MemorySource>(std::move(name), bytes);
 }
 
 Source::Source(std::string name, std::size_t buffer_bytes)
-    : name_(std::move(name)), buffer_(buffer_bytes) {}
+    : progress_(ReadProgress::of_this_thread()), name_(std::move(name)), buffer_(buffer_bytes) {}
+
+std::size_t Source::fetch_and_count(char* target, std::size_t size) {
+  const std::size_t count = fetch(target, size);
+  if (progress_) progress_->add(count, name_);
+  return count;
+}
 
 std::string_view Source::peek() {
   if (begin_ == end_) {
     begin_ = 0;
-    end_ = fetch(buffer_.data(), buffer_.size());
+    end_ = fetch_and_count(buffer_.data(), buffer_.size());
   }
   return {buffer_.data() + begin_, end_ - begin_};
 }
 
 std::size_t Source::read(void* target, std::size_t size) {
+  const bool jumped = std::exchange(jumped_, false);
   std::size_t done = 0;
   while (done < size) {
-    const auto ready = peek();
-    if (ready.empty()) break;
-    const std::size_t count = ready.copy(static_cast<char*>(target) + done, size - done);
-    begin_ += count;
+    char* const rest = static_cast<char*>(target) + done;
+    std::size_t count = 0;
+    if (begin_ == end_ && (size - done >= kPageBytes || jumped)) {
+      count = fetch_and_count(rest, size - done);
+    } else {
+      count = peek().copy(rest, size - done);
+      begin_ += count;
+    }
+    if (count == 0) break;
     done += count;
+    offset_ += count;
   }
-  offset_ += done;
   return done;
+}
+
+void Source::go_to(std::uint64_t offset, std::string_view what) {
+  const auto size = seekable_size();
+  require(size || offset >= offset_, "only a plain file goes back");
+  if (size && (offset < offset_ || offset - offset_ >= end_ - begin_ + kPageBytes)) {
+    offset_ = std::min(offset, *size);
+    begin_ = end_;
+    jumped_ = true;
+  }
+  while (offset_ < offset) {
+    const std::size_t count = std::min<std::uint64_t>(peek().size(), offset - offset_);
+    if (count == 0)
+      fail("ends at byte " + std::to_string(offset_) + " within " + std::string(what) +
+           ": expected at least " + std::to_string(offset) + " bytes");
+    begin_ += count;
+    offset_ += count;
+  }
 }
 
 void Source::read_exactly(void* target, std::size_t size, std::string_view what) {

@@ -10,60 +10,6 @@ namespace starling::data {
 
 namespace {
 
-// A model learns nothing useful from numbers of rows, but it fits them if the file is sorted.
-void note_row_numbers(Dataset& data) {
-  for (std::uint64_t j = 0; j < data.columns; ++j) {
-    const Variable& variable = data.form.variables[j];
-    const auto at = [&](std::uint64_t row) { return data.value[row * data.columns + j]; };
-    const double step = at(1) - at(0);
-    if (variable.role != Variable::Role::number || step == 0) continue;
-    std::uint64_t row = 1;
-    while (row < data.rows() && at(row) - at(row - 1) == step) ++row;
-    if (row < data.rows()) continue;
-    data.notes.push_back(
-        data.form.title(variable) + " grows by " + class_name(step) +
-        " in every row: if it only numbers the rows, set ignore = " + toml_quoted(variable.name));
-    data.remarks.push_back({data.form.title(variable) + " may only number the rows"});
-  }
-}
-
-void note_totals(Dataset& data) {
-  const std::uint64_t d = data.columns,
-                      width = d + (data.class_names.empty() && !data.label.empty());
-  const auto at = [&](std::uint64_t row, std::uint64_t j) {
-    return j < d ? data.value[row * d + j] : data.label[row];
-  };
-  std::vector<double> sums(width);
-  std::vector<std::uint64_t> terms(width);
-  for (std::uint64_t row = 0; row < data.rows(); ++row)
-    for (std::uint64_t j = 0; j < width; ++j) {
-      if (!(std::abs(at(row, j)) > 0)) continue;
-      sums[j] += at(row, j);
-      ++terms[j];
-    }
-  for (const std::uint64_t row : {std::uint64_t{0}, data.rows() - 1}) {
-    std::uint64_t tested = 0, matching = 0;
-    for (std::uint64_t j = 0; j < width; ++j) {
-      if (terms[j] < 4 || (j < d && data.form.variables[j].has_levels())) continue;
-      ++tested;
-      matching += std::abs(2 * at(row, j) - sums[j]) < 1e-3 * std::abs(sums[j]);
-    }
-    if (matching == 0 || 2 * matching < tested) continue;
-    data.notes.push_back(std::string(row == 0 ? "the first" : "the last") +
-                         " row has the sums of the other rows: remove it if it is a total");
-    data.remarks.push_back({kTotalRemark});
-  }
-}
-
-void remark_filled_columns(Dataset& data) {
-  std::vector<std::uint64_t> missing(data.columns);
-  data.for_each_value([&](std::uint64_t j, double value) { missing[j] += std::isnan(value); });
-  for (std::uint64_t j = 0; j < data.columns; ++j)
-    if (4 * missing[j] > data.rows())
-      data.remarks.push_back({data.form.title(data.form.variables[j]) +
-                              " is missing in more than a quarter of the rows, and was filled in"});
-}
-
 // 20110208, or with the day or the month in front.
 bool is_packed_date(double number) {
   if (!(number >= 1e6 && number < 1e8) || number != std::floor(number)) return false;
@@ -83,18 +29,6 @@ bool is_on_a_calendar(double least, double most) {
   return (least >= kFirstYear && most <= kLastYear) || (least >= kFirstDay && most < 2 * least);
 }
 
-void note_dates_as_exposure(Dataset& data) {
-  const auto exposure =
-      std::ranges::find(data.form.variables, Variable::Role::exposure, &Variable::role);
-  if (exposure == data.form.variables.end()) return;
-  std::vector<double> values;
-  for (auto k = static_cast<std::size_t>(exposure - data.form.variables.begin());
-       k < data.value.size(); k += data.columns)
-    values.push_back(std::round(std::exp(data.value[k])));
-  // The person-years of a rate table may be large and alike, so only packed dates are sure.
-  note_dates(data, data.form.title(*exposure), values, /*has_entry=*/true);
-}
-
 }  // namespace
 
 void note_dates(Dataset& data, const std::string& title, std::span<const double> times,
@@ -109,12 +43,86 @@ void note_dates(Dataset& data, const std::string& title, std::span<const double>
   data.remarks.push_back({title + " may have dates instead of durations"});
 }
 
-void note_suspicious_parts(Dataset& data) {
-  if (data.fills_missing) remark_filled_columns(data);
-  if (data.rows() < 5) return;
-  note_dates_as_exposure(data);
+SuspiciousParts::SuspiciousParts(const std::vector<Variable>& variables)
+    : columns_(variables.size()) {
+  for (std::size_t j = 0; j < variables.size(); ++j)
+    if (variables[j].role == Variable::Role::exposure) exposure_ = j;
+}
+
+void SuspiciousParts::Column::add(double value, std::uint64_t row) {
+  if (even) {
+    if (row == 0) first = value;
+    if (row == 1) step = value - last;
+    even = row == 0 || (step != 0 && value - last == step);
+  }
+  last = value;
+  if (std::abs(value) > 0) {
+    sum += value;
+    ++terms;
+  } else {
+    missing += std::isnan(value);
+  }
+}
+
+void SuspiciousParts::add(std::span<const double> row) {
+  for (std::size_t j = 0; j < row.size(); ++j) columns_[j].add(row[j], rows_);
+  end_row(row);
+}
+
+void SuspiciousParts::add(std::span<const double> row, std::span<const std::size_t> read) {
+  for (const std::size_t j : read) columns_[j].add(row[j], rows_);
+  complete_ = false;
+  end_row(row);
+}
+
+void SuspiciousParts::end_row(std::span<const double> row) {
+  if (exposure_) exposures_.push_back(std::round(std::exp(row[*exposure_])));
+  ++rows_;
+}
+
+// A model learns nothing useful from numbers of rows, but it fits them if the file is sorted.
+void SuspiciousParts::note_row_numbers(Dataset& data) const {
+  for (std::size_t j = 0; j < columns_.size(); ++j) {
+    const Variable& variable = data.form.variables[j];
+    if (variable.role != Variable::Role::number || !columns_[j].even) continue;
+    data.notes.push_back(
+        data.form.title(variable) + " grows by " + class_name(columns_[j].step) +
+        " in every row: if it only numbers the rows, set ignore = " + toml_quoted(variable.name));
+    data.remarks.push_back({data.form.title(variable) + " may only number the rows"});
+  }
+}
+
+void SuspiciousParts::note_totals(Dataset& data) const {
+  std::vector<Column> numbers;
+  for (std::size_t j = 0; j < columns_.size(); ++j)
+    if (!data.form.variables[j].has_levels()) numbers.push_back(columns_[j]);
+  if (data.class_names.empty() && !data.label.empty()) {
+    Column& labels = numbers.emplace_back();
+    for (std::uint64_t row = 0; row < rows_; ++row) labels.add(data.label[row], row);
+  }
+  std::erase_if(numbers, [](const Column& column) { return column.terms < 4; });
+  for (const auto end : {&Column::first, &Column::last}) {
+    std::uint64_t matching = 0;
+    for (const Column& column : numbers)
+      matching += std::abs(2 * (column.*end) - column.sum) < 1e-3 * std::abs(column.sum);
+    if (matching == 0 || 2 * matching < numbers.size()) continue;
+    data.notes.push_back(std::string(end == &Column::first ? "the first" : "the last") +
+                         " row has the sums of the other rows: remove it if it is a total");
+    data.remarks.push_back({kTotalRemark});
+  }
+}
+
+void SuspiciousParts::add_notes(Dataset& data) const {
+  const auto title = [&](std::size_t j) { return data.form.title(data.form.variables[j]); };
+  for (std::size_t j = 0; j < columns_.size(); ++j)
+    if (4 * columns_[j].missing > rows_)
+      data.remarks.push_back(
+          {title(j) + " is missing in more than a quarter of the rows, and was filled in"});
+  if (rows_ < 5) return;
+  // The person-years of a rate table may be large and alike, so only packed dates are sure.
+  if (exposure_) note_dates(data, title(*exposure_), exposures_, /*has_entry=*/true);
   note_row_numbers(data);
-  note_totals(data);
+  if (complete_) note_totals(data);
 }
 
 bool names_a_total(std::string_view field) {

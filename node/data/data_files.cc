@@ -1,0 +1,73 @@
+#include "node/data/data_files.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <numeric>
+#include <optional>
+
+#include "node/cli/data_parts.h"
+#include "node/cli/error.h"
+#include "node/cli/invariant.h"
+#include "node/data/loaders/column_source.h"
+
+namespace starling::data {
+namespace {
+
+std::optional<std::uint64_t> size_on_disk(const std::string& file) {
+  std::error_code error;
+  const std::uint64_t size = std::filesystem::file_size(file, error);
+  if (error || OfferedTable::has(file)) return {};
+  return size;
+}
+
+}  // namespace
+
+DataFiles files_of(const std::string& data, const std::string& labels) {
+  DataFiles files{data, OfferedTable::has(data) ? std::vector{data} : parts_of(data), {}};
+  if (labels.empty()) return files;
+  files.labels =
+      labels.starts_with(kLabelColumn) ? std::vector(files.rows.size(), labels) : parts_of(labels);
+  if (files.labels.size() != files.rows.size())
+    throw ConfigError("labels = " + double_quoted(labels) + ": " +
+                      counted(files.labels.size(), "file") + " for " +
+                      counted(files.rows.size(), "part") + " of " + data +
+                      ": expected one label file for each part");
+  return files;
+}
+
+// The largest part first, each to the node that has the least so far.
+DataFiles dealt_to(const DataFiles& all, std::uint32_t node, std::uint32_t nodes) {
+  require(node < nodes && nodes <= all.rows.size(), "each node gets a part");
+  std::vector<std::uint64_t> sizes, loads(nodes);
+  sizes.reserve(all.rows.size());
+  for (const std::string& part : all.rows) sizes.push_back(size_on_disk(part).value_or(0) + 1);
+  std::vector<std::size_t> order(sizes.size()), own;
+  std::iota(order.begin(), order.end(), std::size_t{0});
+  std::ranges::stable_sort(order, [&](auto a, auto b) { return sizes[a] > sizes[b]; });
+  for (const std::size_t part : order) {
+    const auto least = std::ranges::min_element(loads);
+    *least += sizes[part];
+    if (least - loads.begin() == node) own.push_back(part);
+  }
+  std::ranges::sort(own);
+  DataFiles dealt{all.name, {}, {}};
+  for (const std::size_t part : own) {
+    dealt.rows.push_back(all.rows[part]);
+    if (!all.labels.empty()) dealt.labels.push_back(all.labels[part]);
+  }
+  return dealt;
+}
+
+std::uint64_t bytes_of(const DataFiles& files) {
+  std::uint64_t bytes = 0;
+  for (const auto* list : {&files.rows, &files.labels})
+    for (const std::string& file : *list) {
+      if (list == &files.labels && file.starts_with(kLabelColumn)) continue;
+      const auto size = size_on_disk(file);
+      if (!size) return 0;
+      bytes += *size;
+    }
+  return bytes;
+}
+
+}  // namespace starling::data

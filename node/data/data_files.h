@@ -1,0 +1,50 @@
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "node/data/data.h"
+
+namespace starling::data {
+
+// The files of one data set: a single one, or the parts of a folder or pattern.
+struct DataFiles {
+  std::string name;  // as the user wrote it
+  // labels: none, or one for each of `rows`; "label=COLUMN" is the same as TableOptions::label
+  std::vector<std::string> rows, labels;
+};
+
+// Errors  ConfigError: no part, or another number of label files.
+DataFiles files_of(const std::string& data, const std::string& labels);
+
+// The parts of one node, in their order. The nodes get about the same number of bytes.
+//
+// Requires  at least `nodes` parts.
+DataFiles dealt_to(const DataFiles& all, std::uint32_t node, std::uint32_t nodes);
+
+// Of rows and labels on disk; 0 if one of them is no regular file, and so cannot be read twice.
+std::uint64_t bytes_of(const DataFiles& files);
+
+// The parts as one data set. Every part of a table repeats the names of the columns.
+Dataset load_dataset(const DataFiles& files, LabelKind kind, const DataStore& store,
+                     const TableOptions& options);
+
+// As load_dataset(), but without the values: row_begin has only zeros. This is enough to divide
+// the rows among the nodes.
+//
+// Cost    Parses only the numbers that describe the whole set, and its first 65,536 values.
+// Errors  A wrong or missing number further down may remain for load_share() to find.
+Dataset load_outline(const DataFiles& files, LabelKind kind, const DataStore& store,
+                     const TableOptions& options);
+
+// The rows of load_dataset().subset(rows), with the description of the whole set. The limit of
+// values applies to these rows.
+//
+// Requires  the outline of the same arguments, and ascending rows.
+Dataset load_share(const DataFiles& files, LabelKind kind, const DataStore& store,
+                   const TableOptions& options, const Dataset& outline,
+                   std::span<const std::uint64_t> rows);
+
+}  // namespace starling::data

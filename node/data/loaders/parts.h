@@ -1,0 +1,96 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "node/data/data_files.h"
+#include "node/data/loaders/loaders.h"
+
+namespace starling::data {
+
+// An outline parses this many values in full. So a small file gets every check and note on every
+// node, at no cost worth mentioning.
+inline constexpr std::uint64_t kOutlineValues = 1 << 16;
+
+// Which rows keep their values: all, none (an outline), or some (a share). It counts the rows that
+// a reader has passed.
+class RowChoice {
+ public:
+  struct Run {
+    std::uint64_t first, count;
+  };
+
+  RowChoice() = default;  // all
+  RowChoice(const Dataset& outline, std::span<const std::uint64_t> rows)
+      : all_(false), outline_(&outline), left_(rows) {}
+  static RowChoice none();
+
+  bool is_whole() const { return all_; }
+  bool is_outline() const { return !all_ && !outline_; }
+  const Dataset* outline() const { return outline_; }  // null unless this is a share
+
+  std::uint64_t passed() const { return passed_; }
+  bool wants_next() const { return all_ || (!left_.empty() && left_.front() == passed_); }
+  bool has_all() const { return outline_ && left_.empty(); }  // the reader of a share may stop
+  void pass() {
+    if (!all_ && wants_next()) left_ = left_.subspan(1);
+    ++passed_;
+  }
+  // Passes these rows, and returns the chosen ones, counted from the first of them.
+  std::vector<Run> pass(std::uint64_t rows);
+
+ private:
+  bool all_ = true;
+  const Dataset* outline_ = nullptr;
+  std::span<const std::uint64_t> left_;
+  std::uint64_t passed_ = 0;
+};
+
+// The files of a data set, of which one is open at a time. Empty parts among others are left out.
+//
+// Errors  ConfigError with the part: it is in no format of Starling, or not in that of the first.
+class Parts {
+ public:
+  enum class Format { text, array, archive };
+
+  explicit Parts(const DataFiles& files, RowChoice rows = {});
+  explicit Parts(Source& only);
+
+  const std::string& name() const { return files_.name; }  // of the whole set
+  bool several() const { return files_.rows.size() > 1; }
+  bool has_files() const { return !files_.rows.empty(); }  // else it has only a source
+  Format format() const { return format_; }
+  const std::string& first_name() const { return first_name_; }
+  RowChoice& choice() { return choice_; }
+
+  // The reader says so. An outline has no values that would show it.
+  bool has_sparse_rows() const { return sparse_; }
+  void mark_sparse() { sparse_ = true; }
+
+  Source& source() const { return *source_; }
+  std::string labels() const;  // of the open part; may be empty
+  bool next();                 // false at the end, or if a share has all its rows
+
+  [[noreturn]] void fail(const std::string& why) const;  // with name()
+  // The open part is not like the first one.
+  [[noreturn]] void fail_unlike(const std::string& own, const std::string& first) const;
+  [[noreturn]] void fail_changed() const;  // since the outline
+
+ private:
+  bool open_next();
+
+  DataFiles files_;
+  RowChoice choice_;
+  std::shared_ptr<ReadProgress> progress_;  // continues from part to part
+  std::unique_ptr<Source> open_;
+  Source* source_ = nullptr;
+  std::size_t opened_ = 0;
+  std::string first_name_;
+  Format format_ = Format::text;
+  bool sparse_ = false;
+};
+
+}  // namespace starling::data

@@ -1,0 +1,217 @@
+// Reads chosen rows of an array of numbers, and skips the others.
+
+#include "node/data/loaders/stored_array.h"
+
+#include <algorithm>
+#include <bit>
+#include <cmath>
+#include <cstring>
+#include <limits>
+
+namespace starling::data {
+namespace {
+
+using Runs = std::span<const RowChoice::Run>;
+
+constexpr std::uint64_t kPieceValues = 8192, kStripValues = 1 << 20;
+constexpr std::uint64_t kTooMany = std::uint64_t{1} << 56;  // values, whose bytes still fit 64 bits
+constexpr std::string_view kValues = "the values";
+static_assert(std::endian::native == std::endian::little, "NPY values are little-endian");
+
+// IEEE 754 binary16.
+struct Half {
+  std::uint16_t bits;
+
+  // In the place of a float, exponent and fraction give the same number times 2^-112.
+  explicit operator double() const {
+    constexpr std::uint32_t kSign = 0x8000, kExponent = 0x7C00;
+    if ((bits & kExponent) == kExponent) return std::numeric_limits<double>::quiet_NaN();
+    return std::bit_cast<float>((bits & kSign) << 16 | (bits & ~kSign) << 13) * 0x1p112;
+  }
+};
+
+template <class Stored>
+void convert_numbers(const char* bytes, std::size_t count, double* numbers) {
+  for (std::size_t k = 0; k < count; ++k) {
+    Stored stored;
+    std::memcpy(&stored, bytes + k * sizeof stored, sizeof stored);
+    numbers[k] = static_cast<double>(stored);
+  }
+}
+
+template <class Stored>
+constexpr NumberType number_type(std::string_view descr) {
+  return {descr, sizeof(Stored), convert_numbers<Stored>};
+}
+
+constexpr NumberType kNumberTypes[] = {
+    number_type<double>("<f8"),        number_type<float>("<f4"),
+    number_type<Half>("<f2"),          number_type<std::int64_t>("<i8"),
+    number_type<std::int32_t>("<i4"),  number_type<std::int16_t>("<i2"),
+    number_type<std::int8_t>("|i1"),   number_type<std::uint64_t>("<u8"),
+    number_type<std::uint32_t>("<u4"), number_type<std::uint16_t>("<u2"),
+    number_type<std::uint8_t>("|u1"),  number_type<std::uint8_t>("|b1")};
+
+// Without a branch, so that the compiler uses vectors: only a full exponent carries into the sign.
+bool all_finite(std::span<const double> numbers) {
+  constexpr std::uint64_t kExponent = std::uint64_t{0x7FF} << 52, kOne = std::uint64_t{1} << 52;
+  std::uint64_t carries = 0;
+  for (const double number : numbers)
+    carries |= (std::bit_cast<std::uint64_t>(number) & kExponent) + kOne;
+  return carries >> 63 == 0;
+}
+
+std::uint64_t rows_in(Runs runs) {
+  std::uint64_t rows = 0;
+  for (const auto& run : runs) rows += run.count;
+  return rows;
+}
+
+// Positions count values in the order of the file.
+class ArrayReader {
+ public:
+  ArrayReader(Source& source, const StoredArray& array)
+      : source_(source),
+        array_(array),
+        type_(*array.type),
+        begin_(source.offset()),
+        rows_(array.rows()),
+        columns_(array.columns()),
+        bytes_(kPieceValues * type_.bytes),
+        numbers_(kPieceValues) {}
+
+  void append(std::uint64_t position, std::uint64_t count, Array<double>& values) {
+    source_.go_to(begin_ + position * type_.bytes, kValues);
+    for (const std::uint64_t end = position + count; position < end; position += kPieceValues) {
+      const std::size_t size = std::min(kPieceValues, end - position);
+      source_.read_exactly(bytes_.data(), size * type_.bytes, kValues);
+      type_.convert(bytes_.data(), size, numbers_.data());
+      require_finite(position, {numbers_.data(), size});
+      values.append(numbers_.data(), size);
+    }
+  }
+
+  // False if the file does not have aligned doubles.
+  bool map(RowChoice::Run run, Array<double>& values) const {
+    if (type_.descr != "<f8" || begin_ % alignof(double) != 0) return false;
+    const MappedFile file = map_file(source_.plain_file(), end());
+    if (!file.block) return false;
+    const auto* first = reinterpret_cast<const double*>(file.bytes + begin_) + run.first * columns_;
+    require_finite(run.first * columns_, {first, run.count * columns_});
+    values = {values.store(), file.block, first, run.count * columns_};
+    return true;
+  }
+
+  // Reads a piece of each column, then writes these rows in order. A file that cannot go back needs
+  // all its chosen rows at once.
+  void append_transposed(Runs runs, Array<double>& values) {
+    const std::uint64_t most =
+        source_.seekable_size() ? std::max(kStripValues / columns_, kLeastStripRows) : rows_;
+    std::vector<RowChoice::Run> strip;
+    std::uint64_t rows = 0;
+    for (RowChoice::Run run : runs)
+      while (run.count > 0) {
+        const std::uint64_t count = std::min(run.count, most - rows);
+        strip.push_back({run.first, count});
+        run = {run.first + count, run.count - count};
+        if ((rows += count) < most) continue;
+        append_strip(strip, values);
+        strip.clear();
+        rows = 0;
+      }
+    if (rows > 0) append_strip(strip, values);
+  }
+
+  void expect_end() {
+    source_.go_to(end(), kValues);
+    source_.expect_end();
+  }
+
+ private:
+  static constexpr std::uint64_t kLeastStripRows = 64, kTileRows = 8;
+
+  std::uint64_t end() const { return begin_ + rows_ * columns_ * type_.bytes; }
+
+  void append_strip(Runs runs, Array<double>& values) {
+    Array<double> strip(values.store());
+    for (std::uint64_t j = 0; j < columns_; ++j)
+      for (const auto& run : runs) append(j * rows_ + run.first, run.count, strip);
+    const std::uint64_t rows = strip.size() / columns_;
+    std::vector<double> tile;
+    for (std::uint64_t first = 0; first < rows; first += kTileRows) {
+      const std::uint64_t count = std::min(kTileRows, rows - first);
+      tile.resize(count * columns_);
+      for (std::uint64_t j = 0; j < columns_; ++j)
+        for (std::uint64_t i = 0; i < count; ++i)
+          tile[i * columns_ + j] = strip[j * rows + first + i];
+      values.append(tile.data(), tile.size());
+    }
+  }
+
+  void require_finite(std::uint64_t position, std::span<const double> numbers) const {
+    if (all_finite(numbers)) return;
+    const auto bad = std::ranges::find_if(numbers, [](double x) { return !std::isfinite(x); });
+    const std::uint64_t at = position + static_cast<std::uint64_t>(bad - numbers.begin());
+    const std::uint64_t row = array_.fortran_order ? at % rows_ : at / columns_;
+    const std::uint64_t column = array_.fortran_order ? at / rows_ : at % columns_;
+    source_.fail("the value in row " + std::to_string(row + 1) + ", column " +
+                 std::to_string(column + 1) + " is not finite");
+  }
+
+  Source& source_;
+  const StoredArray& array_;
+  const NumberType& type_;
+  std::uint64_t begin_, rows_, columns_;
+  std::vector<char> bytes_;
+  std::vector<double> numbers_;
+};
+
+}  // namespace
+
+const NumberType* NumberType::of(std::string_view descr) {
+  const auto* type = std::ranges::find(kNumberTypes, descr, &NumberType::descr);
+  return type == std::end(kNumberTypes) ? nullptr : type;
+}
+
+std::uint64_t StoredArray::columns() const {
+  std::uint64_t product = 1;
+  for (std::size_t k = 1; k < shape.size() && product > 0; ++k)
+    product = shape[k] > kTooMany / product ? kTooMany : product * shape[k];
+  return product;
+}
+
+std::uint64_t checked_columns(const Source& source, const StoredArray& array) {
+  const std::string format(array.format);
+  if (array.shape.empty()) source.fail(format + " with a single number: expected rows and columns");
+  if (array.fortran_order && array.shape.size() > 2)
+    source.fail(format + " in Fortran order: expected at most 2 dimensions");
+  if (array.columns() == 0) source.fail(format + " with a size of 0");
+  return array.columns();
+}
+
+void append_rows(Source& source, const StoredArray& array, Runs runs, Array<double>& values,
+                 bool may_map) {
+  const DataStore& store = values.store();
+  const std::uint64_t columns = checked_columns(source, array);
+  if (array.rows() > std::min(store.max_values(), kTooMany / columns) ||
+      rows_in(runs) * columns > store.max_values() - values.size())
+    source.fail(std::string(array.format) + " of " + too_many(store));
+  if (columns > kMaxColumns) source.fail(std::string(array.format) + " of too many columns");
+  ArrayReader reader(source, array);
+  if (array.fortran_order && columns > 1)
+    reader.append_transposed(runs, values);
+  else if (!(may_map && store.on_disk() && runs.size() == 1 && reader.map(runs[0], values)))
+    for (const auto& run : runs) reader.append(run.first * columns, run.count * columns, values);
+  reader.expect_end();
+}
+
+Array<double> read_labels(Source& source, const StoredArray& array, const DataStore& store) {
+  if (array.shape.size() != 1)
+    source.fail(std::string(array.format) + " of " + std::to_string(array.shape.size()) +
+                " dimensions: labels have one");
+  Array<double> labels(store);
+  append_rows(source, array, RowChoice().pass(array.rows()), labels, true);
+  return labels;
+}
+
+}  // namespace starling::data

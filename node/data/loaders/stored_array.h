@@ -1,0 +1,49 @@
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <vector>
+
+#include "node/data/loaders/parts.h"
+
+namespace starling::data {
+
+// How NumPy stores one number.
+struct NumberType {
+  std::string_view descr;  // "<f8"
+  std::size_t bytes;
+  void (*convert)(const char* stored, std::size_t count, double* numbers);
+
+  static const NumberType* of(std::string_view descr);  // null: unknown
+};
+
+// What the header of an NPY or IDX file says about the numbers behind it.
+struct StoredArray {
+  std::string_view format;  // for messages
+  const NumberType* type = nullptr;
+  std::vector<std::uint64_t> shape;
+  bool fortran_order = false;
+
+  std::uint64_t rows() const { return shape.front(); }
+  std::uint64_t columns() const;  // of all further dimensions; huge if that is too many to count
+};
+
+// Read the header. Errors: ConfigError with what was expected.
+StoredArray npy_header(Source& source);
+StoredArray idx_header(Source& source);
+
+// The number of columns of an array that serves as the rows of a data set.
+std::uint64_t checked_columns(const Source& source, const StoredArray& array);
+
+// Appends these rows of the array whose header was just read, and leaves the source at its end.
+// Memory grows with the bytes that were read: a header cannot reserve any.
+//
+// may_map  with a store, a plain file of doubles may be mapped instead of copied
+// Errors   ConfigError: too many values, one that is not finite, or a file of another size.
+void append_rows(Source& source, const StoredArray& array, std::span<const RowChoice::Run> runs,
+                 Array<double>& values, bool may_map);
+
+// All labels of an array with one dimension.
+Array<double> read_labels(Source& source, const StoredArray& array, const DataStore& store);
+
+}  // namespace starling::data
