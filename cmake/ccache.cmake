@@ -1,7 +1,7 @@
 # With ccache, a second clone reuses the objects of the first one, also in another folder.
 #
 # That needs objects without the name of the folder. ccache shortens the paths of a command line,
-# and the compiler shortens __FILE__. No source but tests/folders.cc gets a path as a macro.
+# and the compiler shortens __FILE__. Tests ask tests/folders.h for their paths.
 find_program(STARLING_CCACHE ccache)
 if(STARLING_CCACHE)
   # ccache stores a precompiled header only with pch_defines and time_macros. No source uses

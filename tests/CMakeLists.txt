@@ -58,14 +58,11 @@ function(starling_tests name)
   list(TRANSFORM T_SOURCES PREPEND ${T_FOLDER}/)
   list(TRANSFORM T_SOURCES APPEND .cc)
   add_executable(${name} ${T_SOURCES})
-  target_link_libraries(${name} PRIVATE ${T_LIBRARIES} GTest::gtest_main)
+  target_link_libraries(${name} PRIVATE ${T_LIBRARIES} starling_test_folders GTest::gtest_main)
   if(NOT T_PLAIN)
     target_link_libraries(${name} PRIVATE Eigen3::Eigen nlohmann_json::nlohmann_json)
     starling_compile_test(${name})
   endif()
-  target_compile_definitions(${name} PRIVATE
-    STARLING_SOURCE_DIR="${PROJECT_SOURCE_DIR}" STARLING_BINARY_DIR="${PROJECT_BINARY_DIR}"
-    STARLING_DATA_DIR="${STARLING_DATA_DIR}")
   set(properties TIMEOUT ${test_timeout})
   if(test_environment)
     list(APPEND properties ENVIRONMENT "${test_environment}")
@@ -97,6 +94,10 @@ include(runner/scripts.cmake)
 
 # Real data beside the checkout; tests that need what is not committed skip, loudly, where it is absent.
 set(STARLING_DATA_DIR "${PROJECT_SOURCE_DIR}/../shared/data" CACHE PATH "Folder of the larger data sets")
+add_library(starling_test_folders STATIC folders.cc)
+target_link_libraries(starling_test_folders PRIVATE starling::flags)
+target_compile_definitions(starling_test_folders PRIVATE STARLING_SOURCE_DIR="${PROJECT_SOURCE_DIR}"
+  STARLING_BINARY_DIR="${PROJECT_BINARY_DIR}" STARLING_DATA_DIR="${STARLING_DATA_DIR}")
 
 include(topology/tests.cmake OPTIONAL)
 include(consensus/tests.cmake OPTIONAL)

@@ -6,6 +6,7 @@
 
 #include "consensus/algorithms/registry.h"
 #include "consensus/execution/mixing_way.h"
+#include "tests/folders.h"
 
 namespace starling::tests::algorithm_table_test {
 namespace {
@@ -31,7 +32,7 @@ std::string documented(const AlgorithmEntry& a) {
 
 // STARLING_UPDATE_DOCS=1 writes the table instead of comparing it.
 void expect_in_page(const std::string& name, const std::string& table) {
-  const std::string path = STARLING_SOURCE_DIR "/docs/" + name, begin = "<!-- registry -->\n";
+  const std::string path = in_source_folder("docs/") + name, begin = "<!-- registry -->\n";
   std::ifstream in(path);
   std::string page{std::istreambuf_iterator<char>(in), {}};
   const auto from = page.find(begin) + begin.size(), to = page.find("<!-- /registry -->");

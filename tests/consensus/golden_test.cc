@@ -4,12 +4,13 @@
 #include <nlohmann/json.hpp>
 
 #include "tests/consensus/scenario.h"
+#include "tests/folders.h"
 
 namespace starling::tests::golden_test {
 namespace {
 
 nlohmann::json golden() {
-  std::ifstream file(STARLING_SOURCE_DIR "/tests/consensus/golden/quadratic_ring8.json");
+  std::ifstream file(in_source_folder("tests/consensus/golden/quadratic_ring8.json"));
   return nlohmann::json::parse(file);
 }
 

@@ -8,6 +8,7 @@
 #include <cmath>
 #include <numeric>
 
+#include "tests/folders.h"
 #include "tests/node/temporary_folder.h"
 
 namespace starling::tests::adoption_test {
@@ -57,7 +58,7 @@ TEST(Adoption, AdoptedRowsFromAStoreGiveTheSameGradients) {
   const TemporaryFolder folder;
   const auto gradients = [&](const std::string& store) {
     ConfigSources sources;
-    sources.set = {"shared.objective.data=" STARLING_SOURCE_DIR "/data/heart_scale.libsvm",
+    sources.set = {"shared.objective.data=" + in_source_folder("data/heart_scale.libsvm"),
                    "shared.topology.nodes=5", "shared.membership.on_death=adopt",
                    "local.data_store=" + store};
     const Config config = load_config(sources);
@@ -84,7 +85,7 @@ TEST(Adoption, AdoptedRowsFromAStoreGiveTheSameGradients) {
 
 TEST(Adoption, ReleasesTheRowsOfOtherNodesWithoutAdoption) {
   ConfigSources sources;
-  sources.set = {"shared.objective.data=" STARLING_SOURCE_DIR "/data/heart_scale.libsvm",
+  sources.set = {"shared.objective.data=" + in_source_folder("data/heart_scale.libsvm"),
                  "shared.topology.nodes=5"};
   const Config config = load_config(sources);
   Experiment experiment = make_experiment(config);

@@ -8,6 +8,7 @@
 #include "node/experiment/adoption.h"
 #include "node/participant/row_pace.h"
 #include "node/simulation/faults.h"
+#include "tests/folders.h"
 #include "tools/sim/seeds.h"
 
 namespace starling::tests::balance_test {
@@ -15,10 +16,11 @@ namespace {
 
 using Paces = std::vector<std::uint64_t>;
 
-constexpr const char* kHeart = R"(
+const std::string kHeart = R"(
 [shared.objective]
 kind = "logistic"
-data = ")" STARLING_SOURCE_DIR R"(/data/heart_scale.libsvm"
+data = ")" + in_source_folder("data/heart_scale.libsvm") +
+                           R"("
 l2 = 1e-3
 [shared.topology]
 kind = "ring"

@@ -7,6 +7,7 @@
 #include <regex>
 
 #include "node/config/options.h"
+#include "tests/folders.h"
 
 namespace starling::tests::config_test {
 namespace {
@@ -153,12 +154,12 @@ TEST(Config, ChoosesWhetherToWaitForLateGradients) {
 }
 
 TEST(Config, RowsMoveOnlyIfAllNodesCanReadThem) {
-  const std::string file = "/data/heart_scale.libsvm", common = "shared.objective.data=";
+  const std::string file = "data/heart_scale.libsvm", common = "shared.objective.data=";
   const auto refused = [&](std::vector<std::string> set) {
     set.insert(set.end(), {"shared.objective.kind=logistic", "shared.synchrony.balance=speed"});
     return complaint("[shared.topology]\nnodes = 4\n", set);
   };
-  const std::string data = common + STARLING_SOURCE_DIR + file;
+  const std::string data = common + in_source_folder(file);
   EXPECT_EQ(refused({data}), "");
   EXPECT_TRUE(
       holds(refused({"local.data=rows-{id}.libsvm"}),

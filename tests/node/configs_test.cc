@@ -5,13 +5,14 @@
 
 #include "node/config/config.h"
 #include "node/experiment/experiment.h"
+#include "tests/folders.h"
 
 namespace starling::tests::configs_test {
 namespace {
 
 std::vector<std::string> shipped_configs() {
   std::vector<std::string> files;
-  for (const auto& entry : std::filesystem::directory_iterator(STARLING_SOURCE_DIR "/configs"))
+  for (const auto& entry : std::filesystem::directory_iterator(in_source_folder("configs")))
     if (entry.path().extension() == ".toml") files.push_back(entry.path().string());
   std::sort(files.begin(), files.end());
   return files;

@@ -8,6 +8,7 @@
 
 #include "consensus/objectives/objective.h"
 #include "node/data/data.h"
+#include "tests/folders.h"
 
 namespace starling::tests::data_optimum_test {
 namespace {
@@ -45,8 +46,7 @@ const Problem kProblems[] = {
 class RealData : public testing::TestWithParam<Problem> {
  protected:
   void SetUp() override {
-    const auto folder = GetParam().committed ? std::string(STARLING_SOURCE_DIR "/data/")
-                                             : std::string(STARLING_DATA_DIR "/");
+    const auto folder = GetParam().committed ? in_source_folder("data/") : in_data_folder("");
     if (!GetParam().committed && !std::filesystem::exists(folder + GetParam().file))
       GTEST_SKIP() << folder << GetParam().file << " is missing: set STARLING_DATA_DIR";
     data_ = load_dataset(folder + GetParam().file);

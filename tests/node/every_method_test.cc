@@ -5,6 +5,7 @@
 #include <filesystem>
 
 #include "consensus/execution/lockstep.h"
+#include "tests/folders.h"
 #include "tests/node/temporary_folder.h"
 #include "tools/sim/predictions.h"
 #include "tools/sim/seeds.h"
@@ -23,7 +24,7 @@ Config logistic(const std::string& data, const std::vector<std::string>& set) {
 // The simulator repeats the last view in lockstep, and reports other bytes as a violation.
 Json on_a_network(const std::vector<std::string>& set, SeedsOptions options) {
   options.configure = [&](NodeId) {
-    return logistic(STARLING_SOURCE_DIR "/data/heart_scale.libsvm", set);
+    return logistic(in_source_folder("data/heart_scale.libsvm"), set);
   };
   options.nodes = {8, 8};
   options.recipe = find_fault_recipe("none");
@@ -68,7 +69,7 @@ TEST(LateGradients, AlsoHelpWithACodecWithNoiseAndWithARobustRule) {
 
 // Prints the gradients and bytes of each method; docs/internals/benchmarks.md has the command.
 TEST(Spambase, AcceleratedMethodsNeedAsFewGradientsAsTheirTheorySays) {
-  const std::string data = STARLING_DATA_DIR "/spambase.train.libsvm.gz";
+  const std::string data = in_data_folder("spambase.train.libsvm.gz");
   if (!std::filesystem::exists(data)) GTEST_SKIP() << "there is no " << data;
   const std::string scale = "shared.objective.scale=standardize";
   const auto pooled = make_cluster(

@@ -7,6 +7,7 @@
 #include <numeric>
 
 #include "consensus/execution/derive_parameters.h"
+#include "tests/folders.h"
 #include "tests/node/temporary_folder.h"
 
 namespace starling::tests::experiment_test {
@@ -19,7 +20,7 @@ Config load(std::vector<std::string> set) {
 }
 
 std::vector<std::string> heart(std::vector<std::string> more) {
-  more.push_back("shared.objective.data=" STARLING_SOURCE_DIR "/data/heart_scale.libsvm");
+  more.push_back("shared.objective.data=" + in_source_folder("data/heart_scale.libsvm"));
   return more;
 }
 

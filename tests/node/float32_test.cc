@@ -7,6 +7,7 @@
 #include <map>
 
 #include "consensus/execution/lockstep.h"
+#include "tests/folders.h"
 #include "tests/node/temporary_folder.h"
 #include "tests/sweeps.h"
 #include "tools/sim/seeds.h"
@@ -29,7 +30,7 @@ Config config_of(const Keys& keys, const Keys& more = {}) {
 
 // The nodes have one class each, and so gradients that are far from 0 at the optimum.
 Keys logistic(std::string_view algorithm) {
-  return {"objective.data=" STARLING_SOURCE_DIR "/data/heart_scale.libsvm", "objective.l2=0.03",
+  return {"objective.data=" + in_source_folder("data/heart_scale.libsvm"), "objective.l2=0.03",
           "objective.partition=sorted", "algorithm.kind=" + std::string(algorithm)};
 }
 

@@ -3,6 +3,7 @@
 
 #include "consensus/execution/late_gradients.h"
 #include "node/simulation/sim_cluster.h"
+#include "tests/folders.h"
 #include "tools/sim/seeds.h"
 #include "tools/sim/simulate.h"
 
@@ -25,10 +26,11 @@ kind = "gradient_tracking"
 steps = 20000
 )";
 
-constexpr const char* kCancer = R"(
+const std::string kCancer = R"(
 [shared.objective]
 kind = "logistic"
-data = ")" STARLING_SOURCE_DIR R"(/data/breast_cancer.libsvm.gz"
+data = ")" + in_source_folder("data/breast_cancer.libsvm.gz") +
+                            R"("
 scale = "standardize"
 partition = "contiguous"
 intercept = false
@@ -44,7 +46,7 @@ kind = "mudag"
 steps = 20000
 )";
 
-Json run(const char* toml, const std::string& mode, const std::string& target,
+Json run(const std::string& toml, const std::string& mode, const std::string& target,
          std::vector<std::string> set = {}, const char* speeds = "constant",
          const char* slow = "3:10") {
   set.insert(set.end(), {"shared.synchrony.mode=" + mode, "shared.stop." + target});
@@ -65,7 +67,8 @@ Json run(const char* toml, const std::string& mode, const std::string& target,
   return summary;
 }
 
-double gain(const char* toml, const std::string& target, const std::vector<std::string>& set = {}) {
+double gain(const std::string& toml, const std::string& target,
+            const std::vector<std::string>& set = {}) {
   const auto seconds = [&](const char* mode) {
     return run(toml, mode, target, set)["virtual_seconds"].get<double>();
   };

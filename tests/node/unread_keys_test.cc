@@ -6,6 +6,7 @@
 
 #include "node/config/options.h"
 #include "node/config/warnings.h"
+#include "tests/folders.h"
 #include "tests/node/temporary_folder.h"
 #include "tools/sim/simulate.h"
 #include "topology/text.h"
@@ -113,8 +114,7 @@ class Sweep {
     base += entry && entry->needs_inputs
                 ? " objective.kind=vectors objective.header=false objective.data=" +
                       folder_.file("vectors.csv")
-                : " objective.l2=0.1 objective.data=" STARLING_SOURCE_DIR
-                  "/data/heart_scale.libsvm";
+                : " objective.l2=0.1 objective.data=" + in_source_folder("data/heart_scale.libsvm");
     base += " " + context + " ";
     ASSERT_FALSE(result_of(base).empty()) << base;
     for (const auto& [key, values] : kValues) {
@@ -227,9 +227,9 @@ TEST(UnreadKeys, AWarningNamesTheAlgorithmThatWouldUseTheKeyAndChangesNoChoice) 
 // Launchers give the printed form to their nodes, with a line for each default.
 TEST(UnreadKeys, NoShippedConfigHasOneNorItsPrintedForm) {
   int checked = 0;
-  for (const char* folder : {"/configs", "/examples"})
+  for (const char* folder : {"configs", "examples"})
     for (const auto& file :
-         std::filesystem::recursive_directory_iterator(STARLING_SOURCE_DIR + std::string(folder))) {
+         std::filesystem::recursive_directory_iterator(in_source_folder(folder))) {
       if (file.path().extension() != ".toml") continue;
       ConfigSources sources;
       sources.file = file.path().string();

@@ -4,6 +4,7 @@
 #include "consensus/robust/aggregator.h"
 #include "consensus/robust/attack.h"
 #include "node/cli/error.h"
+#include "tests/folders.h"
 #include "tools/sim/simulate.h"
 
 namespace starling::tests::robust_test {
@@ -12,7 +13,7 @@ namespace {
 Json run(const std::string& rule, const std::string& attack,
          const std::vector<std::string>& more = {}) {
   ConfigSources sources;
-  sources.file = STARLING_SOURCE_DIR "/configs/robust.toml";
+  sources.file = in_source_folder("configs/robust.toml");
   sources.set = {"shared.mixing.aggregator=" + rule, "shared.attack.kind=" + attack,
                  "shared.attack.nodes=3"};
   if (rule == "none") {

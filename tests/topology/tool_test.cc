@@ -12,6 +12,7 @@
 #include <sstream>
 #include <string>
 
+#include "tests/folders.h"
 #include "tests/topology/read_graph.h"
 #include "topology/files/graph_file.h"
 #include "topology/generators.h"
@@ -47,8 +48,8 @@ class Tool : public testing::Test {
     return text.str();
   }
   Result run(const std::string& arguments) const {
-    const std::string command = std::string(STARLING_BINARY_DIR) + "/bin/starling-topology " +
-                                arguments + " >" + path("out") + " 2>" + path("err");
+    const std::string command = in_build_folder("bin/starling-topology ") + arguments + " >" +
+                                path("out") + " 2>" + path("err");
     const int status = std::system(command.c_str());
     return {WIFEXITED(status) ? WEXITSTATUS(status) : -1, read(path("out")), read(path("err"))};
   }
