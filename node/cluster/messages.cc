@@ -514,6 +514,22 @@ std::optional<PartBody> decode_part(std::span<const std::byte> bytes) {
   return part;
 }
 
+std::string encode(const ColumnsBody& body) {
+  std::string out;
+  for (const std::uint64_t word : {body.name, body.offset, body.end}) put_word(out, word);
+  out.append(reinterpret_cast<const char*>(body.words.data()), body.words.size());
+  return out;
+}
+
+std::optional<ColumnsBody> decode_columns(std::span<const std::byte> bytes) {
+  if (bytes.size() < 24 || bytes.size() % 8 != 0 || bytes.size() > kMaxControlBytes)
+    return std::nullopt;
+  const ColumnsBody body{word_at(bytes, 0), word_at(bytes, 1), word_at(bytes, 2),
+                         bytes.subspan(24)};
+  if (body.offset > body.end || body.words.size() / 8 > body.end - body.offset) return std::nullopt;
+  return body;
+}
+
 std::vector<std::byte> control_frame(FrameHeader header, std::string_view body) {
   const auto bytes = std::as_bytes(std::span(body.data(), body.size()));
   header.payload_bytes = static_cast<std::uint32_t>(body.size());

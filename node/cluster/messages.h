@@ -27,12 +27,13 @@ enum class FrameType : std::uint8_t {
   DONE,       // DoneBody: the last frame of a link
   PROBE,      // ProbeBody, without a session
   NEWS,       // counts and reports of programs (job_news.h)
-  JOIN        // JoinMessage, without a session (join_handshake.h)
+  JOIN,       // JoinMessage, without a session (join_handshake.h)
+  COLUMNS     // ColumnsBody
 };
-inline constexpr FrameType kLastFrameType = FrameType::JOIN;
+inline constexpr FrameType kLastFrameType = FrameType::COLUMNS;
 
-// Bodies of control frames are JSON; ASK and PART are little-endian words. Decoders are strict:
-// they return nothing for a body with an error, and they never throw.
+// Bodies of control frames are JSON; ASK, PART and COLUMNS are little-endian words. Decoders are
+// strict: they return nothing for a body with an error, and they never throw.
 inline constexpr std::size_t kMaxControlBytes = 256 * 1024;
 
 struct Greeting {
@@ -178,6 +179,15 @@ struct PartBody {
   std::span<const std::byte> bytes;
 };
 
+// Some words of a block (column_transfer.h), or a request for those from `offset` to `end`. A
+// request for no word withdraws the earlier ones.
+struct ColumnsBody {
+  std::uint64_t name = 0, offset = 0;
+  std::uint64_t end = 0;                  // with words: the size of the block
+  std::span<const std::byte> words = {};  // empty: a request
+};
+
+std::string encode(const ColumnsBody& body);
 std::string encode(const Greeting& body);
 std::string encode(const JoinMessage& body);
 std::string encode(const Refusal& body);
@@ -195,7 +205,8 @@ std::optional<StateBody> decode_state(std::span<const std::byte> bytes);
 std::optional<BeatBody> decode_beat(std::span<const std::byte> bytes);
 std::optional<DoneBody> decode_done(std::span<const std::byte> bytes);
 std::optional<AskBody> decode_ask(std::span<const std::byte> bytes);
-std::optional<PartBody> decode_part(std::span<const std::byte> bytes);  // refers to `bytes`
+std::optional<PartBody> decode_part(std::span<const std::byte> bytes);        // refers to `bytes`
+std::optional<ColumnsBody> decode_columns(std::span<const std::byte> bytes);  // the same
 
 // A complete frame in one part.
 std::vector<std::byte> control_frame(FrameHeader header, std::string_view body);

@@ -80,7 +80,7 @@ struct LocalSettings {
         .one_of("auto keep drop");
     key("data", data, "samples of this node only, instead of shared.objective.data; {id} is its id")
         .file();
-    key("labels", labels, "labels of an IDX or NPY file in local.data").file();
+    key("labels", labels, "labels of an IDX or NPY file in local.data; {id} is its id").file();
     key("site", site, "name of this node on the live page, and its level with site_effects")
         .literal();
     key("min_rows", min_rows,

@@ -36,6 +36,7 @@ struct Codes {
 // deviation are three equations, so they give these counts away.
 class FewValues {
  public:
+  static constexpr std::size_t kMost = 3;
   struct Value {
     double number = 0;
     std::uint64_t rows = 0;
@@ -57,7 +58,7 @@ class FewValues {
   std::span<const Value> values() const { return {values_.data(), varied_ ? 0 : size_}; }
 
  private:
-  std::array<Value, 3> values_{};
+  std::array<Value, kMost> values_{};
   std::size_t size_ = 0;
   std::uint64_t rows_ = 0;
   bool varied_ = false;

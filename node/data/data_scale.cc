@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <cmath>
 #include <string>
+#include <utility>
 
 #include "node/cli/error.h"
 #include "node/data/categories.h"
@@ -60,55 +61,60 @@ bool rescale_dense(const Dataset& from, Dataset& data) {
   if (from.intercept)
     for (std::uint64_t row = 0; row < m; ++row) data.value.push_back(1);
   const auto values = data.value.writable();
+  std::vector<double> scaled(wide, 1.0);
   bool finite = true;
   for (std::uint64_t row = m; row-- > 0;) {
-    if (from.intercept) values[row * wide + d] = 1;
-    for (std::uint64_t j = d; j-- > 0;) {
-      const double value = (values[row * d + j] - from.mean[j]) / from.deviation[j];
-      finite = finite && std::isfinite(value);
-      values[row * wide + j] = value;
-    }
+    for (std::uint64_t j = 0; j < d; ++j)
+      scaled[j] = (values[row * d + j] - from.mean[j]) / from.deviation[j];
+    for (std::uint64_t j = 0; j < d; ++j) finite &= std::isfinite(scaled[j]);
+    std::ranges::copy(scaled, &values[row * wide]);
   }
   if (from.intercept)
     for (std::uint64_t row = 0; std::uint64_t & begin : data.row_begin.writable()) begin += row++;
   return finite;
 }
 
-// Zeros remain zeros, except in the columns that are centered.
+// Zeros remain zeros, except in the columns that are centered. The rows grow in place here, too.
 bool rescale_sparse(const Dataset& from, Dataset& data) {
   std::vector<std::uint32_t> centered;
-  std::vector<double> mean = from.mean;
+  std::vector<bool> is_centered(data.columns);
   for (std::uint32_t j = 0; j < data.columns; ++j) {
-    if (!data.shift.empty() && data.shift[j] != 0) mean[j] = 0;
-    if (mean[j] != 0) centered.push_back(j);
+    is_centered[j] = from.mean[j] != 0 && (data.shift.empty() || data.shift[j] == 0);
+    if (is_centered[j]) centered.push_back(j);
   }
-  Array<std::uint64_t> row_begin(data.store());
-  Array<std::uint32_t> column(data.store());
-  Array<double> value(data.store());
+  std::uint64_t added = data.rows() * (centered.size() + from.intercept);
+  if (!centered.empty())
+    for (const std::uint32_t j : data.column) added -= is_centered[j];
+  for (; added > 0; --added) {
+    data.column.push_back(0);
+    data.value.push_back(0);
+  }
+  const auto row_begin = data.row_begin.writable();
+  const auto column = data.column.writable();
+  const auto value = data.value.writable();
+  const double* const deviation = from.deviation.data();
+  std::uint64_t to = value.size();
   bool finite = true;
-  const auto add = [&](std::uint32_t j, double entry) {
-    column.push_back(j);
-    value.push_back((entry - mean[j]) / from.deviation[j]);
-    finite = finite && std::isfinite(value.back());
+  const auto put = [&](std::uint32_t j, double entry) {
+    column[--to] = j;
+    value[to] = entry;
+    finite &= std::isfinite(entry);
   };
-  row_begin.push_back(0);
-  for (std::uint64_t row = 0; row < data.rows(); ++row) {
-    auto zero = centered.begin();  // the next column that may be missing in the row
-    for (std::uint64_t k = data.row_begin[row]; k < data.row_begin[row + 1]; ++k) {
-      for (; zero != centered.end() && *zero < data.column[k]; ++zero) add(*zero, 0);
-      if (zero != centered.end() && *zero == data.column[k]) ++zero;
-      add(data.column[k], data.value[k]);
+  for (std::uint64_t row = data.rows(); row-- > 0;) {
+    const std::uint64_t first = row_begin[row];
+    std::uint64_t k = std::exchange(row_begin[row + 1], to);
+    const auto put_plain_from = [&](std::uint64_t least) {
+      for (; k > first && column[k - 1] >= least; --k)
+        put(column[k - 1], value[k - 1] / deviation[column[k - 1]]);
+    };
+    if (from.intercept) put(static_cast<std::uint32_t>(data.columns), 1);
+    for (auto j = centered.rbegin(); j != centered.rend(); ++j) {
+      put_plain_from(std::uint64_t{*j} + 1);
+      const double entry = k > first && column[k - 1] == *j ? value[--k] : 0;
+      put(*j, (entry - from.mean[*j]) / deviation[*j]);
     }
-    for (; zero != centered.end(); ++zero) add(*zero, 0);
-    if (from.intercept) {
-      column.push_back(static_cast<std::uint32_t>(data.columns));
-      value.push_back(1);
-    }
-    row_begin.push_back(value.size());
+    put_plain_from(0);
   }
-  data.row_begin = std::move(row_begin);
-  data.column = std::move(column);
-  data.value = std::move(value);
   return finite;
 }
 

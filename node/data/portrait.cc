@@ -222,6 +222,28 @@ Portrait portrait_of(const Dataset& data, Statistics statistics) {
 
 Portrait portrait_of(const Dataset& data) { return portrait_of(data, statistics_of(data)); }
 
+// The census cannot add the cells of numbers other than digits. There, any share may have a small one.
+void count_as_one_site(const Dataset& description, Portrait& all) {
+  const auto& variables = description.form.variables;
+  Census& census = all.census;
+  for (std::size_t j = 0, column = 0; j < census.sparsity.size(); ++j) {
+    Census::Sparsity& found = census.sparsity[j];
+    const bool is_label = j == variables.size();
+    std::vector<std::uint64_t> cells = is_label ? census.classes : std::vector<std::uint64_t>();
+    if (j < variables.size() && variables[j].role == Variable::Role::category) {
+      cells = all.level_rows(variables[j], column);
+    } else if (j + 1 < census.codes.size() && census.codes[j].values() <= FewValues::kMost) {
+      cells.assign(census.codes[j].digit.begin(), census.codes[j].digit.end());
+    }
+    if (j < variables.size()) column += variables[j].encoded_columns();
+    const bool varies = found.varied > 0;
+    const Census::Sparsity whole =
+        cells.empty() ? Census::Sparsity{!varies && found.small > 0, found.thin > 0, varies}
+                      : sparsity_of(std::reduce(cells.begin(), cells.end()), cells);
+    found = {whole.small, whole.thin, whole.varied, found.missing};
+  }
+}
+
 Portrait joined(const Portrait& a, const Portrait& b) {
   Portrait both = a;
   both.rows += b.rows;

@@ -151,7 +151,7 @@ std::vector<std::string> merge_classes(std::span<const std::uint32_t> nodes,
 }  // namespace
 
 Profile Profile::heading() const {
-  Profile bare{columns, width, sparse, {}, {}, 0, label, levels, from_zero};
+  Profile bare{columns, width, sparse, {}, 0, label, levels, from_zero};
   for (auto& [j, names] : bare.levels) names.clear();
   return bare;
 }
@@ -159,7 +159,6 @@ Profile Profile::heading() const {
 Profile profile_of(const Dataset& data) {
   Profile profile = heading_of(data);
   profile.classes = data.class_names;
-  profile.exponents = exponents_of(data);
   profile.rows = data.rows();
   for (auto& [j, levels] : profile.levels) {
     levels = data.form.variables[j].levels;
@@ -238,10 +237,8 @@ Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Pro
   for (const Profile& profile : profiles.subspan(1)) {
     schema.rows += profile.rows;
     schema.width = std::max(schema.width, profile.width);
-    schema.exponents.resize(schema.width, 0);
+    if (profile.levels.empty()) continue;
     const auto places = places_in(schema, profile);
-    for (std::size_t j = 0; j < profile.exponents.size(); ++j)
-      schema.exponents[places[j]] = std::max(schema.exponents[places[j]], profile.exponents[j]);
     for (const auto& [j, levels] : profile.levels)
       std::ranges::copy(levels, std::back_inserter(schema.levels.at(places[j])));
   }
@@ -257,16 +254,10 @@ std::vector<std::string> levels_at(const Profile& site, const Profile& schema, s
   return found == site.levels.end() ? std::vector<std::string>() : found->second;
 }
 
-std::vector<std::int16_t> encoded_exponents(const Profile& schema) {
-  std::vector<std::int16_t> exponents;
-  for (std::size_t j = 0; j < schema.width; ++j) {
-    const auto found = schema.levels.find(j);
-    if (found == schema.levels.end())
-      exponents.push_back(schema.exponents[j]);
-    else
-      for (std::size_t k = 1; k < found->second.size(); ++k) exponents.push_back(1);
-  }
-  return exponents;
+std::uint64_t encoded_columns(const Profile& schema) {
+  std::uint64_t columns = schema.width;
+  for (const auto& [j, levels] : schema.levels) columns = columns + levels.size() - 2;
+  return columns;
 }
 
 void conform(Dataset& data, const Profile& schema) {

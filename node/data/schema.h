@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "node/data/data.h"
-#include "node/data/statistics.h"
 
 namespace starling::data {
 
@@ -15,13 +14,12 @@ namespace starling::data {
 // host describes its file, and equal descriptions give equal results on every host.
 
 // What one host tells the others about its file. It contains no row. Its heading has no value
-// either: it lacks classes, levels, exponents and rows.
+// either: it lacks classes, levels and rows.
 struct Profile {
-  std::vector<std::string> columns;     // names; empty: the file has none
-  std::uint64_t width = 0;              // number of columns
-  bool sparse = false;                  // LIBSVM: a column that is absent is 0
-  std::vector<std::string> classes;     // empty: the labels are real values
-  std::vector<std::int16_t> exponents;  // of each column (statistics.h)
+  std::vector<std::string> columns;  // names; empty: the file has none
+  std::uint64_t width = 0;           // number of columns
+  bool sparse = false;               // LIBSVM: a column that is absent is 0
+  std::vector<std::string> classes;  // empty: the labels are real values
   std::uint64_t rows = 0;
   std::string label = {};  // label_of()
   std::map<std::uint64_t, std::vector<std::string>> levels =
@@ -55,8 +53,8 @@ Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Pro
 // The levels that one site has in this column of the common description.
 std::vector<std::string> levels_at(const Profile& site, const Profile& schema, std::size_t column);
 
-// The exponents of the columns that conform() makes.
-std::vector<std::int16_t> encoded_exponents(const Profile& schema);
+// The number of columns that conform() makes.
+std::uint64_t encoded_columns(const Profile& schema);
 
 // Gives the rows of one host the columns and classes of the common description.
 //

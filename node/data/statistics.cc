@@ -12,15 +12,65 @@
 namespace starling::data {
 namespace {
 
+__extension__ typedef unsigned __int128 Word128;
 __extension__ typedef __int128 Signed128;
 constexpr int kBits = 62;  // |q| <= 2^62
 
 // 256 bits, least significant limb first.
 using Limbs = std::array<std::uint64_t, 4>;
 
-Limbs limbs_of(const Wide& value) {
-  return {static_cast<std::uint64_t>(value.low), static_cast<std::uint64_t>(value.low >> 64),
-          value.high, 0};
+constexpr std::uint64_t kLimbMask = (std::uint64_t{1} << kLimbBits) - 1;
+
+Limbs limbs_of(Word128 low, std::uint64_t high = 0) {
+  return {static_cast<std::uint64_t>(low), static_cast<std::uint64_t>(low >> 64), high, 0};
+}
+
+Word128 two_words(const std::uint64_t* words) { return Word128{words[1]} << 64 | words[0]; }
+
+// Adds q and q^2 to the words of a column, which are plain numbers of 128 and 192 bits so far.
+inline void add_value(std::int64_t q, std::uint64_t* words) {
+  const Word128 sum = two_words(words) + static_cast<Word128>(Signed128{q});
+  const auto square = static_cast<Word128>(Signed128{q} * q), low = two_words(words + 2) + square;
+  words[0] = static_cast<std::uint64_t>(sum);
+  words[1] = static_cast<std::uint64_t>(sum >> 64);
+  words[2] = static_cast<std::uint64_t>(low);
+  words[3] = static_cast<std::uint64_t>(low >> 64);
+  words[4] += low < square;
+}
+
+void make_room_for_carries(std::uint64_t* words) {
+  const Word128 sum = two_words(words), low = two_words(words + 2);
+  words[0] &= kLimbMask;
+  words[1] = static_cast<std::uint64_t>(sum >> kLimbBits);
+  words[2] &= kLimbMask;
+  words[3] = static_cast<std::uint64_t>(low >> kLimbBits) & kLimbMask;
+  words[4] = static_cast<std::uint64_t>(low >> 2 * kLimbBits) | words[4] << (128 - 2 * kLimbBits);
+}
+
+Signed128 sum_in(const std::uint64_t* words) {
+  return Signed128{static_cast<std::int64_t>(words[1])} * (Signed128{1} << kLimbBits) + words[0];
+}
+
+Limbs squares_in(const std::uint64_t* words) {
+  const Word128 lower = (Word128{words[3]} << kLimbBits) + words[2];
+  const Word128 low = lower + (Word128{words[4]} << 2 * kLimbBits);
+  return limbs_of(low, (words[4] >> (128 - 2 * kLimbBits)) + (low < lower));
+}
+
+// Calls visit(column, value) as Dataset::for_each_value() does, and ahead(column) some values
+// earlier. The columns of a wide set lie far apart in memory.
+template <class Ahead, class Visit>
+void visit_values(const Dataset& data, Ahead ahead, Visit visit) {
+  constexpr std::size_t kAhead = 24;
+  const double* value = data.value.data();
+  const std::uint32_t* const column = data.column.data();
+  const std::size_t entries = data.column.size(), columns = data.columns;
+  for (std::size_t k = 0; k < entries; ++k) {
+    ahead(column[std::min(k + kAhead, entries - 1)]);
+    visit(column[k], value[k]);
+  }
+  for (std::uint64_t row = data.dense() ? data.rows() : 0; row > 0; --row, value += columns)
+    for (std::size_t j = 0; j < columns; ++j) visit(j, value[j]);
 }
 
 Limbs times(const Limbs& a, std::uint64_t factor) {
@@ -78,74 +128,82 @@ double to_double(const Limbs& value) {
 
 }  // namespace
 
-void ColumnSums::add(const ColumnSums& other) {
-  sum += other.sum;
-  squares.add(other.squares);
-  missing += other.missing;
-}
-
 std::vector<std::int16_t> exponents_of(const Dataset& data) {
-  std::vector<double> largest(data.columns, -1.0);
-  if (!data.dense() && data.rows() > 0) std::fill(largest.begin(), largest.end(), 0.0);
-  data.for_each_value([&](std::uint64_t column, double value) {
-    largest[column] = std::max(largest[column], std::isnan(value) ? -1.0 : std::abs(value));
-  });
-  std::vector<std::int16_t> exponents;
-  for (const double value : largest) {
-    int exponent = kNoValue;
-    if (value >= 0) std::frexp(value, &exponent);  // 0 has the exponent 0
-    exponents.push_back(static_cast<std::int16_t>(exponent));
-  }
+  std::vector<double> sizes(data.columns, 0.0);
+  double* const largest = sizes.data();
+  visit_values(
+      data, [=](std::size_t j) { __builtin_prefetch(largest + j); },
+      // If the value is NaN, std::max returns its first argument.
+      [=](std::size_t j, double value) { largest[j] = std::max(largest[j], std::abs(value)); });
+  std::vector<std::int16_t> exponents(sizes.size(), kNoValue);
+  for (std::size_t j = 0; j < sizes.size(); ++j)
+    if (sizes[j] > 0) exponents[j] = static_cast<std::int16_t>(std::ilogb(sizes[j]) + 1);
   return exponents;
 }
 
-std::vector<ColumnSums> sums_of(const Dataset& data, std::span<const std::int16_t> exponents) {
-  std::vector<ColumnSums> sums(data.columns);
-  // Multiplying by 2^k is exact; a scale beyond the range of a double goes through ldexp.
-  std::vector<double> scale(data.columns);
-  for (std::size_t j = 0; j < scale.size(); ++j) scale[j] = std::ldexp(1.0, kBits - exponents[j]);
-  data.for_each_value([&](std::uint64_t j, double value) {
-    if (std::isnan(value)) {
-      ++sums[j].missing;
-      return;
-    }
-    const double scaled = std::isfinite(scale[j]) && scale[j] > 0
-                              ? value * scale[j]
-                              : std::ldexp(value, kBits - exponents[j]);
-    const std::int64_t q = std::llrint(scaled);
-    sums[j].sum += static_cast<Word128>(static_cast<Signed128>(q));
-    const auto size = static_cast<std::uint64_t>(std::abs(q));
-    sums[j].squares.add({Word128{size} * size, 0});
+Words sums_of(const Dataset& data, std::span<const std::int16_t> exponents) {
+  const std::size_t columns = data.columns;
+  Words all((kSumWords + data.fills_missing) * columns);
+  std::uint64_t *const sums = all.data(), *const missing = sums + kSumWords * columns;
+  const bool counts_missing = data.fills_missing;
+  const auto ahead = [=](std::size_t j) {
+    __builtin_prefetch(&exponents[j]);
+    __builtin_prefetch(sums + kSumWords * j);
+    __builtin_prefetch(sums + kSumWords * j + kSumWords - 1);
+  };
+  visit_values(data, ahead, [=](std::size_t j, double value) {
+    constexpr int kBias = 1023, kFractionBits = 52;  // of a double
+    if (counts_missing && std::isnan(value)) return void(++missing[j]);
+    // Multiplying by 2^shift is exact, and much faster than ldexp.
+    const int shift = kBits - exponents[j];
+    const double scaled =
+        std::abs(shift) < kBias
+            ? value *
+                  std::bit_cast<double>(static_cast<std::uint64_t>(shift + kBias) << kFractionBits)
+            : std::ldexp(value, shift);
+    add_value(static_cast<std::int64_t>(std::rint(scaled)), sums + kSumWords * j);
   });
-  return sums;
+  for (std::size_t j = 0; j < columns; ++j) make_room_for_carries(sums + kSumWords * j);
+  return all;
 }
 
 // deviation^2 = (m sum q^2 - (sum q)^2) / m^2, without cancellation because both terms are exact
-Statistics statistics_of(std::span<const ColumnSums> sums, std::span<const std::int16_t> exponents,
-                         std::uint64_t rows) {
-  Statistics result;
-  for (std::size_t j = 0; j < sums.size(); ++j) {
-    const std::uint64_t present = rows - sums[j].missing;
-    result.present.push_back(present);
-    if (present == 0) {
-      result.mean.push_back(std::numeric_limits<double>::quiet_NaN());
-      result.deviation.push_back(0);
-      continue;
-    }
+Statistics statistics_of(std::span<const std::uint64_t> sums,
+                         std::span<const std::int16_t> exponents, std::uint64_t rows) {
+  const std::size_t columns = exponents.size();
+  const auto missing = sums.subspan(kSumWords * columns);
+  Statistics result{std::vector<double>(columns), std::vector<double>(columns), Words(columns)};
+  for (std::size_t j = 0; j < columns; ++j) {
+    const std::uint64_t present = result.present[j] = rows - (missing.empty() ? 0 : missing[j]);
+    if (present == 0) result.mean[j] = std::numeric_limits<double>::quiet_NaN();
+    if (present == 0 || exponents[j] == kNoValue) continue;
     const double m = static_cast<double>(present);
-    const auto sum = static_cast<Signed128>(sums[j].sum);
+    const Signed128 sum = sum_in(&sums[kSumWords * j]);
     const Word128 size = sum < 0 ? -static_cast<Word128>(sum) : static_cast<Word128>(sum);
-    const Limbs spread = difference(times(limbs_of(sums[j].squares), present), square(size));
+    const Limbs spread = difference(times(squares_in(&sums[kSumWords * j]), present), square(size));
     // If all values are equal, so is their mean, without a rounding error.
-    const double mean = spread == Limbs{} ? static_cast<double>(size / present)
-                                          : to_double(limbs_of({size, 0})) / m;
+    const double mean =
+        spread == Limbs{} ? static_cast<double>(size / present) : to_double(limbs_of(size)) / m;
     const int unit = exponents[j] - kBits;
-    result.mean.push_back(std::ldexp(sum < 0 ? -mean : mean, unit));
+    result.mean[j] = std::ldexp(sum < 0 ? -mean : mean, unit);
     // Missing values count as the mean, which takes their place.
     const double all = std::sqrt(m * static_cast<double>(rows));
-    result.deviation.push_back(std::ldexp(std::sqrt(to_double(spread)) / all, unit));
+    result.deviation[j] = std::ldexp(std::sqrt(to_double(spread)) / all, unit);
   }
   return result;
+}
+
+Words sums_of_plain_numbers(std::span<const std::uint64_t> numbers) {
+  const std::size_t columns = numbers.size() / (kSumWords + 1);
+  Words sums(numbers.size());
+  for (std::size_t j = 0; j < columns; ++j) {
+    const std::uint64_t* const from = &numbers[(kSumWords + 1) * j];
+    std::ranges::copy(std::array{from[1], from[0], from[4], from[3], from[2]},
+                      &sums[kSumWords * j]);
+    make_room_for_carries(&sums[kSumWords * j]);
+    sums[kSumWords * columns + j] = from[kSumWords];
+  }
+  return sums;
 }
 
 Statistics statistics_of(const Dataset& data) {

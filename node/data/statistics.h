@@ -13,29 +13,16 @@ namespace starling::data {
 // A value becomes the whole number q = round(a 2^(62 - e)), with one exponent e for each column.
 // Sums of whole numbers are exact, so neither the order of the rows nor that of the hosts matters.
 
-__extension__ typedef unsigned __int128 Word128;
+using Words = std::vector<std::uint64_t>;
 
-// 192 bits, modulo 2^192.
-struct Wide {
-  Word128 low = 0;
-  std::uint64_t high = 0;
-  void add(const Wide& other) {
-    low += other.low;
-    high += other.high + (low < other.low);
-  }
-  bool operator==(const Wide&) const = default;
-};
+// The sums of some rows are words, so that those of several hosts add up word by word, modulo 2^64.
+// A column has two words for the sum of q, and three for that of q^2. Each word but the last of a
+// number holds kLimbBits bits, and leaves room for the carries of 2^14 hosts. If the rows may have
+// missing values, a count for each column follows behind all sums.
+inline constexpr std::size_t kSumWords = 5;
+inline constexpr int kLimbBits = 50;
 
-// The sums of one column over the rows of one host, or of all hosts.
-struct ColumnSums {
-  Word128 sum = 0;            // of q, in two's complement
-  Wide squares;               // of q^2
-  std::uint64_t missing = 0;  // rows without a value
-  void add(const ColumnSums& other);
-  bool operator==(const ColumnSums&) const = default;
-};
-
-// A column without a value has exponent kNoValue.
+// The exponent of a column that has no value but 0.
 inline constexpr std::int16_t kNoValue = -2000;
 
 struct Statistics {
@@ -47,10 +34,13 @@ struct Statistics {
 // The least e of each column with |a| < 2^e for all its values.
 std::vector<std::int16_t> exponents_of(const Dataset& data);
 // Requires  exponents at least those of `data`; a value that is missing is not a number (NaN).
-std::vector<ColumnSums> sums_of(const Dataset& data, std::span<const std::int16_t> exponents);
+Words sums_of(const Dataset& data, std::span<const std::int16_t> exponents);
+// From the form in agreement-1: for each column, two words for the sum and three for the squares,
+// the highest first, and then the missing values.
+Words sums_of_plain_numbers(std::span<const std::uint64_t> numbers);
 // rows: of all hosts together.
-Statistics statistics_of(std::span<const ColumnSums> sums, std::span<const std::int16_t> exponents,
-                         std::uint64_t rows);
+Statistics statistics_of(std::span<const std::uint64_t> sums,
+                         std::span<const std::int16_t> exponents, std::uint64_t rows);
 // Of one data set.
 Statistics statistics_of(const Dataset& data);
 

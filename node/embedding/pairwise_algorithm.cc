@@ -94,7 +94,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
   static std::span<std::byte> bytes_of(Vector<Real>& v) {
     return std::as_writable_bytes(std::span(v.data(), static_cast<std::size_t>(v.size())));
   }
-  Objective& objective() const { return own_ ? *own_ : options_.own_rows->objective(); }
+  Objective& objective() const { return own_ ? *own_ : options_.pooled_rows()->objective(); }
 
   void submit(Kind kind, Vector<Real>& values) {
     program_->slot.submit({{kind, 0, 0, context_->dimension(), kType}, bytes_of(values)});

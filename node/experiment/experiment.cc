@@ -23,6 +23,7 @@
 #include "node/experiment/bare_model.h"
 #include "node/experiment/concealment.h"
 #include "node/experiment/memory_limit.h"
+#include "node/experiment/node_rows.h"
 #include "node/experiment/objective_library.h"
 #include "node/experiment/trained_model.h"
 #include "node/transport/curve.h"
@@ -78,16 +79,15 @@ void assign_rows(Experiment& experiment, const Settings& settings) {
     experiment.samples[node] = static_cast<double>(experiment.rows[node].size());
 }
 
-// A plugin has classes if it counts correct predictions.
-bool classifies(const Experiment& experiment) {
-  return experiment.objective->classifies ||
-         (!experiment.objective->vtable && counts_correct(*experiment.table));
-}
-
 // The attack "label_flip": class c of C becomes C - 1 - c.
 void flip_labels(Dataset& shard) {
   for (double& label : shard.label.writable())
     label = static_cast<double>(shard.classes - 1) - label;
+}
+
+void require_labels(const Config& config, const Experiment& experiment) {
+  if (experiment.objective->classifies && experiment.data.label.size() < experiment.data.rows())
+    throw ConfigError(config.shared.objective.kind + " needs labels: set objective.labels = FILE");
 }
 
 // Another node can only work on a row if the global objective is a mean over rows.
@@ -103,23 +103,6 @@ void refuse_unless_movable(const Experiment& experiment, const Settings& setting
                       " needs shared.objective.weighting = \"samples\": a mean over nodes "
                       "changes when one of them " +
                       (adopts ? "leaves" : "gets other rows"));
-}
-
-// Reads the test data before the run, so that a mistake is not reported after it.
-void require_test_data(const Config& config, const Experiment& experiment) {
-  const LocalSettings& local = config.local;
-  if (local.test_data.empty()) return;
-  const std::string key = "local.test_data = \"" + local.test_data + "\": ";
-  if (!classifies(experiment))
-    throw ConfigError(key + "objective " + config.shared.objective.kind + " predicts no classes");
-  try {
-    const Dataset test =
-        load_test_set(local.test_data, local.test_labels, experiment.data,
-                      config.shared.objective.scale, table_options(config.shared.objective));
-    if (test.label.empty()) throw ConfigError("has no labels");
-  } catch (const ConfigError& error) {
-    throw ConfigError(key + error.what());
-  }
 }
 
 // Gradient steps are slow along the small columns if the largest values of the columns differ by
@@ -170,62 +153,15 @@ std::vector<std::uint64_t> consecutive_rows(std::uint64_t first, std::uint64_t c
   return rows;
 }
 
-// owner  the node whose own rows these are; nothing: all nodes read the file
-Dataset read_rows(const Config& config, const Experiment& experiment,
-                  std::optional<std::uint32_t> owner) {
-  const ObjectiveSettings& objective = config.shared.objective;
-  const LocalSettings& local = config.local;
-  const std::string file = owner ? own_data_file(config, *owner) : objective.data;
-  TableOptions options = table_options(objective);
-  options.own_rows = owner.has_value();
-  // Stored runs of gossip algorithms have parameters for such classes.
-  options.keeps_dropped_classes =
-      !uses_sums(config.shared) && objective.kind != "logistic" && local.min_level_rows == 0;
-  options.sparse_levels =
-      uses_sums(config.shared) && has_intercept(objective) && local.device == "cpu";
-  if (owner && objective.site_effects)
-    options.site = with_id(local.site.empty() ? "{id}" : local.site, *owner);
-  Dataset rows = load_dataset(file, owner ? local.labels : objective.labels,
-                              classifies(experiment) ? LabelKind::classes : LabelKind::values,
-                              DataStore(local.data_store), options);
-  if (config.shared.privacy.on() && !rows.dense() && objective.features == 0)
-    throw ConfigError(
-        "shared.objective.features is missing: with shared.privacy.noise, the largest index of a "
-        "LIBSVM file would reveal a row; set the number of columns");
-  if (config.shared.privacy.on() && rows.form.from_zero)
-    throw ConfigError(file +
-                      ": with shared.privacy.noise, an index 0 would reveal its row; write the "
-                      "file with zero_based=False");
-  for (const Variable& variable : rows.form.variables) {
-    if (variable.role != Variable::Role::category) continue;
-    const std::string column = file + ": " + rows.form.title(variable) + " is a category: ";
-    if (config.shared.privacy.on())
-      throw ConfigError(column +
-                        "with shared.privacy.noise, a rare level would reveal its row; write "
-                        "indicators into the file, or leave it out with shared.objective.ignore");
-    if (!experiment.by_rows || objective.kind == "cnn" || objective.kind == "matrix_factorization")
-      throw ConfigError(column + objective.kind +
-                        " reads only numbers; leave it out with shared.objective.ignore");
-  }
-  if (owner) {
-    refuse_identifiers(rows, file, local.min_level_rows > 0);
-    require_rows(rows, file, local.min_rows, local.min_level_rows);
-    rows.guards_cells = local.min_level_rows != 1;
-    if (!config.shared.privacy.on())
-      note_small_cells(rows, file, local.min_rows == 0, local.min_level_rows == 0);
-  }
-  data::scale_rows(rows, objective.scale);
-  return rows;
-}
-
 // One file for each node. A process that runs all nodes reads all files. It merges them by the same
 // rules as hosts that never see each other's rows.
-void read_own_rows(const Config& config, Experiment& experiment,
-                   std::optional<std::uint32_t> self) {
+void read_own_files(const Config& config, Experiment& experiment,
+                    std::optional<std::uint32_t> self) {
   const std::uint32_t nodes = experiment.nodes();
   experiment.rows.resize(nodes);
   experiment.samples.assign(nodes, 1.0);
-  if (!self && nodes > 1 && config.local.data.find("{id}") == std::string::npos)
+  if (!self && nodes > 1 && !config.local.data.empty() &&
+      config.local.data.find("{id}") == std::string::npos)
     throw ConfigError("local.data = \"" + printable(config.local.data) +
                       "\": one process runs all nodes, so the path needs {id}, which stands for "
                       "the id of the node");
@@ -234,7 +170,7 @@ void read_own_rows(const Config& config, Experiment& experiment,
   std::vector<std::uint32_t> ids;
   std::uint64_t reached = 0;
   for (std::uint32_t node = self.value_or(0); node < (self ? *self + 1 : nodes); ++node) {
-    parts.push_back(read_rows(config, experiment, node));
+    parts.push_back(read_own_rows(config, experiment, node));
     profiles.push_back(data::profile_of(parts.back()));
     ids.push_back(node);
     experiment.rows[node] = consecutive_rows(reached, parts.back().rows());
@@ -268,11 +204,20 @@ void read_own_rows(const Config& config, Experiment& experiment,
 }
 
 void read_common_rows(const Config& config, Experiment& experiment) {
-  const Dataset& data = experiment.data = read_rows(config, experiment, {});
+  const Dataset& data = experiment.data = read_whole_file(config, experiment);
   const Statistics statistics =
       needs_statistics(config.shared.objective) ? statistics_of(data) : Statistics();
   if (has_portrait(config.shared, data)) experiment.study.all = portrait_of(data, statistics);
   scale_columns(config, experiment, statistics);
+}
+
+// CommonRows scales the share later.
+void read_share_of(std::uint32_t self, const Config& config, Experiment& experiment) {
+  experiment.data = read_outline(config, experiment);
+  require_labels(config, experiment);
+  assign_rows(experiment, config.shared);
+  experiment.outline = std::move(experiment.data);
+  experiment.data = read_share(config, experiment, experiment.rows[self]);
 }
 
 std::optional<Model> start_model(const std::string& file) {
@@ -316,27 +261,32 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   experiment.table = in_program ? program.table : &table_of(config, *experiment.objective);
   experiment.program = program.program;
   const DataUse use = experiment.objective->data;
-  const bool own = !config.local.data.empty();
+  const Reading reading = reading_of_a_node(config);
+  const bool own = experiment.has_own_files = reading == Reading::own;
   experiment.by_rows = use == DataUse::rows ||
                        (use == DataUse::rows_if_given && (own || !settings.objective.data.empty()));
   if (own) {
-    read_own_rows(config, experiment, self);
+    read_own_files(config, experiment, self);
+  } else if (self && reading == Reading::share) {
+    read_share_of(*self, config, experiment);
   } else if (!settings.objective.data.empty()) {
     read_common_rows(config, experiment);
   }
-  if (experiment.objective->classifies && experiment.data.label.size() < experiment.data.rows())
-    throw ConfigError(settings.objective.kind + " needs labels: set objective.labels = FILE");
+  require_labels(config, experiment);
   if (const std::string hint = scale_hint(experiment, settings.objective); !hint.empty())
     experiment.data.notes.push_back(hint);
-  // One host alone does not know the classes of all.
-  if (!own || !self) require_test_data(config, experiment);
+  // One host alone knows neither the classes of all, nor the scaling.
+  if ((!own || !self) && !experiment.outline) require_test_data(config, experiment);
   experiment.start = start_model(settings.objective.start);
   if (experiment.start && experiment.start->objective.empty())
     experiment.data.notes.emplace_back(
         "shared.objective.start has only x: the run assumes the same columns, classes and scale");
   assign_rows(experiment, settings);
-  if (experiment.data.intercept && experiment.objective->classifies)
-    experiment.classes = std::make_shared<ClassPresence>(experiment.data, experiment.rows);
+  const bool intercept =
+      experiment.outline ? has_intercept(settings.objective) : experiment.data.intercept;
+  if (intercept && experiment.objective->classifies)
+    experiment.classes = std::make_shared<ClassPresence>(
+        experiment.outline ? *experiment.outline : experiment.data, experiment.rows);
   if (moves_rows(settings)) refuse_unless_movable(experiment, settings);
   experiment.weights = settings.objective.weighting == "nodes"
                            ? std::vector<double>(experiment.nodes(), 1.0)
@@ -374,7 +324,7 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
       config.shared.precision == Precision::float32 ? STARLING_FLOAT32 : STARLING_FLOAT64;
   request.config = config.shared.objective.config.c_str();
   if (experiment.data.rows() > 0) {
-    local->shard = experiment.data.subset(rows);
+    local->shard = experiment.rows_at ? experiment.rows_at(rows) : experiment.data.subset(rows);
     if (config.shared.attack.kind == "label_flip" && config.shared.attack.by(node))
       flip_labels(local->shard);
     local->view = local->shard.view();
@@ -461,17 +411,39 @@ void scale_columns(const Config& config, Experiment& experiment, const Statistic
     experiment.data.notes.emplace_back(
         "intercept = false with centered columns cannot fit the mean of the labels: set intercept "
         "= true unless that mean is 0");
+  if (may_blur_scaling(config.shared) && experiment.study.all)
+    return scale_like(config, experiment,
+                      Concealment(experiment.data, *experiment.study.all).blurred(statistics),
+                      experiment.data);
+  scale_like(config, experiment, statistics, experiment.data);
+}
+
+void scale_like(const Config& config, const Experiment& experiment, const Statistics& statistics,
+                Dataset& rows) {
+  const ObjectiveSettings& settings = config.shared.objective;
   const bool intercept = has_intercept(settings);
-  const Statistics used =
-      may_blur_scaling(config.shared) && experiment.study.all
-          ? Concealment(experiment.data, *experiment.study.all).blurred(statistics)
-          : statistics;
-  data::scale_columns(experiment.data, used, settings.scale, intercept,
+  data::scale_columns(rows, statistics, settings.scale, intercept,
                       intercept ? settings.l2 / experiment.objective->loss_curvature : 0);
 }
 
+void require_test_data(const Config& config, const Experiment& experiment) {
+  const LocalSettings& local = config.local;
+  if (local.test_data.empty()) return;
+  const std::string key = "local.test_data = \"" + local.test_data + "\": ";
+  if (!classifies(experiment))
+    throw ConfigError(key + "objective " + config.shared.objective.kind + " predicts no classes");
+  try {
+    const Dataset test =
+        load_test_set(local.test_data, local.test_labels, experiment.data,
+                      config.shared.objective.scale, table_options(config.shared.objective));
+    if (test.label.empty()) throw ConfigError("has no labels");
+  } catch (const ConfigError& error) {
+    throw ConfigError(key + error.what());
+  }
+}
+
 void require_public_classes(const Config& config, const Dataset& rows, std::uint32_t node) {
-  if (table_options(config.shared.objective).classes.empty())
+  if (!config.local.data.empty() && table_options(config.shared.objective).classes.empty())
     refuse_identifier_as_label(rows, node);
 }
 

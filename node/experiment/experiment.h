@@ -1,5 +1,6 @@
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -39,11 +40,16 @@ struct Experiment {
   void* program = nullptr;                           // of ProgramRequest
   bool simulated = false;                            // one process runs all nodes
   bool by_rows = false;                              // each node gets its own rows of the data
-  Dataset data;                                      // all rows, scaled
-  std::vector<std::vector<std::uint64_t>> rows;      // of each node, ascending
-  std::shared_ptr<const ClassPresence> classes;      // null: no classifier with an intercept
-  std::vector<double> samples;                       // number of rows of each node; 1 without data
-  std::vector<double> weights;                       // weight of each f_i in the global objective
+  bool has_own_files = false;                        // Reading::own in node_rows.h
+  Dataset data;  // all rows, scaled; or those of one node, which PooledRows scales
+  // If `data` is one share of a common file: all rows without their values; and once the scaling is
+  // known, any of them with their values.
+  std::optional<Dataset> outline;
+  std::function<Dataset(std::span<const std::uint64_t>)> rows_at;
+  std::vector<std::vector<std::uint64_t>> rows;  // of each node, ascending
+  std::shared_ptr<const ClassPresence> classes;  // null: no classifier with an intercept
+  std::vector<double> samples;                   // number of rows of each node; 1 without data
+  std::vector<double> weights;                   // weight of each f_i in the global objective
   Study study;
   std::optional<Model> start;             // the model of shared.objective.start
   std::shared_ptr<PrivacyLedger> ledger;  // of a live node with privacy; else null
@@ -51,8 +57,8 @@ struct Experiment {
   std::uint32_t nodes() const { return graph.nodes(); }
 };
 
-// self    the node of this process. With local.data it reads only its own rows, and OwnRows scales
-//         them later. Nothing: one process for all nodes, which reads the files of all.
+// self    the node of this process. It may read only its own rows (node_rows.h), and PooledRows
+//         scales them later. Nothing: one process for all nodes, which reads the files of all.
 // Errors  ConfigError for graph, data, partition or store; SettingsError for settings that cannot
 //         run on this graph; both give the key. RunError without enough memory.
 Experiment make_experiment(const Config& config, std::optional<std::uint32_t> self = {},
@@ -67,6 +73,12 @@ bool misses_data_of(const Config& config, std::uint32_t node);
 
 // Scales the columns of an experiment and adds an intercept, as the settings say.
 void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics);
+// The same for further rows of a common file.
+void scale_like(const Config& config, const Experiment& experiment, const Statistics& statistics,
+                Dataset& rows);
+
+// Reads the test data before the run, so that a mistake is not reported after it.
+void require_test_data(const Config& config, const Experiment& experiment);
 
 // Errors  ConfigError: the labels of this host look like identifiers, and must not leave it.
 void require_public_classes(const Config& config, const Dataset& rows, std::uint32_t node);

@@ -1,16 +1,22 @@
 #pragma once
 
 #include <cstdint>
+#include <exception>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
-#include "node/data/schema.h"
-#include "node/experiment/experiment.h"
+#include "node/experiment/agreement.h"
+#include "node/experiment/pooled_rows.h"
 #include "node/transport/curve.h"
+
+namespace starling::files {
+class Checkpoints;
+}
 
 namespace starling::experiment {
 
@@ -19,20 +25,19 @@ struct UnreadableStatement {
   std::uint32_t node = 0;
 };
 
-// The rows of one host, which no other host sees (local.data).
+// The rows of one host, which no other host reads: local.data, or its parts of a common data set.
 //
 // Before the first view, all hosts agree on columns, classes and scaling. Each host gives a
 // statement to all others: first the heading of its file. Only if all headings fit, it adds classes
-// and levels, and then sums over its rows. Every host
-// derives the same scaling from the same statements. With keys, random masks hide the sums of a
-// single host, and cancel in the total.
+// and levels. Then the hosts add up their columns in a round, and each derives the same scaling
+// from the totals. With keys, random masks hide the sums of a single host, and cancel in the total.
 //
-//   headings -> profiles: classes, levels, exponents -> sums -> mean and deviation -> facts -> f_i
+//   headings -> profiles: classes, levels -> ColumnRound: mean and deviation -> facts -> f_i
 //
 // The facts are what every reader of the result should know about a site (study.h).
 //
 // Once a run has started, its agreement is fixed. A host that joins later uses it.
-class OwnRows {
+class OwnRows final : public PooledRows {
  public:
   // experiment  of this node, with the rows as in the file; objective() scales them
   // keys        of this node; nothing: the sums are not masked
@@ -42,39 +47,60 @@ class OwnRows {
           const std::optional<KeyBook>& keys, const std::string& instance,
           std::function<void(const std::string&)> warn = {});
 
+  bool is_private() const { return !config_.local.data.empty(); }
   const std::string& statement() const { return statement_; }
-  std::uint64_t revision() const { return revision_; }  // grows when the statement changes
+  std::uint64_t revision() const { return revision_; }      // grows when the statement changes
+  std::uint64_t num_totals() const { return num_totals_; }  // that it has taken
   // Takes the statements of all members by rank, and the agreement of the run; texts that this node
-  // does not know yet are empty. Returns whether the members agree.
+  // does not know yet are empty. Returns whether the members agree. If not, round() may have work.
   //
   // Errors  ConfigError that names the column or class, and the hosts that differ;
   //         UnreadableStatement.
   bool update(std::span<const NodeId> members, std::span<const std::string> statements,
               const std::string& agreement);
 
+  std::optional<Lacked> lacks(const std::string& agreement) override;
+  ColumnRound* round() override { return round_ ? &*round_ : nullptr; }
+  bool take(ColumnTotals totals) override;
+  std::vector<ColumnTotals> totals() const override;
+  LocalObjective& local() override;
+
   // Requires  update() has returned true.
   const std::string& agreement() const { return agreement_; }
   std::uint64_t agreement_id() const;                 // a hash, above every step
   std::uint64_t scaling() const { return scaling_; }  // a hash of everything that members share
-  // f_i over the scaled rows; valid until update() changes the scaling.
-  LocalObjective& local();
-  Objective& objective() { return *local().objective; }
   // Which members have which classes; null: no classifier with an intercept.
   const ClassPresence* classes() const { return classes_.get(); }
   // The run has begun: the scaling never changes, and the rows as in the file are no longer needed.
   void begin();
 
+  // --- checkpoints keep the agreement to which their models refer
+  std::string read_agreement(const Checkpoints& disk);  // returns its text; empty: there is none
+  bool fits(const Checkpoints& disk) const;
+  void store_agreement(Checkpoints& disk) const;
+
  private:
-  struct Statement;
-  static Statement parse(const std::string& text, std::uint32_t node);
-  void check_headings(std::span<const NodeId> members, std::span<const Statement> all,
-                      bool joins) const;
-  bool agree(std::span<const NodeId> members, std::vector<Statement>& all);
-  void add_sums(std::span<const NodeId> members, std::span<const Statement> all,
-                const data::Profile& schema, const std::string& profiles);
-  bool share_facts(std::span<const NodeId> members, std::vector<Statement>& all);
-  static Statistics statistics_in(const Statement& agreed);
+  struct Statement {
+    std::string text;
+    Profile profile;
+    std::string profile_text, public_key;
+    bool withholds = false;  // its classes, which look like identifiers
+    std::optional<SiteFacts> facts;
+  };
+  using Statements = std::span<const Statement* const>;  // by rank
+  const Statement& parsed(const std::string& text, NodeId node);
+  const std::optional<Agreement>& announced(const std::string& agreement);
+  void check_headings(std::span<const NodeId> members, Statements all, bool joins);
+  bool stop_round();
+  bool agree(std::span<const NodeId> members, Statements all);
+  void begin_round(std::span<const NodeId> members, Statements all, const std::string& profiles);
+  std::function<void(Words&)> masks(std::span<const NodeId> members, Statements all,
+                                    const std::string& profiles) const;
+  bool share_facts(std::span<const NodeId> members, Statements all);
   bool adopt(const std::string& agreement);
+  void use(Agreement agreed, ColumnTotals totals);
+  bool are_totals_of(const Agreement& agreed, const ColumnTotals& totals) const;
+  Dataset conformed(const Profile& schema);
 
   const Config& config_;
   Experiment& experiment_;
@@ -82,13 +108,26 @@ class OwnRows {
   const std::optional<KeyBook> keys_;
   const std::function<void(const std::string&)> warn_;
   std::string profile_;  // the statement that follows the heading; empty: it has been given
-  Dataset raw_;          // until the run begins
+  Dataset raw_;          // without rows once the run begins, or large ones are scaled
+  const Profile profile_as_read_;
+  std::exception_ptr private_classes_;  // null: the classes may leave this host
   bool begun_ = false;
-  std::string statement_, agreement_;
-  std::uint64_t round_ = 0;               // identifies the profiles behind the sums
+  std::string statement_;
+  std::map<NodeId, Statement> parsed_;
+
+  Agreement proposed_;                // by the latest round, without its digest
+  std::optional<ColumnRound> round_;  // until it has its totals, or this node those of the run
+  std::pair<std::string, std::optional<Agreement>> announced_;  // of the run, with its text
+  ColumnTotals of_run_;                                         // from a neighbor, or from the disk
+  std::optional<std::string> on_disk_;  // the text of the agreement there at the start
+
+  Agreement agreed_;  // in use
+  std::string agreement_;
+  ColumnTotals totals_;
+  std::uint64_t portrayed_ = 0;           // the round behind the own portrait
   std::uint64_t examined_ = 0;            // the agreement behind the own facts
   std::vector<std::string> differences_;  // notes about this site against the others
-  std::uint64_t scaling_ = 0, revision_ = 1;
+  std::uint64_t scaling_ = 0, revision_ = 1, num_totals_ = 0;
   std::unique_ptr<LocalObjective> local_;
   std::unique_ptr<const ClassPresence> classes_;
 };

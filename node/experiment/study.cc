@@ -54,6 +54,7 @@ SiteFacts examine_site(const Config& config, const Study& study, const Dataset& 
   if (const auto own = std::ranges::find(config.nodes, node, &NodeAddress::id);
       facts.name.empty() && own != config.nodes.end())
     facts.name = own->name;
+  if (config.local.data.empty()) return SiteFacts::of_json(facts.json());  // parts may differ
   std::vector<Profile> others(profiles.begin(), profiles.end());
   others.erase(others.begin() + static_cast<std::ptrdiff_t>(rank));
   const SiteView site{node,

@@ -1,4 +1,5 @@
 #include "node/participant/connectivity_check.h"
+#include "node/experiment/common_rows.h"
 
 #include <algorithm>
 #include <cstdio>
@@ -241,9 +242,13 @@ std::string describe(const ProbeResult& result) {
 }
 
 int check_node(const Config& config, std::uint32_t id) {
-  const Experiment experiment = make_experiment(config, id);
-  if (config.local.data.empty()) make_objective(config, experiment, id);
-  if (!config.local.data.empty()) require_public_classes(config, experiment.data, id);
+  Experiment experiment = make_experiment(config, id);
+  if (experiment.has_own_files)
+    require_public_classes(config, experiment.data, id);
+  else if (experiment.outline)
+    CommonRows(config, experiment, id).local();
+  else
+    make_objective(config, experiment, id);
   std::puts(describe_keys(config, id).c_str());
   std::puts("configuration OK");
   if (config.nodes.empty()) return exit_code(ExitCode::done);

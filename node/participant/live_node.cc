@@ -67,7 +67,9 @@ struct Run {
     p.log = writer(spdlog::level::info);
     p.warn = writer(spdlog::level::warn);
     if (options.program) p.on_long_wait = options.program->on_long_wait;
-    if (!config.local.data.empty())
+    if (experiment.outline)
+      p.common_rows = std::make_shared<CommonRows>(config, experiment, p.self, p.warn);
+    if (experiment.has_own_files)
       p.own_rows = std::make_shared<OwnRows>(config, experiment, p.self, place.keys,
                                              random_instance(), p.warn);
     if (place.keys) p.mask_secret = make_key_pair().secret_key;
@@ -234,7 +236,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
           std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))), now);
     const bool unfinished = now.lost || now.status == RunStatus::failed;
     save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
-                     local ? *local : run.participation.own_rows->local(), now,
+                     local ? *local : run.participation.pooled_rows()->local(), now,
                      unfinished ? std::optional(now.reason) : std::nullopt, run.has_resumed,
                      run.participation.self, folder, log);
     if (now.lost)
@@ -272,7 +274,7 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
     const LocalObjective none;
     const LocalObjective& rows = program ? none
                                  : local ? *local
-                                         : run.participation.own_rows->local();
+                                         : run.participation.pooled_rows()->local();
     const auto write = [&]<class Real>(const Real* values) {
       save_model<Real>({values, x.size() / sizeof(Real)}, config, experiment, rows, result,
                        failure.empty() ? std::nullopt : std::optional(failure), run.has_resumed,
@@ -352,9 +354,9 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
   if (config.shared.privacy.on())
     experiment.ledger =
         std::make_shared<PrivacyLedger>(config.shared, experiment.rows[options.id].size());
-  std::unique_ptr<LocalObjective> local;  // null: OwnRows makes it when all nodes agree on the data
+  std::unique_ptr<LocalObjective> local;  // null: PooledRows makes it when it has the scaling
   const bool in_place = program && program->run;
-  if (config.local.data.empty() && !in_place) {
+  if (!experiment.has_own_files && !experiment.outline && !in_place) {
     local = make_objective(config, experiment, options.id);
     release_rows(config, experiment);
   }

@@ -35,6 +35,8 @@ void NodeLife::join() {
     if (!mixes_in_place()) local.model = grown->model;
     if (!mixes_in_place() && grown->agreement.complete())
       state_.merge_statement(member_.num_ids, grown->agreement.revision, grown->agreement.text());
+    if (PooledRows* const rows = options_.pooled_rows(); rows && grown->totals)
+      rows->take(grown->totals);
   }
   if (local.has_model) network_.set_has_model();
   network_.start();

@@ -112,9 +112,9 @@ SampleCount count_samples(const Config& config, const Experiment& experiment,
     const bool used = adopted || std::binary_search(members.begin(), members.end(), i);
     if (!used && !misses_data_of(config, i)) continue;
     const auto expected =
-        static_cast<std::uint64_t>(config.local.data.empty() ? experiment.samples[i] : 0);
+        static_cast<std::uint64_t>(experiment.has_own_files ? 0 : experiment.samples[i]);
     const auto samples = std::max(state.samples(i), expected);
-    unknown |= samples == 0 && !config.local.data.empty();
+    unknown |= samples == 0 && experiment.has_own_files;
     count.configured += samples;
     if (used) count.used += samples;
     if (!used) count.missing_nodes.push_back(i);

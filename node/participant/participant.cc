@@ -36,8 +36,8 @@ double Participant<Real>::elapsed() const {
 
 template <class Real>
 Objective& Participant<Real>::objective_in(const View& view) {
-  if (options_.own_rows) return options_.own_rows->objective();
-  return options_.adoption ? options_.adoption->objective(view.members, view.paces) : *own_;
+  Objective& own = own_ ? *own_ : options_.pooled_rows()->objective();
+  return options_.adoption ? options_.adoption->objective(view.members, view.paces) : own;
 }
 
 template <class Real>

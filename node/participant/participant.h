@@ -21,7 +21,7 @@ class Participant final : NodeLife {
  public:
   // Gets the model and the result so far, once, also before a LostError.
   using Deliver = std::function<void(Context<Real>&, const ParticipantResult&)>;
-  // own   the objective over the rows of this node; null with ParticipantOptions::own_rows
+  // own   the objective over the rows of this node; null with pooled_rows() of the options
   // step  follows the run, so that the caller knows it after an error
   Participant(const LiveCluster& parts, Objective* own, std::uint64_t& step, Deliver deliver);
   ~Participant() override;

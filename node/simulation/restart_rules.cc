@@ -106,7 +106,7 @@ void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict&
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
       const bool is_unfit =
-          !config.local.data.empty() && !end.views.empty() && is_scaled_anew(outcome, end);
+          !end.views.empty() && end.views[0].own_objective && is_scaled_anew(outcome, end);
       if (names_pairwise(config)) {
         judge_progress_kept(outcome, end, interval, is_unfit, verdict);
         continue;

@@ -1,4 +1,5 @@
 #include "node/simulation/sim_node.h"
+#include "node/experiment/node_rows.h"
 
 #include "node/cli/error.h"
 #include "node/config/in_place.h"
@@ -47,8 +48,7 @@ void SimNode::live() {
   try {
     moved_at_ = events_.now();
     NetworkOptions network_setup = network_options(config_, options_.self, options_.instance);
-    ParticipantOptions participant_setup = participant_options(config_, experiment_, options_.self);
-    if (!config_.local.data.empty()) participant_setup.own_rows = own_rows_ = read_own_rows();
+    ParticipantOptions participant_setup = options_with_rows();
     // Not secret, so that a seed repeats its frames. Masks that do not cancel fail the run.
     participant_setup.mask_secret = proof_of(options_.instance, std::to_string(options_.self));
     options_.customize(network_setup, participant_setup);
@@ -120,18 +120,29 @@ void SimNode::live() {
   if (ending_.code == SimEnding::kGrown) options_.on_growth();
 }
 
-// The node agrees with the others on the scaling of its rows, as a process does.
-std::shared_ptr<OwnRows> SimNode::read_own_rows() const {
+// A node that would hold only its own rows reads them, and gets their scaling as a process does.
+ParticipantOptions SimNode::options_with_rows() {
+  const NodeId self = options_.self;
+  if (reading_of_a_node(config_) == Reading::whole)
+    return participant_options(config_, experiment_, self);
   struct Site {
-    Site(const Config& config, NodeId self, const std::string& instance)
-        : experiment(make_experiment(config, self)),
-          rows(config, experiment, self, std::nullopt, instance) {}
     Experiment experiment;
-    OwnRows rows;
+    std::optional<OwnRows> own;
+    std::optional<CommonRows> common;
   };
-  const auto site = std::make_shared<Site>(config_, options_.self, options_.instance);
-  site->experiment.simulated = true;
-  return {site, &site->rows};
+  const auto site = std::make_shared<Site>();
+  Experiment& read = site->experiment = make_experiment(config_, self);
+  read.simulated = true;
+  if (read.outline) {
+    ParticipantOptions setup = participant_options(config_, read, self);
+    setup.common_rows = common_rows_ = {site, &site->common.emplace(config_, read, self)};
+    setup.schedule = experiment_.schedule;
+    return setup;
+  }
+  ParticipantOptions setup = participant_options(config_, experiment_, self);
+  setup.own_rows =
+      own_rows_ = {site, &site->own.emplace(config_, read, self, std::nullopt, options_.instance)};
+  return setup;
 }
 
 double SimNode::seconds_since_start() const {
@@ -191,7 +202,7 @@ void SimNode::take_part(const LiveCluster& cluster, std::uint64_t& step) {
         ending_.states[name].assign(value.data(), value.data() + value.size());
     ending_.mixes = std::move(context.recorder().records());
   };
-  Objective* const own = config_.local.data.empty() ? objective_ : nullptr;
+  Objective* const own = own_rows_ || common_rows_ ? nullptr : objective_;
   ending_.result = Participant<Real>(cluster, own, step, deliver).run();
 }
 
@@ -200,7 +211,7 @@ void SimNode::mix_in_place(LiveCluster cluster) {
     ending_.model.assign(x.begin(), x.end());
   };
   if (objective_) {
-    Objective* const own = config_.local.data.empty() ? objective_ : nullptr;
+    Objective* const own = own_rows_ || common_rows_ ? nullptr : objective_;
     ending_.result = run_pairwise_algorithm(cluster, config_, own);
     return;
   }

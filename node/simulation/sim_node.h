@@ -148,7 +148,7 @@ class SimNode {
   void note_start(const ParticipantOptions& setup);
   void write_log(const std::string& text);
   void begins(const ViewStart& view);
-  std::shared_ptr<OwnRows> read_own_rows() const;
+  ParticipantOptions options_with_rows();
   double seconds_since_start() const;
   template <class Real>
   void take_part(const LiveCluster& cluster, std::uint64_t& step);
@@ -167,7 +167,8 @@ class SimNode {
   Fiber fiber_;
   SimTransport transport_;
   SimEnding ending_;
-  std::shared_ptr<OwnRows> own_rows_;  // null: all nodes read the same data
+  std::shared_ptr<OwnRows> own_rows_;        // null: all nodes read the same data
+  std::shared_ptr<CommonRows> common_rows_;  // null: this node holds all of those
   bool silent_ = false, in_view_ = false;
   EndRequest request_ = EndRequest::none;
   std::uint64_t step_ = 0, bytes_sent_ = 0;

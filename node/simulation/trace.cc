@@ -65,9 +65,9 @@ std::pair<std::uint64_t, std::uint32_t> stream_of(const FrameHeader& header) {
 }  // namespace
 
 FrameCounter::Counts& FrameCounter::Counts::operator+=(const Counts& other) {
-  for (const auto count :
-       {&Counts::data, &Counts::resent, &Counts::early, &Counts::late, &Counts::resumed,
-        &Counts::fresh, &Counts::guests, &Counts::done_again, &Counts::parts, &Counts::over_credit})
+  for (const auto count : {&Counts::data, &Counts::resent, &Counts::early, &Counts::late,
+                           &Counts::resumed, &Counts::fresh, &Counts::guests, &Counts::done_again,
+                           &Counts::parts, &Counts::over_credit, &Counts::column_bytes})
     this->*count += other.*count;
   return *this;
 }
@@ -77,6 +77,7 @@ void FrameCounter::sent(NodeId from, NodeId to, std::span<const std::byte> head)
   if (!header) return;
   if (header->type == FrameType::DONE && ++done_[{from, to}] > 1) ++counts_.done_again;
   if (header->type == FrameType::PART) ++counts_.parts;
+  if (header->type == FrameType::COLUMNS) counts_.column_bytes += header->payload_bytes;
   if (header->type != FrameType::DATA) return;
   ++counts_.data;
   Stream& stream = streams_[from][to][stream_of(*header)];

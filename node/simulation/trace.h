@@ -68,6 +68,7 @@ class FrameCounter {
     std::uint64_t early = 0, late = 0;  // of a view that the receiver has not begun, or has left
     std::uint64_t resumed = 0, fresh = 0, guests = 0;  // sessions
     std::uint64_t done_again = 0, parts = 0, over_credit = 0;
+    std::uint64_t column_bytes = 0;  // in the bodies of COLUMNS
     Counts& operator+=(const Counts& other);
   };
   const Counts& counts() const { return counts_; }

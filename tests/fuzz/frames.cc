@@ -87,6 +87,8 @@ void run_messages(Bytes input) {
       return check_body(bytes, decode_ask);
     case 't':
       return check_body(bytes, decode_part);
+    case 'c':
+      return check_body(bytes, decode_columns);
     case 'p':
       return check_body(bytes, decode_probe);
     case 'v':

@@ -59,6 +59,7 @@ SEEDS = {
     "messages/piggyback_without_table": b"\x00\x00" + piggyback(0),
     "messages/piggyback_with_table": b"\x03\x03" + piggyback(3),
     "messages/ask": b"a" + struct.pack("<Q", 4096),
+    "messages/columns": b"c" + struct.pack("<3Q", 7, 1, 4) + doubles(1, 2),
     "messages/part": b"t" + struct.pack("<3Q", 7, 8, 24) + doubles(1, 2),
     "idx/images": struct.pack(">HBBIII", 0, 8, 3, 2, 2, 3) + bytes(range(12)),
     "idx/labels": struct.pack(">HBBI", 0, 8, 1, 4) + bytes((3, 1, 2, 0)),

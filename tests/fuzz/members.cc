@@ -49,8 +49,10 @@ void check_own_rows(Bytes input, bool is_agreement) {
     const auto keys = is_agreement ? std::nullopt : std::optional(KeyBook{own_keys(), {}});
     OwnRows host(site.config, experiment, 0, keys, "fuzz");
     const std::vector<std::string> statements{"", is_agreement ? host.statement() : text};
+    const StoredAgreement agreed = is_agreement ? of_stored_form(text) : StoredAgreement();
+    if (agreed.totals) host.take(agreed.totals);
     try {
-      if (host.update(members, statements, is_agreement ? text : "") &&
+      if (host.update(members, statements, agreed.text) &&
           host.objective().rows() != site.experiment.data.rows())
         std::abort();
     } catch (const UnreadableStatement& unreadable) {

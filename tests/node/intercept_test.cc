@@ -132,10 +132,10 @@ TEST(Intercept, HostsWithTheirOwnRowsGetTheBitsOfTheWholeSet) {
         const auto own = exponents_of(host);
         for (std::size_t j = 0; j < kColumns; ++j) exponents[j] = std::max(exponents[j], own[j]);
       }
-      std::vector<ColumnSums> sums(kColumns);
+      Words sums(kSumWords * kColumns);
       for (const Dataset& host : hosts) {
         const auto own = sums_of(host, exponents);
-        for (std::size_t j = 0; j < kColumns; ++j) sums[j].add(own[j]);
+        for (std::size_t k = 0; k < sums.size(); ++k) sums[k] += own[k];
       }
       const Statistics all = statistics_of(sums, exponents, kRows);
       const auto shards = partition_rows(whole, "iid", 3, 1);

@@ -55,15 +55,31 @@ TEST(Statistics, HaveTheSameBitsHoweverTheRowsAreDivided) {
   std::iota(order.begin(), order.end(), std::uint64_t{0});
   std::shuffle(order.begin(), order.end(), std::mt19937_64(3));
   const auto exponents = data::exponents_of(all);
-  std::vector<data::ColumnSums> total(all.columns);
+  data::Words total(data::kSumWords * all.columns);
   for (std::size_t begin = 0, size = 1; begin < order.size(); begin += size++) {
     const auto part = std::span(order).subspan(begin, std::min(size, order.size() - begin));
     const auto sums = data::sums_of(all.subset(part), exponents);
-    for (std::size_t j = 0; j < total.size(); ++j) total[j].add(sums[j]);
+    for (std::size_t j = 0; j < total.size(); ++j) total[j] += sums[j];
   }
   const auto divided = data::statistics_of(total, exponents, all.rows());
   EXPECT_EQ(divided.mean, whole.mean);
   EXPECT_EQ(divided.deviation, whole.deviation);
+}
+
+// Each host adds the largest words that there are: all values are just below a power of two.
+TEST(Statistics, TheWordsHaveRoomForManyHostsAndRows) {
+  constexpr std::uint64_t kHosts = 1 << 14, kRows = 1 << 16;
+  const double value = -std::nextafter(1.0, 0.0);
+  Dataset rows;
+  rows.columns = 1;
+  for (std::uint64_t row = 0; row <= kRows; ++row) rows.row_begin.push_back(row);
+  for (std::uint64_t row = 0; row < kRows; ++row) rows.value.push_back(row % 4 ? value : -value);
+  const auto exponents = data::exponents_of(rows);
+  data::Words total = data::sums_of(rows, exponents);
+  for (std::uint64_t& word : total) word *= kHosts;
+  const auto all = data::statistics_of(total, exponents, kHosts * kRows);
+  EXPECT_DOUBLE_EQ(all.mean[0], value / 2);
+  EXPECT_DOUBLE_EQ(all.deviation[0], std::sqrt(0.75));
 }
 
 std::string complaint(const std::vector<data::Profile>& profiles) {
@@ -80,8 +96,7 @@ std::string complaint(const std::vector<data::Profile>& profiles) {
 TEST(Schema, AMismatchNamesTheColumnOrTheClassAndTheHosts) {
   const auto profile = [](std::vector<std::string> columns, std::vector<std::string> classes) {
     const std::size_t width = columns.size();
-    return data::Profile{
-        std::move(columns), width, false, std::move(classes), std::vector<std::int16_t>(width), 1};
+    return data::Profile{std::move(columns), width, false, std::move(classes), 1};
   };
   const auto good = profile({"age", "weight"}, {"no", "yes"});
   EXPECT_EQ(complaint({good, good, profile({"age", "weight"}, {"maybe"})}), "");
@@ -134,6 +149,29 @@ class Hosts {
     for (const NodeId i : members) agreed &= hosts[i]->update(members, statements, agreement);
     return agreed;
   }
+  // One phase of the round of these members.
+  void add_up(const std::vector<NodeId>& members) {
+    ColumnRound& root = *hosts[members[0]]->round();
+    Words words = root.contribution();
+    for (const NodeId i : std::span(members).subspan(1))
+      root.combine(hosts[i]->round()->contribution(), words.data());
+    words = root.conclusion(words, members);
+    const bool ends = root.adds_sums();
+    const std::uint64_t name = ColumnRound::name_of_totals(root.id());
+    for (const NodeId i : members)
+      ASSERT_TRUE(ends ? hosts[i]->take({name, words}) : hosts[i]->round()->take_exponents(words));
+  }
+  void reach_sums(const std::vector<NodeId>& members) {
+    EXPECT_FALSE(exchange(members)) << "there are only headings";
+    EXPECT_FALSE(exchange(members)) << "the totals are missing";
+    add_up(members);
+  }
+  void agree(const std::vector<NodeId>& members) {
+    reach_sums(members);
+    add_up(members);
+    EXPECT_FALSE(exchange(members)) << "the facts are missing";
+    EXPECT_TRUE(exchange(members));
+  }
 
   TemporaryFolder folder_;
   Config config;
@@ -145,10 +183,7 @@ class Hosts {
 TEST(OwnRows, GiveTheScalingOfOneSharedFile) {
   for (const bool with_keys : {false, true}) {
     Hosts three(with_keys);
-    EXPECT_FALSE(three.exchange({0, 1, 2})) << "there are only headings";
-    EXPECT_FALSE(three.exchange({0, 1, 2})) << "the sums are missing";
-    EXPECT_FALSE(three.exchange({0, 1, 2})) << "the facts are missing";
-    EXPECT_TRUE(three.exchange({0, 1, 2}));
+    three.agree({0, 1, 2});
     const Experiment together = make_experiment(three.config);
     for (NodeId i = 0; i < 3; ++i) {
       three.hosts[i]->objective();
@@ -161,20 +196,28 @@ TEST(OwnRows, GiveTheScalingOfOneSharedFile) {
 
 TEST(OwnRows, KeysHideTheSumsOfAHost) {
   Hosts open(false), masked(true);
-  for (Hosts* three : {&open, &masked, &open, &masked}) three->exchange({0, 1, 2});
-  const auto sums = [](const OwnRows& host) {
-    return host.statement().substr(host.statement().find("\"sums\""));
-  };
-  for (NodeId i = 0; i < 3; ++i) EXPECT_NE(sums(*open.hosts[i]), sums(*masked.hosts[i]));
+  for (Hosts* three : {&open, &masked}) three->reach_sums({0, 1, 2});
+  for (NodeId i = 0; i < 3; ++i) {
+    const Words plain = open.hosts[i]->round()->contribution();
+    const Words hidden = masked.hosts[i]->round()->contribution();
+    ASSERT_EQ(plain.size(), hidden.size());
+    for (std::size_t k = 0; k < plain.size(); ++k) EXPECT_NE(plain[k], hidden[k]);
+  }
 }
 
 TEST(OwnRows, AHostThatJoinsLaterUsesTheScalingOfTheRun) {
   Hosts three(true);
-  for (int round = 0; round < 3; ++round) three.exchange({0, 1});
-  ASSERT_TRUE(three.exchange({0, 1}));
+  three.agree({0, 1});
   for (const NodeId i : {0u, 1u}) three.hosts[i]->begin();
-  for (int round = 0; round < 2; ++round) three.exchange({0, 1, 2}, three.hosts[0]->agreement());
-  ASSERT_TRUE(three.exchange({0, 1, 2}, three.hosts[0]->agreement()));
+  const std::string agreement = three.hosts[0]->agreement();
+  const ColumnTotals totals = three.hosts[0]->totals().at(0);
+  EXPECT_EQ(three.hosts[2]->lacks(agreement).value().name, totals.name);
+  EXPECT_GE(three.hosts[2]->lacks(agreement).value().most_words, totals.words->size());
+  for (int round = 0; round < 3; ++round) EXPECT_FALSE(three.exchange({0, 1, 2}, agreement));
+  ASSERT_TRUE(three.hosts[2]->take(totals));
+  EXPECT_FALSE(three.hosts[2]->lacks(agreement));
+  three.exchange({0, 1, 2}, agreement);
+  ASSERT_TRUE(three.exchange({0, 1, 2}, agreement));
   three.hosts[2]->objective();
   EXPECT_EQ(three.experiments[2].data.mean, three.experiments[0].data.mean);
   EXPECT_EQ(three.hosts[2]->scaling(), three.hosts[0]->scaling());
@@ -198,14 +241,27 @@ TEST(OwnRows, RefuseAStatementWithAnUnusableKeyOrADeepValue) {
   }
 }
 
-TEST(OwnRows, IgnoreAnAgreementWithMoreSumsThanColumns) {
+TEST(OwnRows, RefuseTotalsThatAreNotThoseOfTheAgreement) {
   Hosts three(false);
-  for (int round = 0; round < 3; ++round) three.exchange({0, 1});
-  ASSERT_TRUE(three.exchange({0, 1}));
-  std::string agreement = three.hosts[0]->agreement();
-  agreement.insert(agreement.rfind('"'), 96, '0');
+  three.agree({0, 1});
+  const std::string agreement = three.hosts[0]->agreement();
+  const ColumnTotals totals = three.hosts[0]->totals().at(0);
+  for (std::size_t k = 0; k <= totals.words->size(); ++k) {
+    Words wrong = *totals.words;
+    k < wrong.size() ? void(++wrong[k]) : wrong.push_back(0);
+    ASSERT_TRUE(three.hosts[2]->lacks(agreement));
+    EXPECT_FALSE(three.hosts[2]->take({totals.name, wrong})) << "word " << k;
+  }
   three.exchange({2}, agreement);
   EXPECT_NE(three.hosts[2]->agreement(), agreement);
+}
+
+TEST(OwnRows, RefuseExponentsBelowTheirOwn) {
+  Hosts three(false);
+  for (int round = 0; round < 2; ++round) three.exchange({0, 1});
+  ColumnRound& round = *three.hosts[0]->round();
+  EXPECT_FALSE(round.take_exponents({}));
+  EXPECT_FALSE(round.take_exponents(Words(round.contribution().size())));
 }
 
 TEST(OwnRows, NoClassLeavesAHostWithAnotherLabelOrWithIdentifiers) {
@@ -220,7 +276,9 @@ TEST(OwnRows, NoClassLeavesAHostWithAnotherLabelOrWithIdentifiers) {
     for (const auto& host : three.hosts) statements.push_back(host->statement());
     for (const auto& host : three.hosts)
       EXPECT_THROW(host->update(members, statements, ""), ConfigError);
-    for (int round = 0; round < 3; ++round) three.exchange({0, 1});
+    three.exchange({0, 1});
+    three.reach_sums({0, 1});
+    three.add_up({0, 1});
     EXPECT_THROW(three.hosts[2]->update(members, statements, three.hosts[0]->agreement()),
                  ConfigError)
         << "nor when it joins later";

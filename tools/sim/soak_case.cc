@@ -105,7 +105,10 @@ class CaseDraw {
                        "shared.objective.dimension=20"};
     else
       case_.problem = {
-          choice < 0.8 ? "shared.objective.data=" + data.table() : "local.data=" + data.sites(),
+          choice < 0.6    ? "shared.objective.data=" + data.table()
+          : choice < 0.75 ? "shared.objective.data=" + data.large_table()
+          : choice < 0.8  ? "shared.objective.data=" + data.parts()
+                          : "local.data=" + data.sites(),
           "shared.objective.kind=" + one_of({"logistic", "logistic", "least_squares", "softmax"}),
           "shared.objective.features=13", "shared.objective.l2=0.5",
           "shared.objective.intercept=" + one_of({"false", "false", "true"})};

@@ -5,6 +5,7 @@
 #include <sstream>
 
 #include "node/cli/error.h"
+#include "node/experiment/node_rows.h"
 #include "node/files/file.h"
 
 namespace starling::tools {
@@ -28,6 +29,10 @@ SoakData::SoakData() : table_(example_table()) {
   std::string folder = std::filesystem::temp_directory_path() / "starling-soak-XXXXXX";
   if (mkdtemp(folder.data()) == nullptr) throw_write_error(folder, errno);
   folder_ = folder;
+  const std::string comment = "#" + std::string(1 << 16, '-') + "\n";
+  std::string large = rows.str();
+  while (large.size() < kLargeFileBytes) large += comment;
+  write_file_atomically(large_table(), large);
   for (std::uint32_t site = 0; site < kSites; ++site) {
     const std::uint32_t count = 20 + 12 * (site % 3);  // unequal, so that the weights matter
     std::string part;

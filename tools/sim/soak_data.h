@@ -21,9 +21,12 @@ class SoakData {
   SoakData& operator=(const SoakData&) = delete;
 
   const std::string& table() const { return table_; }
+  // The same rows, with so many comments that each node reads only its share.
+  std::string large_table() const { return folder_ / "large.libsvm"; }
+  std::string parts() const { return folder_ / "site-*.libsvm"; }
   std::string sites() const { return folder_ / "site-{id}.libsvm"; }  // for local.data
   // Leaves the folder behind if this command reads from it.
-  void keep_for(const std::string& command) { kept_ |= command.find(sites()) != std::string::npos; }
+  void keep_for(const std::string& command) { kept_ |= command.find(folder_) != std::string::npos; }
 
  private:
   std::string table_;

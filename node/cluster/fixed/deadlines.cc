@@ -109,7 +109,9 @@ void Deadlines::check_start_limit(const View& view) {
   if (waited > limit / 2 && !ModelFetch::donors(member_.network).empty() &&
       (stall == 0 || member_.seconds_since(member_.wait.began_at) <= stall))
     return void(member_.wait.since = member_.now());
-  if (waited <= limit) return;
+  // The members may be adding up their columns.
+  const double idle = options_.pooled_rows() ? member_.idle_seconds(member_.wait.since) : waited;
+  if ((member_.has_all(view) ? idle : waited) <= limit) return;
   const bool large = !quorum_.needs_all_nodes() && quorum_.is_large_enough(view);
   const bool smaller = options_.settings.membership.min_nodes > 0 ||
                        !member_.local.snapshots.empty() || state_.start_overdue();
@@ -117,7 +119,7 @@ void Deadlines::check_start_limit(const View& view) {
   if (large && !smaller && waited <= limit + options_.grace_s) return;
   // A missing node may have been the only path between the others. They need repair edges.
   const bool repairing = waited <= limit + (member_.num_ids + 2) * options_.grace_s;
-  const bool too_late = !large || waited > 2 * limit;
+  const bool too_late = !large || idle > 2 * limit;
   if (!smaller || (too_late && !repairing)) give_up_start(view, large && !smaller);
   wait_.starts_late = true;
   if (state_.merge_start_overdue(true)) member_.network.broadcast_state();

@@ -77,6 +77,7 @@ void LaterBook::follow() {
     growth.has_model = member_.has_run;
     growth.step = member_.step;
     growth.agreement = state_.statement(member_.num_ids);
+    if (const PooledRows* const rows = options_.pooled_rows()) growth.totals = rows->totals().at(0);
   }
   member_.exit = std::move(growth);
 }

@@ -19,7 +19,7 @@ void PrivateRows::publish_statement() {
 }
 
 bool PrivateRows::agree(Lock& lock, const View& view) {
-  const std::pair now{state_.version(), view.id};
+  const std::tuple now{state_.version(), view.id, rows_->num_totals()};
   if (std::exchange(seen_, now) == now) return has_agreed_;
   const auto text_of = [&](NodeId i) {
     return state_.statement(i).complete() ? state_.statement(i).text() : std::string();
@@ -48,7 +48,7 @@ double PrivateRows::limit_s(const View& view) const {
 
 // A node that never came has had its start_limit.
 bool PrivateRows::holds_result() {
-  if (!rows_ || member_.masks_sums() || options_.is_asked_to_end() ||
+  if (!is_private_ || member_.masks_sums() || options_.is_asked_to_end() ||
       !member_.network.farewell.endings().empty())
     return false;
   std::vector<NodeId> lost = member_.missing_in(member_.view);
@@ -81,12 +81,12 @@ bool PrivateRows::awaits_slower_dialers(const View& view, std::span<const Prepar
 
 // Of the latest masked sums that this process knows; empty: there are none.
 std::span<const NodeId> PrivateRows::members_of_sums() const {
-  if (!rows_ || !member_.masks_sums()) return {};
+  if (!is_private_ || !member_.masks_sums()) return {};
   return !member_.has_begun() && options_.grown ? options_.grown->members : member_.view.members;
 }
 
 bool PrivateRows::holds_view(const View& view, std::span<const Prepared> records) {
-  if (rows_ && awaits_slower_dialers(view, records)) return true;
+  if (is_private_ && awaits_slower_dialers(view, records)) return true;
   std::vector<NodeId> lost;
   std::ranges::set_intersection(members_of_sums(), member_.missing_in(view),
                                 std::back_inserter(lost));
@@ -108,7 +108,7 @@ bool PrivateRows::holds_view(const View& view, std::span<const Prepared> records
 void PrivateRows::begin_view(const View& view, std::uint64_t step) {
   reported_lost_.clear();
   converged_at_.reset();
-  const bool restarts = rows_ && member_.masks_sums() && !member_.local.has_model && step > 0;
+  const bool restarts = is_private_ && member_.masks_sums() && !member_.local.has_model && step > 0;
   const std::span<const NodeId> before = restarts ? state_.listed() : members_of_sums();
   std::vector<NodeId> lost, joined;
   std::ranges::set_difference(before, view.members, std::back_inserter(lost));

@@ -86,7 +86,7 @@ Membership::State Membership::step_outside(Attempt& attempt) {
   if (!member_.exit) member_.workload.while_waiting(attempt.lock, !kind_.lacks_nodes(view));
   if (member_.exit) return State::done;
   adopt_switch();
-  attempt.is_fetching = models_.fetch_as_guest();
+  attempt.is_fetching = columns_.fetch_totals() || models_.fetch_as_guest();
   models_.offer_best(kind_.gives_model());
   models_.send_parts();
   kind_.connect(view);
@@ -126,7 +126,7 @@ Membership::State Membership::step_gathering(Attempt& attempt) {
       !members_leave_ &&
       std::ranges::all_of(view.graph.neighbors(view.rank(member_.self)), has_session) &&
       !member_.samples_of(view).empty() && (attempt.was_allowed || kind_.may_prepare(view)) &&
-      (!member_.options.own_rows || kind_.agree_on_data(attempt.lock, view));
+      has_scaling(attempt);
   // The agreement on the data works without the lock, so the view may be outdated by now.
   return is_ready && generation_ == state_.generation() ? State::preparing : State::gathering;
 }
@@ -192,6 +192,17 @@ Membership::State Membership::step_running(const MayHaveEnded& may_have_ended) {
 
 // --- what the steps share
 
+bool Membership::has_scaling(Attempt& attempt) {
+  const ParticipantOptions& options = member_.options;
+  const auto is_known = [&] {
+    return options.own_rows ? kind_.agree_on_data(attempt.lock, attempt.view)
+                            : !options.common_rows || !options.common_rows->round();
+  };
+  const bool has = is_known() || (columns_.advance(attempt.lock, attempt.view) && is_known());
+  columns_.offer_totals();
+  return has;
+}
+
 // The scaling of the newest checkpoint wins, and that of a run that has begun wins over all
 // (OwnRows::agreement_id).
 void Membership::begin_wait() {
@@ -210,7 +221,8 @@ void Membership::begin_wait() {
   if (const Checkpoints* const disk = options.checkpoints.get();
       !local.has_model && options.own_rows && disk && !disk->held().empty() &&
       !disk->agreement().empty())
-    state_.merge_statement(member_.num_ids, disk->held().back().step, disk->agreement());
+    state_.merge_statement(member_.num_ids, disk->held().back().step,
+                           options.own_rows->read_agreement(*disk));
   network_.broadcast_state();
 }
 

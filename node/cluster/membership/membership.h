@@ -1,5 +1,6 @@
 #pragma once
 
+#include "node/cluster/membership/column_pooling.h"
 #include "node/cluster/membership/losses.h"
 #include "node/cluster/membership/model_sharing.h"
 #include "node/cluster/membership/records.h"
@@ -73,6 +74,7 @@ class Membership {
   State step_sharing(Attempt& attempt);
   State step_running(const MayHaveEnded& may_have_ended);
 
+  bool has_scaling(Attempt& attempt);
   void begin_wait();
   void take_update();
   void adopt_switch();
@@ -84,6 +86,7 @@ class Membership {
   ClusterState& state_ = member_.state;
   Network& network_ = member_.network;
   Records records_{member_, kind_};
+  ColumnPooling columns_{member_};
   ModelSharing models_{member_};
   Losses losses_{member_};
   Switching switching_{member_};

@@ -13,6 +13,7 @@
 #include "node/cluster/network/options.h"
 #include "node/cluster/network_driver.h"
 #include "node/experiment/adoption.h"
+#include "node/experiment/common_rows.h"
 #include "node/experiment/own_rows.h"
 #include "node/files/checkpoints.h"
 #include "topology/schedule.h"
@@ -59,6 +60,7 @@ struct Growth {
   std::uint64_t step = 0;
   std::vector<std::byte> model;
   Statement agreement;         // on the data (own_rows.h)
+  ColumnTotals totals;         // of its columns
   Instant elapsed{0};          // of the run, for stop.seconds
   std::uint64_t progress = 0;  // of an algorithm on pairwise gossip
 };
@@ -98,8 +100,12 @@ struct ParticipantOptions {
   JoinHandshake* join = nullptr;                                   // null: the cluster is fixed
   // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
   std::function<void(std::string_view)> store_events;
-  std::shared_ptr<Adoption> adoption;  // null: the run continues without data of lost nodes
-  std::shared_ptr<OwnRows> own_rows;   // null: all nodes read the same data
+  std::shared_ptr<Adoption> adoption;       // null: the run continues without data of lost nodes
+  std::shared_ptr<OwnRows> own_rows;        // null: all nodes read the same data
+  std::shared_ptr<CommonRows> common_rows;  // null: this node holds all rows of those, or see above
+  PooledRows* pooled_rows() const {
+    return own_rows ? static_cast<PooledRows*>(own_rows.get()) : common_rows.get();
+  }
   std::shared_ptr<const ClassPresence> classes;  // null: no view has to leave out a class, or see
                                                  // own_rows
   const ClassPresence* class_presence() const {

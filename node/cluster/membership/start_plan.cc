@@ -29,8 +29,7 @@ StartRule rule_for(const Member& member, std::span<const Prepared> records, bool
 }
 
 bool checkpoints_fit_the_data(const ParticipantOptions& options) {
-  const std::string& stored = options.checkpoints->agreement();
-  return !options.own_rows || stored.empty() || stored == options.own_rows->agreement();
+  return !options.own_rows || options.own_rows->fits(*options.checkpoints);
 }
 
 StartPlan::StartPlan(const Member& node, const ClusterKind& kind, const View& next,
@@ -80,7 +79,7 @@ Start StartPlan::begin(Mixing mixing, std::optional<NodeId> leader) const {
           !kept.empty())
         options.warn("the run is at step " + std::to_string(step) + ", and does not use " + kept +
                      ", which stays" + (fits ? "" : "; this run has scaled the data anew"));
-    if (options.own_rows) options.checkpoints->set_agreement(options.own_rows->agreement());
+    if (options.own_rows) options.own_rows->store_agreement(*options.checkpoints);
   }
   return {.parameters = execution::agree(member.settings, std::move(mixing), numbers),
           .step = step,

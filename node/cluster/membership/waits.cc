@@ -27,6 +27,9 @@ std::string describe_undecided(const Member& member, const View& view) {
   if (!edges.empty()) return "; no connection on edge " + edges;
   std::vector<NodeId> undecided = view.members;
   std::erase_if(undecided, [&](NodeId i) { return member.has_prepared(i, view); });
+  if (PooledRows* const rows = member.options.pooled_rows(); rows && rows->round())
+    return "; the members are adding up their columns";
+  std::erase(undecided, member.self);
   return undecided.empty() ? "" : "; no answer from " + list_of(undecided);
 }
 

@@ -115,7 +115,7 @@ void Heartbeats::on_frame(Neighbor& n, FrameType type) {
   n.detector.hear_frame(sessions_.transport.now());
   n.is_doubted = false;
   n.gauge.end_frame();
-  moved_here_ |= type == FrameType::DATA || type == FrameType::PART;
+  moved_here_ |= type == FrameType::DATA || type == FrameType::PART || type == FrameType::COLUMNS;
 }
 
 std::optional<BeatBody> Heartbeats::on_beat(Neighbor& n, const DecodedFrame& frame) {

@@ -71,6 +71,7 @@ void Network::flush() {
       send(n, FrameType::BEAT, {}, *stream);
     farewell.send(n);
   }
+  columns.send();
 }
 
 void Network::begin_view(std::uint64_t view) {
@@ -196,6 +197,9 @@ const char* Network::on_control(Neighbor& n, const DecodedFrame& frame) {
     const auto part = decode_part(frame.payload);
     if (!part) return "an unreadable PART";
     ModelFetch::on_part(*this, n, *part);
+  } else if (header.type == FrameType::COLUMNS) {
+    const auto body = decode_columns(frame.payload);
+    return body ? columns.receive(n, *body) : "an unreadable COLUMNS";
   } else if (header.type == FrameType::NEWS) {
     if (!gossip.news) count_drop("NEWS outside a job of programs");
     if (gossip.news && !gossip.news->hear(frame.payload, state.graph().nodes()))

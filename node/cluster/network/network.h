@@ -4,6 +4,7 @@
 #include <mutex>
 #include <utility>
 
+#include "node/cluster/network/column_transfer.h"
 #include "node/cluster/network/farewell.h"
 #include "node/cluster/network/handshake.h"
 #include "node/cluster/network/state_gossip.h"
@@ -42,6 +43,7 @@ class Network final : public Sessions, public TransportEvents {
   Handshake handshake{*this, heartbeats, rewiring, *roster};
   StateGossip gossip{*this, heartbeats, rewiring, *roster};
   Farewell farewell{*this, heartbeats, *roster};
+  ColumnTransfer columns{*this};
 
  private:
   void take_addresses();

@@ -39,6 +39,7 @@ bool OpenJob::agree_on_data(Lock& lock, const View&) {
   const Statement& of_run = state_.statement(member_.num_ids);
   if (!of_run.complete() && !join_.entry().founds) return false;
   const std::string agreement = of_run.complete() ? of_run.text() : "", unused;
+  if (!join_.entry().founds && options_.own_rows->lacks(agreement)) return false;
   const Unlocked unlocked(member_.driver, lock);
   return has_scaling_ = options_.own_rows->update({&member_.self, 1}, {&unused, 1}, agreement);
 }
@@ -55,7 +56,7 @@ void OpenJob::tell_of_members(Lock& lock, View view) {
   told_at_ = member_.now();
   told_id_ = std::exchange(view.id, 0);
   if (rows) rows->begin();
-  if (rows && options_.checkpoints) options_.checkpoints->set_agreement(rows->agreement());
+  if (rows && options_.checkpoints) rows->store_agreement(*options_.checkpoints);
   Mixing mixing = member_.mixing_in(view, false, MixingNeed::graph, samples);
   std::vector<NodeRecord> known{member_.pairwise_record(view, mixing)};
   if (member_.settings.synchrony.pairwise()) {

@@ -1,0 +1,136 @@
+#include "node/experiment/node_rows.h"
+
+#include "consensus/execution/requirements.h"
+#include "node/cli/data_parts.h"
+#include "node/cli/error.h"
+#include "node/config/open_job.h"
+#include "node/data/disclosure.h"
+#include "node/experiment/objective_library.h"
+
+namespace starling::experiment {
+
+namespace {
+
+DataFiles common_files(const Config& config) {
+  return files_of(config.shared.objective.data, config.shared.objective.labels);
+}
+
+LabelKind kind_of_labels(const Experiment& experiment) {
+  return classifies(experiment) ? LabelKind::classes : LabelKind::values;
+}
+
+TableOptions options_for_rows(const Config& config) {
+  const ObjectiveSettings& objective = config.shared.objective;
+  TableOptions options = table_options(objective);
+  // Stored runs of gossip algorithms have parameters for such classes.
+  options.keeps_dropped_classes =
+      !uses_sums(config.shared) && objective.kind != "logistic" && config.local.min_level_rows == 0;
+  options.sparse_levels =
+      uses_sums(config.shared) && has_intercept(objective) && config.local.device == "cpu";
+  return options;
+}
+
+void require_usable(const Config& config, const Experiment& experiment, const Dataset& rows,
+                    const std::string& file) {
+  const ObjectiveSettings& objective = config.shared.objective;
+  if (config.shared.privacy.on() && !rows.dense() && objective.features == 0)
+    throw ConfigError(
+        "shared.objective.features is missing: with shared.privacy.noise, the largest index of a "
+        "LIBSVM file would reveal a row; set the number of columns");
+  if (config.shared.privacy.on() && rows.form.from_zero)
+    throw ConfigError(file +
+                      ": with shared.privacy.noise, an index 0 would reveal its row; write the "
+                      "file with zero_based=False");
+  for (const Variable& variable : rows.form.variables) {
+    if (variable.role != Variable::Role::category) continue;
+    const std::string column = file + ": " + rows.form.title(variable) + " is a category: ";
+    if (config.shared.privacy.on())
+      throw ConfigError(column +
+                        "with shared.privacy.noise, a rare level would reveal its row; write "
+                        "indicators into the file, or leave it out with shared.objective.ignore");
+    if (!experiment.by_rows || objective.kind == "cnn" || objective.kind == "matrix_factorization")
+      throw ConfigError(column + objective.kind +
+                        " reads only numbers; leave it out with shared.objective.ignore");
+  }
+}
+
+Dataset checked_common_rows(const Config& config, const Experiment& experiment, Dataset rows) {
+  require_usable(config, experiment, rows, config.shared.objective.data);
+  data::scale_rows(rows, config.shared.objective.scale);
+  return rows;
+}
+
+}  // namespace
+
+bool classifies(const Experiment& experiment) {
+  return experiment.objective->classifies ||
+         (!experiment.objective->vtable && counts_correct(*experiment.table));
+}
+
+bool is_large(const DataFiles& files) { return bytes_of(files) >= kLargeFileBytes; }
+
+// A node can take whole parts unless the settings choose its rows, or need those of others.
+Reading reading_of_a_node(const Config& config) {
+  const Settings& s = config.shared;
+  if (!config.local.data.empty()) return Reading::own;
+  const ObjectiveEntry& objective = *find_objective(s.objective.kind);
+  const bool by_rows = objective.data == DataUse::rows || objective.data == DataUse::rows_if_given;
+  const bool has_groups = objective.survival || !s.objective.cluster.empty();
+  if (s.objective.data.empty() || !by_rows || has_groups || is_open(config) || s.topology.nodes < 2)
+    return Reading::whole;
+  const DataFiles files = common_files(config);
+  if (files.rows.size() >= s.topology.nodes && s.objective.partition == "iid" && !moves_rows(s) &&
+      !s.mixing.robust())
+    return Reading::own;
+  return is_large(files) ? Reading::share : Reading::whole;
+}
+
+DataFiles own_files(const Config& config, std::uint32_t node) {
+  if (config.local.data.empty())
+    return dealt_to(common_files(config), node, config.shared.topology.nodes);
+  return files_of(own_data_file(config, node), with_id(config.local.labels, node));
+}
+
+Dataset read_own_rows(const Config& config, const Experiment& experiment, std::uint32_t node) {
+  const LocalSettings& local = config.local;
+  const DataFiles files = own_files(config, node);
+  TableOptions options = options_for_rows(config);
+  options.own_rows = true;
+  if (config.shared.objective.site_effects)
+    options.site = with_id(local.site.empty() ? "{id}" : local.site, node);
+  Dataset rows =
+      load_dataset(files, kind_of_labels(experiment), DataStore(local.data_store), options);
+  require_usable(config, experiment, rows, files.name);
+  const bool is_private = !local.data.empty();
+  refuse_identifiers(rows, files.name, !is_private || local.min_level_rows > 0);
+  if (is_private) {
+    require_rows(rows, files.name, local.min_rows, local.min_level_rows);
+    rows.guards_cells = local.min_level_rows != 1;
+    if (!config.shared.privacy.on())
+      note_small_cells(rows, files.name, local.min_rows == 0, local.min_level_rows == 0);
+  }
+  data::scale_rows(rows, config.shared.objective.scale);
+  return rows;
+}
+
+Dataset read_whole_file(const Config& config, const Experiment& experiment) {
+  return checked_common_rows(
+      config, experiment,
+      load_dataset(common_files(config), kind_of_labels(experiment),
+                   DataStore(config.local.data_store), options_for_rows(config)));
+}
+
+Dataset read_outline(const Config& config, const Experiment& experiment) {
+  return load_outline(common_files(config), kind_of_labels(experiment),
+                      DataStore(config.local.data_store), options_for_rows(config));
+}
+
+Dataset read_share(const Config& config, const Experiment& experiment,
+                   std::span<const std::uint64_t> rows) {
+  return checked_common_rows(config, experiment,
+                             load_share(common_files(config), kind_of_labels(experiment),
+                                        DataStore(config.local.data_store),
+                                        options_for_rows(config), *experiment.outline, rows));
+}
+
+}  // namespace starling::experiment
