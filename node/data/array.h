@@ -30,7 +30,8 @@ class Array {
   // `size` numbers that begin at `first`, inside `block`.
   Array(DataStore store, std::shared_ptr<Block> block, const T* first, std::size_t size)
       : store_(std::move(store)), block_(std::move(block)), first_(first), size_(size) {}
-  Array(const Array& other) : Array(other.slice(0, other.size_)) {}
+  // A copy that outlives its original takes over the room to grow.
+  Array(const Array& other) : Array(other.slice(0, other.size_)) { capacity_ = other.capacity_; }
   Array(Array&& other) noexcept { swap(other); }
   Array& operator=(Array other) noexcept {
     swap(other);
@@ -117,7 +118,7 @@ class Array {
   DataStore store_;
   std::shared_ptr<Block> block_;  // null: empty
   const T* first_ = nullptr;
-  std::size_t size_ = 0, capacity_ = 0;  // capacity 0: a slice or a copy
+  std::size_t size_ = 0, capacity_ = 0;  // capacity 0: a slice
 };
 
 }  // namespace starling::data

@@ -199,7 +199,12 @@ std::vector<std::vector<std::uint64_t>> partition_rows(const Dataset& data, std:
                       std::to_string(data.rows()) + " rows, fewer than " + std::to_string(nodes) +
                       " nodes");
   Shards shards = shards_by(data, rule, nodes, seed);
-  for (auto& shard : shards) std::sort(shard.begin(), shard.end());
+  std::vector<std::uint32_t> owner(data.rows());  // sorts all shards in linear time
+  for (std::uint32_t node = 0; node < nodes; ++node) {
+    for (const std::uint64_t row : shards[node]) owner[row] = node;
+    shards[node].clear();
+  }
+  for (std::uint64_t row = 0; row < owner.size(); ++row) shards[owner[row]].push_back(row);
   return shards;
 }
 

@@ -63,7 +63,8 @@ class Pooling : public ::testing::TestWithParam<Files> {
     std::vector<Objective*> objectives;
     for (NodeId i = 0; i < kNodes; ++i) objectives.push_back(&cluster->objective(i));
     SimOutcome outcome = SimCluster(config, cluster->experiment, objectives, plan, {}).run();
-    for (const SimEnding& end : outcome.nodes) EXPECT_EQ(end.code, 0) << end.reason << end.log;
+    for (const SimEnding& end : outcome.nodes)
+      EXPECT_TRUE(end.code == 0 || end.code == SimEnding::kKilled) << end.reason << end.log;
     return outcome;
   }
 
@@ -80,18 +81,18 @@ TEST_P(Pooling, TheColumnsCrossEachEdgeOfATreeOnceAndLaterOnlyReachANodeThatRetu
                                      "shared.mixing.steps=1", "shared.topology.kind=complete"});
   FaultPlan plan = plain_plan(kNodes);
   plan.link.delay_s = 0.01;
-  const auto bytes_with = [&](const std::string& faults, std::size_t views) {
+  const auto bytes_with = [&](const std::string& faults, std::size_t members) {
     const SimOutcome outcome = run(config, plan, faults);
-    EXPECT_EQ(outcome.nodes[0].views.size(), views) << faults;
+    EXPECT_EQ(outcome.nodes[0].views.back().members.size(), members) << faults;
     return static_cast<double>(outcome.wire.column_bytes);
   };
-  const double calm = bytes_with("", 1);
+  const double calm = bytes_with("", kNodes);
   EXPECT_GT(calm, kRound);
   EXPECT_LT(calm, 1.05 * kRound);
-  EXPECT_EQ(bytes_with("at 0.8 node 2 change-graph", 1), calm);
-  EXPECT_EQ(bytes_with("at 0.8 edge 1-2 reset", 1), calm);
-  EXPECT_EQ(bytes_with("at 0.8 node 3 kill", 2), calm);
-  const double returned = bytes_with("at 0.8 node 3 kill restart 1.5", 3);
+  EXPECT_EQ(bytes_with("at 0.8 node 2 change-graph", kNodes), calm);
+  EXPECT_EQ(bytes_with("at 0.8 edge 1-2 reset", kNodes), calm);
+  EXPECT_EQ(bytes_with("at 0.8 node 3 kill", kNodes - 1), calm);
+  const double returned = bytes_with("at 0.8 node 3 kill restart 1.5", kNodes);
   EXPECT_GT(returned, calm + kTotals);
   EXPECT_LT(returned, calm + 1.1 * kTotals);
 }

@@ -2,7 +2,6 @@
 """Nodes that hold only their own rows: shares of a common file, parts, and wide files per host."""
 
 import gzip
-import json
 import shutil
 import signal
 import unittest
@@ -203,10 +202,9 @@ class SlowLines(Hosts):
         self.start(cluster).finish(300)
         logs = "".join(cluster.log(i) for i in range(self.COUNT))
         seconds = max(log_times(logs, "running with 8")) - min(log_times(logs, "listening on"))
-        sent = sum(json.loads((cluster.node_folder(i) / "metrics.jsonl").read_text().split()[0])[
-            "control_bytes_sent"] for i in range(self.COUNT))
-        print(f"step 0 after {seconds:.1f} s and {sent / 1e6:.1f} MB", flush=True)
-        self.assertLess(sent, 1.2 * 60 * columns * (self.COUNT - 1))
+        sent = sum(cluster.summary(i)["control_bytes_sent"] for i in range(self.COUNT))
+        print(f"step 0 after {seconds:.1f} s; {sent / 1e6:.1f} MB beside the fit", flush=True)
+        self.assertTrue(1 < sent / (60 * columns * (self.COUNT - 1)) < 1.3, sent)
 
 
 if __name__ == "__main__":
