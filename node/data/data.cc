@@ -74,10 +74,12 @@ bool consecutive(std::span<const std::uint64_t> rows) {
 }
 
 void refuse_columns(const Parts& parts, const TableOptions& options) {
-  if (!options.label.empty() || !options.columns.empty() || !options.ignore.empty())
+  const bool names_arrays = parts.format() == Parts::Format::archive;
+  if (!names_arrays &&
+      (!options.label.empty() || !options.columns.empty() || !options.ignore.empty()))
     parts.fail("is not a table: remove the keys label, columns and ignore");
   for (const auto& [key, absent] :
-       {std::pair("names", options.names.empty()),
+       {std::pair("ignore", options.ignore.empty()), std::pair("names", options.names.empty()),
         std::pair("missing_codes", options.missing_codes.empty()),
         std::pair("categorical", options.categorical.empty()),
         std::pair("reference", options.reference.empty()),
@@ -96,7 +98,9 @@ Dataset load_text(Parts& parts, LabelKind kind, const DataStore& store, TableOpt
   const bool one_column =
       trained ? trained->columns - trained->intercept == 1 || !trained->form.only_numbers()
               : !options.needs_label;
-  const bool table = !is_libsvm(start) || (one_column && start.find(':') == std::string_view::npos);
+  if (parts.source().has_names()) options.header = "true";
+  const bool table = parts.source().has_names() || !is_libsvm(start) ||
+                     (one_column && start.find(':') == std::string_view::npos);
   if (labels.starts_with(kLabelColumn)) options.label = labels.substr(kLabelColumn.size());
   if (!labels.empty() && !labels.starts_with(kLabelColumn))
     throw ConfigError("labels = " + double_quoted(labels) + ": " + parts.name() +
@@ -115,7 +119,7 @@ Dataset parse_parts(Parts& parts, LabelKind kind, const DataStore& store,
     return load_text(parts, numbers ? LabelKind::values : kind, store, options, trained);
   }
   if (!trained) refuse_columns(parts, options);
-  return parse_arrays(parts, store);
+  return parse_arrays(parts, options, store, trained);
 }
 
 // Only sparse rows can have more columns than their file shows.

@@ -19,14 +19,24 @@ namespace starling::data {
 namespace {
 
 constexpr std::size_t kLeastFileBytes = 64 * 1024;
+constexpr std::size_t kHugePageBytes = 2 << 20, kLeastMappedBytes = 4 * kHugePageBytes;
 
-// realloc() moves a large block by its page table and never needs twice the memory.
+// A large block is a mapping of its own. It grows by its page table, and never needs twice the
+// memory. Huge pages save most of the page faults, which can cost more than reading the file.
 class MemoryBlock final : public Block {
  public:
-  ~MemoryBlock() override { std::free(bytes_); }
+  ~MemoryBlock() override {
+    if (size_ < kLeastMappedBytes)
+      std::free(bytes_);
+    else
+      munmap(bytes_, size_);
+  }
   void* resize(std::size_t bytes) override {
+    if (bytes <= size_) return bytes_;
+    if (bytes >= kLeastMappedBytes) return map((bytes / kHugePageBytes + 1) * kHugePageBytes);
     void* const grown = std::realloc(bytes_, bytes);
     if (!grown) throw std::bad_alloc();
+    size_ = bytes;
     return bytes_ = grown;
   }
   void seal(std::size_t) override {}
@@ -34,7 +44,23 @@ class MemoryBlock final : public Block {
   bool writable() const override { return true; }
 
  private:
+  void* map(std::size_t bytes) {
+    const bool was_mapped = size_ >= kLeastMappedBytes;
+    void* const mapped = was_mapped ? mremap(bytes_, size_, bytes, MREMAP_MAYMOVE)
+                                    : mmap(nullptr, bytes, PROT_READ | PROT_WRITE,
+                                           MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (mapped == MAP_FAILED) throw std::bad_alloc();
+    madvise(mapped, bytes, MADV_HUGEPAGE);  // only a wish
+    if (!was_mapped && bytes_) {
+      std::memcpy(mapped, bytes_, size_);
+      std::free(bytes_);
+    }
+    size_ = bytes;
+    return bytes_ = mapped;
+  }
+
   void* bytes_ = nullptr;
+  std::size_t size_ = 0;
 };
 
 [[noreturn]] void refuse(const std::string& folder, const std::string& why) {

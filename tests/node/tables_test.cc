@@ -249,14 +249,14 @@ const Refused kRefused[] = {
      "\xFF\xFE"
      "a\0,\0b\0\n\0"sv,
      "looks like UTF-16", "save it as UTF-8"},
-    {"Parquet", "PAR1\x15\x04"sv, "looks like Parquet", "save the table as CSV"},
+    {"Arrow", "ARROW1\x15\x04"sv, "looks like Arrow", "save the table as CSV"},
     {"Excel",
      "PK\3\4\x14\0\6\0\x08\0\0\0\x21\0\x62\xEE\x9D\x68\x5E\1\0\0\x90\4\0\0\x13\0\x08\2"
      "[Content_Types].xml"sv,
      "looks like an Excel file", "save the table as CSV"},
     {"Npz",
      "PK\3\4\x14\0\0\0\0\0\0\0\x21\0\x62\xEE\x9D\x68\x5E\1\0\0\x90\4\0\0\x09\0\0\0arr_0.npy"sv,
-     "looks like NPZ", "numpy.save"},
+     "the NPZ archive is damaged", "cut off"},
     {"Json", "[{\"age\": 1}]", "looks like JSON", "save the table as CSV"},
 };
 

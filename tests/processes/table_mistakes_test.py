@@ -179,7 +179,8 @@ class Loading(Study):
         comments = gzip.compress(b"#" * (1 << 20) + b"\n")
         (self.folder / "large.gz").write_bytes(gzip.compress(b"1 1:50\n") + 260 * comments)
         done = self.call("predict", self.model, self.folder / "large.gz")
-        self.assertEqual(done.stderr, "reading large.gz: 256 MiB\n")
+        self.assertIn("reading large.gz: 256 MiB\n", done.stderr)
+        self.assertRegex(done.stderr, r"\A(reading large.gz: \d+ MiB\n)+\Z")  # more if it is slow
 
 
 if __name__ == "__main__":

@@ -73,7 +73,7 @@ class ColumnValues {
 void begin_table(data::Source& source) {
   constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   if (source.peek().empty()) source.fail("is empty");
-  if (data::is_npy(source.peek()) || data::is_idx(source.peek()))
+  if (data::is_npy(source.peek()) || data::is_npz(source.peek()) || data::is_idx(source.peek()))
     source.fail("is an array without names: expected a table such as CSV");
   if (const std::string format = data::foreign_format(source.peek()); !format.empty())
     source.fail(format);

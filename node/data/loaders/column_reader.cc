@@ -7,6 +7,7 @@
 #include "node/cli/error.h"
 #include "node/data/categories.h"
 #include "node/data/classes.h"
+#include "node/data/loaders/parquet.h"
 
 namespace starling::data {
 
@@ -77,6 +78,11 @@ void ColumnReader::look_at_sample() {
 void ColumnReader::refuse(std::string_view field, const std::string& why) const {
   const std::string column =
       variable_.role == Variable::Role::site ? "the site" : table_.layout.title(variable_.field);
+  if (field == kNestedField)
+    table_.records.fail(
+        column +
+        " has lists, records or bytes: write one column for each number, or set ignore = " +
+        toml_quoted(variable_.name));
   table_.records.fail(column + ": " + in_quotes(to_utf8(field)) + " " + why);
 }
 

@@ -44,7 +44,7 @@ class ColumnSource final : public Source {
  public:
   explicit ColumnSource(const ColumnTable& table)
       : Source(table.name, kBlockBytes), rows_(table.rows), columns_(table.columns) {
-    hide_progress();
+    show_progress_as("");
     for (ColumnTable::Column& column : columns_) {
       block_ += as_csv_field(column.name) + ",";
       std::size_t widest = kNumberBytes;

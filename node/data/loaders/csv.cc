@@ -101,8 +101,8 @@ class TableReader {
   std::vector<double> row_;
   std::optional<SuspiciousParts> suspicious_;
   std::vector<std::size_t> skimmed_;  // the columns to read in a row that is not complete
-  bool only_ends_ = false;            // such a row needs only its first and last field
-  bool every_line_counts_ = false;    // the outline of this share has left out no row
+  Records::Wanted wanted_ = Records::Wanted::all;  // of such a row
+  bool every_line_counts_ = false;                 // the outline of this share has left out no row
   bool has_skimmed_ = false;
   std::map<std::string, double, std::less<>> spellings_;  // of the first classes -> position
 
@@ -208,20 +208,19 @@ void TableReader::choose_skimmed() {
     return field == 0 || field + 1 == records_.width();
   };
   const RowFields& others = layout_.row_fields;
-  only_ends_ =
-      every_line_counts_ ||
-      (at_an_end(layout_.label.value_or(0)) && !others.time && !others.entry && !others.cluster &&
-       !others.trials && others.strata.empty() && std::ranges::all_of(skimmed_, [&](std::size_t j) {
-         return at_an_end(layout_.form.variables[j].field);
-       }));
+  const bool only_ends = at_an_end(layout_.label.value_or(0)) && !others.time && !others.entry &&
+                         !others.cluster && !others.trials && others.strata.empty() &&
+                         std::ranges::all_of(skimmed_, [&](std::size_t j) {
+                           return at_an_end(layout_.form.variables[j].field);
+                         });
+  using Wanted = Records::Wanted;
+  wanted_ = every_line_counts_ ? Wanted::first : only_ends ? Wanted::ends : Wanted::all;
 }
 
 // Fills row_. Returns whether its missing values allow to use the row.
 bool TableReader::read_variables(const Fields& fields, std::uint64_t line) {
   bool usable = true;
-  const auto take = [&](std::size_t j, double value) {
-    row_[j] = value;
-    if (!std::isnan(value)) return;
+  const auto note_missing = [&](std::size_t j) {
     const Variable& variable = layout_.form.variables[j];
     if (table_.trained && options_.missing == "refuse" && options_.labels)
       throw ConfigError(parts_.source().name() + ":" + std::to_string(line) + ": " +
@@ -233,13 +232,16 @@ bool TableReader::read_variables(const Fields& fields, std::uint64_t line) {
     usable &= fill_ && variable.is_term();
   };
   if (is_complete()) {
-    for (std::size_t j = 0; j < columns_.size(); ++j) take(j, columns_[j].read(fields));
+    for (std::size_t j = 0; j < columns_.size(); ++j)
+      if (std::isnan(row_[j] = columns_[j].read(fields))) note_missing(j);
     return usable;
   }
   has_skimmed_ = true;
-  for (const std::size_t j : skimmed_)
-    take(j, choice_.is_outline() && suspicious_->needs(j) ? columns_[j].read(fields)
-                                                          : columns_[j].skim(fields));
+  for (const std::size_t j : skimmed_) {
+    const bool needed = choice_.is_outline() && suspicious_->needs(j);
+    row_[j] = needed ? columns_[j].read(fields) : columns_[j].skim(fields);
+    if (std::isnan(row_[j])) note_missing(j);
+  }
   return usable;
 }
 
@@ -280,8 +282,7 @@ void TableReader::add_row(const Fields& fields, std::uint64_t line) {
   choice_.pass();
   if (choice_.outline() && !keeps) return;
   const auto find_level = [&](std::size_t j) {
-    if (!columns_[j].is_plain() && variables[j].has_levels() && !std::isnan(row_[j]))
-      row_[j] = columns_[j].level(fields);
+    if (variables[j].has_levels() && !std::isnan(row_[j])) row_[j] = columns_[j].level(fields);
   };
   if (complete)
     for (std::size_t j = 0; j < columns_.size(); ++j) find_level(j);
@@ -302,7 +303,8 @@ void TableReader::add_row(const Fields& fields, std::uint64_t line) {
 // Of a further part.
 void TableReader::read_header() {
   const std::string_view start = parts_.source().peek();
-  if (is_libsvm(start) && start.find(':') != start.npos && records_.width() > 1)
+  if (!parts_.source().has_names() && is_libsvm(start) && start.find(':') != start.npos &&
+      records_.width() > 1)
     parts_.fail_unlike("is LIBSVM", "is a table");
   records_.continue_with(parts_.source());
   Fields names;
@@ -329,8 +331,8 @@ void TableReader::read_records() {
   };
   for (std::uint64_t record = 0; !choice_.has_all(); ++record) {
     if (!choice_.is_whole() && record % kRowsPerChoice == 0) choose_skimmed();
-    if (!records_.next(fields, !options_.labels, only_ends_ && blanks == 0 && !is_complete()))
-      break;
+    const auto wanted = blanks > 0 || is_complete() ? Records::Wanted::all : wanted_;
+    if (!records_.next(fields, !options_.labels, wanted)) break;
     if (is_blank(fields)) {
       if (fields.size() == records_.width() && blanks++ == 0) first_blank = records_.line();
       continue;

@@ -10,7 +10,7 @@
 
 #include "node/data/loaders/column_source.h"
 #include "node/data/loaders/decoders.h"
-#include "node/data/loaders/loaders.h"
+#include "node/data/loaders/parquet.h"
 
 namespace starling::data {
 namespace {
@@ -57,7 +57,7 @@ class UnpackedSource final : public Source {
         decoder_(std::move(decoder)),
         format_(decoder_->name()),
         input_(kSourceBufferBytes) {
-    packed_->hide_progress();
+    packed_->show_progress_as("");
   }
 
  private:
@@ -123,6 +123,8 @@ std::unique_ptr<Source> Source::open(const std::string& file) {
   auto source = std::make_unique<FileSource>(file);
   if (auto decoder = Decoder::of(source->peek()))
     return std::make_unique<UnpackedSource>(std::move(source), std::move(decoder));
+  if (const auto size = source->seekable_size(); size && source->peek().starts_with("PAR1"))
+    return open_parquet(file, *size);
   return source;
 }
 

@@ -16,7 +16,6 @@ struct Format {
 constexpr std::string_view kSaveAsCsv = ": save the table as CSV";
 
 constexpr Format kFormats[] = {
-    {"PAR1"sv, "Parquet"},
     {"ARROW1"sv, "Arrow"},
     {"FEA1"sv, "Feather"},
     {"\xD0\xCF\x11\xE0"sv, "an old Excel file (XLS)"},
@@ -52,7 +51,6 @@ constexpr Format kCompressions[] = {{"BZh"sv, "bzip2"},
 // The name of the first file in a ZIP archive shows what the archive is.
 std::string_view kind_of_archive(std::string_view start) {
   const auto names = start.substr(std::min<std::size_t>(start.size(), 30), 200);
-  if (names.find(".npy") < 60) return "NPZ: save each array with numpy.save";
   if (names.starts_with("mimetype")) return "an OpenDocument file: save the table as CSV";
   for (const auto part : {"[Content_Types]"sv, "xl/"sv, "docProps/"sv, "_rels/"sv})
     if (names.starts_with(part)) return "an Excel file (XLSX): save the table as CSV";
@@ -67,6 +65,9 @@ bool is_utf16(std::string_view start) {
 }  // namespace
 
 std::string foreign_format(std::string_view start) {
+  if (is_npz(start) || start.starts_with("PAR1"))
+    return std::string("looks like ") + (is_npz(start) ? "NPZ" : "Parquet") +
+           ", which must be a plain file: unpack it, and use no pipe";
   if (start.starts_with("PK\3\4")) return "looks like " + std::string(kind_of_archive(start));
   if (is_utf16(start)) return "looks like UTF-16: save it as UTF-8 (in Excel: \"CSV UTF-8\")";
   for (const Format& format : kCompressions)

@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <charconv>
 #include <optional>
 
 #include "node/data/loaders/numbers.h"
@@ -26,11 +25,12 @@ std::string_view word(std::string_view& line) {
 }
 
 // Removes "index:" from the front of `text`.
-bool take_index(std::string_view& text, std::uint64_t& index) {
-  const char* const end = text.data() + text.size();
-  const auto [colon, error] = std::from_chars(text.data(), end, index);
-  if (error != std::errc() || colon == end || *colon != ':') return false;
-  text = {colon + 1, end};
+[[gnu::always_inline]] inline bool take_index(std::string_view& text, std::uint64_t& index) {
+  index = 0;
+  const std::size_t colon = append_digits(text, 0, index);
+  if (colon == 0 || colon == text.size() || text[colon] != ':') return false;
+  if (colon > kExactDigits && !number_in<std::uint64_t>(text.substr(0, colon))) return false;
+  text.remove_prefix(colon + 1);
   return true;
 }
 

@@ -6,6 +6,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "node/data/data.h"
@@ -38,7 +39,8 @@ class Source {
   virtual std::string plain_file() const { return {}; }
   // The size, if fetch() reads at offset(), wherever that is.
   virtual std::optional<std::uint64_t> seekable_size() const { return {}; }
-  void hide_progress() { progress_.reset(); }
+  virtual bool has_names() const { return false; }  // surely a table, with names in its first line
+  void show_progress_as(std::string file) { shown_name_ = std::move(file); }  // empty: not at all
 
   std::string_view peek();                           // the next bytes in the buffer, not consumed
   std::size_t read(void* target, std::size_t size);  // returns less than `size` only at the end
@@ -62,7 +64,7 @@ class Source {
   void find_line_end(std::string_view start);
 
   std::shared_ptr<ReadProgress> progress_;
-  std::string name_, long_line_;
+  std::string name_, shown_name_, long_line_;
   std::vector<char> buffer_;
   std::size_t begin_ = 0, end_ = 0;
   std::uint64_t offset_ = 0, line_ = 0, skipped_ = 0;
@@ -91,8 +93,9 @@ Dataset parse_libsvm(Parts& parts, const DataStore& store = {}, const Dataset* t
 Dataset parse_csv(Parts& parts, const TableOptions& options, LabelKind kind,
                   const DataStore& store = {}, const Dataset* trained = nullptr);
 // IDX: bytes with 2 to 4 dimensions, the first one for the rows. NPY: little-endian numbers in C or
-// Fortran order. The labels are in files of their own.
-Dataset parse_arrays(Parts& parts, const DataStore& store = {});
+// Fortran order. Their labels are in files of their own. NPZ: such arrays, or a sparse matrix.
+Dataset parse_arrays(Parts& parts, const TableOptions& options = {}, const DataStore& store = {},
+                     const Dataset* trained = nullptr);
 
 inline constexpr std::string_view kLabelColumn = "label=";  // in the place of a label file
 inline constexpr std::uint64_t kMaxColumns = 100'000'000;
@@ -108,12 +111,13 @@ std::string double_quoted(const std::vector<std::string>& names);
 std::string counted(std::uint64_t number, std::string_view what);
 // "more than N values", and a hint to use local.data_store if that helps.
 std::string too_many(const DataStore& store);
-// "looks like Parquet: ..." for a file that begins so; empty for a format that Starling reads.
+// "looks like HDF5: ..." for a file that begins so; empty for a format that Starling reads.
 std::string foreign_format(std::string_view start);
 // LIBSVM has "index:value" behind the label, or only labels. Any other text is a table.
 bool is_libsvm(std::string_view start);
 bool is_idx(std::string_view start);
 bool is_npy(std::string_view start);
+bool is_npz(std::string_view start);
 
 // As load_dataset(). `trained` as for parse_csv(); the labels are then classes of `trained`.
 Dataset load_rows(const std::string& file, const std::string& labels, LabelKind kind,

@@ -131,10 +131,10 @@ NpyHeader read_header(Source& source) {
 
 bool is_npy(std::string_view start) { return start.starts_with("\x93NUMPY"); }
 
-StoredArray npy_header(Source& source) {
+StoredArray npy_header(Source& source, bool any_type) {
   const NpyHeader header = read_header(source);
   const NumberType* const type = NumberType::of(header.descr);
-  if (!type)
+  if (!type && !any_type)
     source.fail("NPY of type " + in_quotes(header.descr) +
                 ": expected little-endian float64, float32, float16, integers or booleans; convert "
                 "it with astype(float)");

@@ -17,6 +17,7 @@ Parts::Format begin_part(Source& source) {
   const std::string_view start = source.peek();
   if (start.empty()) source.fail("is empty");
   if (is_npy(start) || is_idx(start)) return Parts::Format::array;
+  if (is_npz(start) && source.seekable_size()) return Parts::Format::archive;
   if (const auto format = foreign_format(start); !format.empty()) source.fail(format);
   if (start.starts_with(kByteOrderMark)) source.skip(kByteOrderMark.size(), "the first line");
   return Parts::Format::text;

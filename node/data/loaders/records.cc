@@ -2,12 +2,12 @@
 
 #include <algorithm>
 #include <bit>
-#include <cstring>
 #include <map>
 #include <tuple>
 
 #include "node/cli/error.h"
 #include "node/data/classes.h"
+#include "node/data/loaders/numbers.h"
 #include "node/data/loaders/titles.h"
 
 namespace starling::data {
@@ -26,40 +26,50 @@ std::string_view trimmed(std::string_view text) {
   return text;
 }
 
-// The loops over bytes below take eight at a time.
-constexpr std::size_t kWordBytes = sizeof(std::uint64_t);
-constexpr std::uint64_t kEachByte = 0x0101010101010101;
-static_assert(std::endian::native == std::endian::little);
-
 // A word that has 1 in each byte that is `wanted` at this place, and 0 in the others.
 std::uint64_t matches_at(const char* place, char wanted) {
   constexpr std::uint64_t kLowBits = 0x7F * kEachByte;
-  std::uint64_t word = 0;
-  std::memcpy(&word, place, kWordBytes);
-  word ^= static_cast<unsigned char>(wanted) * kEachByte;
+  const std::uint64_t word = word_at(place) ^ static_cast<unsigned char>(wanted) * kEachByte;
   return ~(((word & kLowBits) + kLowBits) | word | kLowBits) >> 7;
 }
 
 std::size_t count_separators(std::string_view line, char separator) {
+  constexpr std::size_t kPieceBytes = 31 * kWordBytes;  // whose count fits one byte
   std::size_t count = 0, at = 0;
-  for (; at + kWordBytes <= line.size(); at += kWordBytes)
-    count += matches_at(&line[at], separator) * kEachByte >> 56;  // the sum of its bytes
+  while (at + kWordBytes <= line.size()) {
+    const std::size_t end = std::min(at + kPieceBytes, line.size() - line.size() % kWordBytes);
+    std::uint64_t counts = 0;
+    for (; at < end; at += kWordBytes) counts += matches_at(&line[at], separator);
+    count += counts * kEachByte >> 56;  // the sum of its bytes
+  }
   for (; at < line.size(); ++at) count += line[at] == separator;
   return count;
 }
 
+// One bit for each of up to 64 bytes. A loop over these bits ends less often than one over words.
+std::uint64_t separator_bits(std::string_view piece, char separator) {
+  constexpr std::uint64_t kGather = 0x0102040810204080;  // moves bit 8 k to bit 56 + k
+  std::uint64_t bits = 0;
+  std::size_t at = 0;
+  for (; at + kWordBytes <= piece.size(); at += kWordBytes)
+    bits |= (matches_at(&piece[at], separator) * kGather >> 56) << at;
+  for (; at < piece.size(); ++at) bits |= std::uint64_t{piece[at] == separator} << at;
+  return bits;
+}
+
 void split_plain(std::string_view line, char separator, Fields& fields) {
-  std::size_t begin = 0, at = 0;
-  const auto end_field = [&](std::size_t end) {
-    fields.push_back(trimmed({line.data() + begin, end - begin}));
-    begin = end + 1;
-  };
-  for (; at + kWordBytes <= line.size(); at += kWordBytes)
-    for (std::uint64_t found = matches_at(&line[at], separator); found != 0; found &= found - 1)
-      end_field(at + static_cast<std::size_t>(std::countr_zero(found)) / 8);
-  for (; at < line.size(); ++at)
-    if (line[at] == separator) end_field(at);
-  end_field(line.size());
+  constexpr std::size_t kPieceBytes = 64;
+  std::size_t begin = 0;
+  for (std::size_t at = 0; at < line.size(); at += kPieceBytes)
+    for (auto bits = separator_bits(line.substr(at, kPieceBytes), separator); bits != 0;
+         bits &= bits - 1) {
+      const std::size_t end = at + static_cast<std::size_t>(std::countr_zero(bits));
+      fields.emplace_back(line.data() + begin, end - begin);
+      begin = end + 1;
+    }
+  fields.push_back(line.substr(begin));
+  if (line.find(' ') != line.npos || (separator != '\t' && line.find('\t') != line.npos))
+    for (std::string_view& field : fields) field = trimmed(field);
 }
 
 // How a separator splits the first lines.
@@ -276,23 +286,22 @@ void Records::refuse_too_wide(std::string_view line) const {
 }
 
 // False if the line needs the splitter: it may be blank, or it has quotes or another width.
-bool Records::take_ends(std::string_view line, Fields& fields) const {
-  if (separator_ == ' ' || line.find('"') != line.npos ||
-      count_separators(line, separator_) + 1 != width_)
-    return false;
+bool Records::take_less(std::string_view line, Fields& fields, Wanted wanted) const {
+  if (wanted == Wanted::all || separator_ == ' ' || line.find('"') != line.npos) return false;
+  if (wanted == Wanted::ends && count_separators(line, separator_) + 1 != width_) return false;
   fields.resize(width_);
   fields.front() = trimmed(line.substr(0, line.find(separator_)));
-  fields.back() = trimmed(line.substr(line.rfind(separator_) + 1));
+  if (wanted == Wanted::ends) fields.back() = trimmed(line.substr(line.rfind(separator_) + 1));
   return !fields.front().empty();
 }
 
-bool Records::next(Fields& fields, bool also_blank, bool only_ends) {
+bool Records::next(Fields& fields, bool also_blank, Wanted wanted) {
   std::string_view line;
   std::size_t bytes = 0;
   bool open = false;
   while (next_line(line)) {
     if (!open) line_ = reached_;
-    if (only_ends && !open && take_ends(line, fields)) return true;
+    if (!open && take_less(line, fields, wanted)) return true;
     const auto state = splitter_->take(line, fields);
     if (state == Splitter::State::wrong)
       fail("a quote (\") inside a field: write \"\" for it, and put quotes around the field");

@@ -63,10 +63,10 @@ class Records {
   const std::vector<Record>& sample() const { return sample_; }
   std::size_t width() const { return width_; }
 
+  // The fields that must be valid. Fewer are faster.
+  enum class Wanted { all, ends, first };
   // Begins with the first record of the table; false at the end.
-  //
-  // only_ends  the fields between the first and the last one may be invalid, which is faster
-  bool next(Fields& fields, bool also_blank = false, bool only_ends = false);
+  bool next(Fields& fields, bool also_blank = false, Wanted wanted = Wanted::all);
   // Continues with the next part of the table, which has the same separator.
   void continue_with(Source& source);
   std::uint64_t line() const { return line_; }  // where the last record begins, from 1
@@ -79,7 +79,7 @@ class Records {
   void choose_separator();
   bool is_single_column(const TableForm& form) const;
   bool next_line(std::string_view& line);
-  bool take_ends(std::string_view line, Fields& fields) const;
+  bool take_less(std::string_view line, Fields& fields, Wanted wanted) const;
   void refuse_too_wide(std::string_view line) const;
 
   Source* source_;

@@ -35,11 +35,14 @@ std::unique_ptr<Source> Source::memory(std::string name, std::string_view bytes)
 }
 
 Source::Source(std::string name, std::size_t buffer_bytes)
-    : progress_(ReadProgress::of_this_thread()), name_(std::move(name)), buffer_(buffer_bytes) {}
+    : progress_(ReadProgress::of_this_thread()),
+      name_(std::move(name)),
+      shown_name_(name_),
+      buffer_(buffer_bytes) {}
 
 std::size_t Source::fetch_and_count(char* target, std::size_t size) {
   const std::size_t count = fetch(target, size);
-  if (progress_) progress_->add(count, name_);
+  if (!shown_name_.empty()) progress_->add(count, shown_name_);
   return count;
 }
 

@@ -14,6 +14,7 @@ namespace {
 using Runs = std::span<const RowChoice::Run>;
 
 constexpr std::uint64_t kPieceValues = 8192, kStripValues = 1 << 20;
+constexpr std::uint64_t kLeastStripRows = 64, kTileRows = 8;
 constexpr std::uint64_t kTooMany = std::uint64_t{1} << 56;  // values, whose bytes still fit 64 bits
 constexpr std::string_view kValues = "the values";
 static_assert(std::endian::native == std::endian::little, "NPY values are little-endian");
@@ -67,106 +68,95 @@ std::uint64_t rows_in(Runs runs) {
   return rows;
 }
 
-// Positions count values in the order of the file.
-class ArrayReader {
- public:
-  ArrayReader(Source& source, const StoredArray& array)
-      : source_(source),
-        array_(array),
-        type_(*array.type),
-        begin_(source.offset()),
-        rows_(array.rows()),
-        columns_(array.columns()),
-        bytes_(kPieceValues * type_.bytes),
-        numbers_(kPieceValues) {}
-
-  void append(std::uint64_t position, std::uint64_t count, Array<double>& values) {
-    source_.go_to(begin_ + position * type_.bytes, kValues);
-    for (const std::uint64_t end = position + count; position < end; position += kPieceValues) {
-      const std::size_t size = std::min(kPieceValues, end - position);
-      source_.read_exactly(bytes_.data(), size * type_.bytes, kValues);
-      type_.convert(bytes_.data(), size, numbers_.data());
-      require_finite(position, {numbers_.data(), size});
-      values.append(numbers_.data(), size);
-    }
-  }
-
-  // False if the file does not have aligned doubles.
-  bool map(RowChoice::Run run, Array<double>& values) const {
-    if (type_.descr != "<f8" || begin_ % alignof(double) != 0) return false;
-    const MappedFile file = map_file(source_.plain_file(), end());
-    if (!file.block) return false;
-    const auto* first = reinterpret_cast<const double*>(file.bytes + begin_) + run.first * columns_;
-    require_finite(run.first * columns_, {first, run.count * columns_});
-    values = {values.store(), file.block, first, run.count * columns_};
-    return true;
-  }
-
-  // Reads a piece of each column, then writes these rows in order. A file that cannot go back needs
-  // all its chosen rows at once.
-  void append_transposed(Runs runs, Array<double>& values) {
-    const std::uint64_t most =
-        source_.seekable_size() ? std::max(kStripValues / columns_, kLeastStripRows) : rows_;
-    std::vector<RowChoice::Run> strip;
-    std::uint64_t rows = 0;
-    for (RowChoice::Run run : runs)
-      while (run.count > 0) {
-        const std::uint64_t count = std::min(run.count, most - rows);
-        strip.push_back({run.first, count});
-        run = {run.first + count, run.count - count};
-        if ((rows += count) < most) continue;
-        append_strip(strip, values);
-        strip.clear();
-        rows = 0;
-      }
-    if (rows > 0) append_strip(strip, values);
-  }
-
-  void expect_end() {
-    source_.go_to(end(), kValues);
-    source_.expect_end();
-  }
-
- private:
-  static constexpr std::uint64_t kLeastStripRows = 64, kTileRows = 8;
-
-  std::uint64_t end() const { return begin_ + rows_ * columns_ * type_.bytes; }
-
-  void append_strip(Runs runs, Array<double>& values) {
-    Array<double> strip(values.store());
-    for (std::uint64_t j = 0; j < columns_; ++j)
-      for (const auto& run : runs) append(j * rows_ + run.first, run.count, strip);
-    const std::uint64_t rows = strip.size() / columns_;
-    std::vector<double> tile;
-    for (std::uint64_t first = 0; first < rows; first += kTileRows) {
-      const std::uint64_t count = std::min(kTileRows, rows - first);
-      tile.resize(count * columns_);
-      for (std::uint64_t j = 0; j < columns_; ++j)
-        for (std::uint64_t i = 0; i < count; ++i)
-          tile[i * columns_ + j] = strip[j * rows + first + i];
-      values.append(tile.data(), tile.size());
-    }
-  }
-
-  void require_finite(std::uint64_t position, std::span<const double> numbers) const {
-    if (all_finite(numbers)) return;
-    const auto bad = std::ranges::find_if(numbers, [](double x) { return !std::isfinite(x); });
-    const std::uint64_t at = position + static_cast<std::uint64_t>(bad - numbers.begin());
-    const std::uint64_t row = array_.fortran_order ? at % rows_ : at / columns_;
-    const std::uint64_t column = array_.fortran_order ? at / rows_ : at % columns_;
-    source_.fail("the value in row " + std::to_string(row + 1) + ", column " +
-                 std::to_string(column + 1) + " is not finite");
-  }
-
-  Source& source_;
-  const StoredArray& array_;
-  const NumberType& type_;
-  std::uint64_t begin_, rows_, columns_;
-  std::vector<char> bytes_;
-  std::vector<double> numbers_;
-};
-
 }  // namespace
+
+ArrayReader::ArrayReader(Source& source, const StoredArray& array)
+    : source_(source),
+      array_(array),
+      type_(*array.type),
+      begin_(source.offset()),
+      rows_(array.rows()),
+      columns_(array.columns()),
+      bytes_(kPieceValues * type_.bytes),
+      numbers_(kPieceValues) {}
+
+std::span<const double> ArrayReader::read(std::uint64_t position, std::uint64_t most) {
+  const std::span<double> numbers(numbers_.data(), std::min(kPieceValues, most));
+  source_.go_to(begin_ + position * type_.bytes, kValues);
+  source_.read_exactly(bytes_.data(), numbers.size() * type_.bytes, kValues);
+  type_.convert(bytes_.data(), numbers.size(), numbers.data());
+  require_finite(position, numbers);
+  return numbers;
+}
+
+void ArrayReader::append(std::uint64_t position, std::uint64_t count, Array<double>& values) {
+  for (const std::uint64_t last = position + count; position < last;) {
+    const auto numbers = read(position, last - position);
+    values.append(numbers.data(), numbers.size());
+    position += numbers.size();
+  }
+}
+
+bool ArrayReader::map(RowChoice::Run run, Array<double>& values) const {
+  if (type_.descr != "<f8" || begin_ % alignof(double) != 0) return false;
+  const MappedFile file = map_file(source_.plain_file(), end());
+  if (!file.block) return false;
+  const auto* first = reinterpret_cast<const double*>(file.bytes + begin_) + run.first * columns_;
+  require_finite(run.first * columns_, {first, run.count * columns_});
+  values = {values.store(), file.block, first, run.count * columns_};
+  return true;
+}
+
+// Reads a piece of each column, then writes these rows in order. A file that cannot go back needs
+// all its chosen rows at once.
+void ArrayReader::append_transposed(Runs runs, Array<double>& values) {
+  const std::uint64_t most =
+      source_.seekable_size() ? std::max(kStripValues / columns_, kLeastStripRows) : rows_;
+  std::vector<RowChoice::Run> strip;
+  std::uint64_t rows = 0;
+  for (RowChoice::Run run : runs)
+    while (run.count > 0) {
+      const std::uint64_t count = std::min(run.count, most - rows);
+      strip.push_back({run.first, count});
+      run = {run.first + count, run.count - count};
+      if ((rows += count) < most) continue;
+      append_strip(strip, values);
+      strip.clear();
+      rows = 0;
+    }
+  if (rows > 0) append_strip(strip, values);
+}
+
+void ArrayReader::expect_end() {
+  source_.go_to(end(), kValues);
+  source_.expect_end();
+}
+
+void ArrayReader::append_strip(Runs runs, Array<double>& values) {
+  Array<double> strip(values.store());
+  for (std::uint64_t j = 0; j < columns_; ++j)
+    for (const auto& run : runs) append(j * rows_ + run.first, run.count, strip);
+  const std::uint64_t rows = strip.size() / columns_;
+  std::vector<double> tile;
+  for (std::uint64_t first = 0; first < rows; first += kTileRows) {
+    const std::uint64_t count = std::min(kTileRows, rows - first);
+    tile.resize(count * columns_);
+    for (std::uint64_t j = 0; j < columns_; ++j)
+      for (std::uint64_t i = 0; i < count; ++i)
+        tile[i * columns_ + j] = strip[j * rows + first + i];
+    values.append(tile.data(), tile.size());
+  }
+}
+
+void ArrayReader::require_finite(std::uint64_t position, std::span<const double> numbers) const {
+  if (all_finite(numbers)) return;
+  const auto bad = std::ranges::find_if(numbers, [](double x) { return !std::isfinite(x); });
+  const std::uint64_t at = position + static_cast<std::uint64_t>(bad - numbers.begin());
+  const std::uint64_t row = array_.fortran_order ? at % rows_ : at / columns_;
+  const std::uint64_t column = array_.fortran_order ? at / rows_ : at % columns_;
+  source_.fail("the value in row " + std::to_string(row + 1) + ", column " +
+               std::to_string(column + 1) + " is not finite");
+}
 
 const NumberType* NumberType::of(std::string_view descr) {
   const auto* type = std::ranges::find(kNumberTypes, descr, &NumberType::descr);

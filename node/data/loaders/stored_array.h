@@ -29,8 +29,36 @@ struct StoredArray {
 };
 
 // Read the header. Errors: ConfigError with what was expected.
-StoredArray npy_header(Source& source);
+StoredArray npy_header(Source& source, bool any_type = false);  // an unknown type is null
 StoredArray idx_header(Source& source);
+
+// Reads the array whose header was just read. Positions count values in the order of the file. They
+// must not go back unless the source can.
+//
+// Errors  ConfigError: a value that is not finite, or a file of another size.
+class ArrayReader {
+ public:
+  ArrayReader(Source& source, const StoredArray& array);
+
+  // At least one of `most` values; valid until the next call.
+  std::span<const double> read(std::uint64_t position, std::uint64_t most);
+  void append(std::uint64_t position, std::uint64_t count, Array<double>& values);
+  void append_transposed(std::span<const RowChoice::Run> runs, Array<double>& values);
+  bool map(RowChoice::Run run, Array<double>& values) const;  // false: it has no aligned doubles
+  void expect_end();
+
+ private:
+  std::uint64_t end() const { return begin_ + rows_ * columns_ * type_.bytes; }
+  void append_strip(std::span<const RowChoice::Run> runs, Array<double>& values);
+  void require_finite(std::uint64_t position, std::span<const double> numbers) const;
+
+  Source& source_;
+  const StoredArray& array_;
+  const NumberType& type_;
+  std::uint64_t begin_, rows_, columns_;
+  std::vector<char> bytes_;
+  std::vector<double> numbers_;
+};
 
 // The number of columns of an array that serves as the rows of a data set.
 std::uint64_t checked_columns(const Source& source, const StoredArray& array);

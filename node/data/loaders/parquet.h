@@ -1,0 +1,18 @@
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "node/data/loaders/loaders.h"
+
+namespace starling::data {
+
+// In the place of each value of a column with lists, records or bytes.
+inline constexpr std::string_view kNestedField = "#NESTED!";
+
+// The table of a Parquet file as CSV.
+//
+// Errors  ConfigError with the file: no Python, no pyarrow, or what pyarrow has refused.
+std::unique_ptr<Source> open_parquet(const std::string& file, std::uint64_t bytes);
+
+}  // namespace starling::data
