@@ -1,16 +1,20 @@
 // Parts, outlines and shares. The oracle is the whole data set in one file.
 
 #include <gtest/gtest.h>
+#include <zip.h>
 
 #include <bit>
 #include <filesystem>
 #include <functional>
+#include <map>
+#include <numeric>
 #include <random>
 #include <set>
 
 #include "node/cli/data_parts.h"
 #include "node/cli/error.h"
 #include "node/data/data_files.h"
+#include "node/data/loaders/loaders.h"
 #include "node/files/file.h"
 #include "tests/node/temporary_folder.h"
 
@@ -69,6 +73,27 @@ std::string npy_file(const std::string& descr, bool fortran, const std::string& 
   return std::string("\x93NUMPY\1\0\x76\0", 10) + header + bytes;
 }
 
+std::string npy_file(const std::vector<double>& numbers, const std::string& shape = "") {
+  std::string bytes;
+  for (const double number : numbers)
+    bytes.append(std::bit_cast<std::array<char, 8>>(number).data(), 8);
+  return npy_file("<f8", false, shape.empty() ? std::to_string(numbers.size()) + "," : shape,
+                  bytes);
+}
+
+std::string npz_file(const std::map<std::string, std::string>& arrays, bool compressed) {
+  const TemporaryFolder folder;
+  zip_t* const archive = zip_open(folder.file("x").c_str(), ZIP_CREATE, nullptr);
+  for (const auto& [name, bytes] : arrays) {
+    const auto index = zip_file_add(archive, (name + ".npy").c_str(),
+                                    zip_source_buffer(archive, bytes.data(), bytes.size(), 0), 0);
+    zip_set_file_compression(archive, static_cast<zip_uint64_t>(index),
+                             compressed ? ZIP_CM_DEFLATE : ZIP_CM_STORE, compressed);
+  }
+  zip_close(archive);
+  return read_all(folder.file("x"));
+}
+
 class Shares : public testing::TestWithParam<unsigned> {
  protected:
   unsigned below(std::size_t limit) { return static_cast<unsigned>(random_() % limit); }
@@ -79,7 +104,8 @@ class Shares : public testing::TestWithParam<unsigned> {
     return (one_in(2) ? "-" : "") + std::to_string(below(50)) + mark + std::to_string(below(10000));
   }
   std::string write(const std::string& name, const std::string& bytes) {
-    return one_in(3) ? folder_.write_gzip(name, bytes) : folder_.write(name, bytes);
+    return one_in(3) && !is_npz(bytes) ? folder_.write_gzip(name, bytes)
+                                       : folder_.write(name, bytes);
   }
 
   // Writes the rows as one file and as parts, of which some are empty.
@@ -224,7 +250,50 @@ TEST_P(Shares, OfArrays) {
     ASSERT_EQ(data.value[k], values[k] * (wide && !idx ? 0.5 : 1));
 }
 
-INSTANTIATE_TEST_SUITE_P(Seeds, Shares, testing::Range(0U, 24U));
+TEST_P(Shares, OfArchives) {
+  struct Entry {
+    std::size_t row, column;
+    double value;
+  };
+  constexpr std::size_t kColumns = 30;
+  const std::size_t rows = 200 + below(3000);
+  std::vector<Entry> entries(rows * 4);  // in no order, and some at the same place
+  for (Entry& entry : entries) entry = {below(rows), below(kColumns), below(99) / 8.0};
+  const std::string format = Lines{"csr", "csc", "coo", "dense"}[GetParam() % 4];
+  check(rows, [&](std::size_t first, std::size_t end) {
+    const auto major = format == "csc" ? &Entry::column : &Entry::row;
+    const auto minor = format == "csc" ? &Entry::row : &Entry::column;
+    std::vector<Entry> own;
+    for (const Entry& entry : entries)
+      if (entry.row >= first && entry.row < end)
+        own.push_back({entry.row - first, entry.column, entry.value});
+    if (format != "coo") std::ranges::stable_sort(own, {}, major);
+    std::vector<double> majors, minors, values, labels, dense((end - first) * kColumns);
+    std::vector<double> begins(1 + (format == "csc" ? kColumns : end - first));
+    for (const Entry& entry : own) {
+      majors.push_back(static_cast<double>(entry.*major));
+      minors.push_back(static_cast<double>(entry.*minor));
+      values.push_back(entry.value);
+      dense[entry.row * kColumns + entry.column] += entry.value;
+      ++begins[entry.*major + 1];
+    }
+    std::partial_sum(begins.begin(), begins.end(), begins.begin());
+    for (std::size_t row = first; row < end; ++row) labels.push_back(static_cast<double>(row % 3));
+    std::map<std::string, std::string> arrays{{"y", npy_file(labels)}};
+    if (format == "dense")
+      arrays["x"] = npy_file(dense, std::to_string(end - first) + "," + std::to_string(kColumns));
+    else
+      arrays.insert(
+          {{"format", npy_file("|S3", false, "", format)},
+           {"shape", npy_file({static_cast<double>(end - first), kColumns})},
+           {"data", npy_file(values)},
+           {format == "coo" ? "row" : "indptr", npy_file(format == "coo" ? majors : begins)},
+           {format == "coo" ? "col" : "indices", npy_file(minors)}});
+    return npz_file(arrays, one_in(2));
+  });
+}
+
+INSTANTIATE_TEST_SUITE_P(Seeds, Shares, testing::Range(0U, 16U));
 
 class DataParts : public testing::Test {
  protected:

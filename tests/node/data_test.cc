@@ -4,10 +4,14 @@
 
 #include <gtest/gtest.h>
 
+#include <bit>
+#include <charconv>
 #include <cmath>
 #include <cstring>
+#include <random>
 
 #include "node/cli/error.h"
+#include "node/data/loaders/loaders.h"
 #include "tests/node/temporary_folder.h"
 
 namespace starling::tests::data_test {
@@ -38,6 +42,25 @@ class Loading : public testing::Test {
   }
   TemporaryFolder folder_;
 };
+
+TEST(Numbers, HaveTheBitsOfTheStandardLibrary) {
+  std::mt19937 random(1);
+  constexpr std::string_view kOthers = "..-eE:/ \xB5\xFF";
+  for (int k = 0; k < 300'000; ++k) {
+    std::string text(random() % 22, '0');
+    for (char& c : text) c = static_cast<char>('0' + random() % 10);
+    for (auto more = random() % 3; more > 0; --more)
+      text.insert(random() % (text.size() + 1), 1,
+                  kOthers[random() % 2 * random() % kOthers.size()]);
+    if (random() % 2) text.insert(0, "-");
+    double ours = 0, theirs = 0;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), theirs);
+    const bool is_number = error == std::errc() && end == text.data() + text.size();
+    ASSERT_EQ(parse_number(text, ours), is_number) << text;
+    if (!is_number) continue;
+    ASSERT_EQ(std::bit_cast<std::uint64_t>(ours), std::bit_cast<std::uint64_t>(theirs)) << text;
+  }
+}
 
 // --- LIBSVM ---
 

@@ -1,7 +1,7 @@
 starling_tests(data_tests MODULE data FOLDER node LABELS unit
   SOURCES data_optimum_test data_partition_test data_share_test data_store_test data_test
     tables_test
-  LIBRARIES starling::sim_tool ZLIB::ZLIB)
+  LIBRARIES starling::sim_tool ZLIB::ZLIB starling::zip)
 starling_tests(config_tests MODULE config FOLDER node LABELS unit
   SOURCES address_book_test cli_test config_test configs_test fingerprint_test
   LIBRARIES starling::experiment)

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::uint64_t kMiB = 1 << 20;
 constexpr std::uint64_t kTerminalStep = 16 * kMiB, kFirstLine = 256 * kMiB;
-constexpr std::chrono::seconds kFirstPause(2), kLongestPause(60);
+constexpr std::chrono::seconds kFirstPause(3), kLongestPause(60);
 
 }  // namespace
 
