@@ -148,7 +148,7 @@ class Arrays(Formats):
                               ({"indices": SPARSE.indices[1:]}, "expected one dimension"),
                               ({"indptr": SPARSE.indptr[::-1]}, "ascend"),
                               ({"data": SPARSE.data * np.inf}, "not finite"),
-                              ({"shape": [2**27, 5]}, "ascend"),
+                              ({"shape": [2**27, 5]}, "another size"),
                               ({"shape": [2**27, 5], "format": "csc"}, "if the shape is correct")):
             self.assertIn(said, self.refusal(saved(np.savez, **arrays | changed), labels="y.npy"))
 
@@ -194,7 +194,7 @@ class Parquet(Formats):
 
     def test_every_rule_of_tables_holds(self):
         table = TABLE.assign(a=X[:, 0].astype(np.float32), b=X[:, 1] > 0,
-                             c=pd.Categorical(RANDOM.choice(['a, "b"', "c\nd", "é"], 90)),
+                             c=pd.Categorical(RANDOM.choice(['a, "b"', "c\n d", "é"], 90)),
                              d=pd.array([None, *range(89)], "Int64"),
                              e=RANDOM.choice(["u", "v;w", None], 90)).sample(frac=1, random_state=1)
         text = table.astype({"a": float}).to_csv(index=False).encode()

@@ -21,22 +21,17 @@ class MemberSource final : public Source {
     if (zip_stat(archive, entry.c_str(), 0, &status_) == 0)
       member_.reset(zip_fopen_index(archive, status_.index, 0));
     if (!member_) fail(std::string("cannot be opened (") + zip_strerror(archive) + ")");
-    packed_ = std::min<std::uint64_t>(status_.comp_size, file.seekable_size().value_or(0));
-    refuse_expansion(*this, packed_, status_.size);
+    const auto packed =
+        std::min<std::uint64_t>(status_.comp_size, file.seekable_size().value_or(0));
+    refuse_expansion(*this, packed, status_.size);
     show_progress_as(file.name());
   }
 
-  std::optional<std::uint64_t> seekable_size() const override {
-    if (status_.comp_method != ZIP_CM_STORE) return {};
-    return status_.size;
-  }
+  std::uint64_t size() const { return status_.size; }
 
  private:
-  // libzip compares the checksum when it reaches the end without a jump.
+  // It never seeks, because libzip then could not compare the checksum at the end.
   std::size_t fetch(char* target, std::size_t size) override {
-    if (place_ != offset() &&
-        zip_fseek(member_.get(), static_cast<zip_int64_t>(offset()), SEEK_SET) != 0)
-      fail_damaged();
     std::size_t done = 0;
     while (done < size) {
       const zip_int64_t count = zip_fread(member_.get(), target + done, size - done);
@@ -44,8 +39,7 @@ class MemberSource final : public Source {
       if (count == 0) break;
       done += static_cast<std::size_t>(count);
     }
-    place_ = offset() + done;
-    if (place_ > status_.size) fail("is damaged (it is longer than the archive says)");
+    if (offset() + done > status_.size) fail("is damaged (it is longer than the archive says)");
     return done;
   }
 
@@ -55,7 +49,6 @@ class MemberSource final : public Source {
 
   std::unique_ptr<zip_file_t, int (*)(zip_file_t*)> member_;
   zip_stat_t status_{};
-  std::uint64_t place_ = 0, packed_ = 0;
 };
 
 }  // namespace
@@ -85,26 +78,27 @@ Npz::Npz(const Source& file) : file_(file), archive_(nullptr, zip_discard) {
     std::string name = entry ? entry : "";
     if (!name.ends_with(kSuffix)) continue;
     name.resize(name.size() - kSuffix.size());
-    arrays_[name] = npy_header(*open_file(name), /*any_type=*/true);
+    MemberSource source(file_, archive_.get(), name);
+    arrays_[name] = npy_header(source, /*any_type=*/true);
   }
-}
-
-std::unique_ptr<Source> Npz::open_file(const std::string& name) const {
-  return std::make_unique<MemberSource>(file_, archive_.get(), name);
 }
 
 Npz::Member Npz::open(const std::string& name) const {
   if (!arrays_.contains(name)) fail("has no array " + double_quoted(name));
-  Member member{open_file(name), {}};
-  member.array = npy_header(*member.source);
-  return member;
+  auto source = std::make_unique<MemberSource>(file_, archive_.get(), name);
+  StoredArray array = npy_header(*source);
+  const std::uint64_t numbers = (source->size() - source->offset()) / array.type->bytes;
+  if (!array.shape.empty() && array.columns() > 0 && numbers / array.columns() != array.rows())
+    source->fail("is damaged (its size does not fit its shape)");
+  array.size_is_checked = true;
+  return {std::move(source), std::move(array)};
 }
 
 std::string Npz::short_text(const std::string& name) const {
   constexpr std::size_t kMostBytes = 64;
-  const auto source = open_file(name);
-  npy_header(*source, /*any_type=*/true);
-  std::string text(source->peek().substr(0, kMostBytes));
+  MemberSource source(file_, archive_.get(), name);
+  npy_header(source, /*any_type=*/true);
+  std::string text(source.peek().substr(0, kMostBytes));
   std::erase(text, '\0');  // NumPy's Unicode has four bytes for each letter
   return text;
 }

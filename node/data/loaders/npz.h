@@ -31,8 +31,6 @@ class Npz {
   [[noreturn]] void fail(const std::string& why) const { file_.fail(why); }
 
  private:
-  std::unique_ptr<Source> open_file(const std::string& name) const;
-
   const Source& file_;
   std::unique_ptr<zip, void (*)(zip*)> archive_;
   std::map<std::string, StoredArray> arrays_;

@@ -1,4 +1,4 @@
-// CSR has the entries of a row side by side, so a share reads only its own. In CSC and COO they can
+// CSR has the entries of a row side by side, so a share skips those of others. In CSC and COO they can
 // be anywhere. One pass then counts the entries of each chosen row, and a second one puts them in
 // place. So no format needs memory for the entries of other rows, nor a second copy of its own.
 
@@ -88,9 +88,11 @@ ScipyMatrix::ScipyMatrix(const Npz& archive)
   rows_ = shape.index_below(kMaxStoredValues);
   columns_ = shape.index_below(kMaxColumns + 1);
   shape.finish();
-  const auto& sizes = archive.arrays().at("data").shape;
+  const auto sizes = archive.open("data").array.shape;
   entries_ = sizes.empty() ? 0 : sizes[0];
   if (columns_ == 0) archive.fail("is a sparse matrix without columns");
+  if (format_ == "csr" && archive.open("indptr").array.shape != std::vector{rows_ + 1})
+    archive.fail("has " + counted(rows_, "row") + ", but its array \"indptr\" has another size");
   // Rows cost memory, but in CSC and COO no bytes of the file.
   constexpr std::uint64_t kManyRows = 1'000'000, kManyRowsPerEntry = 100;
   if (format_ != "csr" && rows_ > kManyRows && rows_ / kManyRowsPerEntry > entries_)

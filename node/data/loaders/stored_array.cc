@@ -187,6 +187,7 @@ void append_rows(Source& source, const StoredArray& array, Runs runs, Array<doub
       rows_in(runs) * columns > store.max_values() - values.size())
     source.fail(std::string(array.format) + " of " + too_many(store));
   if (columns > kMaxColumns) source.fail(std::string(array.format) + " of too many columns");
+  if (runs.empty() && array.size_is_checked) return;
   ArrayReader reader(source, array);
   if (array.fortran_order && columns > 1)
     reader.append_transposed(runs, values);

@@ -23,6 +23,7 @@ struct StoredArray {
   const NumberType* type = nullptr;
   std::vector<std::uint64_t> shape;
   bool fortran_order = false;
+  bool size_is_checked = false;  // the file has as many numbers as the shape says
 
   std::uint64_t rows() const { return shape.front(); }
   std::uint64_t columns() const;  // of all further dimensions; huge if that is too many to count
@@ -63,7 +64,7 @@ class ArrayReader {
 // The number of columns of an array that serves as the rows of a data set.
 std::uint64_t checked_columns(const Source& source, const StoredArray& array);
 
-// Appends these rows of the array whose header was just read, and leaves the source at its end.
+// Appends these rows of the array whose header was just read.
 // Memory grows with the bytes that were read: a header cannot reserve any.
 //
 // may_map  with a store, a plain file of doubles may be mapped instead of copied
