@@ -74,7 +74,7 @@ struct ObjectiveSettings {
     key("kind", kind, "the function to minimize").one_of("{objectives} plugin");
     key("library", library, "shared library of a plugin objective").own().optional().file();
     key("options", options, "passed to the plugin verbatim").own().optional();
-    key("data", data, "samples: LIBSVM, IDX, CSV or NPY, plain or gzip").file();
+    key("data", data, "samples: a file, or a folder or pattern of parts").file();
     key("labels", labels, "labels of an IDX or NPY file; label=COLUMN of a CSV file").file();
     key("label", label, "label column of a CSV file: its name, or its number from 1; default: last")
         .literal();

@@ -127,7 +127,7 @@ struct TableOptions {
 // Errors  ConfigError with the key: names without a comma between them.
 TableOptions table_options(const program::ObjectiveSettings& settings);
 
-// Reads LIBSVM, IDX, CSV or NPY, plain or gzip. The content decides which format it is.
+// Reads a file or its parts (data_files.h). The content decides the format and the compression.
 //
 // labels   the label file of an IDX or NPY file; "label=COLUMN" is the same as options.label
 // Classes  the labels become 0 .. classes-1: numbers in ascending order, or texts by their bytes.
