@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cmath>
 #include <cstddef>
 
@@ -18,8 +19,28 @@ inline double inner(const double* a, const double* b, Index size) {
   row_blocks().dots(&a, 1, static_cast<std::size_t>(size), b, &sum);
   return sum;
 }
-inline double inner(const Column& a, const Column& b) {
-  return inner(a.data(), b.data(), a.size());
+
+// A wide model has vectors of many megabytes. A temporary one costs more than its arithmetic, so
+// long vectors are worked through in pieces that stay in the cache.
+inline constexpr Index kPieceValues = 2048;
+using Piece = Eigen::Matrix<double, Eigen::Dynamic, 1, Eigen::ColMajor, kPieceValues>;
+
+// The sum of part(first, count) over the pieces of a vector.
+template <class Part>
+double sum_of_pieces(Index size, const Part& part) {
+  double sum = 0;
+  for (Index first = 0; first < size; first += kPieceValues)
+    sum += part(first, std::min(kPieceValues, size - first));
+  return sum;
+}
+
+// Of two vectors or expressions. An expression is never stored as a whole.
+template <class A, class B>
+double inner(const Eigen::MatrixBase<A>& a, const Eigen::MatrixBase<B>& b) {
+  return sum_of_pieces(a.size(), [&](Index first, Index count) {
+    const Eigen::Ref<const Piece> u = a.segment(first, count), v = b.segment(first, count);
+    return inner(u.data(), v.data(), count);
+  });
 }
 
 // y += factor x

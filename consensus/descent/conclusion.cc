@@ -14,7 +14,7 @@ Task<bool> renew_hessian(NewtonFit<Real>& newton) {
   auto& problem = newton.f.problem();
   if (problem.quadratic()) co_return true;
   const bool steps = problem.stop.names_target() && newton.fit.findings->escape.size() == 0;
-  const Column x = problem.feasible(newton.next.from(newton.here.x, steps ? 1 : 0));
+  const Column x = problem.feasible(newton.here.x + (steps ? 1.0 : 0.0) * newton.next.step);
   Iterate there = co_await newton.f.at(x, Order::hessian);
   if (!(there.value <= newton.here.value + newton.f.noise(newton.here))) co_return false;
   newton.here = std::move(there);

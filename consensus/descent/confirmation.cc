@@ -1,6 +1,7 @@
 #include "consensus/descent/confirmation.h"
 
 #include "consensus/descent/conclusion.h"
+#include "consensus/descent/fit_totals.h"
 
 namespace starling::descent {
 
@@ -38,38 +39,66 @@ void set_doubt(Fit& fit, const std::string& doubt) {
   fit.findings = std::make_shared<Findings>(std::move(found));
 }
 
+// Returns whether Newton's method has converged. Otherwise nothing changes.
+template <class Real>
+Task<bool> finish_by_newton(Context<Real>& self, Iterate& here) {
+  Fit own;
+  NewtonFit<Real> newton(self, own);
+  const bool converged = co_await newton.solve_from(here.x);
+  if (!converged) co_return false;
+  co_await conclude(self, newton);
+  here = std::move(newton.here);
+  Fit& fit = self.fit();
+  fit.verdict = own.verdict;
+  fit.note = own.note;
+  fit.value = own.value;
+  fit.gradient_norm = own.gradient_norm;
+  fit.findings = own.findings;
+  co_return true;
+}
+
 }  // namespace
 
 template <class Real>
-Task<bool> confirm_optimum(Context<Real>& self, const Problem& problem, Iterate& here) {
+Task<bool> confirm_optimum(Context<Real>& self, const Problem& problem, Iterate& here, bool moved) {
   Fit& fit = self.fit();
-  if (fit.verdict == Fit::Verdict::running || !problem.linear || !std::isfinite(here.value) ||
-      (problem.stop.names_target() && !problem.validates))
-    co_return false;
-  const double gap =
-      fit.findings && problem.penalized() ? relative_gap(problem, self.data(), here) : INFINITY;
-  if (gap <= problem.by_precision(kProvenGap, kProvenNarrowGap) && !problem.validates)
-    co_return true;
-  if (problem.affords_hessian) {
-    Fit own;
-    NewtonFit<Real> newton(self, own);
-    const bool converged = co_await newton.solve_from(here.x);
-    if (converged) {
-      co_await conclude(self, newton);
-      here = std::move(newton.here);
-      fit.verdict = own.verdict;
-      fit.note = own.note;
-      fit.value = own.value;
-      fit.gradient_norm = own.gradient_norm;
-      fit.findings = own.findings;
-      co_return true;
+  if (!problem.linear || !std::isfinite(here.value)) co_return false;
+  const bool replaces_newton = problem.newton_from > 0;
+  const bool is_slow =
+      fit.verdict == Fit::Verdict::running && self.step() + 1 == problem.newton_from;
+  if (is_slow || (replaces_newton && fit.verdict == Fit::Verdict::failed)) {
+    const bool finished = co_await finish_by_newton(self, here);
+    co_return finished;
+  }
+  if (fit.verdict == Fit::Verdict::running) co_return false;
+  const bool checks = !problem.stop.names_target() || problem.validates;
+  const double gap = checks && fit.findings && problem.penalized()
+                         ? relative_gap(problem, self.data(), here)
+                         : INFINITY;
+  const bool proven = gap <= problem.by_precision(kProvenGap, kProvenNarrowGap);
+  if (!problem.validates && (proven || !checks)) {
+    if (replaces_newton && problem.quadratic()) {  // as Newton's method would have reported them
+      Findings found = *fit.findings;
+      found.totals = co_await sum_totals(self, problem, here.x);
+      fit.findings = std::make_shared<Findings>(std::move(found));
     }
+    co_return checks;
+  }
+  if (moved && gap <= kTolerableGap && self.step() + 1 < problem.newton_from) {
+    fit.verdict = Fit::Verdict::running;
+    fit.note.clear();
+    fit.findings = nullptr;
+    co_return false;
+  }
+  if (problem.affords_hessian) {
+    const bool finished = co_await finish_by_newton(self, here);
+    if (finished) co_return true;
   }
   if (fit.findings && fit.note.empty() && !(gap <= kTolerableGap)) set_doubt(fit, kUnconfirmed);
   co_return true;
 }
 
-template Task<bool> confirm_optimum(Context<float>&, const Problem&, Iterate&);
-template Task<bool> confirm_optimum(Context<double>&, const Problem&, Iterate&);
+template Task<bool> confirm_optimum(Context<float>&, const Problem&, Iterate&, bool);
+template Task<bool> confirm_optimum(Context<double>&, const Problem&, Iterate&, bool);
 
 }  // namespace starling::descent

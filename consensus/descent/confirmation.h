@@ -14,8 +14,14 @@ namespace starling::descent {
 //   2. Newton's method continues from `here`, if a Hessian is affordable. Its verdict counts.
 //   3. The findings say that the optimum is not confirmed.
 //
+// Where the automatic choice has put L-BFGS in the place of Newton's method, it first goes on while
+// its steps move and a proof is near, because they cost less than a Hessian. At the step
+// FitSettings::newton_from, or after a failure, Newton's method takes over, also with a target.
+//
+// moved     whether the last step has found a better point
+//
 // Returns whether there was an end to check.
 template <class Real>
-Task<bool> confirm_optimum(Context<Real>& self, const Problem& problem, Iterate& here);
+Task<bool> confirm_optimum(Context<Real>& self, const Problem& problem, Iterate& here, bool moved);
 
 }  // namespace starling::descent

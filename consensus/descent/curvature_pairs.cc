@@ -5,22 +5,52 @@
 
 namespace starling::descent {
 
-CurvaturePairs::CurvaturePairs(const Problem& problem, Fit& fit)
-    : problem_(problem), pairs_(capacity(static_cast<std::uint64_t>(problem.dimension))) {
+namespace {
+
+constexpr std::uint64_t kLeastPairs = 5, kMostPairs = 30;
+// Values in all pairs: what is always affordable, and what never is.
+constexpr std::uint64_t kFewPairValues = 1 << 23, kMostPairValues = 1 << 27;
+// A coordinate whose gradient is within this factor of l1 may soon move, so pairs hold it, too.
+constexpr double kNearness = 1.25;
+
+// q += factor x, and then the product of q and `next`, in one pass over q.
+double add_then_inner(double factor, const Column& x, Column& q, const Column& next) {
+  return sum_of_pieces(q.size(), [&](Index first, Index count) {
+    add_multiple(factor, &x[first], count, &q[first]);
+    return inner(&next[first], &q[first], count);
+  });
+}
+
+}  // namespace
+
+CurvaturePairs::CurvaturePairs(const Problem& problem, const ProblemSize& size, Fit& fit)
+    : problem_(problem),
+      capacity_(capacity({static_cast<std::uint64_t>(problem.dimension), size.gradient_work},
+                         problem.linear)),
+      pairs_(kMostPairs) {
   fit.keep("scales.diagonal", scales_.diagonal);
   fit.keep("scales.means", scales_.means);
   fit.keep("factor", factor_);
   fit.keep("least_curvature", least_curvature_);
   for (std::size_t k = 0; k < pairs_.size(); ++k) {
-    fit.keep("s." + std::to_string(k), pairs_[k].s);
-    fit.keep("y." + std::to_string(k), pairs_[k].y);
-    pairs_[k].product = inner(pairs_[k].s, pairs_[k].y);
+    Pair& pair = pairs_[k];
+    fit.keep("s." + std::to_string(k), pair.s);
+    fit.keep("y." + std::to_string(k), pair.y);
+    fit.keep("entries." + std::to_string(k), pair.entries);
+    pair.product = pair.s.size() > 0 ? inner(pair.s, pair.y) : inner(pair.field(1), pair.field(2));
   }
+  Iterate nobody;
+  drop_old_pairs(nobody);  // a checkpoint may have more
 }
 
-std::size_t CurvaturePairs::capacity(std::uint64_t dimension) {
-  return std::clamp<std::uint64_t>(
-      (1 << 30) / (2 * sizeof(double)) / std::max<std::uint64_t>(dimension, 1), 5, 30);
+// A gradient has two products for each value of the rows, and its work is rounded up by up to 2.
+// The work of other objectives is not known, and may be far larger than it seems.
+std::size_t CurvaturePairs::capacity(const ProblemSize& size, bool linear) {
+  const std::uint64_t values =
+      linear ? std::clamp(size.gradient_work / 4, kFewPairValues, kMostPairValues)
+             : kMostPairValues;
+  return std::clamp(values / 2 / std::max<std::uint64_t>(size.dimension, 1), kLeastPairs,
+                    kMostPairs);
 }
 
 void CurvaturePairs::clear() { std::ranges::fill(pairs_, Pair()); }
@@ -30,73 +60,171 @@ void CurvaturePairs::restart_in(const Column& units) {
   scales_.diagonal = units.cwiseAbs2().cwiseInverse();
 }
 
-void CurvaturePairs::add(Column s, Column y) {
-  const double product = inner(s, y);
-  if (!std::isnormal(product) || product < 0) return;
-  factor_ = product / inner(y, scales_.solve(y));
-  least_curvature_ =
-      std::min(least_curvature_, product / inner(s, scales_.diagonal.cwiseProduct(s)));
-  std::shift_right(pairs_.begin(), pairs_.end(), 1);
-  pairs_.front() = {std::move(s), std::move(y), product};
+CurvaturePairs::Pair CurvaturePairs::Pair::part(const std::vector<Index>& coordinates) const {
+  if (s.size() > 0) return {s(coordinates), y(coordinates), {}};
+  Pair found{Column::Zero(std::ssize(coordinates)), Column::Zero(std::ssize(coordinates)), {}};
+  Index at = 0, place = 0;
+  for (const Index k : coordinates) {
+    while (at < entries.size() && entries[at] < static_cast<double>(k)) at += 3;
+    if (at < entries.size() && entries[at] == static_cast<double>(k)) {
+      found.s[place] = entries[at + 1];
+      found.y[place] = entries[at + 2];
+    }
+    ++place;
+  }
+  return found;
+}
+
+// Pair::entries, or nothing if whole vectors are affordable or hardly larger.
+Column CurvaturePairs::few_entries(const Iterate& here, const Iterate& before) const {
+  if (problem_.smooth() || capacity_ == kMostPairs) return {};
+  std::vector<double> entries;
+  for (Index k = 0; k < problem_.dimension; ++k) {
+    if (before.x[k] == 0 && problem_.rests(k, here.x[k], kNearness * here.gradient[k])) continue;
+    if (std::ssize(entries) > problem_.dimension) return {};
+    entries.insert(entries.end(), {static_cast<double>(k), here.x[k] - before.x[k],
+                                   here.gradient[k] - before.gradient[k]});
+  }
+  return Eigen::Map<const Column>(entries.data(), std::ssize(entries));
+}
+
+void CurvaturePairs::drop_old_pairs(Iterate& heir) {
+  Index room = 2 * problem_.dimension * static_cast<Index>(capacity_);
+  for (Pair& pair : pairs_) {
+    room -= pair.values();
+    if (room >= 0) continue;
+    if (heir.x.size() == 0) {
+      heir.x.swap(pair.s);
+      heir.gradient.swap(pair.y);
+    }
+    pair = Pair();
+  }
+}
+
+bool CurvaturePairs::add(const Iterate& here, Iterate& before) {
+  Pair pair{{}, {}, few_entries(here, before)};
+  double s_square = 0, y_square = 0;  // in the scales, and in their inverse
+  if (pair.entries.size() > 0) {
+    const Column s = pair.field(1), y = pair.field(2);
+    const Column diagonal = scales_.diagonal(pair.field(0).cast<Index>().eval());
+    pair.product = inner(s, y);
+    s_square = inner(s, diagonal.cwiseProduct(s));
+    y_square = inner(y, y.cwiseQuotient(diagonal));
+  } else {
+    pair.s.swap(before.x);
+    pair.y.swap(before.gradient);
+    pair.product = sum_of_pieces(problem_.dimension, [&](Index first, Index count) {
+      auto s = pair.s.segment(first, count), y = pair.y.segment(first, count);
+      s = here.x.segment(first, count) - s;
+      y = here.gradient.segment(first, count) - y;
+      s_square += inner(s, scales_.diagonal.segment(first, count).cwiseProduct(s));
+      return inner(s, y);
+    });
+    y_square = scales_.inverse_square(pair.y);
+  }
+  if (!std::isnormal(pair.product) || pair.product < 0) return false;
+  factor_ = pair.product / y_square;
+  least_curvature_ = std::min(least_curvature_, pair.product / s_square);
+  std::ranges::rotate(pairs_, pairs_.end() - 1);
+  std::swap(pairs_.front(), pair);
+  if (before.x.size() == 0) {
+    before.x.swap(pair.s);
+    before.gradient.swap(pair.y);
+  }
+  drop_old_pairs(before);
+  return true;
 }
 
 template <class Guess>
-Column CurvaturePairs::two_loops(const std::vector<Pair>& pairs, const Guess& guess, Column q) {
-  std::vector<double> alpha;
-  for (const Pair& pair : pairs) {
-    if (pair.s.size() == 0) break;
-    alpha.push_back(inner(pair.s, q) / pair.product);
-    add_multiple(-alpha.back(), pair.y, q);
-  }
-  q = guess(std::move(q));
-  for (std::size_t k = alpha.size(); k-- > 0;)
-    add_multiple(alpha[k] - inner(pairs[k].y, q) / pairs[k].product, pairs[k].s, q);
-  return q;
+void CurvaturePairs::two_loops(const std::vector<Pair>& pairs, const Guess& guess, Column& q) {
+  const auto used = static_cast<std::size_t>(
+      std::ranges::count_if(pairs, [](const Pair& pair) { return pair.s.size() > 0; }));
+  if (used == 0) return guess(q);
+  std::vector<double> alpha{inner(pairs[0].s, q) / pairs[0].product};
+  for (std::size_t k = 1; k < used; ++k)
+    alpha.push_back(add_then_inner(-alpha.back(), pairs[k - 1].y, q, pairs[k].s) /
+                    pairs[k].product);
+  add_multiple(-alpha.back(), pairs[used - 1].y, q);
+  guess(q);
+  double along = inner(pairs[used - 1].y, q);
+  for (std::size_t k = used - 1; k > 0; --k)
+    along = add_then_inner(alpha[k] - along / pairs[k].product, pairs[k].s, q, pairs[k - 1].y);
+  add_multiple(alpha[0] - along / pairs[0].product, pairs[0].s, q);
 }
 
-void CurvaturePairs::step_within_ranges(const Column& x, const Column& slope, double factor,
+void CurvaturePairs::step_within_ranges(const Iterate& here, const Column& awake, double factor,
                                         Direction& direction) const {
-  direction.step = -factor * slope.cwiseQuotient(scales_.diagonal);
-  direction.lower = direction.upper = x;
+  const Column &x = here.x, &gradient = here.gradient;
+  Column& step = direction.step.setZero(x.size());
   std::vector<Index> free;
-  for (Index k = 0; k < x.size(); ++k) {
-    const auto [low, high] = problem_.smooth_range(k, x[k], slope[k]);
-    direction.lower[k] = low;
-    direction.upper[k] = high;
-    if (const double to = x[k] + direction.step[k]; low < to && to < high) free.push_back(k);
+  for (Index at = 0; at < (awake.size() > 0 ? awake.size() : x.size()); ++at) {
+    const Index k = awake.size() > 0 ? static_cast<Index>(awake[at]) : at;
+    if (problem_.rests(k, x[k], gradient[k])) continue;
+    const double slope = problem_.slope_of(k, x[k], gradient[k]);
+    const auto [low, high] = problem_.smooth_range(k, x[k], slope);
+    direction.ranges.push_back({k, low, high});
+    step[k] = -factor * (slope / scales_.diagonal[k]);
+    if (const double to = x[k] + step[k]; low < to && to < high) free.push_back(k);
   }
   // A pair in which other coordinates have moved much says little about the free ones.
   std::vector<Pair> reduced;
   for (const Pair& pair : pairs_) {
-    if (pair.s.size() == 0) break;
-    Pair part{pair.s(free), pair.y(free)};
+    if (pair.values() == 0) break;
+    Pair part = pair.part(free);
     part.product = inner(part.s, part.y);
     if (part.product > 0.1 * pair.product) reduced.push_back(std::move(part));
   }
-  if (reduced.empty()) return;
-  const Column diagonal = scales_.diagonal(free), &y = reduced.front().y;
-  const double own = reduced.front().product / inner(y, y.cwiseQuotient(diagonal));
-  const auto guess = [&](const Column& v) -> Column { return own * v.cwiseQuotient(diagonal); };
-  direction.step(free) = -two_loops(reduced, guess, slope(free));
+  if (!reduced.empty()) {
+    const Column diagonal = scales_.diagonal(free), &y = reduced.front().y;
+    const double own = reduced.front().product / inner(y, y.cwiseQuotient(diagonal));
+    Column q(diagonal.size());
+    std::ranges::transform(free, q.begin(),
+                           [&](Index k) { return -problem_.slope_of(k, x[k], gradient[k]); });
+    two_loops(
+        reduced, [&](Column& v) { v = own * v.cwiseQuotient(diagonal); }, q);
+    step(free) = q;
+  }
+  for (const auto& [k, low, high] : direction.ranges)
+    direction.decrement -= problem_.slope_of(k, x[k], gradient[k]) * step[k];
 }
 
-Direction CurvaturePairs::direction(const Iterate& here) const {
-  Direction direction;
-  if (!std::isfinite(here.value)) return direction;
-  const Column slope = problem_.subgradient(here.x, here.gradient);
+void CurvaturePairs::find_direction(const Iterate& here, Direction& direction) const {
+  find_direction(here, Column(), direction);
+}
+
+void CurvaturePairs::advance(const Iterate& here, Iterate& before, Direction& direction) {
+  const bool added = add(here, before);
+  find_direction(here, added ? pairs_.front().field(0) : Column(), direction);
+}
+
+void CurvaturePairs::find_direction(const Iterate& here, const Column& awake,
+                                    Direction& direction) const {
+  direction = {.step = std::move(direction.step), .ranges = std::move(direction.ranges)};
+  direction.ranges.clear();
+  if (!std::isfinite(here.value)) return direction.step.resize(0);
   direction.scaled = !empty() || problem_.linear;
   double factor = empty() ? 1 : factor_;
-  if (!direction.scaled && largest_entry(slope) > 0)
-    factor = 1 / length_of(slope.cwiseQuotient(scales_.diagonal.cwiseSqrt()));
-  const auto guess = [&](Column v) -> Column { return factor * scales_.solve(std::move(v)); };
-  if (problem_.smooth())
-    direction.step = -two_loops(pairs_, guess, slope);
-  else
-    step_within_ranges(here.x, slope, factor, direction);
-  direction.decrement = -inner(slope, direction.step);
-  if (problem_.linear) direction.rounding = problem_.rounding(here.x, scales_.diagonal);
+  if (!direction.scaled) {
+    const Column slope = problem_.subgradient(here.x, here.gradient);
+    if (largest_entry(slope) > 0)
+      factor = 1 / length_of(slope.cwiseQuotient(scales_.diagonal.cwiseSqrt()));
+  }
+  if (problem_.smooth()) {
+    direction.step = -here.gradient;
+    two_loops(
+        pairs_, [&](Column& v) { scales_.solve(factor, v); }, direction.step);
+    direction.decrement = -inner(here.gradient, direction.step);
+  } else {
+    step_within_ranges(here, awake, factor, direction);
+  }
+  if (problem_.linear && direction.ranges.empty()) {
+    direction.rounding = problem_.rounding(here.x, scales_.diagonal);
+  } else if (problem_.linear) {
+    std::vector<Index> moving(direction.ranges.size());
+    std::ranges::transform(direction.ranges, moving.begin(), &Direction::Range::k);
+    direction.rounding = problem_.rounding(here.x(moving), scales_.diagonal(moving));
+  }
   direction.ill_conditioned = problem_.linear && least_curvature_ < 1e-7;
-  return direction;
 }
 
 }  // namespace starling::descent

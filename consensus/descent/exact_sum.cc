@@ -1,6 +1,7 @@
 #include "consensus/descent/exact_sum.h"
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <optional>
 
@@ -12,6 +13,7 @@ namespace starling::descent {
 namespace {
 
 using Words = std::vector<std::uint64_t>;
+using WordSpan = std::span<std::uint64_t>;
 
 constexpr int kFractionBits = 62, kLeastBits = 46, kRoomToGrow = 5;
 
@@ -23,55 +25,93 @@ constexpr std::size_t kMagnitudeWords = (1024 - kLeastExponent) / kBitsPerWord +
 constexpr std::size_t kDigestWord = 0, kNotFiniteWord = 1;
 std::size_t magnitude_at(std::size_t part) { return 2 + part * kMagnitudeWords; }
 
-std::uint64_t checksum_of(const Words& words) {
-  SplitMix64 factors(words.size());
+// sum_k factor_k word(k), with odd random factors. A draw for each word would cost more than the
+// rest of a sum. So a factor is the product of one for the block and one for the place in it.
+template <class Word>
+std::uint64_t weighted_sum(std::size_t size, const Word& word) {
+  constexpr std::size_t kBlock = 1024;
+  static const auto of_place = [] {
+    std::array<std::uint64_t, kBlock> factors{};
+    SplitMix64 draws(0);
+    for (std::uint64_t& factor : factors) factor = draws.bits() | 1;
+    return factors;
+  }();
+  SplitMix64 of_block(size);
   std::uint64_t sum = 0;
-  for (const std::uint64_t word : words) sum += (factors.bits() | 1) * word;
+  for (std::size_t first = 0; first < size; first += kBlock) {
+    std::uint64_t block = 0;
+    for (std::size_t k = 0, count = std::min(kBlock, size - first); k < count; ++k)
+      block += of_place[k] * word(first + k);
+    sum += (of_block.bits() | 1) * block;
+  }
   return sum;
+}
+
+std::uint64_t checksum_of(WordSpan words) {
+  return weighted_sum(words.size(), [&](std::size_t k) { return words[k]; });
+}
+
+// The largest absolute value; not finite if some value is not.
+double largest_or_nan(const Column& values) {
+  double largest = 0;
+  const double zero = sum_of_pieces(values.size(), [&](Index first, Index count) {
+    const auto piece = values.segment(first, count);
+    largest = std::max(largest, piece.cwiseAbs().maxCoeff());
+    return (0 * piece).sum();
+  });
+  return largest + zero;
 }
 
 // The least e with value < 2^e.
 int exponent_above(double value) { return std::max(std::ilogb(value) + 1, kLeastExponent); }
 
 // Returns false if a value does not fit.
-bool write_part(const Summand& part, std::size_t index, std::size_t at, Words& words) {
-  if (!part.values.allFinite()) {
+bool write_part(const Summand& part, std::size_t index, std::size_t at, WordSpan words) {
+  const auto write_zeros = [&] { std::fill_n(words.data() + at, part.values.size(), 0); };
+  const double largest = largest_or_nan(part.values);
+  if (!std::isfinite(largest)) {
+    write_zeros();
     words[kNotFiniteWord] = 1;
     return false;
   }
-  const double largest = largest_entry(part.values);
-  if (largest == 0) return true;
+  if (largest == 0) {
+    write_zeros();
+    return true;
+  }
   const auto bit = static_cast<std::size_t>(exponent_above(largest) - kLeastExponent);
   words[magnitude_at(index) + bit / kBitsPerWord] = std::uint64_t{1} << bit % kBitsPerWord;
-  if (exponent_above(largest) > part.exponent) return false;
-  const double scale = std::ldexp(1.0, kFractionBits - static_cast<int>(part.exponent));
-  for (const double value : part.values) {
-    const auto whole = static_cast<std::int64_t>(value * scale + std::copysign(0.5, value));
-    words[at++] = static_cast<std::uint64_t>(whole != 0 ? whole : (value > 0) - (value < 0));
+  if (exponent_above(largest) > part.exponent) {
+    write_zeros();
+    return false;
   }
+  const double scale = std::ldexp(1.0, kFractionBits - static_cast<int>(part.exponent));
+  std::ranges::transform(part.values, words.data() + at, [scale](double value) {
+    // Without a branch, because the zeros of a sparse gradient come at random.
+    const auto whole = static_cast<std::uint64_t>(
+        static_cast<std::int64_t>(value * scale + std::copysign(0.5, value)));
+    const auto bits = std::bit_cast<std::uint64_t>(value);
+    const std::uint64_t sign = 1 - 2 * (bits >> 63), is_lost = (whole == 0) & (bits << 1 != 0);
+    return whole + is_lost * sign;
+  });
   return true;
 }
 
 // A sum that lacks the values of one node would reveal them, next to the sum that has them. So
 // such a node makes the sum useless.
-Words write_parts(const std::vector<Summand*>& parts, std::uint64_t digest, const SumMasks* masks,
-                  std::uint32_t number) {
-  std::size_t at = magnitude_at(parts.size()), size = at;
-  for (const Summand* part : parts) size += static_cast<std::size_t>(part->values.size());
-  Words words;
-  words.reserve(size + 1);  // with the checksum
-  words.resize(size);
+void write_parts(const std::vector<Summand*>& parts, std::uint64_t digest, const SumMasks* masks,
+                 std::uint32_t number, WordSpan words) {
+  std::size_t at = magnitude_at(parts.size());
+  std::fill_n(words.begin(), at, 0);
   words[kDigestWord] = digest;
   bool fit = true;
   for (std::size_t k = 0; k < parts.size();
        at += static_cast<std::size_t>(parts[k++]->values.size()))
     fit &= write_part(*parts[k], k, at, words);
-  if (!fit && masks) masks->spoil(number, std::span(words).subspan(magnitude_at(parts.size())));
-  return words;
+  if (!fit && masks) masks->spoil(number, words.subspan(magnitude_at(parts.size())));
 }
 
 // An exponent above every sum of this part; nothing if all values are 0.
-std::optional<int> total_exponent(const Words& words, std::size_t part) {
+std::optional<int> total_exponent(WordSpan words, std::size_t part) {
   const std::uint64_t* const digits = &words[magnitude_at(part)];
   for (int k = kMagnitudeWords; k-- > 0;)
     if (digits[k] > 0) {
@@ -83,7 +123,7 @@ std::optional<int> total_exponent(const Words& words, std::size_t part) {
 }
 
 // Sets the next exponents. Returns false, and keeps the values, if the sum must be repeated.
-bool read_parts(const Words& words, const std::vector<Summand*>& parts) {
+bool read_parts(WordSpan words, const std::vector<Summand*>& parts) {
   bool usable = true;
   std::vector<int> used;
   for (std::size_t k = 0; k < parts.size(); ++k) {
@@ -107,19 +147,28 @@ bool read_parts(const Words& words, const std::vector<Summand*>& parts) {
                  " and was not used; some node sends wrong values or runs another version");
 }
 
+// sum_words() in place. The last word is room for the checksum.
+template <class Real>
+Task<bool> sum_message(Context<Real>& self, WordSpan message) {
+  auto& route = *self.plan().sum;
+  const WordSpan words = message.first(message.size() - 1);
+  message.back() = checksum_of(words) + 1;  // a vector of zeros must not pass
+  if (self.masks()) self.masks()->mask(self.streams(), message);
+  auto adding = self.sum(message);
+  const auto& added = co_await adding;
+  route.read(added.data(), message);
+  if (message.back() != checksum_of(words) + route.nodes)
+    throw_wrong_sum(route, "has a wrong checksum");
+  co_return true;
+}
+
 }  // namespace
 
 template <class Real>
 Task<Words> sum_words(Context<Real>& self, Words words) {
-  auto& route = *self.plan().sum;
-  words.push_back(checksum_of(words) + 1);  // a vector of zeros must not pass
-  if (self.masks()) self.masks()->mask(self.streams(), words);
-  auto adding = self.sum(words);
-  const auto& added = co_await adding;
-  route.read(added.data(), words);
-  const std::uint64_t checksum = words.back();
+  words.push_back(0);
+  co_await sum_message(self, words);
   words.pop_back();
-  if (checksum != checksum_of(words) + route.nodes) throw_wrong_sum(route, "has a wrong checksum");
   co_return std::move(words);
 }
 
@@ -137,17 +186,24 @@ template <class Real>
 Task<SumOutcome> exact_sum(Context<Real>& self, const std::vector<Summand*>& parts,
                            std::uint64_t digest) {
   auto& route = *self.plan().sum;
+  std::size_t values = 0;
+  for (const Summand* part : parts) values += static_cast<std::size_t>(part->values.size());
+  const std::size_t size = words_of_sum(values, parts.size());
+  const Buffer buffer = self.pool().take(size * sizeof(std::uint64_t));
+  const WordSpan message(reinterpret_cast<std::uint64_t*>(buffer.data()), size);
+  const WordSpan words = message.first(size - 1);
   for (int attempt = 0; attempt < 2; ++attempt) {
-    Words own = write_parts(parts, digest, self.masks(), self.streams());
+    write_parts(parts, digest, self.masks(), self.streams(), words);
     SumOutcome outcome;
-    outcome.own_finite = own[kNotFiniteWord] == 0;
-    auto adding = sum_words(self, std::move(own));
-    const Words words = co_await adding;
+    outcome.own_finite = words[kNotFiniteWord] == 0;
+    co_await sum_message(self, message);
     outcome.nodes_not_finite = words[kNotFiniteWord];
     outcome.finite = outcome.nodes_not_finite == 0;
     outcome.same_digest = words[kDigestWord] == digest * route.nodes;
     if (outcome.finite && !read_parts(words, parts)) continue;
-    for (const Summand* part : parts) outcome.finite = outcome.finite && part->values.allFinite();
+    for (const Summand* part : parts)  // only a huge sum can have overflowed
+      if (outcome.finite && part->exponent > -kLeastExponent)
+        outcome.finite = part->values.allFinite();
     co_return outcome;
   }
   throw_wrong_sum(route, "changed its size when it was repeated");
@@ -174,11 +230,10 @@ std::uint64_t words_of_sum(std::uint64_t values, std::uint64_t parts) {
 }
 
 std::uint64_t digest_of_values(const Column& values) {
-  std::uint64_t digest = 0;
-  SplitMix64 places(1);
-  for (const double value : values)
-    digest += SplitMix64(std::bit_cast<std::uint64_t>(value) ^ places.bits()).bits();
-  return digest;
+  return weighted_sum(static_cast<std::size_t>(values.size()), [&](std::size_t k) {
+    const auto bits = std::bit_cast<std::uint64_t>(values.data()[k]);
+    return bits ^ bits >> 32;  // else two changes of sign would cancel
+  });
 }
 
 template Task<Words> sum_words(Context<float>&, Words);

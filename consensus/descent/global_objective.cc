@@ -67,14 +67,20 @@ Task<Iterate> GlobalObjective<Real>::start(Column model, Order order) {
 
 template <class Real>
 Task<Iterate> GlobalObjective<Real>::at(const Column& x, Order order) {
-  auto& self = self_;
   Iterate point;
   point.x = x;
+  co_await complete(point, order);
+  co_return std::move(point);
+}
+
+template <class Real>
+Task<bool> GlobalObjective<Real>::complete(Iterate& point, Order order) {
+  auto& self = self_;
   const bool same = co_await evaluate(point, order);
   if (!same)
     throw WrongSum("the nodes have computed different models in step " +
                    std::to_string(self.step()) + "; use the same version of Starling on all hosts");
-  co_return std::move(point);
+  co_return true;
 }
 
 template <class Real>
@@ -86,11 +92,12 @@ Task<Iterate> GlobalObjective<Real>::at_accepted(const Column& x, Order order) {
 
 // pi_i f_i with its derivatives.
 template <class Real>
-Task<bool> GlobalObjective<Real>::evaluate_locally(Iterate& own, Order order) {
+Task<bool> GlobalObjective<Real>::evaluate_locally(const Column& x, Iterate& own, Order order) {
   auto& d = problem_.dimension;
   Column square(order == Order::hessian ? d * d : 0);
-  own.gradient.setZero(d);
-  starling_derivatives wanted = {own.x.data(), nullptr, &own.value, own.gradient.data(), nullptr};
+  own.gradient.resize(d);
+  if (!problem_.linear || share_ == 0) own.gradient.setZero();  // a linear model writes all of it
+  starling_derivatives wanted = {x.data(), nullptr, &own.value, own.gradient.data(), nullptr};
   if (has_basis()) {
     if (share_ > 0) co_await self_.derivatives(wanted);
     own.basis_gradient.setZero(d);
@@ -118,8 +125,8 @@ Task<bool> GlobalObjective<Real>::evaluate(Iterate& point, Order order) {
   auto& x = point.x;
   constexpr int kMostSums = 8;  // each one reaches 2^56 further down the diagonal
   Iterate own;
-  own.x = x;
-  co_await evaluate_locally(own, order);
+  own.gradient.swap(point.gradient);
+  co_await evaluate_locally(x, own, order);
   std::vector<Summand*> parts;
   parts.push_back(&value_);
   parts.push_back(&gradient_);
@@ -128,7 +135,10 @@ Task<bool> GlobalObjective<Real>::evaluate(Iterate& point, Order order) {
   const bool plain_hessian = order == Order::hessian && !has_basis();
   for (int sums = 1;; ++sums) {
     value_.values = Eigen::Vector2d(own.value, std::abs(own.value));
-    gradient_.values = own.gradient;
+    if (plain_hessian)  // its sum may be repeated
+      gradient_.values = own.gradient;
+    else
+      gradient_.values = std::move(own.gradient);
     hessian_.values = own.hessian;
     basis_gradient_.values = own.basis_gradient;
     if (units_.size() > 0) gradient_.values.array() *= units_.array();

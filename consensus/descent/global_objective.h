@@ -27,6 +27,8 @@ class GlobalObjective {
   Task<Iterate> start(Column model, Order order);
   // At a trial point, where f need not be finite.
   Task<Iterate> at(const Column& x, Order order);
+  // The same at point.x, in the memory that the point already has.
+  Task<bool> complete(Iterate& point, Order order);
   // At a point that the fit has accepted. As in start(), nodes whose f_i alone is not finite end
   // (drop_broken_nodes).
   Task<Iterate> at_accepted(const Column& x, Order order);
@@ -43,7 +45,7 @@ class GlobalObjective {
   double noise(const Iterate& here) const;
 
  private:
-  Task<bool> evaluate_locally(Iterate& own, Order order);
+  Task<bool> evaluate_locally(const Column& x, Iterate& own, Order order);
   Task<bool> evaluate(Iterate& point, Order order);
   bool update_units(const Column& hessian);
   bool has_basis() const { return basis_ && basis_->size() > 0; }

@@ -1,7 +1,7 @@
 #include "consensus/descent/line_search.h"
 
 #include <algorithm>
-#include <optional>
+#include <utility>
 
 namespace starling::descent {
 
@@ -46,7 +46,7 @@ class Bracket {
 
 // The loss of a linear model cannot fall below 0, whatever an almost flat Hessian promises.
 double first_length(const Problem& problem, const Iterate& here, const Direction& direction) {
-  const double most = 10 * (here.value + problem.penalty(here.x));
+  const double most = 10 * (here.value + problem.penalty(here, direction));
   return problem.linear && direction.decrement > most ? most / direction.decrement : 1;
 }
 
@@ -56,43 +56,74 @@ bool reaches_a_bound(const Problem& problem, const Column& from, const Column& t
          (x != from.array() && (x == problem.lower.array() || x == problem.upper.array())).any();
 }
 
+// The move from x to a trial point.
+struct Move {
+  bool empty = true, at_bound = false;
+  double penalty = 0;  // its change
+};
+
+Move place_trial(const Problem& problem, const Column& x, const Direction& direction, double length,
+                 Column& trial) {
+  if (direction.ranges.empty()) {
+    trial = x + length * direction.step;
+    trial = problem.feasible(std::move(trial));
+    return {.empty = trial == x, .penalty = problem.penalty_change(x, trial)};
+  }
+  Move move;
+  trial = x;
+  for (const auto& [k, low, high] : direction.ranges) {
+    const double wanted = x[k] + length * direction.step[k], to = std::clamp(wanted, low, high);
+    trial[k] = problem.precision == Precision::float32 ? static_cast<float>(to) : to;
+    move.empty &= trial[k] == x[k];
+    move.at_bound |= to != wanted;
+    move.penalty += problem.l1[k] * (std::abs(trial[k]) - std::abs(x[k]));
+  }
+  return move;
+}
+
+// gradient . (trial - x)
+double slope_along(const Direction& direction, const Column& x, const Column& trial,
+                   const Column& gradient) {
+  if (direction.ranges.empty()) return inner(gradient, trial - x);
+  double sum = 0;
+  for (const Direction::Range& range : direction.ranges)
+    sum += gradient[range.k] * (trial[range.k] - x[range.k]);
+  return sum;
+}
+
 }  // namespace
 
 template <class Real>
 Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direction, Order order,
-                       Acceptance acceptance) {
+                       Acceptance acceptance, Iterate& before) {
   auto& problem = f.problem();
   constexpr int kMostTrials = 40;
   const bool wolfe = acceptance == Acceptance::wolfe;
   Bracket bracket(first_length(problem, here, direction));
-  std::optional<Iterate> found;
+  Iterate there = std::move(before), best;
+  bool found = false;
   double suggested = 0;
   bool last_sum_finite = true;
   for (int trial = 0; trial < kMostTrials; ++trial) {
-    const Column unrounded = direction.from(here.x, bracket.length());
-    const bool at_bound =
-        !problem.smooth() && unrounded != here.x + bracket.length() * direction.step;
-    const Column x = problem.feasible(unrounded), s = x - here.x;
-    if (x == here.x) {
+    const Move move = place_trial(problem, here.x, direction, bracket.length(), there.x);
+    if (move.empty) {
       if (!wolfe || !bracket.open()) break;
       bracket.lengthen(10);
       continue;
     }
-    const double penalty = problem.penalty_change(here.x, x);
     Segment segment;
-    segment.first_slope = inner(here.gradient, s) + penalty;
-    Iterate there;
+    segment.first_slope = slope_along(direction, here.x, there.x, here.gradient) + move.penalty;
     there.value = INFINITY;
     if (segment.first_slope < 0 && std::isfinite(segment.first_slope)) {
-      there = co_await f.at(x, order);
+      co_await f.complete(there, order);
       last_sum_finite = std::isfinite(there.value);
     }
     if (!std::isfinite(there.value)) {
       bracket.shorten(0.3);
       continue;
     }
-    segment.change = there.value - here.value + penalty;
-    segment.last_slope = inner(there.gradient, s) + penalty;
+    segment.change = there.value - here.value + move.penalty;
+    segment.last_slope = slope_along(direction, here.x, there.x, there.gradient) + move.penalty;
     if (suggested == 0 && segment.curves())
       suggested = bracket.length() * segment.minimum_by_slopes();
     const bool level = segment.change <= f.noise(here) && !segment.overshoots();
@@ -100,10 +131,13 @@ Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direc
       bracket.shorten(segment.minimum_by_values());
       continue;
     }
-    const bool long_enough = !segment.steep() || at_bound;
+    const bool long_enough = !segment.steep() || move.at_bound;
     // A step may have missed a bound by its rounding. The next one is too short to lower F.
-    const bool lands = !wolfe && reaches_a_bound(problem, here.x, x);
-    if (segment.descends() || long_enough || lands) found = std::move(there);
+    const bool lands = !wolfe && reaches_a_bound(problem, here.x, there.x);
+    if (segment.descends() || long_enough || lands) {
+      std::swap(best, there);
+      found = true;
+    }
     if (long_enough || !wolfe) break;
     if (trial + 1 == kMostTrials && bracket.open()) co_return false;  // F falls without an end
     bracket.lengthen(segment.curves() ? segment.minimum_by_slopes() : 4);
@@ -113,17 +147,20 @@ Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direc
     if (!std::isfinite(again.value)) here.value = again.value;
   }
   if (found) {
-    if (order == Order::gradient) found->hessian.swap(here.hessian);
-    here = std::move(*found);
+    if (order == Order::gradient) best.hessian.swap(here.hessian);
+    before = std::exchange(here, std::move(best));
+    before.hessian = Column();
   } else if (!direction.scaled && suggested > 0) {
     direction.step *= suggested;
     direction.decrement *= suggested;
     direction.scaled = true;
   }
-  co_return found.has_value();
+  co_return found;
 }
 
-template Task<bool> line_search(GlobalObjective<float>&, Iterate&, Direction&, Order, Acceptance);
-template Task<bool> line_search(GlobalObjective<double>&, Iterate&, Direction&, Order, Acceptance);
+template Task<bool> line_search(GlobalObjective<float>&, Iterate&, Direction&, Order, Acceptance,
+                                Iterate&);
+template Task<bool> line_search(GlobalObjective<double>&, Iterate&, Direction&, Order, Acceptance,
+                                Iterate&);
 
 }  // namespace starling::descent

@@ -22,9 +22,10 @@ enum class Acceptance { armijo, wolfe };
 // An iterate without a new Hessian keeps the old one. If the search fails, a direction of unknown
 // scale gets the length that the trials suggest.
 //
+// before    lends its memory to the trials. After a success it is the old `here`, without a Hessian.
 // Cost      one sum for each trial point, at most 40 of them, and one for that check.
 template <class Real>
 Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direction, Order order,
-                       Acceptance acceptance);
+                       Acceptance acceptance, Iterate& before);
 
 }  // namespace starling::descent

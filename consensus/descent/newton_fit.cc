@@ -36,16 +36,17 @@ Task<bool> NewtonFit<Real>::begin(Column x) {
 template <class Real>
 Task<bool> NewtonFit<Real>::step() {
   const bool updates = model.may_update() && (stop.falls_fast() || here.x.isZero(0));
-  const Column from = here.x, slope = here.gradient;
+  Iterate before;
   const Order order = f.problem().quadratic() || updates || stop.in_last_steps(here, next)
                           ? Order::gradient
                           : Order::hessian;
-  const bool moved = co_await line_search(f, here, next, order, Acceptance::armijo);
+  const bool moved = co_await line_search(f, here, next, order, Acceptance::armijo, before);
   if (!moved) {
     stop.give_up(here, next);
     co_return false;
   }
-  if (updates) NewtonModel::update(here.hessian, here.x - from, here.gradient - slope);
+  if (updates)
+    NewtonModel::update(here.hessian, here.x - before.x, here.gradient - before.gradient);
   if (order == Order::hessian && model.choose_basis(here))
     here = co_await f.at_accepted(here.x, order);
   next = model.direction(here);

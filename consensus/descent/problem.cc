@@ -12,6 +12,19 @@ void round_to(Precision precision, Column& x) {
     for (double& value : x) value = static_cast<float>(value);
 }
 
+// Calls visit(intercept, places) for each output of a linear model. places(first, count) are its
+// parameters for these columns. With one output, the compiler knows that they are neighbors.
+template <class Visit>
+void for_each_output(Index dimension, Index columns, const Visit& visit) {
+  const Index outputs = dimension / (columns + 1);
+  if (outputs == 1)
+    return visit(columns, [](Index first, Index count) { return Eigen::seqN(first, count); });
+  for (Index c = 0; c < outputs; ++c)
+    visit(columns * outputs + c, [&](Index first, Index count) {
+      return Eigen::seqN(first * outputs + c, count, outputs);
+    });
+}
+
 }  // namespace
 
 void Iterate::keep_in(Fit& fit) {
@@ -23,21 +36,35 @@ void Iterate::keep_in(Fit& fit) {
   fit.keep("basis_gradient", basis_gradient);
 }
 
-Column Direction::from(const Column& x, double length) const {
-  if (lower.size() == 0) return x + length * step;
-  return (x + length * step).cwiseMax(lower).cwiseMin(upper);
+void ColumnScales::solve(double factor, Column& v) const {
+  if (means.size() == 0) {
+    v = factor * v.cwiseQuotient(diagonal);
+    return;
+  }
+  for_each_output(v.size(), means.size(), [&](Index intercept, const auto& places) {
+    const double moved = sum_of_pieces(means.size(), [&](Index first, Index count) {
+      const auto at = places(first, count);
+      const auto mean = means.segment(first, count);
+      const Piece solved = (v(at) - v[intercept] * mean).cwiseQuotient(diagonal(at));
+      v(at) = factor * solved;
+      return inner(mean, solved);
+    });
+    v[intercept] = factor * (v[intercept] - moved);
+  });
 }
 
-Column ColumnScales::solve(Column v) const {
-  if (means.size() == 0) return v.cwiseQuotient(diagonal);
-  const Index outputs = v.size() / (means.size() + 1), intercepts = v.size() - outputs;
-  for (Index c = 0; c < outputs; ++c) {
-    const auto places = Eigen::seqN(c, means.size(), outputs);
-    const Column centered = (v(places) - v[intercepts + c] * means).cwiseQuotient(diagonal(places));
-    v(places) = centered;
-    v[intercepts + c] -= inner(means, centered);
-  }
-  return v;
+double ColumnScales::inverse_square(const Column& v) const {
+  if (means.size() == 0) return inner(v, v.cwiseQuotient(diagonal));
+  double sum = 0;
+  for_each_output(v.size(), means.size(), [&](Index intercept, const auto& places) {
+    sum += v[intercept] * v[intercept];
+    sum += sum_of_pieces(means.size(), [&](Index first, Index count) {
+      const auto at = places(first, count);
+      const Piece centered = v(at) - v[intercept] * means.segment(first, count);
+      return inner(centered, centered.cwiseQuotient(diagonal(at)));
+    });
+  });
+  return sum;
 }
 
 Problem::Problem(const RunParameters& parameters, const starling_data& data, Index size,
@@ -69,16 +96,33 @@ Column Problem::feasible(Column x) const {
   return x;
 }
 
+double Problem::penalty(const Column& x) const { return smooth() ? 0 : inner(l1, x.cwiseAbs()); }
+
+double Problem::penalty_change(const Column& from, const Column& to) const {
+  return smooth() ? 0 : inner(l1, to.cwiseAbs() - from.cwiseAbs());
+}
+
 Column Problem::subgradient(const Column& x, const Column& gradient) const {
   Column shortest = gradient;
-  for (Index k = 0; k < l1.size(); ++k) {
-    const double right = gradient[k] + (x[k] < 0 ? -l1[k] : l1[k]);
-    const double left = gradient[k] + (x[k] > 0 ? l1[k] : -l1[k]);
-    shortest[k] = 0;
-    if (right < 0 && x[k] < upper[k]) shortest[k] = right;
-    if (left > 0 && x[k] > lower[k]) shortest[k] = left;
-  }
+  for (Index k = 0; k < l1.size(); ++k) shortest[k] = slope_of(k, x[k], gradient[k]);
   return shortest;
+}
+
+double Problem::penalty(const Iterate& here, const Direction& direction) const {
+  if (direction.ranges.empty()) return penalty(here.x);
+  double sum = 0;
+  for (const auto& [k, low, high] : direction.ranges) sum += l1[k] * std::abs(here.x[k]);
+  return sum;
+}
+
+double Problem::subgradient_length(const Iterate& here, const Direction& direction) const {
+  if (smooth()) return length_of(here.gradient);
+  if (direction.ranges.empty()) return length_of(subgradient(here.x, here.gradient));
+  Column slopes(std::ssize(direction.ranges));
+  std::ranges::transform(direction.ranges, slopes.begin(), [&](const Direction::Range& range) {
+    return slope_of(range.k, here.x[range.k], here.gradient[range.k]);
+  });
+  return length_of(slopes);
 }
 
 std::pair<double, double> Problem::smooth_range(Index k, double x, double slope) const {
@@ -89,8 +133,10 @@ std::pair<double, double> Problem::smooth_range(Index k, double x, double slope)
 }
 
 double Problem::rounding(const Column& x, const Column& diagonal) const {
-  const Column error = 2 * epsilon() * x;
-  return inner(error, diagonal.cwiseAbs().cwiseProduct(error));
+  return sum_of_pieces(x.size(), [&](Index first, Index count) {
+    const Piece error = 2 * epsilon() * x.segment(first, count);
+    return inner(error, diagonal.segment(first, count).cwiseAbs().cwiseProduct(error));
+  });
 }
 
 }  // namespace starling::descent

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <vector>
+
 #include "consensus/descent/columns.h"
 #include "consensus/objectives/row_loss.h"
 #include "consensus/objectives/starling_objective.h"
@@ -21,15 +23,18 @@ struct Iterate {
 
 // Where a method wants to go from an iterate.
 struct Direction {
+  struct Range {
+    Index k;
+    double low, high;
+  };
   Column step;
-  Column lower, upper;     // trial points are projected into this box; empty: there is none
+  // If there are any, all other coordinates rest at 0. Trial points are projected into the ranges.
+  std::vector<Range> ranges;
   double decrement = 0;    // -gradient . step: about twice the distance of the value to its minimum
   double rounding = 0;     // the decrement that rounding x can cause
   bool scaled = true;      // false: no curvature is known yet, so the length is a guess
   Index undetermined = 0;  // directions that were left out, because f does not curve along them
   bool ill_conditioned = false;  // the decrement may be far too small
-
-  Column from(const Column& x, double length) const;
 };
 
 // A guess of the Hessian from the columns of a linear model, as if they did not correlate.
@@ -37,7 +42,8 @@ struct ColumnScales {
   Column diagonal;  // of the centered columns, for each parameter
   Column means;     // of the columns before the intercept; empty: 0
 
-  Column solve(Column v) const;  // the inverse of the guess times v
+  void solve(double factor, Column& v) const;    // v <- factor guess^-1 v
+  double inverse_square(const Column& v) const;  // v . guess^-1 v
 };
 
 // What all nodes know about the problem without asking each other:
@@ -72,12 +78,24 @@ struct Problem : FitSettings {
 
   // The nearest x within the bounds that the model can hold.
   Column feasible(Column x) const;
-  double penalty(const Column& x) const { return smooth() ? 0 : inner(l1, x.cwiseAbs()); }
-  double penalty_change(const Column& from, const Column& to) const {
-    return smooth() ? 0 : inner(l1, to.cwiseAbs() - from.cwiseAbs());
-  }
+  double penalty(const Column& x) const;
+  double penalty_change(const Column& from, const Column& to) const;
   // The shortest subgradient of the whole objective. It is 0 at the optimum.
   Column subgradient(const Column& x, const Column& gradient) const;
+  // Its entry k, for a problem that is not smooth.
+  double slope_of(Index k, double x, double gradient) const {
+    const double right = gradient + (x < 0 ? -l1[k] : l1[k]);
+    const double left = gradient + (x > 0 ? l1[k] : -l1[k]);
+    return left > 0 && x > lower[k] ? left : right < 0 && x < upper[k] ? right : 0;
+  }
+  // Whether l1 holds coordinate k at 0. In a wide model, that is true for most of them.
+  bool rests(Index k, double x, double gradient) const {
+    return std::abs(gradient) < l1[k] && x == 0;
+  }
+  // The penalty, and the length of that subgradient, where this direction begins. Its ranges spare
+  // a pass over all coordinates.
+  double penalty(const Iterate& here, const Direction& direction) const;
+  double subgradient_length(const Iterate& here, const Direction& direction) const;
   // The interval around x_k in which the objective is smooth, on the side away from `slope` at 0.
   std::pair<double, double> smooth_range(Index k, double x, double slope) const;
   // Direction::rounding for a Hessian with this diagonal.

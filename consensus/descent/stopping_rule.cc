@@ -43,17 +43,18 @@ StoppingRule::StoppingRule(const Problem& problem, Fit& fit, Order order)
 }
 
 void StoppingRule::observe(const Iterate& here, const Direction& next) {
-  const double value = fit_.value = here.value + problem_.penalty(here.x);
-  const double norm = fit_.gradient_norm = length_of(problem_.subgradient(here.x, here.gradient));
+  const double penalty = problem_.penalty(here, next), value = fit_.value = here.value + penalty;
+  const double norm = fit_.gradient_norm = problem_.subgradient_length(here, next);
   if (first_x_.size() == 0) {
-    first_x_ = largest_x_ = here.x;
+    // The rules for a linear model read neither vector, and it may be wide.
+    first_x_ = largest_x_ = here.x.head(problem_.linear ? 1 : here.x.size());
     first_value_ = value;
     least_value_ = least_norm_ = INFINITY;
   }
-  largest_x_ = largest_x_.cwiseMax(here.x.cwiseAbs());
+  if (!problem_.linear) largest_x_ = largest_x_.cwiseMax(here.x.cwiseAbs());
   largest_norm_ = std::max(largest_norm_, norm);
   ++idle_;
-  if (value < least_value_ - 16 * problem_.epsilon() * size(here)) {
+  if (value < least_value_ - 16 * problem_.epsilon() * (here.size + penalty)) {
     least_value_ = value;
     idle_ = 0;
   }
@@ -185,8 +186,8 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
   if (meets_gradient_norm(here, next)) return converge(here, next);
 
   // A general function may contain a large constant. The loss of a classifier has no unit.
-  double scale = problem_.linear ? size(here) : std::min(size(here), first_value_ - fit_.value);
-  if (problem_.classifies || problem_.survival) scale = 1;
+  double scale = problem_.classifies || problem_.survival ? 1 : size(here);
+  if (!problem_.linear) scale = std::min(scale, first_value_ - fit_.value);
   const double ratio =
       newton_ ? problem_.by_precision(1e-18, 1e-11) : problem_.by_precision(1e-13, 1e-12);
   const bool own_target = !problem_.stop.names_target();
@@ -194,7 +195,7 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
   close_ = (small || negligible(next)) && gradient_has_fallen(here) ? close_ + 1 : 0;
   if (own_target && close_ >= (newton_ ? 1 : 3)) {
     if (doubts(here)) return;
-    if (newton_ && problem_.linear) here.x = problem_.feasible(next.from(here.x, 1));
+    if (newton_ && problem_.linear) here.x = problem_.feasible(here.x + next.step);
     converge(here, next);
   } else if (close_ >= 3 || idle_ >= (newton_ ? 4 : 100)) {
     give_up(here, next);

@@ -345,7 +345,7 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
     const ProblemSize& size = record.constants.size;
     c.size = {std::max(c.size.dimension, size.dimension),
               std::max(c.size.gradient_work, size.gradient_work),
-              std::max(c.size.hessian_work, size.hessian_work)};
+              std::max(c.size.hessian_work, size.hessian_work), c.size.sparse && size.sparse};
   }
   const AlgorithmEntry& algorithm = require_runnable(settings, parameters);
   parameters.algorithm = {settings.algorithm.kind, settings.algorithm.why};

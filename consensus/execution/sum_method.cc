@@ -13,8 +13,16 @@ namespace {
 
 // Typical counts on real tables, and the products per second of one core.
 constexpr double kNewtonSums = 10, kLbfgsSums = 150;
+// Sparse columns hardly correlate, so with a penalty lbfgs needs far fewer sums.
+constexpr double kEasyLbfgsSums = 50;
 constexpr double kGradientRate = 2e9, kHessianRate = 1.6e10, kCholeskyRate = 4e9;
 constexpr double kSparseSlowdown = 16;
+
+// No run measures its links. Far ones favor the few sums of Newton's method, and thin ones the
+// short sums of L-BFGS.
+constexpr AssumedLink kFarLink{.latency_s = 0.025, .bytes_per_s = 12.5e6};
+constexpr AssumedLink kThinLink{.latency_s = 0.001, .bytes_per_s = 2.5e6};
+constexpr std::uint64_t kSmallModel = 256;  // its Hessian has 256 KiB
 
 // Newton's method is more precise and its count more certain, which is worth this time.
 constexpr double kNewtonBonusSeconds = 1;
@@ -29,12 +37,32 @@ std::uint64_t rough_work(double products) {
   return std::bit_ceil(static_cast<std::uint64_t>(std::min(products, 0x1p60)));
 }
 
+struct BothCosts {
+  BothCosts(const ProblemSize& size, const std::vector<MixPlan>& plans, const AssumedLink& link)
+      : newton(predict_sums(*find_algorithm("newton"), size, plans, link)),
+        lbfgs(predict_sums(*find_algorithm("lbfgs"), size, plans, link)) {}
+  // How many sums of lbfgs take as long as a whole fit by Newton's method.
+  double break_even() const { return newton.seconds / (lbfgs.seconds / lbfgs.sums); }
+  SumCosts newton, lbfgs;
+};
+
 bool affords_check(const ProblemSize& size, const std::vector<MixPlan>& plans) {
   if (size.hessian_work >= ProblemSize::kNoHessian) return false;
-  const SumCosts newton = predict_sums(*find_algorithm("newton"), size, plans);
+  const auto [newton, lbfgs] = BothCosts(size, plans, kFarLink);
   return newton.memory_bytes <= kMostCheckBytes &&
-         newton.seconds / newton.sums <=
-             predict_sums(*find_algorithm("lbfgs"), size, plans).seconds + kCheckSeconds;
+         newton.seconds / newton.sums <= lbfgs.seconds + kCheckSeconds;
+}
+
+// Whether lbfgs is likely to need few sums, so that it should try first.
+bool looks_easy(const ObjectiveSettings& objective, bool linear, const ProblemSize& size) {
+  return linear && size.sparse && size.dimension > kSmallModel &&
+         (objective.l2 > 0 || objective.l1 > 0);
+}
+
+// An easy look can deceive. Once lbfgs has cost as much as Newton's method would, that takes over.
+std::uint64_t step_of_handover(const ProblemSize& size, const std::vector<MixPlan>& plans) {
+  const double sums = BothCosts(size, plans, kFarLink).break_even();
+  return static_cast<std::uint64_t>(std::max(kLbfgsSums, sums));
 }
 
 AlgorithmChoice choose_by_size(const ObjectiveSettings& objective, bool linear,
@@ -43,17 +71,20 @@ AlgorithmChoice choose_by_size(const ObjectiveSettings& objective, bool linear,
   if (size.hessian_work >= ProblemSize::kNoHessian) return {"lbfgs", full + "no Hessian"};
   const std::string hessian =
       full + "a Hessian of " + std::to_string(size.dimension) + " parameters ";
-  const SumCosts newton = predict_sums(*find_algorithm("newton"), size, plans);
+  const auto [newton, lbfgs] = BothCosts(size, plans, kFarLink);
   if (newton.memory_bytes > kMostAutomaticBytes)
     return {"lbfgs", hessian + "needs too much memory"};
-  const double longer =
-      newton.seconds - predict_sums(*find_algorithm("lbfgs"), size, plans).seconds;
+  AlgorithmChoice too_costly{"lbfgs", hessian + "costs more time than it saves"};
+  if (looks_easy(objective, linear, size) && !objective.validate &&
+      BothCosts(size, plans, kThinLink).break_even() > kEasyLbfgsSums)
+    return too_costly;
+  const double longer = newton.seconds - lbfgs.seconds;
   if (longer <= kNewtonBonusSeconds) return {"newton", hessian + "saves time"};
   if (objective.validate) return {"newton", hessian + "serves the validation"};
   if (linear && objective.l2 == 0 && !objective.nonsmooth() &&
       (longer <= kErrorsBonusSeconds || objective.errors != "auto" || !objective.cluster.empty()))
     return {"newton", hessian + "gives standard errors"};
-  return {"lbfgs", hessian + "costs more time than it saves"};
+  return too_costly;
 }
 
 }  // namespace
@@ -73,6 +104,7 @@ ProblemSize size_of(const Objective& objective) {
   const starling_data& data = objective.data();
   const auto d = static_cast<double>(objective.dimension());
   double gradient = d, hessian = d * d;
+  bool sparse = false;
   if (data.rows > 0) {
     const auto rows = static_cast<double>(data.rows), columns = static_cast<double>(data.columns);
     const double outputs = std::max(d / columns, 1.0),
@@ -80,16 +112,17 @@ ProblemSize size_of(const Objective& objective) {
     gradient = 2 * rows * entries * outputs;
     hessian = rows * outputs * (outputs + 1) / 4 *
               std::min(columns * columns, kSparseSlowdown * entries * entries);
+    sparse = kSparseSlowdown * entries * entries < columns * columns;
   }
   return {objective.dimension(), rough_work(gradient),
-          objective.has_hessian() ? rough_work(hessian) : ProblemSize::kNoHessian};
+          objective.has_hessian() ? rough_work(hessian) : ProblemSize::kNoHessian, sparse};
 }
 
 SumCosts predict_sums(const AlgorithmEntry& method, const ProblemSize& size,
-                      const std::vector<MixPlan>& plans) {
+                      const std::vector<MixPlan>& plans, const AssumedLink& link) {
   const bool newton = method.sums == AlgorithmEntry::Sums::hessians;
   const auto d = static_cast<double>(size.dimension);
-  const double pairs = 2 * d * static_cast<double>(CurvaturePairs::capacity(size.dimension));
+  const double pairs = 2 * d * static_cast<double>(CurvaturePairs::capacity(size, false));
   const auto values =
       static_cast<std::uint64_t>(std::min(2 + d + (newton ? d * (d + 1) / 2 : 0), 0x1p56));
   SumCosts costs;
@@ -101,7 +134,7 @@ SumCosts predict_sums(const AlgorithmEntry& method, const ProblemSize& size,
              : 2 * pairs / kGradientRate;
   costs.sums = newton ? kNewtonSums : kLbfgsSums;
   costs.seconds = costs.sums * (static_cast<double>(size.gradient_work) / kGradientRate + step +
-                                sum_seconds(route, costs.words));
+                                sum_seconds(route, costs.words, link));
   // The buffers of two sums exist at the same time. A schedule has one for each round.
   const int buffers = 2 * (route.kind == SumRoute::Kind::schedule ? route.steps + 1 : 2);
   costs.memory_bytes = sizeof(double) * (newton ? 3 * d * d : pairs) +
@@ -120,7 +153,6 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
   const ObjectiveEntry* objective = find_objective(keys.kind);
   const bool linear = objective && objective->loss_curvature > 0;
   if (settings.algorithm.by_size) parameters.algorithm = choose_by_size(keys, linear, size, plans);
-  parameters.mix = predict_sums(*find_algorithm(parameters.algorithm.kind), size, plans).plan;
   parameters.fit = {.linear = linear,
                     .classifies = linear && objective->classifies,
                     .l2 = keys.l2,
@@ -131,6 +163,12 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
                     .validates = keys.validate,
                     .affords_hessian = linear && affords_check(size, plans),
                     .quasi = keys.errors == "quasi"};
+  if (settings.algorithm.by_size && parameters.algorithm.kind == "lbfgs" &&
+      parameters.fit.affords_hessian && looks_easy(keys, linear, size))
+    parameters.fit.newton_from = step_of_handover(size, plans);
+  // The route must suit the longest sums that may come.
+  const std::string longest = parameters.fit.newton_from > 0 ? "newton" : parameters.algorithm.kind;
+  parameters.mix = predict_sums(*find_algorithm(longest), size, plans).plan;
 }
 
 }  // namespace starling::execution

@@ -17,14 +17,14 @@ void require_hessian(const Settings& settings, const Objective& objective);
 
 ProblemSize size_of(const Objective& objective);
 
-// What one of the two methods is expected to cost on the slowest node.
+// What one of the two methods is expected to cost on the slowest node, with such links.
 struct SumCosts {
-  MixPlan plan;             // of the fastest route
+  MixPlan plan;             // of the route that a run takes
   std::uint64_t words = 0;  // of one sum
   double sums = 0, seconds = 0, memory_bytes = 0;
 };
 SumCosts predict_sums(const AlgorithmEntry& method, const ProblemSize& size,
-                      const std::vector<MixPlan>& plans);
+                      const std::vector<MixPlan>& plans, const AssumedLink& link = {});
 
 // Sets algorithm, mix and fit of the parameters, from their graph and their constants.
 //

@@ -9,10 +9,11 @@
 namespace starling::mixing {
 
 // The network that a prediction assumes. All nodes must choose alike, so a run does not measure it.
-// The defaults are a link between two sites.
+// The defaults are a thin line between two sites: a guess that is too fast would waste bytes where
+// they hurt most, and one that is too slow only costs a few hops.
 struct AssumedLink {
   double latency_s = 0.025;
-  double bytes_per_s = 12.5e6;  // of one node, over all its links
+  double bytes_per_s = 2.5e6;  // of one node, over all its links
 };
 
 // The plan of one route. Nothing if the graph does not allow it, or if rounding could spoil it.

@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "consensus/objectives/row_basis.h"
+#include "consensus/objectives/wide_gradient.h"
 
 namespace starling::objectives {
 
@@ -26,7 +27,9 @@ class RowPass {
         pairs_(wanted.hessian ? triangle(outputs_) : 0),
         by_entries_(rows.sparse() && (!wanted.basis || (wide && !wide->mixes(columns_ - 1))) &&
                     (!wanted.hessian || mostly_zeros(rows))),
-        x_(by_entries_ ? rows.for_entries(wanted.x, outputs_) : std::vector<double>()),
+        block_(block_rows(rows, wanted)),
+        shifted_x_(by_entries_ && rows.data().shift ? rows.for_entries(wanted.x, outputs_)
+                                                    : std::vector<double>()),
         sums_(columns_, outputs_, wanted.hessian != nullptr),
         scores_(kBlock * outputs_),
         second_(kBlock * pairs_),
@@ -39,8 +42,8 @@ class RowPass {
   }
 
   void add(std::uint64_t begin, std::uint64_t end) {
-    for (std::uint64_t first = begin; first < end; first += kBlock) {
-      const std::size_t count = std::min<std::uint64_t>(kBlock, end - first);
+    for (std::uint64_t first = begin; first < end; first += block_) {
+      const std::size_t count = std::min<std::uint64_t>(block_, end - first);
       by_entries_ ? add_sparse(first, count) : add_dense(first, count);
     }
     if (by_entries_ && rows_.data().shift) subtract_shift();
@@ -49,6 +52,12 @@ class RowPass {
 
  private:
   static constexpr std::size_t kBlock = 64;
+  static constexpr std::size_t kShortRow = 256;  // kBlock such rows fit into every L2 cache
+
+  // A Hessian is larger than the rows of a block, so it should be visited seldom.
+  static std::size_t block_rows(const DataRows& rows, const starling_derivatives& wanted) {
+    return wanted.hessian || rows.sparse() || rows.columns() <= kShortRow ? kBlock : kRowBlock;
+  }
 
   // The dense kernel is about 16 times faster per product.
   static bool mostly_zeros(const DataRows& rows) {
@@ -81,13 +90,13 @@ class RowPass {
   }
 
   void add_sparse(std::uint64_t first, std::size_t count) {
+    const double* const x = shifted_x_.empty() ? wanted_.x : shifted_x_.data();
     for (std::size_t r = 0; r < count; ++r) {
       const DataRows::Entries a = rows_.entries(first + r);
       if (outputs_ == 1)
-        scores_[r] = rows_.dot(first + r, x_.data());
+        scores_[r] = rows_.dot(first + r, x);
       else
-        row_blocks().entry_scores(a.column, a.value, a.size, x_.data(), outputs_,
-                                  &scores_[r * outputs_]);
+        row_blocks().entry_scores(a.column, a.value, a.size, x, outputs_, &scores_[r * outputs_]);
     }
     add_losses(first, count);
     for (std::size_t r = 0; r < count; ++r) {
@@ -152,7 +161,7 @@ class RowPass {
   const double* dense_block(std::uint64_t first, std::size_t count) {
     if (!rows_.sparse()) {
       // The kernels read several short rows at once, which the processor does not foresee.
-      for (std::size_t k = 0; k < count * columns_; k += 8)
+      for (std::size_t k = 0; columns_ <= kShortRow && k < count * columns_; k += 8)
         __builtin_prefetch(rows_.values(first) + k, 0, 2);
       return rows_.values(first);
     }
@@ -193,7 +202,8 @@ class RowPass {
   const RowBasis* const wide_;
   const std::size_t columns_, outputs_, pairs_;
   const bool by_entries_;
-  const std::vector<double> x_;  // for the entries
+  const std::size_t block_;
+  const std::vector<double> shifted_x_;  // for the entries, if the rows have a shift
   RowSums sums_;
   std::vector<double> scores_, second_, strip_, dense_, in_basis_, mixed_shift_;
   std::vector<std::uint32_t> entry_columns_;
@@ -265,6 +275,9 @@ void linear_derivatives(const DataRows& rows, RowLoss loss, double l2, unsigned 
   const std::uint64_t m = rows.count();
   const std::uint64_t parts =
       std::max<std::uint64_t>(std::min<std::uint64_t>(threads, m / kLeastRows), 1);
+  if (rows.sparse() && rows.columns() >= kLeastWideColumns && loss != RowLoss::cross_entropy &&
+      !wanted.hessian && !wanted.basis)
+    return wide_gradient(rows, loss, l2, parts, wanted);
   std::optional<RowBasis> wide;
   if (wanted.basis && rows.columns() > kMostFullBasisColumns)
     wide.emplace(wanted.basis, rows.columns());

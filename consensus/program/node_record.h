@@ -11,6 +11,7 @@ namespace starling::program {
 struct ProblemSize {
   std::uint64_t dimension = 0, gradient_work = 0;
   std::uint64_t hessian_work = 0;  // kNoHessian if the objective has none
+  bool sparse = false;             // most values of the rows are 0; after they agree: on all nodes
   static constexpr std::uint64_t kNoHessian = std::uint64_t{1} << 62;
 };
 

@@ -59,8 +59,9 @@ struct FitSettings {
   bool survival = false;  // a Cox model
   bool sandwich = false;  // robust standard errors
   bool validates = false;
-  bool affords_hessian = false;  // lbfgs may check its end with one
-  bool quasi = false;            // standard errors with Pearson's dispersion
+  bool affords_hessian = false;   // lbfgs may check its end with one
+  bool quasi = false;             // standard errors with Pearson's dispersion
+  std::uint64_t newton_from = 0;  // the step at which an automatic lbfgs gives way; 0: never
 
   bool quadratic() const { return linear && !classifies && !counts && !survival; }
 };

@@ -84,7 +84,7 @@ Json record_json(const NodeRecord& r) {
                            r.constants.smoothness, r.constants.strong_convexity,
                            r.constants.global_smoothness, r.constants.global_strong_convexity});
   if (const ProblemSize& size = r.constants.size; size.dimension > 0)
-    json.push_back({size.dimension, size.gradient_work, size.hessian_work});
+    json.push_back({size.dimension, size.gradient_work, size.hessian_work, size.sparse ? 1 : 0});
   else if (r.constants.start_value > 0)  // only gossip has one, and only exact sums have a size
     json.push_back(r.constants.start_value);
   return json;
@@ -103,7 +103,7 @@ NodeRecord record_of(const Json& json) {
     r.constants.start_value = number(json[7]);
   else if (json.size() == 8)
     r.constants.size = {whole<std::uint64_t>(json[7].at(0)), whole<std::uint64_t>(json[7].at(1)),
-                        whole<std::uint64_t>(json[7].at(2))};
+                        whole<std::uint64_t>(json[7].at(2)), json[7].size() > 3 && json[7][3] == 1};
   return r;
 }
 

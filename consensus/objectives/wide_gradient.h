@@ -1,0 +1,18 @@
+#pragma once
+
+#include "consensus/objectives/row_loss.h"
+#include "consensus/objectives/rows.h"
+
+namespace starling::objectives {
+
+// Below this, x and the gradient fit into the L2 cache together.
+inline constexpr std::uint64_t kLeastWideColumns = 1 << 15;
+
+// Value and gradient as in linear_derivatives(), for sparse rows with many columns and one output.
+//
+// parts     of the rows, each with a thread
+// Cost      16 bytes per column and part, during the call.
+void wide_gradient(const DataRows& rows, RowLoss loss, double l2, std::uint64_t parts,
+                   const starling_derivatives& wanted);
+
+}  // namespace starling::objectives
