@@ -123,6 +123,12 @@ class WithoutTorch(Runs):
                             "--solvers", "newton-cg")
         self.assertEqual(row["rows"], "270 x 13, sparse")
 
+    def test_large(self):
+        rows = self.table("large", "--quick", "--problems", "npy", "l1")
+        self.assertEqual(sum("4 nodes, own files" in row["command"] for row in rows), 2)
+        for row in rows:
+            self.assertLessEqual(abs(float(row["gap"])), 1e-6, row)
+
     def test_survival(self):
         if not works("Rscript", "-e", "stopifnot(nzchar(system.file(package = 'survival')))"):
             skip("there is no R with the package survival")

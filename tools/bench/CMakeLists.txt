@@ -4,7 +4,8 @@ target_link_libraries(starling-bench PRIVATE starling::embedding benchmark::benc
 target_compile_definitions(starling-bench PRIVATE
   STARLING_VERSION="${PROJECT_VERSION}"
   STARLING_BENCH_SCRIPTS="${CMAKE_CURRENT_SOURCE_DIR}")
-add_dependencies(starling-bench starling_node_program starling-sim starling_python starling-model)
+add_dependencies(starling-bench starling starling_node_program starling-sim starling_python
+  starling-model)
 
 add_library(starling_exchange_task STATIC exchange_task.cc)
 target_link_libraries(starling_exchange_task PUBLIC starling::program Boost::program_options)
