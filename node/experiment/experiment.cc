@@ -185,7 +185,7 @@ Dataset read_rows(const Config& config, const Experiment& experiment,
       uses_sums(config.shared) && has_intercept(objective) && local.device == "cpu";
   if (owner && objective.site_effects)
     options.site = with_id(local.site.empty() ? "{id}" : local.site, *owner);
-  Dataset rows = load_dataset(file, owner ? local.labels : objective.labels,
+  Dataset rows = load_dataset(file, owner ? with_id(local.labels, *owner) : objective.labels,
                               classifies(experiment) ? LabelKind::classes : LabelKind::values,
                               DataStore(local.data_store), options);
   if (config.shared.privacy.on() && !rows.dense() && objective.features == 0)

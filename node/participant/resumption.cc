@@ -25,7 +25,7 @@ std::map<std::string, std::string> values_of_node(const Config& config, std::uin
   values["local.data"] = file_digest(own_data_file(config, id), "local.data");
   if (const std::string& labels = config.local.labels; !labels.empty())
     values["local.labels"] =
-        labels.starts_with("label=") ? labels : file_digest(labels, "local.labels");
+        labels.starts_with("label=") ? labels : file_digest(with_id(labels, id), "local.labels");
   return values;
 }
 
