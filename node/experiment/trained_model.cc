@@ -66,11 +66,13 @@ std::vector<double> with_own_statistics(const Settings& settings, const LocalObj
 
 // The coefficients or layers in x.
 void add_parameters(Model& model, const Config& config, const Experiment& experiment,
-                    const LocalObjective& local, const std::vector<double>& x) {
+                    const LocalObjective& local, const std::vector<double>& x,
+                    const InputScaling& scaling) {
   const Dataset& data = experiment.data;
   const std::string full = with_statistics_in_x(model.settings);
-  const std::vector<double> all =
-      full == model.settings ? x : with_own_statistics(config.shared, local, x);
+  const std::vector<double> longer =
+      full == model.settings ? std::vector<double>() : with_own_statistics(config.shared, local, x);
+  const std::vector<double>& all = longer.empty() ? x : longer;
   for (const TensorInX& place :
        tensors_in_x(model.objective, full, model.inputs, data.classes, all.size()))
     model.tensors.push_back(read_tensor(place, all));
@@ -79,7 +81,7 @@ void add_parameters(Model& model, const Config& config, const Experiment& experi
   const std::uint64_t outputs = model.objective == "softmax" ? data.classes : 1;
   if (model.tensors.size() == 1)
     model.tensors.push_back({"intercept", {outputs}, std::vector<double>(outputs, 0.0)});
-  change_scaling(model.tensors[0], model.tensors[1], {data.mean, data.deviation}, {});
+  change_scaling(model.tensors[0], model.tensors[1], scaling, {});
   if (model.objective == "softmax")
     subtract_mean(model.tensors[1].values, std::vector<bool>(outputs, false));
   if (experiment.objective->survival) model.tensors[1].values = {0};
@@ -102,14 +104,17 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
   model.scale = settings.scale;
   model.missing = settings.missing;
 
+  InputScaling scaling{data.mean, data.deviation};
   if (!x.empty()) {
     store_table(model, data.form, table_options(settings));
-    add_parameters(model, config, experiment, local, x);
+    add_parameters(model, config, experiment, local, x, scaling);
   }
-  for (const auto& [name, values] :
-       {std::pair("training.mean", &data.mean), std::pair("training.deviation", &data.deviation),
-        std::pair("training.fill", &data.fill)})
-    if (!values->empty()) model.tensors.push_back({name, {values->size()}, *values});
+  const auto add = [&](const char* name, std::vector<double> values) {
+    if (!values.empty()) model.tensors.push_back({name, {values.size()}, std::move(values)});
+  };
+  add("training.mean", std::move(scaling.mean));
+  add("training.deviation", std::move(scaling.deviation));
+  add("training.fill", data.fill);
   return model;
 }
 
@@ -120,9 +125,9 @@ void write_trained_model(const std::string& path, const Config& config,
                          std::span<const std::uint32_t> members, std::string_view ending,
                          const std::string& failure) {
   const bool predicts = experiment.objective->data == DataUse::rows;
-  Model model = trained_model(config, experiment, local,
-                              predicts ? std::vector<double>(x.begin(), x.end())
-                                       : std::vector<double>());  // x may need most of the memory
+  std::vector<double> wide;  // only if it is needed, because x may need most of the memory
+  if (predicts) wide.assign(x.begin(), x.end());
+  Model model = trained_model(config, experiment, local, wide);
   const bool uses_all =
       config.shared.membership.on_death == "adopt" || members.size() == experiment.nodes();
   model.unfinished = failure;
@@ -138,9 +143,8 @@ void write_trained_model(const std::string& path, const Config& config,
   model.gradient_bound = progress.gradient_bound;
   std::vector<Real> rescaled;
   if (linear(model.objective)) {
-    add_fit(model, config.shared, experiment, {x.begin(), x.end()}, progress, members);
-    const std::vector<double> changed =
-        round_scaling(experiment.study, model, {x.begin(), x.end()});
+    add_fit(model, config.shared, experiment, wide, progress, members);
+    const std::vector<double> changed = round_scaling(experiment.study, model, std::move(wide));
     rescaled.assign(changed.begin(), changed.end());
   }
   if (!rescaled.empty()) x = rescaled;

@@ -51,7 +51,7 @@ def read_estimates(
     if kind not in LINEAR_MODELS or not model or model.stat().st_size > LARGEST_MODEL:
         return Estimates()
     command = [find_program(programs, "starling-model"), "summary", model.absolute()]
-    summary = json.loads(output_of([*command, "--json"]))
+    summary = json.loads(output_of([*command, "--json", "--first", MOST_TERMS]))
     sites = {site["node"]: site for site in summary.get("by_site", [])}
     given = [site.get("name") for site in sites.values()]
     names = {i: f"node {i}" for i in [*folders, *sites]}
@@ -69,7 +69,7 @@ def read_estimates(
         _sites({names[i]: site for i, site in sites.items() if "dropped_rows" in site}),
         validation.section(summary["model"], checked),
     ])
-    prints = len(summary["terms"]) <= MOST_TERMS and (checked or not summary["no_standard_errors"])
+    prints = summary["all_terms"] <= MOST_TERMS and (checked or not summary["no_standard_errors"])
     warnings = "".join(f"warning: {line}\n" for line in summary["warnings"])
     family = re.match(r".*? regression", summary["method"])
     heading = (family[0] if family else "Regression") + (
@@ -122,7 +122,7 @@ def _sites(sites: Mapping[str, Mapping[str, Any]]) -> str:
 
 
 def _estimates(summary: dict[str, Any]) -> str:
-    ratio, why, terms = summary["ratio"], summary["no_standard_errors"], summary["terms"]
+    ratio, why, shown = summary["ratio"], summary["no_standard_errors"], summary["terms"]
     facts = [f"{key.replace('_', ' ')}: {summary[key]}" for key in FACTS if summary.get(key)]
     if summary["dropped_rows"]:
         facts.append(f"rows left out: {summary['dropped_rows']}")
@@ -138,7 +138,6 @@ def _estimates(summary: dict[str, Any]) -> str:
     if not why:
         prefix = "ratio_" if ratio else ""
         columns |= {f"{prefix}lower": "95 % from", f"{prefix}upper": "to"}
-    shown = terms[:MOST_TERMS]
     rows = []
     for term, reference in _with_references(shown, summary.get("reference", {})):
         if reference:
@@ -153,8 +152,9 @@ def _estimates(summary: dict[str, Any]) -> str:
         f"<h2>Estimates</h2><p>{html.escape(' · '.join(facts))}</p>",
         f"<p>No standard errors: {html.escape(why)}</p>" if why else "",
         charts.table(["term", *columns.values()], rows, len(columns)),
-        f"<p>These are the first {len(shown)} of {len(terms):,} terms; "
-        "<code>starling summary</code> prints all.</p>" if len(shown) < len(terms) else "",
+        f"<p>These are the first {len(shown)} of {summary['all_terms']:,} terms; "
+        "<code>starling summary</code> prints all.</p>"
+        if len(shown) < summary["all_terms"] else "",
         *(f"<p>Hidden: {html.escape(what)}.</p>" for key, what in summary.get("hidden", {}).items()
           if key != "groups"),
         forest.plot(points, title, ratios=bool(ratio)),

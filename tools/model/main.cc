@@ -33,6 +33,7 @@ CliProgram describe() {
       {"probabilities", "", "predict: print that of the event, or of each of several classes"},
       {"json", "", "summary, evaluate: print JSON"},
       {"csv", "", "summary: print CSV"},
+      {"first", "N", "summary: only so many terms, for a report", false, true},
   };
   program.footer =
       "MODEL is the file model.safetensors in the folder of a node.\n"
@@ -116,7 +117,7 @@ int body(const Arguments& arguments) {
     for (const std::string& warning : model.warnings())
       std::fprintf(stderr, "warning: %s\n", warning.c_str());
   if (command == "summary") {
-    const Summary summary = summary_of(model);
+    const Summary summary = summary_of(model, arguments.integer("first", 0, UINT64_MAX));
     if (arguments.has("json"))
       std::puts(summary.dump(2).c_str());
     else if (arguments.has("csv"))

@@ -85,7 +85,7 @@ std::string ratio_of(const std::string& objective) {
 }
 
 Summary terms_of(const Model& model, const Dataset& data, const Summary& errors,
-                 const WaldTest& test) {
+                 const WaldTest& test, std::uint64_t most) {
   const auto &coefficients = model.tensor("coefficients").values,
              &intercepts = model.tensor("intercept").values;
   const bool contrasts = model.objective == "softmax";
@@ -98,7 +98,7 @@ Summary terms_of(const Model& model, const Dataset& data, const Summary& errors,
   const std::vector<std::string> names = input_names(data);
   Summary terms = Summary::array();
   for (std::size_t c = contrasts, first = 0; c < intercepts.size(); ++c, first += model.inputs + 1)
-    for (std::size_t j = intercept ? 0 : 1; j <= model.inputs; ++j) {
+    for (std::size_t j = intercept ? 0 : 1; j <= model.inputs && terms.size() < most; ++j) {
       Summary term{{"name", j == 0 ? constant : names[j - 1]}};
       if (contrasts) term["class"] = model.classes[c];
       const bool known = !errors.is_null() && !errors.at(first + j).is_null();
@@ -177,7 +177,7 @@ bool is_shallow(int depth, Summary::parse_event_t, Summary&) { return depth < 7;
 
 }  // namespace
 
-Summary summary_of(const Model& model) try {
+Summary summary_of(const Model& model, std::optional<std::uint64_t> first) try {
   if (find_objective(model.objective)->loss_curvature == 0)
     throw ConfigError("summary: a model of " + model.objective +
                       " has no table of coefficients; use evaluate");
@@ -220,8 +220,14 @@ Summary summary_of(const Model& model) try {
     summary["warnings"].push_back(
         "missing = \"mean\": the standard errors treat filled values as observed");
   summary["ratio"] = squares ? Summary() : Summary(ratio);
-  summary["terms"] = terms_of(model, data, fit["standard_errors"], test);
-  summary["covariance"] = covariance_of(model, fit["standard_errors"]);
+  summary["terms"] =
+      terms_of(model, data, fit["standard_errors"], test, first.value_or(UINT64_MAX));
+  const std::uint64_t outputs =
+      model.tensor("intercept").values.size() - (model.objective == "softmax" ? 1 : 0);
+  if (first)
+    summary["all_terms"] = outputs * (model.inputs + (shows_intercept(model) ? 1 : 0));
+  else
+    summary["covariance"] = covariance_of(model, fit["standard_errors"]);
   return summary;
 } catch (const Summary::exception&) {
   throw RunError("the metadata \"fit\" of the model are damaged");
