@@ -1,4 +1,4 @@
-// CSR has the entries of a row side by side, so a share skips those of others. In CSC and COO they can
+// CSR has the entries of a row side by side, so a share skips the rest. In CSC and COO they can
 // be anywhere. One pass then counts the entries of each chosen row, and a second one puts them in
 // place. So no format needs memory for the entries of other rows, nor a second copy of its own.
 
