@@ -153,12 +153,12 @@ void LastSums::write(const Process& process, const Experiment& experiment,
   sums.view = short_digest(std::as_bytes(std::span(&view_.id, 1)));
   if (!uses_sums(config.shared) && view_.size() > 1) sums.masses = masses_;
   for (NodeId i = 0; i < experiment.nodes(); ++i)
-    sums.samples.push_back(config.local.data.empty() || seen_.contains(i) ? experiment.samples[i]
+    sums.samples.push_back(!experiment.has_own_files || seen_.contains(i) ? experiment.samples[i]
                                                                           : 0);
-  Objective& objective = participation.own_rows ? participation.own_rows->objective()
-                         : participation.adoption
+  Objective& objective = participation.adoption
                              ? participation.adoption->objective(view_.members, view_.paces)
-                             : *own->objective;
+                         : own ? *own->objective
+                               : participation.pooled_rows()->objective();
   write_evaluation(process, experiment, participation.self, view_.members, objective,
                    std::move(sums), result.status == RunStatus::converged);
 } catch (const std::exception& error) {
