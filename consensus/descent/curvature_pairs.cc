@@ -77,7 +77,7 @@ CurvaturePairs::Pair CurvaturePairs::Pair::part(const std::vector<Index>& coordi
 
 // Pair::entries, or nothing if whole vectors are affordable or hardly larger.
 Column CurvaturePairs::few_entries(const Iterate& here, const Iterate& before) const {
-  if (problem_.smooth() || capacity_ == kMostPairs) return {};
+  if (problem_.smooth() || problem_.l1[0] == 0 || capacity_ == kMostPairs) return {};
   std::vector<double> entries;
   for (Index k = 0; k < problem_.dimension; ++k) {
     if (before.x[k] == 0 && problem_.rests(k, here.x[k], kNearness * here.gradient[k])) continue;

@@ -22,7 +22,7 @@ enum class Acceptance { armijo, wolfe };
 // An iterate without a new Hessian keeps the old one. If the search fails, a direction of unknown
 // scale gets the length that the trials suggest.
 //
-// before    lends its memory to the trials. After a success it is the old `here`, without a Hessian.
+// before    lends its memory to the trials; after a success, the old `here` without its Hessian
 // Cost      one sum for each trial point, at most 40 of them, and one for that check.
 template <class Real>
 Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direction, Order order,
