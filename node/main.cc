@@ -177,6 +177,7 @@ int body(const Arguments& arguments) {
     options.awaited.push_back(parse_await(text, nodes));
   if (const auto text = arguments.value("apart")) options.isolation = parse_apart(*text, nodes);
   options.progress_lines = progress.has_value();
+  options.leaves_sums = progress && std::getenv("STARLING_LEAVE_SUMS");  // from `starling run`
   options.reload = load;
   options.run_pairwise = embedding::run_pairwise_algorithm;
   // SIGHUP is blocked in all threads, so that it interrupts nothing. The node asks for it.

@@ -36,8 +36,10 @@ TensorView TensorView::of(std::string name, std::span<const double> values) {
 
 std::uint64_t Tensor::size() const { return bytes.size() / dtype_bytes(dtype); }
 
-std::vector<double> Tensor::values() const {
-  std::vector<double> result(size());
+namespace {
+
+std::vector<double> values_in(std::span<const std::byte> bytes, std::string_view dtype) {
+  std::vector<double> result(bytes.size() / dtype_bytes(dtype));
   if (dtype == "F64") {
     if (!bytes.empty()) std::memcpy(result.data(), bytes.data(), bytes.size());
     return result;
@@ -49,6 +51,10 @@ std::vector<double> Tensor::values() const {
   }
   return result;
 }
+
+}  // namespace
+
+std::vector<double> Tensor::values() const { return values_in(bytes, dtype); }
 
 const Tensor& Safetensors::tensor(std::string_view name) const {
   for (const Tensor& tensor : tensors)
@@ -93,9 +99,8 @@ class MappedFile {
   std::size_t size_ = 0;
 };
 
-}  // namespace
-
-Safetensors parse_safetensors(std::span<const std::byte> content, std::string_view name) {
+// Takes the header from the front of `content`, and leaves the data.
+SafetensorsHeader take_header(std::span<const std::byte>& content, std::string_view name) {
   std::uint64_t length = 0;
   if (content.size() < kLengthBytes)
     throw RunError(std::string(name) + ": not a safetensors file: shorter than 8 bytes");
@@ -105,13 +110,29 @@ Safetensors parse_safetensors(std::span<const std::byte> content, std::string_vi
     throw RunError(std::string(name) + ": not a safetensors file: a header of " +
                    std::to_string(length) + " bytes in a file of " +
                    std::to_string(content.size() + kLengthBytes));
-  const auto data = content.subspan(length);
-  const SafetensorsHeader header = parse_safetensors_header(
-      {reinterpret_cast<const char*>(content.data()), length}, data.size(), name);
+  const std::string_view json(reinterpret_cast<const char*>(content.data()), length);
+  content = content.subspan(length);
+  return parse_safetensors_header(json, content.size(), name);
+}
+
+}  // namespace
+
+std::vector<double> read_values(const std::string& path, std::string_view tensor) {
+  const MappedFile file(path);
+  std::span<const std::byte> data = file.bytes();
+  const SafetensorsHeader header = take_header(data, printable(path));
+  for (const TensorPlace& place : header.tensors)
+    if (place.name == tensor)
+      return values_in(data.subspan(place.begin, place.end - place.begin), place.dtype);
+  fail(path, "no tensor \"" + std::string(tensor) + "\"");
+}
+
+Safetensors parse_safetensors(std::span<const std::byte> content, std::string_view name) {
+  const SafetensorsHeader header = take_header(content, name);
   Safetensors result;
   result.metadata = header.metadata;
   for (const TensorPlace& place : header.tensors) {
-    const auto bytes = data.subspan(place.begin, place.end - place.begin);
+    const auto bytes = content.subspan(place.begin, place.end - place.begin);
     result.tensors.push_back({place.name, place.dtype, place.shape, {bytes.begin(), bytes.end()}});
   }
   return result;

@@ -56,6 +56,11 @@ Safetensors read_safetensors(const std::string& path);
 Safetensors parse_safetensors(std::span<const std::byte> content,
                               std::string_view name = "safetensors");
 
+// The values of one tensor, as Tensor::values(). The others cost neither time nor memory.
+//
+// Errors  as read_safetensors(), and if no tensor has this name.
+std::vector<double> read_values(const std::string& path, std::string_view tensor);
+
 // One tensor in the header. Its bytes are [begin, end) of the data.
 struct TensorPlace {
   std::string name, dtype;

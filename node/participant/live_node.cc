@@ -13,6 +13,7 @@
 #include "node/files/earlier_model.h"
 #include "node/files/ending.h"
 #include "node/participant/fixed_host.h"
+#include "node/participant/last_sums.h"
 #include "node/participant/node_options.h"
 #include "node/participant/node_report.h"
 #include "node/participant/open_host.h"
@@ -125,6 +126,7 @@ struct Run {
   void begin_view(const ViewStart& start, const Experiment& experiment) {
     const NodeFolder& folder = *process.folder;
     host.use_view(&start.view);
+    last_sums.begin_view(start);
     if (!has_begun && !mixes_in_place()) log_start(start.parameters);
     if (!has_begun) take_over_folder(start.step, experiment);
     const bool is_first = !std::exchange(has_begun, true) && !process.grown;
@@ -155,6 +157,7 @@ struct Run {
   Host::Place place;
   const bool has_resumed;
   bool has_begun = false;
+  LastSums last_sums;
   const ParticipantOptions participation;
   Network network{place.network, place.state, place.transport, [this] {
                     board.observe(place.state, network);
@@ -397,7 +400,9 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
             : run_participant<double>(config, experiment, run, local.get(), folder, report, program,
                                       log);
     if (result.next) return std::move(*result.next);
-    return conclude(process, experiment, run, report, result);
+    const NodeEnd end = conclude(process, experiment, run, report, result);
+    run.last_sums.write(process, experiment, run.participation, local.get(), result);
+    return end;
   } catch (const std::exception& error) {
     const ExitCode kind = exit_code_of(error);
     const EndRequest request = process.control->end_request();

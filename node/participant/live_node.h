@@ -36,6 +36,7 @@ struct LiveNodeOptions {
   std::string id_source;        // "--id", "SLURM_PROCID", for the log
   std::string out;              // the run folder
   bool progress_lines = false;  // JSON lines on stdout, several per second
+  bool leaves_sums = false;     // for the summary of `starling run` (last_sums.h)
   AskForEnd end_request = [] { return EndRequest::none; };
   std::function<Config()> reload;  // reads the configuration again
   // Whether somebody has asked for that since the last call.

@@ -110,6 +110,14 @@ class LimitsHold(unittest.TestCase):
         self.assertEqual(nodes[0].poll(), 137)
         self.assertIn("no progress", reason)
 
+    def test_after_a_failure_a_node_may_still_evaluate_its_result(self):
+        ready = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "ready")
+        evaluates = ("import time; print('{\"evaluates\": true}', flush=True); "
+                     f"open('{ready}', 'w'); time.sleep(0.5)")
+        fails = f"import os\nwhile not os.path.exists('{ready}'): pass\n{FAILS}"
+        nodes, reason, _ = watch([evaluates, fails], Limits(before_start=0, no_progress=0))
+        self.assertEqual(([node.poll() for node in nodes], reason), ([0, 1], ""))
+
     def test_without_a_failure_no_limit_applies(self):
         nodes, reason, shown = watch(
             ["pass", "import time; time.sleep(0.3)"],

@@ -7,6 +7,7 @@ import os
 import pathlib
 import subprocess
 import sys
+from collections.abc import Callable
 
 from launcher import arguments as command_line
 from launcher import fault_proxy, fault_rules, node_figures, results, run_folder, slow_nodes
@@ -56,7 +57,7 @@ def run_nodes(
     given: argparse.Namespace, text: str, nodes: int, folder: RunFolder, display: Display
 ) -> tuple[Nodes, Watch]:
     """Starts all nodes and waits. Every process has ended when this function returns or raises."""
-    running, proxy = Nodes(display.say), None
+    running, proxy = Nodes(display.say, {"STARLING_LEAVE_SUMS": "1"}), None
     with contextlib.ExitStack() as stack:
         keygen = given.bin / "starling-topology"
         keys = stack.enter_context(make_keys(given.keys, keygen, nodes))
@@ -170,6 +171,17 @@ def run(given: argparse.Namespace, more_rows=lambda given, merged: []) -> int:
         return code if code >= 0 else 128 - code
     check_nodes(given, nodes)
     folder = RunFolder(given.out, config)
+    try:
+        return run_in(folder, given, text, more_rows)
+    finally:
+        folder.remove_sums()
+
+
+def run_in(folder: RunFolder, given: argparse.Namespace, text: str,
+           more_rows: Callable[..., list[tuple[str, str]]]) -> int:
+    """Runs the nodes with this configuration, and reports. Returns the exit code."""
+    config = run_folder.parse_config(text)
+    nodes = run_folder.nodes_of(config)
     print(f"{nodes} nodes, run folder {given.out}", file=sys.stderr)
     display = Display(config.get("shared", {}).get("stop", {}).get("steps"), quiet=given.json)
     try:

@@ -25,13 +25,14 @@ class Node(Process):
     progress      the newest report that it printed (--progress json)
     step_changed  when its step last changed, on the monotonic clock
     last_message  its last line on stderr
+    evaluates     it has its result, and computes its sums for the summary
     """
 
     def __init__(self, node: int, command: list[str], kill_at: int | None, environment: dict):
         self.id, self.kill_at = node, kill_at
         self.progress: dict = {}
         self.last_message = ""
-        self.ended_by_us = False
+        self.ended_by_us = self.evaluates = False
         super().__init__(command, stdout=PIPE, stderr=PIPE, env=environment)
         self.step_changed = self.began
         self.unread = {self.popen.stdout: b"", self.popen.stderr: b""}  # unfinished lines
@@ -49,11 +50,12 @@ class Node(Process):
 class Nodes:
     """All nodes of the run, in the order of their ids."""
 
-    def __init__(self, show):
+    def __init__(self, show, environment: dict[str, str] | None = None):
         self.all: list[Node] = []
         self.started = False  # whether a node has reported a step
         # Other users of this machine can reach the ports, but they do not know this secret.
         self._environment = {"STARLING_SECRET": secrets.token_hex(), **os.environ}
+        self._environment |= environment or {}
         self._show = show  # show(node id, line) for each line on stderr
         self._selector = selectors.DefaultSelector()
 
@@ -70,6 +72,8 @@ class Nodes:
 
     def listen(self, seconds: float) -> None:
         """Reads what the nodes print, for at most this time."""
+        if any(not node.unread and node.poll() is None for node in self.all):
+            seconds = min(seconds, 0.002)  # its output has ended, so it is about to end, too
         if not self._selector.get_map():
             time.sleep(min(seconds, 0.05))
         for key, _ in self._selector.select(seconds) if self._selector.get_map() else ():
@@ -101,6 +105,9 @@ class Nodes:
         except ValueError:
             return
         if not isinstance(report, dict):
+            return
+        if report.get("evaluates"):
+            node.evaluates = True
             return
         if report.get("step") != node.progress.get("step"):
             node.step_changed = time.monotonic()

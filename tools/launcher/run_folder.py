@@ -18,10 +18,11 @@ Remove = Callable[[pathlib.Path], None]
 FILES = (
     "config.toml", "summary.json", "report.html", "topology.edges", "graph.svg", "launch.json",
 )
+SUMS = "sums.safetensors"  # node/experiment/share_sums.h
 NODE_FILES = (
     "config.toml", "log.txt", "metrics.jsonl", "samples", "summary.json", "model.safetensors",
     "contraction.safetensors", "events", "metrics.jsonl.tmp", "description.json",
-    "report.html",
+    "report.html", SUMS,
 )
 # The first line of config.toml in a run folder; node/files/run_folder.cc writes the same.
 HEADER = "# Written by Starling: the configuration of this run."
@@ -188,6 +189,11 @@ class RunFolder:
         if "# the checkpoint\n" in text:
             _, mark, book = path.read_text("utf-8").partition("\n[[node]]")
             path.write_text(f"{HEADER}\n{without_address_book(text)}{mark}{book}", "utf-8")
+
+    def remove_sums(self) -> None:
+        """They serve only the summary. They tell more about a node's rows than a result may."""
+        for file in self.path.glob(f"node-*/{SUMS}"):
+            file.unlink()
 
     def discard(self) -> None:
         """Removes what this run wrote. A wrong call leaves no folder behind."""

@@ -97,6 +97,8 @@ class Watch:
         if self._kill_at is not None:
             if now > self._kill_at:
                 self._nodes.end(signal.SIGKILL)
+        elif all(node.evaluates for node in self._nodes.running()):
+            return  # this takes some passes over the rows, and waits for nobody for long
         elif self._stop_until is not None:
             if now > self._stop_until:
                 self._end(f"ended: no common last step within {self._limits.to_stop:g} s", now)

@@ -1,5 +1,5 @@
 add_library(starling_sim_tool STATIC
-  command_line.cc list.cc predictions.cc replay.cc simulate.cc summarize.cc)
+  command_line.cc evaluator.cc list.cc predictions.cc replay.cc simulate.cc summarize.cc)
 add_library(starling::sim_tool ALIAS starling_sim_tool)
 starling_compile(starling_sim_tool SMALL)
 target_link_libraries(starling_sim_tool PUBLIC starling::experiment nlohmann_json::nlohmann_json)

@@ -14,17 +14,6 @@ namespace starling::tools {
 using Values = std::vector<double>;
 using Members = std::vector<std::uint32_t>;  // ids of nodes
 
-// The rows of local.test_data; nothing if there are none or the objective has no classes.
-std::optional<Dataset> test_set(Cluster& cluster);
-
-// Adds how well the parameters x predict the labels.
-//
-//   accuracy   train: the rows of these nodes; test: local.test_data; null if there are no such
-//              rows or no classes
-//   r2, rmse   linear regression only, over the rows of these nodes:
-//              1 - |prediction - label|^2 / |label - mean label|^2,  |prediction - label| / sqrt(m)
-void add_predictions(Json& summary, Cluster& cluster, const Members& members, const Values& x);
-
 // The bytes that a node would send over a network, with the headers of its frames.
 CostShares sent_bytes(const NodeCosts& costs);
 

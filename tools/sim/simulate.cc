@@ -26,7 +26,16 @@ namespace starling::tools {
 
 namespace {
 
-RunParameters parameters_of(Cluster& cluster, const Settings& settings, const Graph& graph,
+std::vector<Constants> constants_of_all(Cluster& cluster) {
+  std::vector<Constants> all;
+  all.reserve(cluster.nodes());
+  for (std::uint32_t i = 0; i < cluster.nodes(); ++i)
+    all.push_back(constants_of(cluster.objective(i)));
+  return all;
+}
+
+RunParameters parameters_of(const Cluster& cluster, std::span<const Constants> constants,
+                            const Settings& settings, const Graph& graph,
                             std::shared_ptr<const Schedule> schedule) {
   Mixing mixing = make_mixing(settings, graph, std::move(schedule), cluster.experiment.samples);
   // On one machine, all nodes compute the same spectrum, so compute it once.
@@ -34,13 +43,19 @@ RunParameters parameters_of(Cluster& cluster, const Settings& settings, const Gr
   std::vector<NodeRecord> records;
   for (std::uint32_t i = 0; i < cluster.nodes(); ++i) {
     if (settings.topology.spectrum == "gossip") record = propose(settings, mixing, {}, i);
-    record.constants = scaled(constants_of(cluster.objective(i)), mixing, i);
+    record.constants = scaled(constants[i], mixing, i);
     records.push_back(rounded(record, cluster.rounding.empty() ? 0 : cluster.rounding[i]));
   }
   return agree(settings, std::move(mixing), records);
 }
 
 }  // namespace
+
+RunParameters configured_parameters(const Cluster& cluster, std::span<const Constants> constants) {
+  const Experiment& experiment = cluster.experiment;
+  return parameters_of(cluster, constants, cluster.config.shared, experiment.graph,
+                       experiment.schedule);
+}
 
 std::unique_ptr<Cluster> make_cluster(const Config& config, std::vector<double> rounding) {
   auto cluster = std::make_unique<Cluster>();
@@ -52,8 +67,7 @@ std::unique_ptr<Cluster> make_cluster(const Config& config, std::vector<double> 
   for (std::uint32_t i = 0; i < experiment.nodes(); ++i)
     cluster->objectives.push_back(make_objective(config, experiment, i));
   release_rows(config, cluster->experiment);
-  cluster->parameters =
-      parameters_of(*cluster, config.shared, experiment.graph, experiment.schedule);
+  cluster->parameters = configured_parameters(*cluster, constants_of_all(*cluster));
   return cluster;
 }
 
@@ -84,7 +98,8 @@ std::shared_ptr<const PlannedSwitch> planned_switch(Cluster& cluster) {
   planned->digest = 1;
   planned->at_step = then.topology.from_step;
   planned->what = "the switch file";
-  planned->parameters = parameters_of(cluster, then, topology.graph, topology.schedule);
+  planned->parameters =
+      parameters_of(cluster, constants_of_all(cluster), then, topology.graph, topology.schedule);
   planned->settings = then;
   return planned;
 }
@@ -239,7 +254,7 @@ class Simulation {
                         executor_.context(i).recorder().records());
       folder.write_summary(summary.dump(2) + "\n");
     }
-    result.model.emplace(x.data(), x.data() + x.size());
+    result.model = std::make_shared<Values>(x.data(), x.data() + x.size());
     result.contraction = std::move(executor_.context(i).recorder().records());
     result.samples = cluster_.experiment.rows[i].size();
     result.summary = std::move(summary);

@@ -41,7 +41,10 @@ struct Cluster {
 // Errors    ConfigError, GraphError, SettingsError: the same as on a node with this configuration.
 std::unique_ptr<Cluster> make_cluster(const Config& config, std::vector<double> rounding = {});
 
-// The same for programs, which have no objectives and no parameters.
+// The parameters of the configured graph, if the objectives of the nodes have these constants.
+RunParameters configured_parameters(const Cluster& cluster, std::span<const Constants> constants);
+
+// The same as make_cluster() for programs, which have no objectives and no parameters.
 // Errors    also for settings whose results a ProbeProgram cannot check.
 std::unique_ptr<Cluster> cluster_of_programs(const Config& config);
 
@@ -62,8 +65,8 @@ Json simulate(const Config& config, const SimulateOptions& options);
 
 // The results of one node, from its run folder or from memory. Missing files are no error.
 struct NodeResult {
-  std::optional<Json> summary;               // summary.json
-  std::optional<std::vector<double>> model;  // x
+  std::optional<Json> summary;                       // summary.json
+  std::shared_ptr<const std::vector<double>> model;  // x
   std::optional<std::vector<ContractionRecorder::Record>> contraction;
   std::optional<std::uint64_t> samples;  // how many the node had
 };
@@ -96,7 +99,7 @@ void write_topology(const RunFolder& folder, const Experiment& experiment);
 void add_outcome(Json& summary, const Cluster& cluster, std::span<const std::uint32_t> owners);
 
 // Reads FOLDER/config.toml and the results of the nodes, writes FOLDER/summary.json and returns it.
-// Also writes graph.svg, a picture of a static graph.
+// Also writes graph.svg, a picture of a static graph. Reads no data if the nodes have left sums.
 // Errors    ConfigError; RunError naming a file that cannot be read.
 Json summarize_folder(const std::string& folder);
 

@@ -74,9 +74,11 @@ Json SimulatedRun::finish(const SimOutcome& outcome) {
           with_column_names(end.result.warning, cluster_.experiment.data, end.result.progress);
     if (folder_) single ? write<float>(end, *result.summary) : write<double>(end, *result.summary);
     if (single && !end.model.empty())
-      result.model.emplace(values_of<float>(end).begin(), values_of<float>(end).end());
+      result.model =
+          std::make_shared<Values>(values_of<float>(end).begin(), values_of<float>(end).end());
     else if (!end.model.empty())
-      result.model.emplace(values_of<double>(end).begin(), values_of<double>(end).end());
+      result.model =
+          std::make_shared<Values>(values_of<double>(end).begin(), values_of<double>(end).end());
     result.contraction = end.mixes;
     result.samples = rows_of(end).size();
     results.push_back(std::move(result));

@@ -1,10 +1,10 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdio>
+#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <functional>
-#include <iterator>
 #include <numeric>
 #include <utility>
 
@@ -14,12 +14,11 @@
 #include "consensus/mixing/mixing.h"
 #include "consensus/program/vector.h"
 #include "node/cli/error.h"
-#include "node/experiment/adoption.h"
 #include "node/files/ending.h"
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
 #include "node/files/safetensors.h"
-#include "tools/sim/predictions.h"
+#include "tools/sim/evaluator.h"
 #include "tools/sim/simulate.h"
 #include "topology/drawing/draw.h"
 
@@ -35,8 +34,11 @@ constexpr std::uint32_t kMostDrawnNodes = 500;  // larger pictures take seconds
 std::optional<std::string> content(const fs::path& path) {
   if (!fs::exists(path)) return std::nullopt;
   std::ifstream file(path, std::ios::binary);
-  std::string text{std::istreambuf_iterator<char>(file), {}};
-  if (!file) throw RunError(path.string() + ": cannot be read");
+  std::error_code error;
+  const std::uintmax_t size = fs::file_size(path, error);
+  std::string text(error ? 0 : size, '\0');
+  if (error || !file.read(text.data(), std::ssize(text)))
+    throw RunError(path.string() + ": cannot be read");
   return text;
 }
 
@@ -51,65 +53,44 @@ NodeResult read_node(const fs::path& folder) {
   if (const auto text = content(folder / "samples"))
     result.samples = static_cast<std::uint64_t>(std::count(text->begin(), text->end(), '\n'));
   const fs::path model = folder / "model.safetensors";
-  if (fs::exists(model)) result.model = read_safetensors(model.string()).tensor("x").values();
+  if (fs::exists(model)) result.model = std::make_shared<Values>(read_values(model.string(), "x"));
   const fs::path contraction = folder / "contraction.safetensors";
   if (fs::exists(contraction)) result.contraction = read_contraction(contraction.string());
   return result;
 }
 
+bool is_same(const Values& a, const Values& b) {
+  return &a == &b ||
+         (a.size() == b.size() && std::memcmp(a.data(), b.data(), a.size() * sizeof(double)) == 0);
+}
+
+// Exact sums leave equal models, which then share their memory.
 std::vector<NodeResult> read_results(const std::string& folder, std::uint32_t nodes) {
   std::vector<NodeResult> results;
-  for (std::uint32_t i = 0; i < nodes; ++i)
-    results.push_back(read_node(fs::path(folder) / ("node-" + std::to_string(i))));
+  std::shared_ptr<const Values> first;
+  for (std::uint32_t i = 0; i < nodes; ++i) {
+    auto& model =
+        results.emplace_back(read_node(fs::path(folder) / ("node-" + std::to_string(i)))).model;
+    if (!first) first = model;
+    if (model && is_same(*model, *first)) model = first;
+  }
   return results;
 }
 
-// f(x) over the data of these nodes. If `gradient` is not null, it receives the gradient.
-double objective_at(Cluster& cluster, const Members& members, const Values& x,
-                    Values* gradient = nullptr) {
-  double value = 0, all = 0;
-  Values part(x.size());
-  if (gradient) gradient->assign(x.size(), 0.0);
-  for (const std::uint32_t i : members) all += cluster.share(i);
-  for (const std::uint32_t i : members) {
-    const double share =
-        members.size() == cluster.nodes() ? cluster.share(i) : cluster.share(i) / all;
-    value +=
-        share * cluster.objective(i).gradient<double>(x.data(), gradient ? part.data() : nullptr);
-    if (!gradient) continue;
-    for (std::size_t k = 0; k < x.size(); ++k) (*gradient)[k] += share * part[k];
-  }
-  if (!cluster.parameters.mix.sum) return value;
-  // Like newton and lbfgs themselves, with l1 and the bounds.
-  const Problem problem(cluster.parameters, cluster.objective(0).data(), std::ssize(x),
-                        cluster.ran_in);
+// What newton and lbfgs add to f at x: l1. With l1 or bounds, a gradient becomes a subgradient.
+double penalty_at(const Cluster& cluster, Evaluator& rows, const Values& x,
+                  Values* gradient = nullptr) {
+  if (!cluster.parameters.mix.sum || !cluster.parameters.nonsmooth.any()) return 0;
+  const Problem problem(cluster.parameters, rows.columns(), std::ssize(x), cluster.ran_in);
   const Column at = Eigen::Map<const Column>(x.data(), std::ssize(x));
-  value += problem.penalty(at);
   if (gradient) {
     Eigen::Map<Column> slope(gradient->data(), at.size());
     slope = problem.subgradient(at, slope);
   }
-  return value;
+  return problem.penalty(at);
 }
 
 double norm(const Values& v) { return std::sqrt(dot(v.data(), v.data(), v.size())); }
-
-// The nodes whose rows the members use: with on_death = "adopt", also those of lost nodes.
-Members owners_of_data(const Cluster& cluster, const Members& members) {
-  if (cluster.config.shared.membership.on_death != "adopt") return members;
-  Members all(cluster.nodes());
-  std::iota(all.begin(), all.end(), 0u);
-  return all;
-}
-
-// The weight of each node's model in the mean; 0 for nodes that are no members.
-Values masses(const Cluster& cluster, const Members& members) {
-  Values mass(cluster.nodes(), 0.0);
-  const auto owners = owners_of_shards(cluster.nodes(), members);
-  for (const std::uint32_t shard : owners_of_data(cluster, members))
-    mass[owners[shard]] += cluster.pi(shard);
-  return mass;
-}
 
 // The members without the Byzantine nodes of shared.attack.
 Members honest_of(const Cluster& cluster, Members members) {
@@ -117,13 +98,47 @@ Members honest_of(const Cluster& cluster, Members members) {
   return members;
 }
 
+// How well the mean predicts the labels; null without such rows, or without classes.
+//
+//   r2, rmse   1 - |prediction - label|^2 / |label - mean label|^2,  |prediction - label| / sqrt(m)
+void add_predictions(Json& summary, const Cluster& cluster, const PredictionSums& train,
+                     const PredictionSums& test) {
+  const auto accuracy = [](const PredictionSums& sums) {
+    return sums.classified > 0 ? Json(sums.correct / sums.classified) : Json(nullptr);
+  };
+  summary["accuracy"] = {{"train", accuracy(train)}, {"test", accuracy(test)}};
+  if (!is_regression(*cluster.experiment.objective)) return;
+  const double errors = train.error_squares;
+  summary["r2"] = train.label_squares > 0 ? Json(1 - errors / train.label_squares) : Json(nullptr);
+  summary["rmse"] = train.weight > 0 ? Json(std::sqrt(errors / train.weight)) : Json(nullptr);
+}
+
+// Equal models are their own mean: rounding must not move a coefficient off its bound.
+std::shared_ptr<const Values> mean_model(std::span<const NodeResult> nodes, const Members& present,
+                                         const Values& weights, double mass) {
+  const auto& first = nodes[present[0]].model;
+  if (std::ranges::all_of(present, [&](auto i) { return is_same(*nodes[i].model, *first); }))
+    return first;
+  Values mean(first->size(), 0.0);
+  for (const std::uint32_t i : present)
+    for (std::size_t k = 0; k < mean.size(); ++k) mean[k] += weights[i] * (*nodes[i].model)[k];
+  for (double& value : mean) value /= mass;
+  return std::make_shared<Values>(std::move(mean));
+}
+
+double squared_distance(const Values& a, const Values& b) {
+  double sum = 0;
+  for (std::size_t k = 0; k < a.size(); ++k) sum += (a[k] - b[k]) * (a[k] - b[k]);
+  return sum;
+}
+
 // Adds the figures that follow from the models of the last view.
-void add_models(Json& summary, Cluster& cluster, std::span<const NodeResult> nodes,
-                const Members& members) {
+void add_models(Json& summary, const Cluster& cluster, Evaluator& rows,
+                std::span<const NodeResult> nodes, const Members& members) {
   const Members honest = honest_of(cluster, members);
-  const std::size_t d = cluster.objective(0).dimension();
-  Values mean(d, 0.0);
+  const std::size_t d = rows.dimension();
   const Values weights = masses(cluster, honest);
+  Members present;
   double mass = 0;
   for (const std::uint32_t i : honest) {
     if (!nodes[i].model) continue;
@@ -131,26 +146,25 @@ void add_models(Json& summary, Cluster& cluster, std::span<const NodeResult> nod
       throw RunError("node-" + std::to_string(i) +
                      "/model.safetensors: " + std::to_string(nodes[i].model->size()) +
                      " parameters, but the objective has " + std::to_string(d));
+    present.push_back(i);
     mass += weights[i];
-    for (std::size_t k = 0; k < d; ++k) mean[k] += weights[i] * (*nodes[i].model)[k];
   }
   if (mass == 0) {
     for (const char* key : {"objective", "objective_worst", "gradient_norm", "consensus_error"})
       summary[key] = nullptr;
-    add_predictions(summary, cluster, {}, mean);
+    add_predictions(summary, cluster, {}, {});
     return;
   }
-  for (double& value : mean) value /= mass;
-  Values gradient, difference(d);
+  const auto shared_mean = mean_model(nodes, present, weights, mass);
+  const Values& mean = *shared_mean;
+  Values gradient;
   const Members data = owners_of_data(cluster, honest);
-  const double value = objective_at(cluster, data, mean, &gradient);
+  double value = rows.at_mean(data, mean, gradient);
+  value += penalty_at(cluster, rows, mean, &gradient);
   double worst = value, spread = 0;
   std::vector<std::pair<double, std::uint32_t>> distances;  // squared, with the node
-  for (const std::uint32_t i : honest) {
-    if (!nodes[i].model) continue;
-    const Values& x = *nodes[i].model;
-    for (std::size_t k = 0; k < d; ++k) difference[k] = x[k] - mean[k];
-    const double square = dot(difference.data(), difference.data(), d);
+  for (const std::uint32_t i : present) {
+    const double square = squared_distance(*nodes[i].model, mean);
     spread += weights[i] / mass * square;
     distances.emplace_back(std::isnan(square) ? HUGE_VAL : square, i);
   }
@@ -160,7 +174,9 @@ void add_models(Json& summary, Cluster& cluster, std::span<const NodeResult> nod
     distances.resize(kFarthestModels);
   }
   for (const auto& [square, i] : distances) {
-    const double own = objective_at(cluster, data, *nodes[i].model);
+    const Values& x = *nodes[i].model;
+    if (is_same(x, mean)) continue;
+    const double own = rows.at_model(data, i, x) + penalty_at(cluster, rows, x);
     if (!(own <= worst)) worst = own;
   }
   if (!std::isfinite(spread)) {
@@ -175,7 +191,8 @@ void add_models(Json& summary, Cluster& cluster, std::span<const NodeResult> nod
   if (!compares_all) summary["objective_worst_among"] = kFarthestModels;
   summary["gradient_norm"] = norm(gradient);
   summary["consensus_error"] = std::sqrt(spread);
-  add_predictions(summary, cluster, owners_of_data(cluster, members), mean);
+  add_predictions(summary, cluster, rows.on_rows(owners_of_data(cluster, members), mean),
+                  rows.on_test_rows(mean));
 }
 
 // The last mixing settings, which are the same on all nodes that mixed; null: none did.
@@ -365,25 +382,25 @@ void add_words(Json& summary, std::span<const NodeResult> nodes, const Members& 
 
 constexpr double kGrowth = 1e6;  // of the objective, in a run that diverges
 
-double objective_at_start(Cluster& cluster, const Members& members) {
-  Values start(cluster.objective(0).dimension());
-  cluster.objective(0).initial(start.data());
-  return objective_at(cluster, owners_of_data(cluster, members), start);
+double objective_at_start(const Cluster& cluster, Evaluator& rows, const Members& members) {
+  Values start;
+  const double value = rows.at_start(owners_of_data(cluster, members), start);
+  return value + penalty_at(cluster, rows, start);
 }
 
 // The nodes notice this themselves, but only after some agreement rounds.
-void fail_if_apart(Json& summary, Cluster& cluster, const Members& members) {
+void fail_if_apart(Json& summary, const Cluster& cluster, Evaluator& rows, const Members& members) {
   const Json &mean = summary.at("objective"), &worst = summary.at("objective_worst");
   if (summary.at("status") == "failed" || cluster.config.shared.attack.kind != "none" ||
       !mean.is_number() || !(worst > kGrowth * std::max(1.0, std::abs(mean.get<double>()))) ||
-      !(worst > kGrowth * std::abs(objective_at_start(cluster, members))))
+      !(worst > kGrowth * std::abs(objective_at_start(cluster, rows, members))))
     return;
   summary["status"] = "failed";
   summary["reason"] = why_nodes_fly_apart(cluster.config.shared);
 }
 
 // The nodes see neither the objective of the mean model, nor their last steps.
-void fail_if_grown(Json& summary, Cluster& cluster, const Members& members) {
+void fail_if_grown(Json& summary, const Cluster& cluster, Evaluator& rows, const Members& members) {
   constexpr double kFactor = monitoring::ObjectiveWatch::kGrowth;
   const Settings& settings = cluster.config.shared;
   const double known = cluster.parameters.constants.start_value;
@@ -391,20 +408,21 @@ void fail_if_grown(Json& summary, Cluster& cluster, const Members& members) {
   if (summary.at("status") == "converged" || summary.at("status") == "failed" ||
       !forbids_growth(settings) || !last.is_number() ||
       !(last > kFactor * (known > 0 ? known : 1)) ||
-      !(last > kFactor * std::abs(objective_at_start(cluster, members))))
+      !(last > kFactor * std::abs(objective_at_start(cluster, rows, members))))
     return;
   summary["status"] = "failed";
   summary["reason"] = why_objective_has_grown(settings);
 }
 
 // A run without a target ends with 0 after its steps, even if its finite models are useless.
-std::string doubt_about(const Json& summary, Cluster& cluster, const Members& members) {
+std::string doubt_about(const Json& summary, const Cluster& cluster, Evaluator& rows,
+                        const Members& members) {
   constexpr double kHardlyLess = 0.999, kDoubtful = monitoring::ObjectiveWatch::kDoubtfulGrowth;
   const Json &last = summary.at("objective"), &shrinks = summary.at("contraction").at("predicted");
   if (summary.at("status") == "converged" || summary.at("status") == "failed" || !last.is_number())
     return {};
   if (last > kGrowth) {
-    const double first = objective_at_start(cluster, members);
+    const double first = objective_at_start(cluster, rows, members);
     char figures[64];
     std::snprintf(figures, sizeof figures, "from %.3g to %.3g", first, last.get<double>());
     if (last > kGrowth * std::abs(first))
@@ -432,9 +450,7 @@ Json details(std::span<const NodeResult> nodes) {
   return list;
 }
 
-}  // namespace
-
-Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
+Json summary_from(Cluster& cluster, Evaluator& rows, std::span<const NodeResult> nodes) {
   const Members members = last_members(nodes);
   const AlgorithmChoice& algorithm = cluster.parameters.algorithm;
   Json summary{
@@ -450,9 +466,9 @@ Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
       {"gossip_steps", most<std::uint64_t>(nodes, "gossip_steps")},
       {"monitor_gossip_steps", most<std::uint64_t>(nodes, "monitor_gossip_steps")}};
   add_words(summary, nodes, members);
-  add_models(summary, cluster, nodes, members);
-  fail_if_apart(summary, cluster, members);
-  fail_if_grown(summary, cluster, members);
+  add_models(summary, cluster, rows, nodes, members);
+  fail_if_apart(summary, cluster, rows, members);
+  fail_if_grown(summary, cluster, rows, members);
   summary["bytes_sent"] = sum(nodes, "bytes_sent");
   summary["monitor_bytes_sent"] = sum(nodes, "monitor_bytes_sent");
   summary["control_bytes_sent"] = sum(nodes, "control_bytes_sent");
@@ -461,7 +477,7 @@ Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
   summary["ending"] = ending_of_run(summary, cluster.config.shared, nodes, members);
   summary["contraction"] = contraction(cluster, nodes, members);
   if (!summary.contains("warning"))
-    if (const std::string doubt = doubt_about(summary, cluster, members); !doubt.empty())
+    if (const std::string doubt = doubt_about(summary, cluster, rows, members); !doubt.empty())
       summary["warning"] = doubt;
   const Json* used = mixing(nodes);
   summary["mixing_steps"] = used ? used->at("steps") : Json(cluster.parameters.mix.steps());
@@ -486,6 +502,12 @@ Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
   return summary;
 }
 
+}  // namespace
+
+Json summarize(Cluster& cluster, std::span<const NodeResult> nodes) {
+  return summary_from(cluster, *evaluator_of_rows(cluster), nodes);
+}
+
 std::unique_ptr<Cluster> exact_cluster(Config config) {
   const Precision ran_in = std::exchange(config.shared.precision, Precision::float64);
   AttackSettings attack = config.shared.attack;
@@ -502,8 +524,14 @@ Json summarize_folder(const std::string& folder) {
     throw RunError(folder + ": no config.toml; give the --out folder of a run");
   ConfigSources sources;
   sources.file = file;  // without the environment, which may have changed since the run
-  const auto cluster = exact_cluster(load_config(sources));
-  const Json summary = summarize(*cluster, read_results(folder, cluster->nodes()));
+  const Config config = load_config(sources);
+  const std::vector<NodeResult> nodes = read_results(folder, config.shared.topology.nodes);
+  auto [cluster, rows] = cluster_of_sums(config, folder, nodes, last_members(nodes));
+  if (!cluster) {
+    cluster = exact_cluster(config);
+    rows = evaluator_of_rows(*cluster);
+  }
+  const Json summary = summary_from(*cluster, *rows, nodes);
   const TopologySettings& topology = cluster->config.shared.topology;
   if (!cluster->parameters.schedule && cluster->nodes() <= kMostDrawnNodes)
     write_file_atomically((fs::path(folder) / "graph.svg").string(),
