@@ -5,7 +5,6 @@
 #include <filesystem>
 #include <fstream>
 #include <functional>
-#include <iterator>
 #include <numeric>
 #include <utility>
 
@@ -35,8 +34,11 @@ constexpr std::uint32_t kMostDrawnNodes = 500;  // larger pictures take seconds
 std::optional<std::string> content(const fs::path& path) {
   if (!fs::exists(path)) return std::nullopt;
   std::ifstream file(path, std::ios::binary);
-  std::string text{std::istreambuf_iterator<char>(file), {}};
-  if (!file) throw RunError(path.string() + ": cannot be read");
+  std::error_code error;
+  const std::uintmax_t size = fs::file_size(path, error);
+  std::string text(error ? 0 : size, '\0');
+  if (error || !file.read(text.data(), std::ssize(text)))
+    throw RunError(path.string() + ": cannot be read");
   return text;
 }
 
