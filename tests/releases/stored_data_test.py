@@ -59,6 +59,11 @@ class StoredData(unittest.TestCase):
 
     def test_a_checkpoint_of_the_model_alone_keeps_the_scaling_of_all_sites(self) -> None:
         """Site 2 had died before. The ages of the others have another mean, and no step follows."""
+        for name in ("agreement-1", "agreement-2"):
+            with self.subTest(name):
+                self.resume_with_the_scaling_of(HERE / name)
+
+    def resume_with_the_scaling_of(self, stored_run) -> None:
         fixture = HERE / "agreement-1"
         cluster = Cluster(self, {
             "shared.objective.kind": "least_squares", "shared.topology.nodes": 3,
@@ -66,7 +71,7 @@ class StoredData(unittest.TestCase):
             "shared.membership.checkpoint_every": 200, "shared.membership.min_nodes": 2,
             "local.data": str(fixture / "site-{id}.csv"), "local.start_limit": 2, "local.grace": 5})
         for i in (0, 1):
-            shutil.copytree(fixture / f"node-{i}", cluster.node_folder(i) / "checkpoints")
+            shutil.copytree(stored_run / f"node-{i}", cluster.node_folder(i) / "checkpoints")
         cluster.start([0, 1]).finish()
         self.assertEqual(cluster.summary(0)["views"], [{"members": [0, 1], "step": 200}])
         tables = [(fixture / f"site-{i}.csv").read_text() for i in (0, 1)]

@@ -4,6 +4,7 @@
 #include <fstream>
 #include <set>
 #include <string>
+
 #include "tests/folders.h"
 
 namespace {
@@ -15,7 +16,7 @@ TEST(Topology, IncludesNothingFromAboveAndNothingThatTouchesTheWorld) {
                                            "<mutex>",    "<random>", "<iostream>", "<filesystem>",
                                            "<unistd.h>", "<atomic>", "<cstdio>"};
   int files = 0;
-  const std::filesystem::path module = in_source_folder("topology");
+  const std::filesystem::path module = starling::tests::in_source_folder("topology");
   for (const auto& entry : std::filesystem::recursive_directory_iterator(module)) {
     const auto extension = entry.path().extension();
     if (extension != ".h" && extension != ".cc") continue;
