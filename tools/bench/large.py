@@ -202,18 +202,19 @@ class Comparison:
 def compare(given: argparse.Namespace, name: str, problem: Problem) -> tuple[Result, bool]:
     """Prints the rows of a problem. Returns two nodes with own files, and whether all are right."""
     sides = Comparison(given, problem)
-    peers, one, two = sides.peers(), sides.starling(1, False), sides.starling(2, True)
-    ours = [one, two]
-    if target := sides.loosest_target():
-        ours.append(sides.starling(2, True, target))
-    ours += [sides.starling(2, False), sides.starling(4, True), sides.starling(4, False)]
+    peers, plain = sides.peers(), sides.starling(2, True)
+    target = sides.loosest_target()
+    one, two = sides.starling(1, False, target), sides.starling(2, True, target)
+    ours = [one, two, sides.starling(2, False, target), sides.starling(4, True, target),
+            sides.starling(4, False, target), *([plain] if target else [])]
     fastest = min(peers, key=lambda peer: (peer.gap > GAP, peer.seconds))
     for side in peers + ours:
         cells = [f"{sides.bytes / side.nodes / 1e6:,.0f}", f"{side.seconds / fastest.seconds:.2f}",
-                 f"{side.processor / one.processor:.2f}"] if side.nodes else ["", "", ""]
+                 "" if side is plain else f"{side.processor / one.processor:.2f}"
+                 ] if side.nodes else ["", "", ""]
         print(f"| {name} | {side.name} | {side.seconds:.1f} | {side.processor:.1f} |"
               f" {side.gap:.0e} | {side.peak / 1e6:,.0f} | {' | '.join(cells)} |", flush=True)
-    return two, all(abs(side.gap) <= GAP for side in ours)
+    return plain, all(abs(side.gap) <= GAP for side in ours)
 
 
 def growth(given: argparse.Namespace, name: str, problem: Problem, full: Result) -> list[str]:
