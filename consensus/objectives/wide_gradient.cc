@@ -1,8 +1,9 @@
 // With many columns, a pass over sparse rows waits for memory: each entry reads x and changes the
-// gradient at a random place. Three things halve that time.
+// gradient at a random place. Four things shorten that time.
 //
 //   - x_j and gradient_j share a cache line, so an entry misses the cache once and not twice.
 //   - A block has so few rows that their lines are still in the L1 cache when the slopes are known.
+//   - Each line is requested about a row before it is needed.
 //   - The lines lie in huge pages, so their addresses need no walk through the page tables.
 #include "consensus/objectives/wide_gradient.h"
 
@@ -21,11 +22,12 @@ struct Cell {
   double x, gradient;
 };
 
-// One cell for each column, all 0. Memory from malloc may already have small pages.
+// One cell for each column. Memory from malloc may already have small pages.
 class Cells {
  public:
   explicit Cells(std::size_t columns)
-      : bytes_(columns * sizeof(Cell) + 2 * kHugePage),
+      : columns_(columns),
+        bytes_(columns * sizeof(Cell) + 2 * kHugePage),
         map_(mmap(nullptr, bytes_, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)) {
     if (map_ == MAP_FAILED) throw std::bad_alloc();
     madvise(map_, bytes_, MADV_HUGEPAGE);  // may fail
@@ -37,11 +39,12 @@ class Cells {
   Cells(const Cells&) = delete;
   Cells& operator=(const Cells&) = delete;
 
+  std::size_t columns() const { return columns_; }
   Cell* data() const { return cells_; }
 
  private:
   static constexpr std::size_t kHugePage = std::size_t{2} << 20;
-  std::size_t bytes_;
+  std::size_t columns_, bytes_;
   void* map_;
   Cell* cells_ = nullptr;
 };
@@ -50,6 +53,8 @@ class Cells {
 double add_wide_rows(const DataRows& rows, RowLoss loss, std::uint64_t begin, std::uint64_t end,
                      Cell* cells) {
   constexpr std::uint64_t kRows = 4;
+  constexpr std::ptrdiff_t kAhead = 128;  // entries
+  const std::uint32_t* const last = rows.data().column + rows.stored();
   double total = 0;
   for (std::uint64_t first = begin; first < end; first += kRows) {
     const std::uint64_t count = std::min(kRows, end - first);
@@ -57,7 +62,11 @@ double add_wide_rows(const DataRows& rows, RowLoss loss, std::uint64_t begin, st
     for (std::uint64_t r = 0; r < count; ++r) {
       const DataRows::Entries a = rows.entries(first + r);
       double score = 0;
-      for (std::uint64_t k = 0; k < a.size; ++k) score += a.value[k] * cells[a.column[k]].x;
+      const std::uint32_t* const later = a.column + std::min(kAhead, last - (a.column + a.size));
+      for (std::uint64_t k = 0; k < a.size; ++k) {
+        __builtin_prefetch(cells + later[k]);
+        score += a.value[k] * cells[a.column[k]].x;
+      }
       z[r] = score;
     }
     SplitLoss sum;
@@ -84,12 +93,14 @@ void wide_gradient(const DataRows& rows, RowLoss loss, double l2, std::uint64_t 
                    const starling_derivatives& wanted) {
   const std::uint64_t m = rows.count(), d = rows.columns();
   const double *const x = wanted.x, *const shift = rows.data().shift;
-  std::deque<Cells> cells;
+  thread_local std::deque<Cells> of_thread;  // the system would clear new pages in every pass
+  std::deque<Cells>& cells = of_thread;
+  if (!cells.empty() && cells[0].columns() != d) cells.clear();
   while (cells.size() < parts) cells.emplace_back(d);
   std::vector<double> losses(parts);
   const auto work = [&](std::uint64_t part) {
     Cell* const own = cells[part].data();
-    for (std::uint64_t j = 0; j < d; ++j) own[j].x = x[j];
+    for (std::uint64_t j = 0; j < d; ++j) own[j] = {x[j], 0};
     if (shift) own[d - 1].x -= dot_in_order(shift, x, d - 1);
     losses[part] = add_wide_rows(rows, loss, m * part / parts, m * (part + 1) / parts, own);
   };
