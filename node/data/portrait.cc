@@ -222,7 +222,7 @@ Portrait portrait_of(const Dataset& data, Statistics statistics) {
 
 Portrait portrait_of(const Dataset& data) { return portrait_of(data, statistics_of(data)); }
 
-// The census cannot add the cells of numbers other than digits. There, any share may have a small one.
+// The census adds the cells of digits only. For other numbers, any share may have a small cell.
 void count_as_one_site(const Dataset& description, Portrait& all) {
   const auto& variables = description.form.variables;
   Census& census = all.census;

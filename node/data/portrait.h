@@ -68,7 +68,7 @@ struct Portrait {
 // Requires  a table that is encoded, but not scaled; `statistics` are those of its rows.
 Portrait portrait_of(const Dataset& data, Statistics statistics);
 Portrait portrait_of(const Dataset& data);
-// For a portrait that is the sum of shares of one file: whether a cell is small depends on all rows.
+// For a portrait that adds the shares of one file: whether a cell is small depends on all rows.
 void count_as_one_site(const Dataset& description, Portrait& all);
 // Of the rows of both. It has a census only if `a` has one.
 Portrait joined(const Portrait& a, const Portrait& b);

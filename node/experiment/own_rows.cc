@@ -133,7 +133,7 @@ bool OwnRows::stop_round() {
 // Returns whether this node has the totals of these members. Otherwise their round is open.
 //
 // A node that lacks the totals of an announced agreement also comes here. If a member has them, it
-// adds nothing, so the round never ends. If none has, the new agreement takes the place of that one.
+// adds nothing, so the round never ends. If none has, the new agreement replaces that one.
 bool OwnRows::agree(std::span<const NodeId> members, Statements all) {
   std::string profiles;
   for (std::size_t rank = 0; rank < members.size(); ++rank)
@@ -326,7 +326,7 @@ void OwnRows::store_agreement(Checkpoints& disk) const {
 
 // --- the rows
 
-// Scaling has used up large rows. They are needed again only if the members change before the start.
+// Scaling has used up large rows. Only a change of members before the start needs them again.
 Dataset OwnRows::conformed(const data::Profile& schema) {
   if (raw_.rows() == 0) {
     Dataset again = read_own_rows(config_, experiment_, self_);

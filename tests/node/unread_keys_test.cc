@@ -236,7 +236,7 @@ TEST(UnreadKeys, NoShippedConfigHasOneNorItsPrintedForm) {
       const std::string text = read_all(sources.file);
       if (text.find("public_keys") != std::string::npos)  // a file that its guide generates
         sources.text = text.substr(0, text.find("[nodes]"));
-      if (folder == std::string("/examples") && text.find("data =") == std::string::npos &&
+      if (folder == std::string("examples") && text.find("data =") == std::string::npos &&
           text.find("\"reference_") == std::string::npos)
         sources.set = {"local.data=table.csv"};
       const Config config = load_config(sources);

@@ -32,7 +32,8 @@ def table_lines(rows, seed=1):
         age, dose = random.normal(60, 12), random.gamma(2)
         ward = "rare" if row % (rows // 7) == 3 else ("north", "south", "east")[row % 3]
         died = int(random.random() < 1 / (1 + np.exp(3 - 0.04 * age - 0.2 * dose)))
-        yield f"{age},{'NA' if row % 13 == 0 else dose},{ward},{row % 5 // 4},{row % 4 / 2},{died}\n"
+        given = "NA" if row % 13 == 0 else dose
+        yield f"{age},{given},{ward},{row % 5 // 4},{row % 4 / 2},{died}\n"
 
 
 def settings(nodes, **keys):

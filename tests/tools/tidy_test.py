@@ -23,6 +23,8 @@ def files():
 
 def kind_of(name):
     """The key of BY_KIND for a file: its suffix, or the language of a script without one."""
+    if name.endswith("/agreement.txt"):  # as a node has written it
+        return None
     suffix = pathlib.Path(name).suffix
     if suffix in tidy_rules.BY_KIND:
         return suffix
@@ -52,7 +54,7 @@ class TheTree(unittest.TestCase):
         complaints = []
         for name in files():
             kind = kind_of(name)
-            if kind and not name.endswith("/agreement.txt"):  # as a node has written it
+            if kind:
                 complaints += tidy_rules.check(name, text_of(name), kind)
         self.assert_clean(complaints)
 
