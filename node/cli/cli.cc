@@ -11,6 +11,7 @@
 #include <cstdio>
 #include <iostream>
 #include <new>
+#include <system_error>
 
 #include "topology/text.h"
 
@@ -165,7 +166,7 @@ bool runs_as_program() { return program_started; }
 int run_program(const CliProgram& program, int argc, char** argv,
                 const std::function<int(const Arguments&)>& body) {
   program_started = true;
-  const auto complain = [&](const char* what, ExitCode code) {
+  const auto complain = [&](const std::string& what, ExitCode code) {
     std::string line = program.name + ": " + what;
     for (char& c : line)
       if (c == '\n' || c == '\r') c = ' ';
@@ -186,6 +187,10 @@ int run_program(const CliProgram& program, int argc, char** argv,
     return written || code != 0 ? code : complain("cannot write to stdout", ExitCode::failed);
   } catch (const std::bad_alloc&) {
     return complain("out of memory", ExitCode::failed);
+  } catch (const std::system_error& error) {
+    const bool lacks_room = error.code() == std::errc::resource_unavailable_try_again;
+    return complain(error.what() + std::string(lacks_room ? ": out of memory or threads" : ""),
+                    exit_code_of(error));
   } catch (const std::exception& error) {
     return complain(error.what(), exit_code_of(error));
   }

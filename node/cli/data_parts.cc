@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <set>
 #include <string_view>
 #include <utility>
 
@@ -64,6 +65,16 @@ std::string sort_key(std::string_view name) {
   return key;
 }
 
+// `gzip -k` and zstd keep the file that they have read, so its rows would count twice.
+void refuse_packed_copies(const std::string& path, const std::vector<std::string>& parts) {
+  const std::set<std::string_view> all(parts.begin(), parts.end());
+  for (const std::string_view part : parts)
+    for (const std::string_view suffix : {".gz", ".bz2", ".xz", ".zst"})
+      if (part.ends_with(suffix) && all.contains(part.substr(0, part.size() - suffix.size())))
+        throw ConfigError(path + ": has " + printable(std::string(part)) +
+                          " and its unpacked copy: remove one, or leave it out with a pattern");
+}
+
 }  // namespace
 
 bool names_parts(const std::string& path) {
@@ -91,6 +102,7 @@ std::vector<std::string> parts_of(const std::string& path) {
                         "DIR/*/*.parquet");
     parts.push_back(std::move(part));
   }
+  refuse_packed_copies(path, parts);
   return parts;
 }
 

@@ -14,7 +14,7 @@ bool names_parts(const std::string& path);
 // the bookkeeping of other programs, such as _SUCCESS and *.crc, are no parts. Any other path is
 // its own only part.
 //
-// Errors  ConfigError that begins with the path: no part, or a folder among the parts.
+// Errors  ConfigError that begins with the path: no part, a folder, or a part and its packed copy.
 std::vector<std::string> parts_of(const std::string& path);
 
 }  // namespace starling::cli

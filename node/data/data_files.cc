@@ -20,6 +20,28 @@ std::optional<std::uint64_t> size_on_disk(const std::string& file) {
   return size;
 }
 
+struct Deal {
+  std::vector<std::uint32_t> owners;  // of each part
+  std::vector<std::uint64_t> loads;   // bytes of each node
+};
+
+// The largest part first, each to the node that has the least so far.
+Deal deal(const DataFiles& all, std::uint32_t nodes) {
+  std::vector<std::uint64_t> sizes;
+  sizes.reserve(all.rows.size());
+  for (const std::string& part : all.rows) sizes.push_back(size_on_disk(part).value_or(0) + 1);
+  std::vector<std::size_t> order(sizes.size());
+  std::iota(order.begin(), order.end(), std::size_t{0});
+  std::ranges::stable_sort(order, [&](auto a, auto b) { return sizes[a] > sizes[b]; });
+  Deal dealt{std::vector<std::uint32_t>(sizes.size()), std::vector<std::uint64_t>(nodes)};
+  for (const std::size_t part : order) {
+    const auto least = std::ranges::min_element(dealt.loads);
+    *least += sizes[part];
+    dealt.owners[part] = static_cast<std::uint32_t>(least - dealt.loads.begin());
+  }
+  return dealt;
+}
+
 }  // namespace
 
 DataFiles files_of(const std::string& data, const std::string& labels) {
@@ -35,23 +57,21 @@ DataFiles files_of(const std::string& data, const std::string& labels) {
   return files;
 }
 
-// The largest part first, each to the node that has the least so far.
+// A node with far less than the others saves them no time, and its parts may all be empty.
+bool divide_evenly(const DataFiles& all, std::uint32_t nodes) {
+  constexpr std::uint64_t kMostBelowMean = 4;
+  if (all.rows.size() < nodes) return false;
+  const std::vector<std::uint64_t> loads = deal(all, nodes).loads;
+  return std::ranges::min(loads) * kMostBelowMean * nodes >=
+         std::reduce(loads.begin(), loads.end());
+}
+
 DataFiles dealt_to(const DataFiles& all, std::uint32_t node, std::uint32_t nodes) {
   require(node < nodes && nodes <= all.rows.size(), "each node gets a part");
-  std::vector<std::uint64_t> sizes, loads(nodes);
-  sizes.reserve(all.rows.size());
-  for (const std::string& part : all.rows) sizes.push_back(size_on_disk(part).value_or(0) + 1);
-  std::vector<std::size_t> order(sizes.size()), own;
-  std::iota(order.begin(), order.end(), std::size_t{0});
-  std::ranges::stable_sort(order, [&](auto a, auto b) { return sizes[a] > sizes[b]; });
-  for (const std::size_t part : order) {
-    const auto least = std::ranges::min_element(loads);
-    *least += sizes[part];
-    if (least - loads.begin() == node) own.push_back(part);
-  }
-  std::ranges::sort(own);
+  const std::vector<std::uint32_t> owners = deal(all, nodes).owners;
   DataFiles dealt{all.name, {}, {}};
-  for (const std::size_t part : own) {
+  for (std::size_t part = 0; part < owners.size(); ++part) {
+    if (owners[part] != node) continue;
     dealt.rows.push_back(all.rows[part]);
     if (!all.labels.empty()) dealt.labels.push_back(all.labels[part]);
   }

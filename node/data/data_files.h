@@ -19,7 +19,10 @@ struct DataFiles {
 // Errors  ConfigError: no part, or another number of label files.
 DataFiles files_of(const std::string& data, const std::string& labels);
 
-// The parts of one node, in their order. The nodes get about the same number of bytes.
+// Whether dealt_to() gives each node at least a quarter of the mean number of bytes.
+bool divide_evenly(const DataFiles& all, std::uint32_t nodes);
+
+// The parts of one node, in their order.
 //
 // Requires  at least `nodes` parts.
 DataFiles dealt_to(const DataFiles& all, std::uint32_t node, std::uint32_t nodes);

@@ -4,6 +4,7 @@
 #include <map>
 #include <numeric>
 #include <set>
+#include <utility>
 
 #include "node/cli/error.h"
 #include "node/data/categories.h"
@@ -100,10 +101,27 @@ Profile heading_of(const Dataset& data) {
   profile.width = data.columns;
   profile.sparse = !data.dense();
   profile.from_zero = data.form.from_zero;
+  profile.open_index = data.form.open_index;
+  profile.is_matrix = data.form.is_matrix;
   profile.label = label_of(data);
   for (std::size_t j = 0; j < data.form.variables.size(); ++j)
     if (data.form.variables[j].has_levels()) profile.levels[j] = {};
   return profile;
+}
+
+// Only LIBSVM may lack the last columns.
+bool need_equal_widths(const Profile& a, const Profile& b) {
+  return !a.sparse || (a.is_matrix && b.is_matrix);
+}
+
+// An index 0 in the parts of another host shows that these rows count from 0, too.
+void count_from_zero(Dataset& data, std::uint64_t width) {
+  for (std::uint32_t& column : data.column.writable())
+    if (++column >= width)
+      throw ConfigError("the indices of the parts count from 0 and reach " +
+                        std::to_string(column) + ", but this run uses " + counted(width, "column"));
+  data.column.seal();
+  data.form.from_zero = true;
 }
 
 void require_equal_columns(std::span<const std::uint32_t> nodes,
@@ -122,7 +140,7 @@ void require_equal_columns(std::span<const std::uint32_t> nodes,
                         " has sparse rows (LIBSVM), node " +
                         std::to_string(nodes[first.sparse ? k : 0]) +
                         " has not; use the same format on all hosts");
-    if (first.width != other.width && !first.sparse)
+    if (first.width != other.width && need_equal_widths(first, other))
       throw ConfigError("columns differ: " + std::to_string(first.width) + " on node " +
                         std::to_string(nodes[0]) + " and " + std::to_string(other.width) +
                         " on node " + std::to_string(nodes[k]));
@@ -151,7 +169,7 @@ std::vector<std::string> merge_classes(std::span<const std::uint32_t> nodes,
 }  // namespace
 
 Profile Profile::heading() const {
-  Profile bare{columns, width, sparse, {}, 0, label, levels, from_zero};
+  Profile bare{columns, width, sparse, {}, 0, label, levels, from_zero, open_index, is_matrix};
   for (auto& [j, names] : bare.levels) names.clear();
   return bare;
 }
@@ -180,9 +198,11 @@ void require_equal_headings(std::span<const std::uint32_t> nodes,
                  "; give it the same name and meaning in all files, and set shared.objective.label",
                  [](const Profile& p) { return double_quoted(p.label); });
   require_equal_columns(nodes, profiles);
+  const bool any_zero = std::ranges::any_of(profiles, &Profile::from_zero);
   if (std::ranges::all_of(profiles, &Profile::sparse))
-    require_same(nodes, profiles, "columns differ: the first index", kSameFirstIndex,
-                 [](const Profile& p) { return p.from_zero ? "0" : "1"; });
+    require_same(
+        nodes, profiles, "columns differ: the first index", kSameFirstIndex,
+        [&](const Profile& p) { return p.from_zero || (p.open_index && any_zero) ? "0" : "1"; });
   std::set<std::string> categories;
   for (const Profile& profile : profiles) categories.merge(categories_of(profile));
   if (std::ranges::all_of(profiles,
@@ -200,7 +220,7 @@ void require_heading_of_run(const Profile& own, const Profile& schema) {
   if (folded(own.label) != folded(schema.label) && !own.label.empty() && !schema.label.empty())
     throw ConfigError("the label is " + double_quoted(own.label) + ", but this run uses " +
                       double_quoted(schema.label));
-  if (own.sparse && schema.sparse && own.from_zero != schema.from_zero)
+  if (own.sparse && schema.sparse && own.from_zero != schema.from_zero && !own.open_index)
     throw ConfigError(std::string("the file and this run differ in their first index") +
                       kSameFirstIndex);
   const auto extra = extra_column(own, schema), lacking = extra_column(schema, own);
@@ -211,7 +231,7 @@ void require_heading_of_run(const Profile& own, const Profile& schema) {
   if (lacking)
     throw ConfigError("the file lacks column " + double_quoted(schema.columns[*lacking]) +
                       " of this run");
-  if (own.width > schema.width || (!own.sparse && own.width < schema.width))
+  if (own.width > schema.width || (own.width < schema.width && need_equal_widths(own, schema)))
     throw ConfigError("the file has " + std::to_string(own.width) + " columns, but this run uses " +
                       std::to_string(schema.width));
   std::vector<std::string> differing;
@@ -242,6 +262,11 @@ Profile merge_profiles(std::span<const std::uint32_t> nodes, std::span<const Pro
     for (const auto& [j, levels] : profile.levels)
       std::ranges::copy(levels, std::back_inserter(schema.levels.at(places[j])));
   }
+  schema.from_zero = std::ranges::any_of(profiles, &Profile::from_zero);
+  schema.open_index = false;
+  for (const Profile& profile : profiles)
+    if (schema.from_zero && profile.open_index && options.features == 0)
+      schema.width = std::max(schema.width, profile.width + 1);
   TableForm all = form;
   all.variables = variables_of(schema, form);
   settle_levels(all, options, "the data of " + nodes_text({nodes.begin(), nodes.end()}));
@@ -268,6 +293,8 @@ void conform(Dataset& data, const Profile& schema) {
   if (!schema.classes.empty())
     set_classes(data, schema.classes, "the classes of this run are fixed");
   if (!data.label_name.empty() && !schema.label.empty()) data.label_name = schema.label;
+  if (std::exchange(data.form.open_index, false) && schema.from_zero)
+    count_from_zero(data, schema.width);
   data.columns = schema.width;
   encode_categories(data, variables_of(schema, data.form));
 }

@@ -23,8 +23,8 @@ struct Profile {
   std::uint64_t rows = 0;
   std::string label = {};  // label_of()
   std::map<std::uint64_t, std::vector<std::string>> levels =
-      {};                  // of each column that is a category
-  bool from_zero = false;  // as in TableForm
+      {};  // of each column that is a category
+  bool from_zero = false, open_index = false, is_matrix = false;  // as in TableForm
 
   Profile heading() const;
   bool is_heading() const { return rows == 0; }

@@ -60,6 +60,8 @@ nlohmann::json json_of(const Profile& p) {
                          {"classes", p.classes}, {"rows", p.rows},   {"label", p.label},
                          {"levels", p.levels}};
   if (p.from_zero) json["from_zero"] = true;
+  if (p.open_index) json["open_index"] = true;
+  if (p.is_matrix) json["is_matrix"] = true;
   return json;
 }
 
@@ -72,6 +74,8 @@ Profile profile_of_json(const nlohmann::json& json) {
   json.at("rows").get_to(p.rows);
   p.label = json.value("label", "");
   p.from_zero = json.value("from_zero", false);
+  p.open_index = json.value("open_index", false);
+  p.is_matrix = json.value("is_matrix", false);
   if (json.contains("levels")) json.at("levels").get_to(p.levels);
   for (const auto& [column, levels] : p.levels)
     if (column >= p.width || levels.size() > kMaxLevels + 1) throw std::invalid_argument("levels");

@@ -1,10 +1,13 @@
 #include "node/experiment/node_rows.h"
 
+#include <numeric>
+
 #include "consensus/execution/requirements.h"
 #include "node/cli/data_parts.h"
 #include "node/cli/error.h"
 #include "node/config/open_job.h"
 #include "node/data/disclosure.h"
+#include "node/data/schema.h"
 #include "node/experiment/objective_library.h"
 
 namespace starling::experiment {
@@ -79,8 +82,8 @@ Reading reading_of_a_node(const Config& config) {
   if (s.objective.data.empty() || !by_rows || has_groups || is_open(config) || s.topology.nodes < 2)
     return Reading::whole;
   const DataFiles files = common_files(config);
-  if (files.rows.size() >= s.topology.nodes && s.objective.partition == "iid" && !moves_rows(s) &&
-      !s.mixing.robust())
+  if (s.objective.partition == "iid" && !moves_rows(s) && !s.mixing.robust() &&
+      divide_evenly(files, s.topology.nodes))
     return Reading::own;
   return is_large(files) ? Reading::share : Reading::whole;
 }
@@ -103,6 +106,8 @@ Dataset read_own_rows(const Config& config, const Experiment& experiment, std::u
   require_usable(config, experiment, rows, files.name);
   const bool is_private = !local.data.empty();
   refuse_identifiers(rows, files.name, !is_private || local.min_level_rows > 0);
+  rows.form.open_index =
+      !is_private && !rows.dense() && !rows.form.is_matrix && !rows.form.from_zero;
   if (is_private) {
     require_rows(rows, files.name, local.min_rows, local.min_level_rows);
     rows.guards_cells = local.min_level_rows != 1;
@@ -111,6 +116,15 @@ Dataset read_own_rows(const Config& config, const Experiment& experiment, std::u
   }
   data::scale_rows(rows, config.shared.objective.scale);
   return rows;
+}
+
+void check_all_parts(const Config& config, const Experiment& experiment) {
+  std::vector<std::uint32_t> nodes(experiment.nodes());
+  std::iota(nodes.begin(), nodes.end(), 0U);
+  std::vector<data::Profile> profiles(nodes.size());
+  for (const std::uint32_t node : nodes)
+    profiles[node] = data::profile_of(read_own_rows(config, experiment, node));
+  merge_profiles(nodes, profiles, experiment.data.form, table_options(config.shared.objective));
 }
 
 Dataset read_whole_file(const Config& config, const Experiment& experiment) {

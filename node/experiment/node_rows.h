@@ -31,6 +31,11 @@ Dataset read_share(const Config& config, const Experiment& experiment,
 
 Dataset read_outline(const Config& config, const Experiment& experiment);
 
+// Reads the parts of each node in turn, and compares them as the nodes would.
+//
+// Requires  Reading::own of shared.objective.data, and experiment.data of one node.
+void check_all_parts(const Config& config, const Experiment& experiment);
+
 // A plugin has classes if it counts correct predictions.
 bool classifies(const Experiment& experiment);
 

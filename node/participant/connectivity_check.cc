@@ -1,5 +1,4 @@
 #include "node/participant/connectivity_check.h"
-#include "node/experiment/common_rows.h"
 
 #include <algorithm>
 #include <cstdio>
@@ -8,6 +7,8 @@
 #include "node/cli/error.h"
 #include "node/config/address_book.h"
 #include "node/discovery/keys.h"
+#include "node/experiment/common_rows.h"
+#include "node/experiment/node_rows.h"
 #include "node/participant/live_node.h"
 #include "node/participant/node_options.h"
 #include "node/transport/zmq_transport.h"
@@ -243,7 +244,9 @@ std::string describe(const ProbeResult& result) {
 
 int check_node(const Config& config, std::uint32_t id) {
   Experiment experiment = make_experiment(config, id);
-  if (experiment.has_own_files)
+  if (experiment.has_own_files && config.local.data.empty())
+    check_all_parts(config, experiment);
+  else if (experiment.has_own_files)
     require_public_classes(config, experiment.data, id);
   else if (experiment.outline)
     CommonRows(config, experiment, id).local();

@@ -320,6 +320,8 @@ TEST_F(DataParts, AreInNaturalOrderWithoutBookkeeping) {
   EXPECT_EQ(error_of([&] { parts_of(in("r*")); }), in("r*") + ": no file matches this pattern");
   EXPECT_NE(error_of([&] { parts_of(folder_.path()); }).find("has the folder"), std::string::npos);
   EXPECT_THROW(files_of(in("p-*"), in("p-2")), ConfigError);
+  folder_.write("[a]/p-2.zst", "1");
+  EXPECT_NE(error_of([&] { parts_of(in("p-*")); }).find("unpacked copy"), std::string::npos);
 }
 
 TEST_F(DataParts, AreDealtOnceAndEvenly) {
@@ -336,6 +338,8 @@ TEST_F(DataParts, AreDealtOnceAndEvenly) {
   }
   EXPECT_EQ(dealt, std::multiset(all.rows.begin(), all.rows.end()));
   for (std::uint32_t node = 0; node < 8; ++node) EXPECT_EQ(dealt_to(all, node, 8).rows.size(), 1U);
+  for (std::uint32_t nodes = 1; nodes <= 9; ++nodes)
+    EXPECT_EQ(divide_evenly(all, nodes), nodes < 8) << nodes;  // of 8, one gets the empty part
   EXPECT_EQ(bytes_of(files_of("/dev/null", "")), 0U);
 }
 

@@ -92,8 +92,8 @@ class BeyondMemory(Stores):
         small.close()
         if least > 1 << 40:
             skip("the limit also counts the memory of the sanitizer")
-        large = write_set(folder, 320)
-        size = 320 * BLOCK * COLUMNS * 8
+        large = write_set(folder, 640)
+        size = 320 * BLOCK * COLUMNS * 8  # the share of a node
         allowed = least + size // 4
         print(f"rows: {size // MIB} MiB, allowed: {least // MIB} + {size // 4 // MIB} MiB")
 
@@ -101,7 +101,7 @@ class BeyondMemory(Stores):
         self.assertEqual(code, 1, message)
         self.assertRegex(
             message,
-            r'\Astarling-node: out of memory with shared\.objective\.data = ".*rows-320\.npy": '
+            r'\Astarling-node: out of memory with shared\.objective\.data = ".*rows-640\.npy": '
             r'local\.data_store = "DIR" keeps its rows on disk\n\Z',
         )
 

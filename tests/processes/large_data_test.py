@@ -7,7 +7,7 @@ import signal
 import unittest
 
 import oracles
-from harness import Cluster, label, large_data, log_times, scratch, skip
+from harness import Cluster, label, large_data, log_times, run, scratch, skip
 from namespaces_test import ADDRESSES, PORT, Hosts
 
 try:
@@ -128,6 +128,50 @@ class Parts(unittest.TestCase):
         cluster = self.cluster("parts", 4, local__start_limit=2).start()
         self.assertEqual(sorted(cluster.wait(60).values()), [2, 4, 4, 4])
         self.assertIn("part-1.csv:502", cluster.messages())
+
+    def test_empty_and_tiny_parts_leave_no_node_without_rows(self):
+        expected = coefficients(self.cluster("all.csv", 1).start().finish())
+        header, first, *lines = (self.folder / "all.csv").read_text().splitlines(True)
+        for k, text in enumerate(("", header, header + first, header + "".join(lines))):
+            (self.folder / f"parts/part-{k}.csv").write_text(text)
+        for nodes in (2, 4):
+            cluster = self.cluster("parts", nodes).start().finish()
+            np.testing.assert_allclose(coefficients(cluster), expected, rtol=1e-8)
+
+    def test_a_check_on_any_node_finds_each_wrong_part(self):
+        config = self.cluster("parts", 4).config_file
+        for part in sorted((self.folder / "parts").iterdir()):
+            text = part.read_text()
+            for wrong, why in ((text + "1,2\n", part.name), ("p" + text, '"page"')):
+                part.write_text(wrong)
+                done = run("starling-node", "--config", config, "--id", "0", "--check")
+                self.assertEqual(done.returncode, 2)
+                self.assertIn(why, done.stderr)
+            part.write_text(text)
+
+    def test_an_index_0_in_any_part_counts_for_all(self):
+        texts = ["".join(sparse_lines(100, 12 + k, k)) for k in range(3)]
+        for zero, more in ((0, {}), (2, {}), (1, {"shared__objective__features": 15})):
+            with self.subTest(zero=zero, **more):
+                for k, text in enumerate(texts):
+                    (self.folder / f"{k}.svm").write_text(text + "1 0:1 3:2\n" * (k == zero))
+                one, three = (
+                    Cluster(self, settings(nodes, shared__objective__l2=0.01, **more,
+                                           shared__objective__data=str(self.folder / "*.svm")))
+                    .start().finish() for nodes in (1, 3))
+                self.assertEqual(len(coefficients(three)), 16)
+                for node in range(3):
+                    np.testing.assert_allclose(coefficients(three, node), coefficients(one),
+                                               atol=1e-8)
+
+    def test_sparse_matrices_of_different_widths_are_refused(self):
+        for k in range(2):
+            np.savez(self.folder / f"{k}.npz", format="coo", shape=[40, 5 + k], data=np.ones(40),
+                     row=np.arange(40), col=np.arange(40) % 5, y=np.arange(40) % 2)
+        for key, name in (("shared__objective__data", "*.npz"), ("local__data", "{id}.npz")):
+            cluster = Cluster(self, settings(2, **{key: str(self.folder / name)})).start()
+            self.assertEqual(set(cluster.wait(60).values()), {2})
+            self.assertIn("columns differ: 5 on node 0 and 6 on node 1", cluster.messages())
 
 
 class OwnFiles(unittest.TestCase):

@@ -42,6 +42,7 @@ class ArrayJoiner {
     if (data_.columns == 0) parts_.fail("has no rows");
     if (parts_.has_sparse_rows()) {
       if (entries_ == 0 && !parts_.choice().outline()) parts_.fail("has no value in any row");
+      data_.form.is_matrix = true;
       return std::move(data_);
     }
     Dataset rows = dense_rows(std::move(data_.value), data_.columns);
