@@ -7,7 +7,7 @@ import signal
 import unittest
 
 import oracles
-from harness import Cluster, label, large_data, log_times, run, scratch, skip
+from harness import Cluster, label, large_data, log_times, programs, run, scratch, skip
 from namespaces_test import ADDRESSES, PORT, Hosts
 
 try:
@@ -48,6 +48,8 @@ def coefficients(cluster, node=0):
 
 class CommonFile(unittest.TestCase):
     def test_a_node_holds_little_more_than_its_share(self):
+        if "san" in programs().parent.name:
+            self.skipTest("a sanitizer needs more memory")
         folder, nodes = scratch(self), 4
         random = np.random.default_rng(1)
         x = random.integers(0, 99, (40_000, 400)).astype(np.float32)
