@@ -1,5 +1,5 @@
 # starling_module(NAME [SMALL] USES module... LIBRARIES target...): a module is a folder, a static
-# library and a namespace. It takes every source in its folder, so a new file needs no change here.
+# library and a namespace. It takes every source in NAME/ and in studies/NAME/.
 #
 # SMALL      optimized for size, because this code runs once per run: see starling_compile
 # USES       modules below this one (modules.h names them, too)
@@ -56,7 +56,8 @@ endfunction()
 
 function(starling_module name)
   cmake_parse_arguments(MODULE "SMALL" "" "USES;LIBRARIES" ${ARGN})
-  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${name}/*.cc)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${name}/*.cc
+    ${CMAKE_CURRENT_SOURCE_DIR}/studies/${name}/*.cc)
   list(FILTER sources EXCLUDE REGEX "_simd\\.cc$")
   add_library(starling_${name} STATIC ${sources})
   add_library(starling::${name} ALIAS starling_${name})

@@ -29,16 +29,16 @@ foreach(module transport cluster participant embedding simulation)
   target_compile_options(starling_${module} PRIVATE $<$<CONFIG:Release>:-O2>)
 endforeach()
 
-add_executable(starling_node_program main.cc site_report.cc)
+add_executable(starling_node_program main.cc studies/site_report.cc)
 set_target_properties(starling_node_program PROPERTIES OUTPUT_NAME starling-node)
 starling_compile(starling_node_program SMALL)
 target_link_libraries(starling_node_program PRIVATE starling::embedding)
 
 # libstarling.so exports the functions of include/starling/starling.h, and a few for Python.
-add_library(starling_library SHARED library.cc device_library.cc site_library.cc python_library.cc
-  rounding_library.cc)
+add_library(starling_library SHARED library.cc device_library.cc studies/site_library.cc
+  python_library.cc rounding_library.cc)
 set_source_files_properties(rounding_library.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-set_source_files_properties(site_library.cc python_library.cc PROPERTIES
+set_source_files_properties(studies/site_library.cc python_library.cc PROPERTIES
   SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS $<$<CONFIG:Release>:-Os>)
 target_include_directories(starling_library PUBLIC
   $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:include>)

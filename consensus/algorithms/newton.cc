@@ -1,5 +1,5 @@
 #include "consensus/algorithms/registry.h"
-#include "consensus/descent/conclusion.h"
+#include "consensus/studies/descent/conclusion.h"
 
 namespace starling::algorithms {
 

@@ -1,7 +1,7 @@
 #include "consensus/descent/confirmation.h"
 
-#include "consensus/descent/conclusion.h"
-#include "consensus/descent/fit_totals.h"
+#include "consensus/studies/descent/conclusion.h"
+#include "consensus/studies/descent/fit_totals.h"
 
 namespace starling::descent {
 

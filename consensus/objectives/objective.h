@@ -9,9 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "consensus/objectives/cell_limits.h"
 #include "consensus/objectives/privacy.h"
 #include "consensus/objectives/starling_objective.h"
+#include "consensus/studies/objectives/cell_limits.h"
 #include "modules.h"
 
 namespace starling::objectives {

@@ -8,12 +8,12 @@
 #include <vector>
 
 #include "consensus/mixing/sum_route.h"
-#include "consensus/objectives/cell_limits.h"
 #include "consensus/objectives/starling_objective.h"
 #include "consensus/program/compressed_mix.h"
 #include "consensus/program/piggyback.h"
 #include "consensus/program/run_parameters.h"
 #include "consensus/program/vector.h"
+#include "consensus/studies/objectives/cell_limits.h"
 
 namespace starling::program {
 

@@ -7,7 +7,7 @@
 
 #include "node/cli/error.h"
 #include "node/config/address_book.h"
-#include "node/config/site_lines.h"
+#include "node/studies/config/site_lines.h"
 #include "node/transport/curve.h"
 #include "topology/text.h"
 

@@ -12,10 +12,10 @@
 #include "node/config/open_job.h"
 #include "node/config/options.h"
 #include "node/config/proxy.h"
-#include "node/config/site_lines.h"
 #include "node/config/token_text.h"
 #include "node/config/warnings.h"
 #include "node/files/file.h"
+#include "node/studies/config/site_lines.h"
 #include "topology/text.h"
 
 extern char** environ;

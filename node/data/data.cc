@@ -8,11 +8,11 @@
 #include "node/cli/invariant.h"
 #include "node/data/categories.h"
 #include "node/data/classes.h"
-#include "node/data/disclosure.h"
 #include "node/data/event.h"
 #include "node/data/loaders/numbers.h"
 #include "node/data/loaders/parts.h"
 #include "node/data/loaders/records.h"
+#include "node/studies/data/disclosure.h"
 
 namespace starling::data {
 

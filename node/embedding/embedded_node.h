@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "node/embedding/calls/request_slot.h"
-#include "node/participant/program_node.h"
+#include "node/participant/process/program_node.h"
 
 namespace starling::embedding {
 

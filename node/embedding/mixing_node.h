@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "node/embedding/views/program_checkpoints.h"
-#include "node/participant/program_node.h"
+#include "node/participant/process/program_node.h"
 
 namespace starling::embedding {
 

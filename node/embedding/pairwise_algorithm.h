@@ -1,6 +1,6 @@
 #pragma once
 
-#include "node/participant/live_node.h"
+#include "node/participant/process/live_node.h"
 
 namespace starling::embedding {
 

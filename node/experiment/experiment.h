@@ -11,9 +11,9 @@
 #include "node/config/config.h"
 #include "node/data/statistics.h"
 #include "node/experiment/class_presence.h"
-#include "node/experiment/study.h"
 #include "node/files/model.h"
 #include "node/files/privacy_ledger.h"
+#include "node/studies/experiment/study.h"
 #include "topology/schedule.h"
 
 namespace starling::experiment {

@@ -6,9 +6,9 @@
 #include "node/cli/data_parts.h"
 #include "node/cli/error.h"
 #include "node/config/open_job.h"
-#include "node/data/disclosure.h"
 #include "node/data/schema.h"
 #include "node/experiment/objective_library.h"
+#include "node/studies/data/disclosure.h"
 
 namespace starling::experiment {
 

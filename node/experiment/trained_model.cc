@@ -5,9 +5,9 @@
 #include <unordered_map>
 
 #include "node/cli/error.h"
-#include "node/experiment/concealed_fit.h"
-#include "node/experiment/inference.h"
 #include "node/experiment/model_table.h"
+#include "node/studies/experiment/concealed_fit.h"
+#include "node/studies/experiment/inference.h"
 
 namespace starling::experiment {
 namespace {

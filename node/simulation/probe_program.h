@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "node/embedding/views/inner_program.h"
-#include "node/participant/live_cluster.h"
+#include "node/participant/life/live_cluster.h"
 #include "node/simulation/probe_record.h"
 
 namespace starling::simulation {

@@ -6,9 +6,9 @@
 #include "node/embedding/pairwise_algorithm.h"
 #include "node/embedding/views/program_checkpoints.h"
 #include "node/embedding/views/program_run.h"
-#include "node/participant/live_node.h"
-#include "node/participant/node_options.h"
-#include "node/participant/participant.h"
+#include "node/participant/life/participant.h"
+#include "node/participant/process/live_node.h"
+#include "node/participant/process/node_options.h"
 #include "node/simulation/probe_program.h"
 
 namespace starling::simulation {

@@ -10,7 +10,7 @@
 #include "node/cli/error.h"
 #include "node/cluster/network_driver.h"
 #include "node/experiment/experiment.h"
-#include "node/participant/live_cluster.h"
+#include "node/participant/life/live_cluster.h"
 #include "node/simulation/fiber.h"
 #include "node/simulation/probe_record.h"
 #include "node/simulation/sim_disk.h"

@@ -13,7 +13,7 @@
 #include "node/cluster/open/join_handshake.h"
 #include "node/embedding/views/program_run.h"
 #include "node/files/program_snapshot.h"
-#include "node/participant/node_options.h"
+#include "node/participant/process/node_options.h"
 #include "node/simulation/sim_node.h"
 
 namespace starling::simulation {

@@ -6,7 +6,7 @@
 
 #include "node/cluster/cluster_state.h"
 #include "node/experiment/adoption.h"
-#include "node/participant/row_pace.h"
+#include "node/participant/life/row_pace.h"
 #include "node/simulation/faults.h"
 #include "tests/folders.h"
 #include "tools/sim/seeds.h"

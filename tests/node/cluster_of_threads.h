@@ -9,7 +9,7 @@
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/lockstep.h"
 #include "node/experiment/experiment.h"
-#include "node/participant/participant.h"
+#include "node/participant/life/participant.h"
 #include "node/transport/zmq_transport.h"
 #include "topology/random.h"
 

@@ -1,4 +1,4 @@
-#include "node/participant/patience.h"
+#include "node/participant/executor/patience.h"
 
 #include <gtest/gtest.h>
 

@@ -5,8 +5,8 @@
 #include "node/config/kept_settings.h"
 #include "node/data/data.h"
 #include "node/files/privacy_ledger.h"
-#include "node/participant/kept_tuning.h"
-#include "node/participant/resumption.h"
+#include "node/participant/life/kept_tuning.h"
+#include "node/participant/process/resumption.h"
 #include "tests/node/temporary_folder.h"
 
 namespace starling::tests::stored_data_test {

@@ -120,7 +120,7 @@ BUGS = {
         "execution::agree(member.settings, std::move(mixing), {&numbers[self], 1})",
     ),
     "one_checkpoint_kept": (
-        "node/participant/view_run.cc",
+        "node/participant/life/view_run.cc",
         "2 + (distance + every - 1) / every",
         "1",
     ),
@@ -130,12 +130,12 @@ BUGS = {
         "false",
     ),
     "parcel_taken_twice": (  # after a timeout
-        "node/participant/parcel_stream.cc",
+        "node/participant/executor/parcel_stream.cc",
         "take(neighbor);",
         "take(neighbor); if (!complete) mixes_[0]->y[0] += neighbor.next.head(17);",
     ),
     "parcel_not_subtracted": (  # if a link is busy
-        "node/participant/parcel_stream.cc",
+        "node/participant/executor/parcel_stream.cc",
         "receivers.size()",
         "receivers.size() / neighbors_.size() * neighbors_.size()",
     ),
@@ -145,12 +145,12 @@ BUGS = {
         "stream.sent - std::min(stream.acknowledged, stream.sent) <= window",
     ),
     "ids_used_as_ranks": (
-        "node/participant/network_executor.cc",
+        "node/participant/executor/network_executor.cc",
         "ranks.push_back(view_.rank(peer));",
         "ranks.push_back(peer);",
     ),
     "piggyback_merged_twice": (
-        "node/participant/mix_stream.cc",
+        "node/participant/executor/mix_stream.cc",
         "mix_piggyback(now, k);",
         "mix_piggyback(now, k); mix_piggyback(now, k);",
     ),
@@ -205,7 +205,7 @@ BUGS = {
         "true",
     ),
     "long_gradient_not_announced": (
-        "node/participant/participant.cc",
+        "node/participant/life/participant.cc",
         "network_.heartbeats.set_busy(true);",
         "",
     ),
@@ -250,7 +250,7 @@ BUGS = {
         "",
     ),
     "long_wait_not_named": (
-        "node/participant/waiting_limits.cc",
+        "node/participant/life/waiting_limits.cc",
         "now - since_ < named_after_",
         "true",
     ),

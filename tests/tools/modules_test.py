@@ -31,8 +31,28 @@ MOST_READERS = {
     "node/cluster/network/network.h": 80,
     "node/embedding/views/program_state.h": 48,
     "node/embedding/ways/pair/pair_gossip.h": 8,
-    "node/participant/live_node.h": 22,
-    "node/participant/participant.h": 16,
+    "node/participant/process/live_node.h": 22,
+    "node/participant/life/participant.h": 16,
+}
+
+# What the core includes from a folder studies/. This list may only shrink.
+EDGES_TO_STUDIES = {
+    "consensus/algorithms/newton.cc": "descent/conclusion.h",
+    "consensus/descent/confirmation.cc": "descent/conclusion.h descent/fit_totals.h",
+    "consensus/objectives/objective.h": "objectives/cell_limits.h",
+    "consensus/program/operation.h": "objectives/cell_limits.h",
+    "node/cluster/messages.cc": "config/site_lines.h",
+    "node/config/config.cc": "config/site_lines.h",
+    "node/data/data.cc": "data/disclosure.h",
+    "node/data/loaders/csv.cc": "data/disclosure.h",
+    "node/experiment/experiment.cc":
+        "data/disclosure.h data/whole_groups.h experiment/concealment.h",
+    "node/experiment/experiment.h": "experiment/study.h",
+    "node/experiment/node_rows.cc": "data/disclosure.h",
+    "node/experiment/trained_model.cc": "experiment/concealed_fit.h experiment/inference.h",
+    "node/participant/process/fixed_host.h": "participant/lent_links.h",
+    "node/participant/process/live_node.cc": "experiment/description.h experiment/faulty_terms.h",
+    "node/participant/process/node_options.cc": "config/site_lines.h",
 }
 
 NOT_CODE = re.compile(
@@ -78,7 +98,7 @@ def allowed(modules_h):
 
 def module_of(path):
     """The module of a file, or None for a file that lies beside the module folders."""
-    parts = path.split("/")
+    parts = path.replace("/studies/", "/").split("/")
     if parts[0] == "topology":
         return "topology"
     return parts[1] if len(parts) > 2 and parts[0] in ("consensus", "node") else None
@@ -116,6 +136,13 @@ def crossed_folders(files):
             for path, text in files.items() if path.startswith("node/embedding/")
             for header in INCLUDE.findall(text) if header.startswith("node/embedding/")
             and level(header) > level(path) and not (header == WAY and "/views/" in path)]
+
+
+def edges_to_studies(files):
+    """The includes by which a module reaches what only studies need: (file, header)."""
+    return {(path, header.split("/studies/")[1])
+            for path, text in files.items() if module_of(path) and "/studies/" not in path
+            for header in INCLUDE.findall(text) if "/studies/" in header}
 
 
 def readers(files, header):
@@ -208,6 +235,11 @@ class TheTree(unittest.TestCase):
     def test_no_folder_of_embedding_includes_a_folder_above_it(self):
         self.assert_clean(crossed_folders(self.files))
 
+    def test_the_core_reaches_studies_only_by_the_listed_edges(self):
+        listed = {(path, header) for path, headers in EDGES_TO_STUDIES.items()
+                  for header in headers.split()}
+        self.assertEqual(edges_to_studies(self.files), listed)
+
     def test_few_sources_see_the_classes_that_change_often(self):
         for header, most in MOST_READERS.items():
             with self.subTest(header):
@@ -257,6 +289,13 @@ class TheRules(unittest.TestCase):
         self.assertTrue(includes("views", "node/embedding/ways/pair/peers.h"))
         self.assertTrue(includes("calls", WAY))
         self.assertTrue(includes("ways/pair", "node/embedding/mixing_node.h"))
+
+    def test_only_an_include_from_the_core_is_an_edge_to_studies(self):
+        text = '#include "node/studies/data/b.h"\n'
+        paths = ("node/data/a.cc", "node/studies/data/a.cc", "node/main.cc", "tools/a.cc")
+        self.assertEqual(edges_to_studies(dict.fromkeys(paths, text)),
+                         {("node/data/a.cc", "data/b.h")})
+        self.assertEqual(module_of("node/studies/data/a.cc"), "data")
 
     def test_a_source_sees_what_its_headers_include(self):
         files = {"a.cc": '#include "b.h"', "b.h": '#include "c.h"', "d.cc": '#include "e.h"'}

@@ -43,7 +43,7 @@ PURE_EXCEPT = {
 DETACH = re.compile(r"(?<!executor_)(?<!executor\(\))(?:\.|->)detach\(\)|\bpthread_detach\(")
 UNLOCK = re.compile(r"(?:\.|->)unlock\(\)")
 MAY_DETACH = (
-    "node/participant/console.cc",  # nothing interrupts a write to a full pipe
+    "node/participant/reports/console.cc",  # nothing interrupts a write to a full pipe
     "node/transport/threads.h",  # nor the lookup of a name
 )
 MAY_UNLOCK = (

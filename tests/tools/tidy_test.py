@@ -105,7 +105,7 @@ class TheTree(unittest.TestCase):
         }
 
         def built(path, folder):
-            module = path.relative_to(folder).parts[0]
+            module = next(part for part in path.relative_to(folder).parts if part != "studies")
             pattern = rf"\b{path.stem}\b|starling_module\({module}\b"
             return re.search(pattern, builds[folder])
 
@@ -171,7 +171,7 @@ class TheRules(unittest.TestCase):
             self.assertTrue(self.refused("node/embedding/a.cc", line + "\n"), line)
         for line in ("view->executor().detach();", "executor_.detach();", "// lock.unlock()"):
             self.assertFalse(self.refused("node/a.cc", line + "\n"), line)
-        self.assertTrue(self.refused("node/participant/console.cc", "lock.unlock();\n"))
+        self.assertTrue(self.refused("node/participant/reports/console.cc", "lock.unlock();\n"))
 
     def test_every_exception_for_threads_and_locks_is_needed(self):
         for name in tidy_rules.MAY_DETACH:

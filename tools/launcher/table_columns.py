@@ -2,7 +2,7 @@
 
 An identifier in a model is a wrong term, and its values would travel to the other sites as levels.
 A useful column that we leave out costs the user one edit. So the rules here lean to leaving out.
-Those for text include the limits beyond which a node refuses a column (node/data/disclosure.cc).
+Those for text include the limits at which a node refuses one (node/studies/data/disclosure.cc).
 """
 
 import itertools

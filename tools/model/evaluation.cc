@@ -5,7 +5,7 @@
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
-#include "consensus/objectives/concordance.h"
+#include "consensus/studies/objectives/concordance.h"
 #include "node/cli/error.h"
 
 namespace starling::tools {

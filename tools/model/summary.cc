@@ -9,7 +9,7 @@
 #include "node/cli/error.h"
 #include "node/data/event.h"
 #include "node/experiment/model_table.h"
-#include "node/experiment/terms.h"
+#include "node/studies/experiment/terms.h"
 #include "topology/text.h"
 
 namespace starling::tools {

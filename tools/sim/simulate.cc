@@ -13,13 +13,13 @@
 #include "node/config/config.h"
 #include "node/config/configured_graph.h"
 #include "node/config/in_place.h"
-#include "node/experiment/description.h"
-#include "node/experiment/faulty_terms.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/ending.h"
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
 #include "node/files/safetensors.h"
+#include "node/studies/experiment/description.h"
+#include "node/studies/experiment/faulty_terms.h"
 #include "tools/sim/predictions.h"
 
 namespace starling::tools {

@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-#include "node/experiment/faulty_terms.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/file.h"
+#include "node/studies/experiment/faulty_terms.h"
 
 namespace starling::tools {
 

@@ -3,10 +3,10 @@
 
 #include "node/cli/error.h"
 #include "node/config/address_book.h"
-#include "node/config/site_lines.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/token.h"
 #include "node/files/file.h"
+#include "node/studies/config/site_lines.h"
 #include "node/transport/curve.h"
 #include "tools/topology/commands.h"
 

@@ -10,12 +10,12 @@
 
 #include "node/cli/error.h"
 #include "node/data/classes.h"
-#include "node/data/disclosure.h"
 #include "node/data/loaders/column_reader.h"
 #include "node/data/loaders/parts.h"
 #include "node/data/loaders/row_fields.h"
 #include "node/data/loaders/table_notes.h"
 #include "node/data/loaders/trained_layout.h"
+#include "node/studies/data/disclosure.h"
 
 namespace starling::data {
 namespace {

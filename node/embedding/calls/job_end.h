@@ -9,7 +9,7 @@
 #include "node/cli/end_request.h"
 #include "node/embedding/calls/hang_watch.h"
 #include "node/embedding/collectives/collective.h"
-#include "node/participant/last_mean_hosts.h"
+#include "node/participant/life/last_mean_hosts.h"
 
 namespace starling::embedding {
 

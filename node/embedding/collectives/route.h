@@ -7,7 +7,7 @@
 #include "consensus/program/pool.h"
 #include "node/embedding/collectives/label.h"
 #include "node/embedding/collectives/mean_trees.h"
-#include "node/participant/node_stream.h"
+#include "node/participant/executor/node_stream.h"
 
 namespace starling::embedding {
 

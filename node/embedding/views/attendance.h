@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "node/cluster/cluster_state.h"
-#include "node/participant/last_mean_hosts.h"
+#include "node/participant/life/last_mean_hosts.h"
 #include "node/transport/transport.h"
 
 namespace starling::cluster {

@@ -2,8 +2,8 @@
 
 #include "node/embedding/views/program_role.h"
 #include "node/embedding/views/seal.h"
-#include "node/participant/live_cluster.h"
-#include "node/participant/waiting_limits.h"
+#include "node/participant/life/live_cluster.h"
+#include "node/participant/life/waiting_limits.h"
 
 namespace starling::cluster {
 class Membership;

@@ -7,7 +7,7 @@
 #include "node/config/in_place.h"
 #include "node/embedding/views/program_checkpoints.h"
 #include "node/embedding/views/program_view.h"
-#include "node/participant/node_life.h"
+#include "node/participant/life/node_life.h"
 
 namespace starling::embedding {
 

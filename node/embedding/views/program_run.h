@@ -1,7 +1,7 @@
 #pragma once
 
 #include "node/embedding/views/inner_program.h"
-#include "node/participant/live_cluster.h"
+#include "node/participant/life/live_cluster.h"
 
 namespace starling::embedding {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "node/embedding/calls/calls.h"
-#include "node/participant/participant_result.h"
+#include "node/participant/life/participant_result.h"
 
 namespace starling::embedding {
 

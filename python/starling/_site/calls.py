@@ -71,7 +71,7 @@ class Offer:
 
 
 class Links:
-    """The connections of this site (node/site_library.cc), and the offers that have arrived."""
+    """The connections of this site (node/studies/site_library.cc), and the offers it has got."""
 
     def __init__(self, **place: Any) -> None:
         self._handle = library.starling_site_new()

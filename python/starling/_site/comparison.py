@@ -1,7 +1,7 @@
 """The checks between sites, for all that a call reads and no node sees.
 
 Each site subtracts its own figures from masked totals. The rules for units and outcomes are those
-of node/data/site_checks.cc. Codes are compared by their hashes, so no level leaves the site.
+of node/studies/data/site_checks.cc. Codes are compared by hashes, so no level leaves the site.
 """
 
 import dataclasses

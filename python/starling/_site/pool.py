@@ -13,7 +13,7 @@ from .calls import Call, printable
 from .memory import Memory, Seen
 from .sums import masked_sum
 
-LEAST_ROWS, LEAST_CELL = 10, 3  # as in consensus/objectives/cell_limits.h
+LEAST_ROWS, LEAST_CELL = 10, 3  # as in consensus/studies/objectives/cell_limits.h
 
 
 def is_small(counts: Any, least: Any) -> Any:
@@ -129,7 +129,7 @@ class Pool:
     def counts(self, own: Any) -> tuple[Any, int]:
         """The totals of these cells, and the least one that a result may show.
 
-        As in node/experiment/concealment.cc, that rises with each site that has a small cell.
+        As in node/studies/experiment/concealment.cc, that rises with each site with a small cell.
         """
         is_sparse = self.own_cell > 1 and is_small(own, LEAST_CELL).any()
         *totals, sparse = self.add(np.append(own, is_sparse).astype(np.int64))

@@ -11,7 +11,7 @@
 #include "node/embedding/ways/pair/peers.h"
 #include "node/embedding/ways/pair/sweep.h"
 #include "node/embedding/ways/pair/transfer_plan.h"
-#include "node/participant/transfer_counts.h"
+#include "node/participant/life/transfer_counts.h"
 
 namespace starling::embedding {
 

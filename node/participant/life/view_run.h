@@ -1,0 +1,66 @@
+#pragma once
+
+#include "node/participant/executor/network_executor.h"
+#include "node/participant/life/participant.h"
+#include "node/participant/life/row_pace.h"
+
+namespace starling::participant {
+
+// One view on this node: the algorithm with everything that it needs.
+template <class Real>
+class ViewRun {
+ public:
+  // x: the model of this node, as bytes; empty: the start value of the objective.
+  ViewRun(Participant<Real>& node, RunParameters parameters, std::uint64_t first_step,
+          std::span<const std::byte> x);
+  // After this, the background thread sends no frames that refer to the context.
+  ~ViewRun() { executor_.detach(); }
+
+  // Returns true at the end of the run, and false if the view has changed or the node is done.
+  bool run();
+
+  NetworkExecutor<Real>& executor() { return executor_; }
+  Context<Real>& context() { return context_; }
+  Runner<Real>& runner() { return runner_; }
+  LocalState local_state();
+  // At an end from which the run may continue, unless the runner has written this step.
+  void save_last_model(std::uint64_t step);
+  // A neighbor alone cannot end the run: this node must have voted for the same end, or know of a
+  // request for it.
+  bool may_have_ended(const DoneBody& done);
+
+ private:
+  bool has_configured_graph() const;
+  void write_checkpoints();
+  void save_model_if_due(std::uint64_t step);
+  void save_model(std::uint64_t step);
+  void before_step(std::uint64_t step);
+  void on_switched();
+  void report_progress();
+  bool finished();
+  void name_pause();
+  void name_long_step();
+  bool excludes_broken_member();
+  std::span<const std::byte> model_bytes();
+  void publish_pace();
+  BeatBody status();
+
+  Participant<Real>& node_;
+  Objective& objective_;
+  const Settings settings_;  // at the start of the view
+  RunParameters parameters_;
+  NetworkExecutor<Real> executor_;
+  Context<Real> context_;
+  Switching& switching_ = node_.membership_.switching();
+  Runner<Real> runner_;
+  std::optional<RowPace> row_pace_;  // only if rows move by speed
+  NeighborWatch watch_{node_.options_, node_.network_};
+  const Instant began_at_ = node_.transport_.now();
+  Instant reported_at_{0};
+  std::optional<std::uint64_t> named_step_;  // the last one whose length the log explains
+  bool is_halted_ = false;
+  std::uint64_t reported_step_ = UINT64_MAX, control_bytes_ = 0;
+  CostShares data_bytes_;
+};
+
+}  // namespace starling::participant

@@ -1,0 +1,124 @@
+#include "node/participant/process/fixed_host.h"
+
+#include <spdlog/spdlog.h>
+
+#include <cstdlib>
+
+#include "node/cluster/network/network.h"
+#include "node/config/address_book.h"
+#include "node/config/configured_graph.h"
+#include "node/discovery/host_addresses.h"
+#include "node/discovery/keys.h"
+#include "node/participant/process/node_options.h"
+#include "topology/text.h"
+
+namespace starling::participant {
+
+Host::Place FixedHost::enter(Experiment& experiment, const Resumption&) {
+  spdlog::logger& log = *process_.log;
+  const NodeId id = options_.id;
+  const bool in_place = options_.program && options_.program->run;
+  if (!options_.meet.empty())
+    meeting_.emplace(options_.meet, id, experiment.nodes(), config_.shared.security != "none",
+                     in_place ? std::optional(options_.book) : std::nullopt,
+                     launcher_job(options_.id_source));
+  if (meeting_ && in_place) newcomers_.emplace(options_.meet, id, options_.book);
+  const auto keys = lent_ ? lent_->keys : meeting_ ? meeting_->keys({}) : key_book(config_, id);
+  const std::string booked = meeting_ || lent_ ? "" : listen_address(config_, id);
+  const std::string& bind = config_.local.bind;
+  sockets_.emplace(!meeting_      ? booked
+                   : bind.empty() ? any_address()
+                                  : bind,
+                   zmq_options(config_, keys));
+  own_address_.emplace(booked, *sockets_, log);
+  if (options_.id_source != "--id") log.info("node {}, from {}", id, options_.id_source);
+  const NetworkOptions network = network_of(meeting_ ? meeting_->signers() : keys);
+  if (meeting_) meeting_->publish(sockets_->bound_endpoint());
+  return {pool_,
+          *sockets_,
+          lent_ ? lent_->transport : *sockets_,
+          ClusterState(experiment.graph, experiment.removed),
+          network,
+          meeting_ ? "meeting in " + options_.meet
+          : lent_  ? "over the links of this site"
+                   : describe_keys(config_, id),
+          keys};
+}
+
+NetworkOptions FixedHost::network_of(const std::optional<KeyBook>& signers) const {
+  NetworkOptions network = network_options(config_, options_.id, random_instance());
+  if (lent_) {
+    constexpr std::size_t kFewSites = 6;
+    network.spares_edges = network.endpoints.size() > kFewSites;
+    const std::vector<NodeId> removed = book_of(config_).removed;
+    network.dial_only = {removed.begin(), removed.end()};
+    for (std::size_t i = 0; i < network.endpoints.size(); ++i)
+      network.endpoints[i] = std::to_string(i);
+  }
+  const HostProgram* const program = options_.program;
+  if (program) network.shared[std::string(kStartValue)] = program->start;
+  if (program && program->fingerprint != 0)
+    network.shared[std::string(kWeightsValue)] = shortest(program->fingerprint);
+  if (program && program->run) network.shared[kValuesOfX] = program->values;
+  if (const TopologySettings& topology = config_.shared.topology; !topology.graphs.empty())
+    network.shared["the digest of the files in shared.topology.graphs"] =
+        std::to_string(digest_of_graph_files(topology));
+  network.keys = signers;
+  network.keys_arrive_late = meeting_.has_value();
+  network.dial_only.insert(options_.book.removed.begin(), options_.book.removed.end());
+  if (options_.book.number > 0) network.shared[kBookNumber] = std::to_string(options_.book.number);
+  if (const char* const secret = std::getenv("STARLING_SECRET")) network.secret = secret;
+  return network;
+}
+
+void FixedHost::use_view(const View* view) {
+  if (meeting_ && view && view->id != 0)
+    if (const std::string text = meeting_->note_start(); !text.empty()) process_.warn(text);
+  if (!newcomers_) return;
+  if (view) meeting_->require_open_job(view->members);
+  if (!view || view->id != 0) newcomers_->set_view(view ? view->members : std::vector<NodeId>());
+}
+
+void FixedHost::watch(Network& network) try {
+  if (meeting_) meet(network, *meeting_, config_, *process_.log);
+  if (newcomers_) newcomers_->poll(config_, process_.larger);
+  if (!meeting_ && options_.reload_requested())
+    take_address_book(network, config_, options_.reload(), options_.id, addresses_, process_.larger,
+                      *own_address_, *process_.log);
+} catch (const std::exception& error) {
+  process_.log->warn("the address book stays as it was: {}", error.what());
+}
+
+void FixedHost::end(const ParticipantResult& result) {
+  if (newcomers_ && result.status == RunStatus::stopped && result.has_last_mean)
+    meeting_->note_end(result.views.back().members);
+}
+
+// In a meeting folder, only the members of the last view found the next cluster. Any other node
+// joins it like a new one.
+void follow_later_book(Process& process, Growth growth) try {
+  Config& config = process.config;
+  LiveNodeOptions& options = process.options;
+  const Book before = book_of(std::exchange(config, process.larger.config()));
+  process.larger.withdraw();
+  const bool meets = !options.meet.empty();
+  if (meets) {
+    const std::uint32_t next = options.book.number + 1;
+    const MeetingBook following = book_after(options.meet, options.book).value_or(options.book);
+    if (std::ranges::binary_search(following.removed, options.id))
+      process.log->warn("the cluster has grown without this node, which asks to join again");
+    options.book = await_book(config, options.meet, options.id, following,
+                              [&] { return process.control->end_request(); });
+    growth.has_model &= options.book.number == next;
+    config = with_nodes(config, options.book.ids);
+  }
+  const Book now = meets ? options.book : book_of(config);
+  process.log->info("at step {}, the cluster {} to {} nodes", growth.step,
+                    now.ids > before.ids || meets ? "grows" : "shrinks", now.listed().size());
+  process.grown = growth.has_model ? std::make_shared<const Growth>(std::move(growth)) : nullptr;
+} catch (const std::exception& error) {
+  process.log->error("{}", error.what());
+  throw;
+}
+
+}  // namespace starling::participant

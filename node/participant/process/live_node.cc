@@ -1,0 +1,452 @@
+#include "node/participant/process/live_node.h"
+
+#include <spdlog/spdlog.h>
+
+#include <limits>
+
+#include "node/config/open_job.h"
+#include "node/discovery/keys.h"
+#include "node/experiment/cpu_affinity.h"
+#include "node/experiment/trained_model.h"
+#include "node/files/earlier_model.h"
+#include "node/files/ending.h"
+#include "node/participant/life/participant.h"
+#include "node/participant/process/fixed_host.h"
+#include "node/participant/process/node_options.h"
+#include "node/participant/process/open_host.h"
+#include "node/participant/reports/last_sums.h"
+#include "node/participant/reports/node_report.h"
+#include "node/studies/experiment/description.h"
+#include "node/studies/experiment/faulty_terms.h"
+
+namespace starling::participant {
+
+namespace {
+
+// The parts of a node in one cluster.
+struct Run {
+  Run(Process& node, Host& way_in, Host::Place given, Experiment& experiment,
+      const Resumption& resumption)
+      : process(node),
+        host(way_in),
+        place(std::move(given)),
+        has_resumed(resumption.resumes),
+        participation(options_for(experiment, resumption)) {
+    board.begin_cluster(process.config, participation.self);
+    if (Checkpoints* const disk = participation.checkpoints.get()) {
+      if (!disk->held().empty()) board.set_checkpoint(disk->held().back().step, false);
+      disk->on_write = [this](std::uint64_t step) { board.set_checkpoint(step, true); };
+      disk->on_failure = [this](const std::string& text) { process.warn(text); };
+    }
+    const Lock lock = driver.lock();
+    if (const HostProgram* const program = process.options.program)
+      place.sockets.expect_frames_of(program->dimension * sizeof(float));
+  }
+
+  ParticipantOptions options_for(Experiment& experiment, const Resumption& resumption) {
+    const Config& config = process.config;
+    const LiveNodeOptions& options = process.options;
+    const auto writer = [this](spdlog::level::level_enum level) {
+      return [this, level](const std::string& text) {
+        if (level > spdlog::level::debug) board.add_event(text);
+        process.log->log(level, "{}", text);
+      };
+    };
+    ParticipantOptions p = participant_options(config, experiment, place.network.self);
+    p.join = place.join;
+    p.grown = process.grown;
+    p.admits = [this] { return process.larger.digest(); };
+    p.removes = [this] { return process.larger.removed(); };
+    p.reads_book = options.meet.empty();
+    p.awaited = options.awaited;
+    p.isolation = options.isolation;
+    p.kill_at = options.kill_at;
+    p.end_request = [this] { return process.control->end_request(); };
+    p.switch_command = [this] { return process.control->take_switch(); };
+    p.on_switch = [this](const SwitchReport& report) { board.report(report); };
+    p.audit = writer(spdlog::level::debug);
+    p.log = writer(spdlog::level::info);
+    p.warn = writer(spdlog::level::warn);
+    if (options.program) p.on_long_wait = options.program->on_long_wait;
+    if (experiment.outline)
+      p.common_rows = std::make_shared<CommonRows>(config, experiment, p.self, p.warn);
+    if (experiment.has_own_files)
+      p.own_rows = std::make_shared<OwnRows>(config, experiment, p.self, place.keys,
+                                             random_instance(), p.warn);
+    if (place.keys) p.mask_secret = make_key_pair().secret_key;
+    p.checkpoints = open_checkpoints(resumption, config);
+    p.store_events = [this](std::string_view events) { process.folder->append_events(events); };
+    p.on_view_start = [this, &experiment](const ViewStart& start) {
+      begin_view(start, experiment);
+    };
+    p.on_state = [this](const char* state) { board.set_membership(state); };
+    p.on_waiting = [this] {
+      host.use_view(nullptr);
+      board.observe(place.state, network);
+      board.begin_waiting();
+    };
+    return p;
+  }
+
+  // This node has joined, so the results of an earlier start give way.
+  void take_over_folder(std::uint64_t step, const Experiment& experiment) {
+    NodeFolder& folder = *process.folder;
+    const std::string before = folder.text_in_summary("ending");
+    const bool was_over = before == ending::kConverged || before == ending::kAllStepsDone ||
+                          before == ending::kTargetMissed;
+    if (folder.keeps_results()) {
+      process.write_config();
+      folder.write_samples(experiment.rows[participation.self]);
+    }
+    folder.continue_at(was_over && !has_resumed ? 0 : step);
+  }
+
+  bool mixes_in_place() const {
+    const HostProgram* const program = process.options.program;
+    return (program && program->run) || process.config.shared.synchrony.pairwise();
+  }
+
+  void log_start(const RunParameters& parameters) const {
+    spdlog::logger& log = *process.log;
+    const std::string& why = parameters.algorithm.reason;
+    log.info("running with {} of {} nodes, algorithm {}{}", parameters.matrix.graph.nodes(),
+             place.state.listed().size(), parameters.algorithm.kind,
+             why.empty() ? "" : " (auto: " + why + ")");
+    if (!parameters.step_doubt.empty()) log.warn("{}", parameters.step_doubt);
+    if (const auto& route = parameters.mix.sum)
+      log.info("exact sums: route {}, gossip steps {}", route->name(), route->steps);
+    log.debug(
+        "running: nodes={} mixing_steps={} contraction={:.4g} step_size={:.6g} smoothness={:.6g} "
+        "strong_convexity={:.6g}",
+        parameters.matrix.graph.nodes(), parameters.mix.steps(), parameters.mix.contraction,
+        parameters.step_size, parameters.constants.smoothness,
+        parameters.constants.strong_convexity);
+    const WeightNote& note = parameters.matrix.note;
+    log.debug("weights={}{}{}", note.rule, note.why.empty() ? "" : ": ", note.why);
+  }
+
+  void begin_view(const ViewStart& start, const Experiment& experiment) {
+    const NodeFolder& folder = *process.folder;
+    host.use_view(&start.view);
+    last_sums.begin_view(start);
+    if (!has_begun && !mixes_in_place()) log_start(start.parameters);
+    if (!has_begun) take_over_folder(start.step, experiment);
+    const bool is_first = !std::exchange(has_begun, true) && !process.grown;
+    if (const auto step = is_first ? unfinished_step(folder.path()) : std::nullopt;
+        step && start.step == 0 && *step > 0)
+      process.log->warn(
+          "the run begins at step 0, although {} is an unfinished model of step {}; it can serve "
+          "as shared.objective.start, and shared.membership.checkpoint_every lets runs resume",
+          folder.file("model.safetensors"), *step);
+    if (experiment.ledger) experiment.ledger->begin_at(start.step);
+    if (process.options.program)
+      process.options.program->on_view_start(start);
+    else if (participation.adoption)
+      folder.write_samples(participation.adoption->rows());
+    const Lock lock = driver.lock();
+    board.observe(place.state, network);
+    board.begin_view(start);
+  }
+
+  DropCounts drops() {
+    const Lock lock = driver.lock();
+    return network.drops();
+  }
+
+  Process& process;
+  Host& host;
+  StatusBoard& board = process.control->board();
+  Host::Place place;
+  const bool has_resumed;
+  bool has_begun = false;
+  LastSums last_sums;
+  const ParticipantOptions participation;
+  Network network{place.network, place.state, place.transport, [this] {
+                    board.observe(place.state, network);
+                    host.at_beats();
+                  }};
+  const JoinHandshake::Stay stay = JoinHandshake::attach(place.join, network, *network.roster);
+  NetworkDriver driver{network, place.transport};
+  std::uint64_t last_step = 0;  // of a Participant
+};
+
+void close_ledger(PrivacyLedger& ledger, ParticipantResult& result, const NodeFolder& folder,
+                  spdlog::logger& log) {
+  result.epsilon = ledger.close(result.steps);
+  result.epsilon_is_complete = ledger.complete();
+  if (!result.epsilon_is_complete)
+    log.warn(
+        "epsilon is unknown, and may exceed {:.3g}: this node joined a run without {}, which "
+        "counts its earlier gradients",
+        *result.epsilon, folder.file("privacy.json"));
+}
+
+// failure: why the run is unfinished; nothing: it is not.
+template <class Real>
+void save_model(std::span<const Real> x, const Config& config, const Experiment& experiment,
+                const LocalObjective& local, const ParticipantResult& result,
+                const std::optional<std::string>& failure, bool has_resumed, NodeId id,
+                const NodeFolder& folder, spdlog::logger& log) {
+  const std::string fresh = folder.file("next-model.safetensors");
+  const std::string_view how =
+      failure && !result.lost ? ending::kFailed : ending_of_node(result, config.shared);
+  write_trained_model<Real>(fresh, config, experiment, local, x, result.progress,
+                            result.views.back().members, how, failure.value_or(""));
+  write_description(folder, experiment.data, experiment.study, id);
+  // A run that converges leaves no checkpoint, and a program saves its model at every departure.
+  const bool continues =
+      result.views.front().step > 0 && (has_resumed || config.shared.objective.kind == "program");
+  // Its owner has not asked for this folder, and may not know that it fills the disk.
+  const bool is_default_of_program =
+      config.shared.objective.kind == "program" &&
+      std::filesystem::path(folder.path()).parent_path() == "runs/" + config.shared.name;
+  const auto keeps = is_default_of_program ? EarlierModels::one : EarlierModels::all;
+  if (const auto kept = replace_model(folder.path(), fresh, continues, keeps))
+    log.log(failure || result.status != RunStatus::converged ? spdlog::level::warn
+                                                             : spdlog::level::info,
+            "the model of an earlier run is now {}", *kept);
+}
+
+template <class Real>
+ParticipantResult run_participant(const Config& config, const Experiment& experiment, Run& run,
+                                  LocalObjective* local, NodeFolder& folder, NodeReport& report,
+                                  const HostProgram* program, spdlog::logger& log) {
+  std::size_t num_logged = 0;
+  bool estimate_logged = false;
+  const auto log_mixing = [&](std::span<const Mismatch> mismatches,
+                              const SpectrumEstimate* estimate) {
+    if (estimate && !std::exchange(estimate_logged, true))
+      log.info(
+          "spectrum estimated by gossip: lambda_2={:.6g} lambda_n={:.6g} after {} gossip steps",
+          estimate->lambda_2, estimate->lambda_n, estimate->gossip_steps);
+    for (; num_logged < mismatches.size(); ++num_logged)
+      log.warn("step {}: {}", mismatches[num_logged].step, mismatches[num_logged].what);
+  };
+  // Only the program knows the objective of its own steps.
+  const bool knows_no_value = config.shared.objective.kind == "program";
+  constexpr double kUnknown = std::numeric_limits<double>::quiet_NaN();
+  const auto tell = [&](ParticipantReport now) {
+    if (knows_no_value) now.progress.objective = kUnknown;
+    log_mixing(now.mismatches, now.estimate);
+    report.update(now);
+    run.board.report(now);
+    if (program) program->on_report(now);
+  };
+  const auto deliver = [&](Context<Real>& context, const ParticipantResult& now) {
+    const auto& x = context.state("x");
+    if (program && !now.lost)
+      program->on_end(
+          std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))), now);
+    const bool unfinished = now.lost || now.status == RunStatus::failed;
+    save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
+                     local ? *local : run.participation.pooled_rows()->local(), now,
+                     unfinished ? std::optional(now.reason) : std::nullopt, run.has_resumed,
+                     run.participation.self, folder, log);
+    if (now.lost)
+      return log.info("the last model, of step {}, is in {}", now.steps,
+                      folder.file("model.safetensors"));
+    folder.try_to([&] {
+      write_contraction(folder.file("contraction.safetensors"), context.recorder().records());
+    });
+    folder.append_events(now.events);
+  };
+  const LiveCluster cluster{run.participation,   run.place.state, run.network, run.driver,
+                            run.place.transport, run.place.pool,  tell,        {}};
+  ParticipantResult result =
+      Participant<Real>(cluster, local ? local->objective.get() : nullptr, run.last_step, deliver)
+          .run();
+  result.warning = with_column_names(result.warning, experiment.data, result.progress);
+  if (knows_no_value) result.progress.objective = kUnknown;
+  const auto& mixing = result.mixing;
+  log_mixing(mixing.mismatches, mixing.estimate ? &*mixing.estimate : nullptr);
+  return result;
+}
+
+// Runs a program, or a built-in algorithm by pairwise gossip.
+ParticipantResult run_in_place(const Config& config, const Experiment& experiment, Run& run,
+                               LocalObjective* local, NodeFolder& folder, NodeReport& report,
+                               const LiveNodeOptions& options, spdlog::logger& log) {
+  const HostProgram* const program = options.program;
+  const auto tell = [&](const ParticipantReport& now) {
+    report.update(now);
+    run.board.report(now);
+    if (program) program->on_report(now);
+  };
+  const auto save = [&](std::span<const std::byte> x, const ParticipantResult& result,
+                        const std::string& failure) {
+    const LocalObjective none;
+    const LocalObjective& rows = program ? none
+                                 : local ? *local
+                                         : run.participation.pooled_rows()->local();
+    const auto write = [&]<class Real>(const Real* values) {
+      save_model<Real>({values, x.size() / sizeof(Real)}, config, experiment, rows, result,
+                       failure.empty() ? std::nullopt : std::optional(failure), run.has_resumed,
+                       run.participation.self, folder, log);
+    };
+    try {
+      if (config.shared.precision == Precision::float32)
+        write(reinterpret_cast<const float*>(x.data()));
+      else
+        write(reinterpret_cast<const double*>(x.data()));
+    } catch (const RunError& error) {
+      if (!program) throw;
+      run.process.warn(error.what() + std::string("; only the program has this model"));
+    }
+  };
+  const LiveCluster cluster{run.participation,   run.place.state, run.network, run.driver,
+                            run.place.transport, run.place.pool,  tell,        save};
+  return program ? program->run(cluster)
+                 : options.run_pairwise(cluster, config, local ? local->objective.get() : nullptr);
+}
+
+NodeEnd conclude(Process& process, const Experiment& experiment, Run& run, NodeReport& report,
+                 ParticipantResult& result) {
+  const Config& config = process.config;
+  const NodeFolder& folder = *process.folder;
+  spdlog::logger& log = *process.log;
+  const bool has_launcher =
+      process.options.progress_lines;  // it shows warnings and lost nodes itself
+  run.host.end(result);
+  if (experiment.ledger) close_ledger(*experiment.ledger, result, folder, log);
+  const std::string status(to_string(result.status));
+  const int code = exit_code(exit_code_of_status(status));
+  if (code == 1) log.error("{}", result.reason);
+  if (!result.warning.empty())
+    log.log(has_launcher ? spdlog::level::info : spdlog::level::warn, "warning: {}",
+            result.warning);
+  if (process.larger.digest() != 0)
+    log.warn(
+        "the run has ended before the cluster grew or shrank, so the later address book had no "
+        "part in it");
+  const SampleCount samples = count_samples(config, experiment, run.place.state, result);
+  report.finish(result, run.drops(), code, result.reason, samples);
+  log.debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);
+  const StopSettings& stop = config.shared.stop;
+  const double used_s = result.is_out_of_time ? stop.seconds : result.wall_seconds;
+  log.log(samples.missing.empty() || has_launcher ? spdlog::level::info : spdlog::level::warn,
+          "{} (step {}, {:.1f} s); results: {}{}",
+          result.has_last_mean && ending_of_node(result, config.shared) == ending::kAllStepsDone
+              ? "finished"
+              : describe_end(result.status, result.steps, used_s, stop),
+          result.steps, result.wall_seconds, folder.path(), samples.missing);
+  return {code, result.reason, folder.path()};
+}
+
+// A host that never gets in leaves its reason in the folder, too. Its caller prints the error.
+Host::Place enter(Process& process, Host& host, Experiment& experiment,
+                  const Resumption& resumption) try {
+  return host.enter(experiment, resumption);
+} catch (const std::runtime_error& error) {
+  process.log->debug("{}", error.what());
+  NodeReport(*process.folder, process.folder_id, NodeReport::Output::none, process.config.shared)
+      .finish({}, {}, exit_code(exit_code_of(error)), error.what());
+  throw;
+}
+
+// Returns the end of the node, or why it goes on in another cluster.
+std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
+                                           std::ostream* warnings = nullptr) {
+  Config& config = process.config;
+  const LiveNodeOptions& options = process.options;
+  const HostProgram* const program = options.program;
+  const Resumption resumption = pin_stored_choices(config, options.out, process.folder_id,
+                                                   host.start_values(), process.grown != nullptr);
+  Experiment experiment =
+      make_experiment(config, options.id, program ? program->objective : ProgramObjective());
+  if (!options.book.removed.empty()) use_book(experiment, config.shared, options.book);
+  if (config.shared.privacy.on())
+    experiment.ledger =
+        std::make_shared<PrivacyLedger>(config.shared, experiment.rows[options.id].size());
+  std::unique_ptr<LocalObjective> local;  // null: PooledRows makes it when it has the scaling
+  const bool in_place = program && program->run;
+  if (!experiment.has_own_files && !experiment.outline && !in_place) {
+    local = make_objective(config, experiment, options.id);
+    release_rows(config, experiment);
+  }
+  const bool owns_process = !program && !warnings;
+  if (owns_process) tune_malloc();
+  process.begin_log(host.name(), owns_process, warnings, resumption);
+  NodeFolder& folder = *process.folder;
+  spdlog::logger& log = *process.log;
+  for (const std::string& text : config.warnings) log.debug("{}", text);
+  std::string of_checkpoints;  // in one text, because a program reads only the latest warning
+  for (const std::string& text : resumption.warnings)
+    of_checkpoints += (of_checkpoints.empty() ? "" : "; ") + text;
+  if (!of_checkpoints.empty()) process.warn(of_checkpoints);
+  if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
+  if (!folder.keeps_results()) process.write_config();
+
+  Run run(process, host, enter(process, host, experiment, resumption), experiment, resumption);
+  const NodeId id = run.participation.self;
+  NodeReport report(folder, id,
+                    options.progress_lines                      ? NodeReport::Output::json
+                    : owns_process && NodeReport::on_terminal() ? NodeReport::Output::terminal
+                                                                : NodeReport::Output::none,
+                    config.shared);
+  if (!folder.keeps_results()) folder.write_samples(experiment.rows[id]);
+  const std::string &note = run.place.sockets.listen_note(),
+                    &bound = run.place.sockets.bound_endpoint();
+  log.info("{}{}, samples={}, {}", bound.empty() ? "only dialing" : "listening on " + bound,
+           note.empty() ? "" : " (" + note + ")", experiment.samples[id], run.place.description);
+  if (!experiment.data.description.empty()) log.info("{}", experiment.data.description);
+  for (const std::string& text : experiment.data.notes) log.warn("{}", text);
+  const Regularly watching([&] { host.watch(run.network); });
+
+  try {
+    ParticipantResult result =
+        run.mixes_in_place()
+            ? run_in_place(config, experiment, run, local.get(), folder, report, options, log)
+        : config.shared.precision == Precision::float32
+            ? run_participant<float>(config, experiment, run, local.get(), folder, report, program,
+                                     log)
+            : run_participant<double>(config, experiment, run, local.get(), folder, report, program,
+                                      log);
+    if (result.next) return std::move(*result.next);
+    const NodeEnd end = conclude(process, experiment, run, report, result);
+    run.last_sums.write(process, experiment, run.participation, local.get(), result);
+    return end;
+  } catch (const std::exception& error) {
+    const ExitCode kind = exit_code_of(error);
+    const EndRequest request = process.control->end_request();
+    const int code = kind == ExitCode::lost && request != EndRequest::none ? exit_code(request)
+                                                                           : exit_code(kind);
+    log.error("{}", error.what());
+    if (const Lock lock = run.driver.lock(); request != EndRequest::abort)
+      leave_failed(run.network, run.participation, run.last_step, code, reason_of(error));
+    report.finish(ParticipantResult{}, run.drops(), code, error.what());
+    return NodeEnd{code, error.what()};
+  }
+}
+
+NodeEnd run_in_open_job(Process& process) {
+  for (OpenHost host(process);;) {
+    const auto outcome = run_in_cluster(process, host);
+    if (const auto* const end = std::get_if<NodeEnd>(&outcome)) return *end;
+    process.log->info("this host leaves its part of the job");
+  }
+}
+
+NodeEnd run_in_fixed_clusters(Process& process) {
+  for (;;) {
+    auto outcome = run_in_cluster(process, *std::make_unique<FixedHost>(process));
+    if (const auto* const end = std::get_if<NodeEnd>(&outcome)) return *end;
+    follow_later_book(process, std::get<Growth>(std::get<Exit>(std::move(outcome))));
+  }
+}
+
+}  // namespace
+
+NodeEnd run_live_node(Config config, const LiveNodeOptions& options, const LentLinks& lent) {
+  pin_to_cpus(config.local.cpus);
+  Process process(std::move(config), options);
+  FixedHost host(process, &lent);
+  return std::get<NodeEnd>(run_in_cluster(process, host, &lent.warnings));
+}
+
+NodeEnd run_live_node(Config config, const LiveNodeOptions& options) {
+  pin_to_cpus(config.local.cpus);
+  Process process(std::move(config), options);
+  return is_open(process.config) ? run_in_open_job(process) : run_in_fixed_clusters(process);
+}
+
+}  // namespace starling::participant

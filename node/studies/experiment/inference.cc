@@ -1,0 +1,284 @@
+#include "node/studies/experiment/inference.h"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <nlohmann/json.hpp>
+
+#include "consensus/execution/requirements.h"
+#include "node/data/loaders/loaders.h"
+#include "node/studies/experiment/concealed_fit.h"
+#include "node/studies/experiment/faulty_terms.h"
+#include "topology/text.h"
+
+namespace starling::experiment {
+
+namespace {
+
+using Json = nlohmann::json;
+
+constexpr const char* kNoFiniteEstimate = "no finite estimate exists";
+
+// The error is null for a term that the data do not determine, and its covariances are 0.
+void add_errors(Model& model, Json& fit, const Dataset& data, const Findings& found,
+                double variance) {
+  const Terms terms(data, found.diagonal.size());
+  const auto size = static_cast<std::size_t>(terms.size());
+  const std::vector<bool> lost = undetermined_terms(data, found);
+  Column squares = Column::Zero(terms.size());
+  std::vector<double> covariance(terms.size() <= kMostCovarianceTerms ? size * size : 0);
+  for (const Column& root : found.roots) {
+    Column part = terms.at(root);
+    for (std::size_t k = 0; k < size; ++k)
+      if (lost[k]) part[static_cast<Index>(k)] = 0;
+    squares += part.cwiseAbs2();
+    for (std::size_t k = 0; k < size && !covariance.empty(); ++k)
+      add_multiple(part[static_cast<Index>(k)], part.data(), terms.size(), &covariance[k * size]);
+  }
+  if (found.escape.size() > 0 && largest_entry(squares) == 0) {
+    fit["no_standard_errors"] = kNoFiniteEstimate;
+    return;
+  }
+  Json& errors = fit["standard_errors"] = Json::array();
+  for (const double square : squares)
+    errors.push_back(square > 0 ? Json(std::sqrt(square * variance)) : Json());
+  for (double& entry : covariance) entry *= variance;
+  if (!covariance.empty() &&
+      std::ranges::all_of(covariance, [](double v) { return std::isfinite(v); }))
+    model.tensors.push_back({"fit.covariance", {size, size}, std::move(covariance)});
+}
+
+// ClassPresence lowers the intercept of such a class by 1000.
+bool lacks_a_class(const Dataset& data, const std::vector<double>& x) {
+  const auto [least, most] = std::ranges::minmax(std::span(x).last(x.size() / data.columns));
+  return data.intercept && most - least > 500;
+}
+
+std::string why_no_errors(const Settings& settings, const Findings* found) {
+  const ObjectiveSettings& objective = settings.objective;
+  if (settings.privacy.on())
+    return "the gradients had noise for privacy, and an exact Hessian would reveal rows";
+  if (objective.l2 > 0 || objective.nonsmooth())
+    return "a penalty or bound (l2, l1, lower, upper) biases the estimates; fit without it";
+  if (objective.weighting != "samples")
+    return "weighting = \"nodes\" is no likelihood of the rows; use \"samples\"";
+  if (settings.algorithm.batch > 0)
+    return "mini-batches leave noise in the estimates; use all rows and \"newton\"";
+  if (!found && uses_sums(settings)) return "the fit has not converged";
+  if (found && found->escape.size() > 0 && found->rank == 0) return kNoFiniteEstimate;
+  if (!found || found->rank == 0)
+    return "they need the Hessian at the optimum; use shared.algorithm.kind = \"newton\" without a "
+           "target";
+  return {};
+}
+
+std::string kind_of_errors(const ObjectiveSettings& objective) {
+  if (!objective.cluster.empty()) return "clustered";
+  return objective.errors == "auto" ? "model" : objective.errors;
+}
+
+// Whether the errors fit the data. Pearson's statistic must be both large and far beyond chance.
+// With labels of only 0 and 1 it says nothing: one early event can make it as large as it likes.
+void check_errors(const ObjectiveSettings& objective, const Study& study, const FitTotals& totals,
+                  double freedom, Json& warnings) {
+  constexpr double kDispersion = 1.25, kDeviations = 3.5;
+  constexpr double kSurveyWeight = 50, kSurveyRows = 100;
+  if (!objective.cluster.empty() && totals.clusters < kFewClusters)
+    warnings.push_back("only " + counted(static_cast<std::uint64_t>(totals.clusters), "cluster") +
+                       ": with fewer than 30, clustered standard errors are too small");
+  if (objective.sandwich() && objective.cluster.empty() && !objective.entry.empty())
+    warnings.push_back(
+        "robust errors take each row as one person; if a person has several rows "
+        "from entry to time, name its column in shared.objective.cluster");
+  if (objective.sandwich()) return;
+  const double mean_weight = totals.frequency / totals.rows;
+  const bool fractions = totals.fractional_weights > 0 && objective.kind != "least_squares";
+  if (!objective.weights.empty() &&
+      (fractions || (mean_weight >= kSurveyWeight && totals.rows >= kSurveyRows)))
+    warnings.push_back("the weights are " + std::string(fractions ? "no whole numbers" : "large") +
+                       ", as survey weights are; these standard errors then do not hold, so set "
+                       "shared.objective.errors = \"robust\"");
+  if (objective.kind == "poisson" && study.all && !study.all->census.codes.empty() &&
+      study.all->census.label.squares == study.all->census.label.sum)
+    return;
+  const double pearson = totals.pearson / mean_weight;
+  if (objective.errors == "quasi" || (objective.kind != "poisson" && objective.trials.empty()) ||
+      freedom < 1 || pearson < kDispersion * freedom ||
+      pearson - freedom < kDeviations * std::sqrt(totals.pearson_variance))
+    return;
+  warnings.push_back("overdispersion: the counts vary " + with_digits(pearson / freedom, 3) +
+                     " times as much as the model says, so the standard errors are too small; set "
+                     "shared.objective.errors = \"quasi\" or \"robust\"");
+}
+
+void add_totals(Json& fit, const ObjectiveSettings& objective, const FitTotals& totals) {
+  const bool squares = objective.kind == "least_squares";
+  fit["deviance"] = totals.deviance;
+  fit["null_deviance"] = totals.null_deviance;
+  if (objective.errors != "quasi") fit["log_likelihood"] = totals.log_likelihood;
+  if (!squares && objective.kind != "softmax") fit["events"] = totals.events;
+  if (objective.kind == "cox") {
+    fit["concordance"] = totals.concordance;
+    fit["concordance_error"] = totals.concordance_error;
+  }
+  if (!objective.cluster.empty()) fit["clusters"] = std::llround(totals.clusters);
+  if (!squares) return;
+  fit["r2"] = 1 - totals.deviance / totals.null_deviance;
+  fit["rmse"] = std::sqrt(totals.deviance / totals.frequency);
+}
+
+// For a fit without totals.
+void add_first_events(Json& fit, const Dataset& data, const Study& study, std::uint64_t rows) {
+  if (!study.all || study.all->rows != rows || study.all->census.codes.empty()) return;
+  const Census& census = study.all->census;
+  if (census.classes.size() == 2) fit["events"] = census.classes[1];
+  if (data.label_kind != Dataset::Label::plain) fit["events"] = census.label.sum;
+}
+
+Json validation_of(const HeldOut& site) {
+  constexpr std::array kOutcomes = {"", "too few rows", "too few events",
+                                    "the other sites give no fit"};
+  for (std::size_t k = 1; k < kOutcomes.size(); ++k)
+    if (site.outcome == static_cast<double>(k)) return {{"not_measured", kOutcomes.at(k)}};
+  Json groups = Json::array();
+  for (const HeldOut::Group& group : site.groups)
+    if (group.rows > 0)
+      groups.push_back({{"rows", std::llround(group.rows)},
+                        {"observed", group.observed},
+                        {"predicted", group.predicted}});
+  return {{"rows", std::llround(site.rows)},
+          {"score", site.score},
+          {"score_error", site.score_error},
+          {"slope", site.slope},
+          {"slope_error", site.slope_error},
+          {"own_intercept", site.own_intercept > 0},
+          {"groups", groups}};
+}
+
+void add_sites(Json& fit, const Experiment& experiment, std::span<const NodeId> members,
+               const Findings* found) {
+  const auto& facts = experiment.study.facts;
+  const bool validated = found && found->held_out.size() == members.size();
+  std::uint64_t dropped = facts.empty() ? experiment.data.dropped : 0;
+  for (std::size_t rank = 0; rank < members.size() && (validated || !facts.empty()); ++rank) {
+    const NodeId node = members[rank];
+    Json site{{"node", node}, {"rows", std::llround(experiment.samples[node])}};
+    if (const auto told = facts.find(node); told != facts.end()) {
+      if (!told->second.name.empty()) site["name"] = told->second.name;
+      site["dropped_rows"] = told->second.dropped;
+      dropped += told->second.dropped;
+    }
+    if (validated) site["validation"] = validation_of(found->held_out[rank]);
+    fit["by_site"].push_back(std::move(site));
+  }
+  fit["dropped_rows"] = dropped;
+}
+
+// Each text once, with the sites that it concerns.
+std::vector<std::string> validation_warnings(const Experiment& experiment,
+                                             std::span<const NodeId> members,
+                                             const Findings& found) {
+  std::map<std::string, std::string> sites_of;
+  for (std::size_t rank = 0; rank < members.size() && found.held_out.size() == members.size();
+       ++rank) {
+    const auto add = [&](const std::string& text) {
+      std::string& sites = sites_of[text];
+      sites += (sites.empty() ? "node " : ", node ") + site_title(experiment.study, members[rank]);
+    };
+    if (const Column& escape = found.held_out_escapes[rank]; escape.size() > 0)
+      add("the fit of the other sites has a separation by " +
+          double_quoted(separating_terms(experiment.data, escape)) +
+          "; rows whose prediction depends on this are not measured");
+    const HeldOut& site = found.held_out[rank];
+    if (site.outcome != static_cast<double>(HeldOut::measured)) continue;
+    if (std::isnan(site.slope) && experiment.objective->name != "softmax")
+      add("no calibration slope, because the scores there are all equal, or cause a separation");
+    if (site.few_clusters > 0)
+      add("with fewer than 30 clusters there, its standard errors are too small");
+  }
+  std::vector<std::string> warnings;
+  warnings.reserve(sites_of.size());
+  for (const auto& [text, sites] : sites_of)
+    warnings.push_back(("validation at " + sites).append(": ").append(text));
+  return warnings;
+}
+
+Json warnings_of(const Settings& settings, const Experiment& experiment,
+                 std::span<const NodeId> members, const Findings* found) {
+  const Dataset& data = experiment.data;
+  Json warnings = found ? Json(term_warnings(data, *found)) : Json::array();
+  if (!found && uses_sums(settings))
+    warnings.push_back("not converged: the estimates may be far from the optimum");
+  if (found && settings.objective.validate && found->held_out.empty())
+    warnings.push_back("no validation: it needs shared.algorithm.kind = \"newton\"");
+  if (found)
+    for (const std::string& text : validation_warnings(experiment, members, *found))
+      warnings.push_back(text);
+  for (const std::string& note : data.shared_notes) warnings.push_back(note);
+  for (const std::string& text : site_warnings(experiment.study, members)) warnings.push_back(text);
+  if (experiment.study.facts.empty() && !settings.privacy.on())
+    for (const Remark& remark : data.remarks) warnings.push_back("the data: " + remark.text);
+  return warnings;
+}
+
+double mean_loss(const ObjectiveSettings& objective, const Dataset& data,
+                 const std::vector<double>& x, double value) {
+  for (std::size_t k = 0; k < x.size() && objective.l2 > 0; ++k)
+    value -= objective.l2 / 2 * x[k] * x[k] *
+             (data.penalty.empty() ? 1 : data.penalty[k / (x.size() / data.columns)]);
+  return std::max(value, 0.0);
+}
+
+}  // namespace
+
+void add_fit(Model& model, const Settings& settings, const Experiment& experiment,
+             const std::vector<double>& x, const Progress& progress,
+             std::span<const NodeId> members) {
+  const ObjectiveSettings& objective = settings.objective;
+  const Dataset& data = experiment.data;
+  const Findings* const found = progress.findings.get();
+  const auto count = static_cast<double>(model.rows);
+  const double weight = count * data.mean_weight,
+               loss = found ? mean_loss(objective, data, x, found->value) : 0;
+  Json fit{{"sites", members.size()},
+           {"warnings", warnings_of(settings, experiment, members, found)}};
+  add_sites(fit, experiment, members, found);
+  add_first_events(fit, data, experiment.study, model.rows);
+  if (found && objective.weighting == "samples") {
+    if (found->totals)
+      add_totals(fit, objective, *found->totals);
+    else if (objective.trials.empty() && objective.time.empty())
+      fit["deviance"] = 2 * weight * loss;
+  }
+  std::string why = why_no_errors(settings, found);
+  if (why.empty()) {
+    const FitTotals& totals = found->totals.value();
+    const bool squares = objective.kind == "least_squares", quasi = objective.errors == "quasi";
+    const std::size_t outputs = x.size() / data.columns,
+                      rank = found->rank - (outputs > 1 ? found->rank / outputs : 0);
+    const double freedom = count - static_cast<double>(rank),
+                 dispersion = (squares ? 2 * weight * loss : totals.pearson) / freedom,
+                 variance = (squares || quasi ? dispersion : 1) / weight;
+    if (freedom >= 0 && objective.time.empty()) fit["residual_df"] = model.rows - rank;
+    if (!quasi) fit["aic"] = 2 * (static_cast<double>(rank + squares) - totals.log_likelihood);
+    if (objective.kind == "poisson" || !objective.trials.empty()) fit["dispersion"] = dispersion;
+    if ((squares || quasi) && freedom < 1)
+      why = "there are no more rows than terms";
+    else if (lacks_a_class(data, x))
+      why = "a class has no rows";
+    else if (found->decrement > 1e-4 * variance && found->escape.size() == 0 &&
+             !(squares && progress.step > 0))
+      why = "the fit ended before its optimum; remove shared.stop.gradient_norm";
+    else
+      add_errors(model, fit, data, *found, objective.sandwich() ? 1 : variance);
+    if (fit.contains("standard_errors")) {
+      fit["errors"] = kind_of_errors(objective);
+      check_errors(objective, experiment.study, totals, freedom, fit["warnings"]);
+    }
+  }
+  if (!why.empty()) fit["no_standard_errors"] = why;
+  conceal_fit(settings, experiment, model, fit);
+  model.fit = fit.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
+}  // namespace starling::experiment

@@ -1,0 +1,69 @@
+#include "node/studies/participant/site_fit.h"
+
+#include <sstream>
+
+#include "node/studies/data/disclosure.h"
+#include "node/studies/participant/lent_links.h"
+#include "node/studies/participant/run_transport.h"
+
+namespace starling::participant {
+
+SiteFit::SiteFit(SiteLinks& links, Config config, NodeId self, std::uint64_t run, ColumnTable table,
+                 const std::string& out)
+    : table_(std::move(table)) {
+  LiveNodeOptions options;
+  options.id = self;
+  options.id_source = "--id";
+  options.out = out;
+  options.end_request = [this] { return end_request_.load(); };
+  config.local.data = table_.name;
+  config.values["local.data"] = {toml_quoted(table_.name), "a table in memory", table_.name};
+  thread_ = quiet_thread([this, &links, config = std::move(config), run, options] {
+    promise_.set_value(this->run(links, config, run, options));
+  });
+}
+
+SiteFit::~SiteFit() {
+  abandon();
+  thread_.join();
+}
+
+void SiteFit::abandon() { end_request_ = EndRequest::abort; }
+
+std::optional<SiteFit::End> SiteFit::wait(Instant timeout) const {
+  if (end_.wait_for(timeout) != std::future_status::ready) return {};
+  return end_.get();
+}
+
+SiteFit::End SiteFit::run(SiteLinks& links, const Config& config, std::uint64_t number,
+                          const LiveNodeOptions& options) try {
+  const OfferedTable offered(table_);
+  RunTransport transport(links, options.id, number);
+  std::ostringstream warnings;
+  const NodeEnd end = run_live_node(config, options, {transport, links.keys(), warnings});
+  return {end, false, warnings.str()};
+} catch (const std::exception& error) {
+  return {{exit_code(exit_code_of(error)), error.what()}, true, {}};
+}
+
+std::vector<std::string> check_levels(const Config& config, const ColumnTable& table,
+                                      const std::vector<std::optional<bool>>& declared) {
+  const LocalSettings& local = config.local;
+  std::vector<std::string> notes;
+  for (std::size_t j = 0; j < table.columns.size(); ++j) {
+    const ColumnTable::Column& column = table.columns[j];
+    Array<double> values{DataStore()};
+    values.append(column.values, table.rows);
+    Dataset rows = dense_rows(std::move(values), 1);
+    rows.form.named = true;
+    rows.form.variables = {
+        {column.name, Variable::Role::category, 0, column.levels, declared[j].value_or(true)}};
+    if (declared[j]) refuse_identifiers(rows, table.name, local.min_level_rows > 0);
+    require_rows(rows, table.name, local.min_rows, local.min_level_rows);
+    note_small_cells(rows, table.name, false, local.min_level_rows == 0);
+    notes.insert(notes.end(), rows.notes.begin(), rows.notes.end());
+  }
+  return notes;
+}
+
+}  // namespace starling::participant
