@@ -4,6 +4,8 @@
 #include <cmath>
 #include <utility>
 
+#include "consensus/mixing/chebyshev.h"
+
 namespace starling::algorithms {
 
 namespace {
@@ -25,11 +27,10 @@ struct MeanPlan {
     // Only + - * /, so that all processors count the same number of mixes.
     double contraction = radius;
     for (double omega = 2; contraction > kMeanContraction && mixes < kMostMixesOfMean; ++mixes) {
-      omega = next_omega(omega);
+      omega = next_omega(radius, omega);
       contraction *= omega * radius / 2;
     }
   }
-  double next_omega(double omega) const { return 1 / (1 - radius * radius * omega / 4); }
 
   double scale = 1, radius = 0;
   int mixes = 1;
@@ -47,7 +48,7 @@ Task<Vector<Real>> mean_over_nodes(Context<Real>& self, const Vector<Real>& v) {
     auto mixing = self.mix(now);
     self.set_monitors(false);
     const auto& mixed = co_await mixing;
-    if (k > 0) omega = plan.next_omega(omega);
+    if (k > 0) omega = next_omega(plan.radius, omega);
     const auto momentum = static_cast<Real>(k > 0 ? omega : 1);
     before += momentum * ((now - before) + static_cast<Real>(plan.scale) * (mixed - now));
     now.swap(before);

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <stdexcept>
 
+#include "consensus/mixing/chebyshev.h"
 #include "consensus/mixing/relay.h"
 #include "topology/spectrum.h"
 #include "topology/text.h"
@@ -70,37 +71,6 @@ MixPlan plain_mix(const Spectrum& spectrum, int steps) {
   plan.high = std::max(first, last);
   // An even power of the eigenvalues reaches down to zero between the two ends.
   if (steps % 2 == 0 && spectrum.lambda_n < 0) plan.low = 0;
-  return plan;
-}
-
-// Accelerated gossip: K steps with the contraction of the best degree-K polynomial in W.
-//
-//   a = lambda_n, b = lambda_2, s = 2 - a - b, r = (b - a) / s
-//   op(v) = (2 W v - (a + b) v) / s = v + (2 / s) sum_j w_ij (v_j - v)
-//   y_1 = op(y_0);  omega = 2;  then each step  omega <- 1 / (1 - r^2 omega / 4),
-//   y_{k+1} = y_{k-1} + omega (op(y_k) - y_{k-1})
-//
-// The contraction is 1 / T_K(1 / r), attained, and the spectrum of P_K(W) is in
-// [-contraction, contraction]. We compute omega instead of the Chebyshev polynomials T_k, which
-// overflow a float on well-connected graphs after about a hundred steps.
-//
-// Requires  W is reversible and does not change during the K steps, and [a, b] contains its
-//           spectrum off the mean. Otherwise a mix can amplify.
-// Source    [GolubVarga1961]; as gossip [ScamanEtAl2017].
-MixPlan chebyshev_mix(const Spectrum& spectrum, int steps) {
-  const double s = spectrum.gap_2 + (1 - spectrum.lambda_n);
-  const double r = (spectrum.lambda_2() - spectrum.lambda_n) / s;
-  MixPlan plan;
-  plan.scale = 2 / s;
-  plan.omega.push_back(0);
-  double omega = 2;
-  for (int k = 1; k < steps; ++k) {
-    omega = 1 / (1 - r * r * omega / 4);
-    plan.omega.push_back(omega);
-  }
-  plan.contraction = chebyshev_contraction(spectrum, steps);
-  plan.low = -plan.contraction;
-  plan.high = plan.contraction;
   return plan;
 }
 

@@ -69,7 +69,6 @@ std::span<const MixerEntry> all_mixers();
 const MixerEntry* find_mixer(std::string_view name);  // null: unknown
 
 MixPlan plain_mix(const Spectrum& spectrum, int steps);
-MixPlan chebyshev_mix(const Spectrum& spectrum, int steps);
 MixPlan relay_mix(const MixingMatrix& matrix, int steps);
 
 }  // namespace starling::mixing

@@ -4,6 +4,7 @@
 #include <array>
 #include <cmath>
 
+#include "consensus/mixing/chebyshev.h"
 #include "consensus/mixing/relay.h"
 #include "topology/random.h"
 #include "topology/spectrum/closed_form.h"

@@ -1,5 +1,6 @@
 #include <gtest/gtest.h>
 
+#include "consensus/mixing/chebyshev.h"
 #include "tests/consensus/scenario.h"
 
 namespace starling::tests::mixers_test {
