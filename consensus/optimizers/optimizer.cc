@@ -120,6 +120,7 @@ Vector<Real> quasi_newton(Context<Real>& self, const Vector<Real>& from, const V
   update.scale = 1;
   update.bound = std::numeric_limits<Real>::infinity();
   update.decay = 0;
+  if (self.parameters().has_privacy_noise) return whole;  // a pair would hold only noise
   Vector<Real> direction = lbfgs(self, from, whole, o.clips() ? &cut : nullptr, o.history);
   bound_if_noisy(self, direction, whole);
   return direction;

@@ -75,7 +75,7 @@ struct RunParameters : Mixing, LocalWork {
   double curvature_ratio = 1;  // by which the Hessians of two nodes may differ in one direction
   NodeId diameter = 0;
   double step_size = 0;
-  bool has_automatic_step = false;
+  bool has_automatic_step = false, has_privacy_noise = false;
   std::string step_doubt;       // a warning if the automatic step size may be unstable; else empty
   double late_step_factor = 1;  // of the step size, once a gradient has been late
   AlgorithmChoice algorithm;

@@ -185,6 +185,8 @@ class UnreadKeys {
             {"adam", "adamw", "amsgrad", "rmsprop", "adagrad"});
     }
     needs("optimizer.history", "optimizer.kind", {"lbfgs"});
+    if (s_.privacy.on() && s_.optimizer.kind == "lbfgs")
+      add("optimizer.kind optimizer.history", "the noise hides the curvature", "privacy.noise = 0");
     needs("outer.momentum", "outer.kind", {"nesterov", "momentum", "adam"});
     if (s_.outer.kind == "none") needs("outer.step_size", "outer.kind", {"nesterov"});
     needs("step_schedule.every step_schedule.factor", "step_schedule.kind",
