@@ -93,8 +93,8 @@ struct Lockstep<Real>::Node {
         context(parameters, objective.dimension(),
                 Chunks::of(objective.dimension(), settings.chunk, sizeof(Real)).length, pool,
                 executor),
-        runner(settings, parameters, self, context, optimum, std::move(before_step), algorithm,
-               first_step, &distances) {
+        runner(settings, self, context, optimum, std::move(before_step), algorithm, first_step,
+               &distances) {
     executor.bind(context);
     objective.initial(context.state("x").data());
   }

@@ -18,6 +18,27 @@ int steps_below(double target, double size, double contraction, std::size_t node
   return steps;
 }
 
+template <class Real>
+MonitorReport share_of_gradient(Context<Real>& self, const AlgorithmEntry& algorithm) {
+  const Vector<Real>& tracked = self.state(algorithm.tracks_gradient);
+  const Vector<Real>* z = self.find_state("z");  // (u, w) of push-sum
+  return {std::sqrt(self.dot(tracked, tracked)) / (z ? (*z)[z->size() - 1] : 1)};
+}
+
+// largest: of the norms of the local gradients.
+template <class Real>
+Task<MonitorReport> certify_together(Context<Real>& self, double target, double largest) {
+  auto& x = self.state("x");
+  const int steps = steps_below(target, largest, self.plan().contraction,
+                                self.parameters().matrix.stationary.size());
+  self.set_monitors(true);
+  auto mixing = self.mix(x, steps);
+  self.set_monitors(false);
+  x = co_await mixing;
+  auto certifying = certify_gradient_bound(self, true, steps);
+  co_return co_await certifying;
+}
+
 }  // namespace
 
 // A node begins the next agreement round at its first step after the end of the last round. After
@@ -31,67 +52,49 @@ Program Runner<Real>::run_own_steps() {
   auto& x = context_.state("x");
   std::optional<Pending<Real>> spreading;
   std::optional<Vector<Real>> paused_x;
-  piggyback_.table.assign(1, -1);  // the largest norm of a local gradient
+  auto& piggyback = round_.piggyback;
+  const double target = settings_.stop.gradient_norm;
+  piggyback.table.assign(1, -1);  // the largest norm of a local gradient
   co_await begin_mixing();
   start_program();
   for (;; ++step_) {
     co_await Parked{*this};
-    progress_.step = step_;
+    round_.progress.step = step_;
     const bool steps_left = step_ < settings_.stop.steps;
-    while (!spreading || !steps_left || certify_ || context_.timed(spreading->await_ready())) {
+    while (!spreading || !steps_left || round_.needs_exact_check() ||
+           context_.timed(spreading->await_ready())) {
       if (spreading) {
         auto& open = *spreading;
         co_await open;
-        if (decide()) {
+        if (end_round()) {
           if (evaluates_) co_await evaluate_result();
           co_return;
         }
         if (paused_x) x.swap(*paused_x);
         paused_x.reset();
       }
-      exact_ = certify_;
-      checked_ = settings_.stop.gradient_norm > 0;
-      if (exact_) paused_x = x;
-      if (checked_) report_ = co_await measure_gradient();
-      requests_ = context_.timed(requests_);
-      begin_agreement_round();
-      agreement_round_steps_ = 0;  // this node votes on its present x
-      if (steps_left) piggyback_.requests |= Piggyback::kStepsLeft;
-      if (checked_)
-        piggyback_.table[0] = std::sqrt(context_.dot(context_.state("g"), context_.state("g")));
+      if (round_.needs_exact_check()) {
+        paused_x = x;
+        const MonitorReport report =
+            co_await certify_together(context_, target, piggyback.table[0]);
+        round_.take_check(report, true);
+      } else if (target > 0) {
+        round_.take_check(share_of_gradient(context_, *algorithm_), false);
+      }
+      round_.requests = context_.timed(round_.requests);
+      begin_round();
+      if (steps_left) piggyback.requests |= Piggyback::kStepsLeft;
+      if (target > 0)
+        piggyback.table[0] = std::sqrt(context_.dot(context_.state("g"), context_.state("g")));
       spreading.reset();
-      spreading.emplace(context_.mix_scalars(reach(), piggyback_));
+      spreading.emplace(context_.mix_scalars(watch_.reach(), piggyback));
     }
     if (before_step_) before_step_(step_);
     context_.unpark(true);
   }
 }
 
-template <class Real>
-Task<MonitorReport> Runner<Real>::measure_gradient() {
-  auto& x = context_.state("x");
-  MonitorReport report;
-  if (!exact_) {
-    auto& tracked = context_.state(algorithm_->tracks_gradient);
-    const Vector<Real>* z = context_.find_state("z");  // (u, w) of push-sum
-    const double weight = z ? (*z)[x.size()] : 1;
-    report.gradient_bound = std::sqrt(context_.dot(tracked, tracked)) / weight;
-    co_return report;
-  }
-  const int steps = steps_below(settings_.stop.gradient_norm, piggyback_.table[0],
-                                context_.plan().contraction, parameters_->matrix.stationary.size());
-  context_.set_monitors(true);
-  auto mixing = context_.mix(x, steps);
-  context_.set_monitors(false);
-  x = co_await mixing;
-  auto certifying = certify_gradient_bound(context_, true, steps);
-  report = co_await certifying;
-  co_return report;
-}
-
 template Program Runner<float>::run_own_steps();
 template Program Runner<double>::run_own_steps();
-template Task<MonitorReport> Runner<float>::measure_gradient();
-template Task<MonitorReport> Runner<double>::measure_gradient();
 
 }  // namespace starling::execution

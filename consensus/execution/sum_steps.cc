@@ -1,7 +1,5 @@
 // Runs algorithms on exact sums: newton and lbfgs.
 
-#include <cmath>
-
 #include "consensus/execution/runner.h"
 
 namespace starling::execution {
@@ -14,6 +12,8 @@ namespace starling::execution {
 template <class Real>
 Program Runner<Real>::run_on_sums() {
   auto& fit = context_.fit();
+  auto& piggyback = round_.piggyback;
+  std::uint32_t entered_streams = 0;
   if (resumed_) restore();
   start_program();
   for (;; ++step_) {
@@ -21,27 +21,27 @@ Program Runner<Real>::run_on_sums() {
     context_.attach_piggyback(nullptr);
     read_fit();
     const bool stepped = step_ > first_step_;
-    piggyback_.vote = fit.verdict == Fit::Verdict::converged;
-    if (fit.verdict == Fit::Verdict::failed) piggyback_.requests |= Piggyback::kDiverged;
+    piggyback.vote = fit.verdict == Fit::Verdict::converged;
+    if (fit.verdict == Fit::Verdict::failed) piggyback.requests |= Piggyback::kDiverged;
     if (fit.verdict != Fit::Verdict::running ||
-        (stepped && context_.streams() == entered_streams_)) {
-      auto spreading = context_.mix_scalars(reach(), piggyback_);
+        (stepped && context_.streams() == entered_streams)) {
+      auto spreading = context_.mix_scalars(watch_.reach(), piggyback);
       co_await spreading;
     }
     if (fit.verdict == Fit::Verdict::converged)
       end(RunStatus::converged);
     else
       end_on_request();
-    if (status_ == RunStatus::running && step_ >= settings_.stop.steps)
-      end(settings_.stop.has_target() ? RunStatus::budget : RunStatus::stopped);
+    if (status_ == RunStatus::running && step_ >= settings_.stop.steps) end_with_budget();
     if (status_ != RunStatus::running) co_return;
 
     make_switch();
     keep_snapshot();
-    enter_requests();
-    entered_streams_ = context_.streams();
+    round_.enter_requests();
+    enter_switch();
+    entered_streams = context_.streams();
     if (before_step_) before_step_(step_);
-    context_.attach_piggyback(&piggyback_);
+    context_.attach_piggyback(&piggyback);
     context_.unpark(true);
   }
 }
@@ -49,16 +49,13 @@ Program Runner<Real>::run_on_sums() {
 template <class Real>
 void Runner<Real>::read_fit() {
   Fit& fit = context_.fit();
-  progress_.step = step_;
-  progress_.objective = fit.value;
-  progress_.findings = fit.findings;
-  progress_.gradient_bound = fit.gradient_norm;
-  progress_.consensus_error = progress_.contraction_promised = 0;
-  if (!relative()) return;
-  if (start_distance_ < 0) start_distance_ = squared_distance();
-  progress_.relative_error =
-      start_distance_ > 0 ? std::sqrt(squared_distance() / start_distance_) : 0;
-  if (progress_.relative_error > settings_.stop.relative_error) return;
+  Progress& progress = round_.progress;
+  progress.step = step_;
+  progress.objective = fit.value;
+  progress.findings = fit.findings;
+  progress.gradient_bound = fit.gradient_norm;
+  progress.consensus_error = progress.contraction_promised = 0;
+  if (!relative() || !round_.measure_error(true)) return;
   fit.verdict = Fit::Verdict::converged;
   fit.note.clear();
 }

@@ -23,22 +23,22 @@ std::uint64_t age_of(const Proposal& request) {
 
 }  // namespace
 
-std::string request_in(const std::string& file) {
+std::string NodeEvents::read_switch_file(const std::string& path) {
   std::error_code missing;
-  if (!std::filesystem::exists(file, missing)) return {};
-  return read_text_file(file, "local.switch_file", kMaxRequestBytes);
+  if (!std::filesystem::exists(path, missing)) return {};
+  return read_text_file(path, "local.switch_file", kMaxRequestBytes);
 }
 
 void SwitchRequests::poll(const Proposal* voted) {
   const ParticipantOptions& options = member_.options;
   if (options.join) {
-    if (const std::string text = options.switch_command(); !text.empty())
+    if (const std::string text = options.events->switch_command(); !text.empty())
       report_refusal(text, "an open job chooses its own graph");
     return;
   }
   if (!member_.has_begun()) return;  // it may not know the earlier requests yet
   if (member_.now() >= proposed_at_ + kBetweenRequests) {
-    const std::string command = options.switch_command();
+    const std::string command = options.events->switch_command();
     propose(command.empty() ? next_from_file() : command);
   }
   if (latest_ != state_.proposal()) {
@@ -46,7 +46,7 @@ void SwitchRequests::poll(const Proposal* voted) {
     waits_for_.clear();
     if (latest_ > state_.in_force()) {
       waiting_.push_back(latest_);
-      options.on_switch({.request = secure_word(latest_.text)});
+      options.events->on_switch({.request = secure_word(latest_.text)});
     }
   }
   std::erase_if(waiting_, [&](const Proposal& request) {
@@ -55,14 +55,13 @@ void SwitchRequests::poll(const Proposal* voted) {
     if (refusal)
       report_refusal(request.text, *refusal);
     else if (request != latest_)
-      options.on_switch({secure_word(request.text), SwitchReport::State::replaced});
+      options.events->on_switch({secure_word(request.text), SwitchReport::State::replaced});
     return refusal || request != latest_;
   });
 }
 
 SwitchRequests::FileContent SwitchRequests::read_file() const try {
-  const auto& source = member_.options.switch_request;
-  return {source ? source() : "", ""};
+  return {member_.options.events->read_switch_file(member_.options.switch_file), ""};
 } catch (const std::runtime_error& error) {
   return {"", error.what()};
 }
@@ -138,12 +137,12 @@ std::optional<std::string> SwitchRequests::refusal_of(const Proposal& request) c
 
 void SwitchRequests::report_refusal(const std::string& text, const std::string& reason) const {
   member_.options.log("switch refused: " + reason);
-  member_.options.on_switch({secure_word(text), SwitchReport::State::refused, {}, reason});
+  member_.options.events->on_switch({secure_word(text), SwitchReport::State::refused, {}, reason});
 }
 
 void SwitchRequests::wait_for(std::vector<NodeId> nodes) {
   if (waiting_.empty() || std::exchange(waits_for_, nodes) == nodes) return;
-  member_.options.on_switch(
+  member_.options.events->on_switch(
       {secure_word(waiting_.back().text), SwitchReport::State::waiting, std::move(nodes)});
 }
 
@@ -151,7 +150,7 @@ void SwitchRequests::report_made(const Proposal& made, SwitchReport& report) {
   std::erase(waiting_, made);
   report.request = secure_word(made.text);
   report.state = SwitchReport::State::made;
-  member_.options.on_switch(report);
+  member_.options.events->on_switch(report);
 }
 
 }  // namespace starling::cluster

@@ -56,8 +56,4 @@ class SwitchRequests {
   std::vector<NodeId> waits_for_;
 };
 
-// The text of local.switch_file, or an empty text if there is no such file.
-// Errors    ConfigError, RunError
-std::string request_in(const std::string& file);
-
 }  // namespace starling::cluster

@@ -145,8 +145,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
       const auto lock = cluster_.driver.lock();
       cluster_.network.handshake.block_peers(apart ? options_.isolation.nodes : std::set<NodeId>{});
     }
-    if (options_.on_step_start)
-      options_.on_step_start({step, bytes_of(x), context_->gossip_steps()});
+    options_.events->on_step_start({step, bytes_of(x), context_->gossip_steps()});
     context_->unpark(true);
   }
 

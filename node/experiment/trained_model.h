@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "consensus/execution/runner.h"
+#include "consensus/execution/progress.h"
 #include "node/experiment/experiment.h"
 #include "node/experiment/model_tensors.h"
 

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <vector>
 
-#include "consensus/execution/runner.h"
+#include "consensus/execution/progress.h"
 #include "consensus/mixing/contraction_recorder.h"
 #include "topology/graph.h"
 #include "topology/schedule.h"

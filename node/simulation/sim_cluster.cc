@@ -103,6 +103,46 @@ void SimCluster::restore_backup(NodeId i) {
     events_.at(backup.outdated_until, [this, i] { admitting_.insert(i); });
 }
 
+struct SimCluster::Node final : SimNode {
+  Node(SimCluster& of, const Stage& in, NodeId i, Options options,
+       std::shared_ptr<const Growth> from)
+      : SimNode(std::move(options), in.config, *in.experiment, in.objectives[i], of.events_,
+                of.network_, of.frame_counter_),
+        cluster(of),
+        stage(in),
+        grown(std::move(from)) {}
+
+  void customize(NetworkOptions& network, ParticipantOptions& participant) override {
+    const FaultPlan& plan = cluster.plan_;
+    network.dial_only.insert(plan.dial_only.begin(), plan.dial_only.end());
+    network.awaits_books |= cluster.first_.has_value();  // as sites do
+    if (plan.beat_s) network.beat = seconds_of(*plan.beat_s);
+    if (plan.part_bytes) network.part_bytes = *plan.part_bytes;
+    if (plan.misconfigured == id()) network.shared["shared.seed"] += "1";
+    if (plan.contains(Fault::Kind::lie))
+      network.keys = simulated_keys(id(), stage.experiment->nodes());
+    if (!cluster.options_.rounding.empty()) participant.rounding = cluster.options_.rounding[id()];
+    if (stage.config.shared.membership.checkpoint_every > 0)
+      participant.checkpoints = cluster.disks_[id()];
+    participant.grown = grown;
+    cluster.options_.customize(id(), cluster.starts_[id()] - 1, participant);
+  }
+  void on_report(const ParticipantReport& now) override { cluster.options_.on_report(id(), now); }
+  void on_growth() override { cluster.start_after(kReload_s, id()); }
+  void on_step_start(const StepStart& start) override { cluster.watch_step(id(), start); }
+  std::string read_switch_file(const std::string&) override {
+    return cluster.graph_requests_[id()];
+  }
+  std::uint64_t admits() override {
+    return &stage != &cluster.all_ && cluster.admitting_.contains(id());
+  }
+  std::vector<NodeId> removes() override { return cluster.all_.experiment->removed; }
+
+  SimCluster& cluster;
+  const Stage& stage;
+  const std::shared_ptr<const Growth> grown;
+};
+
 void SimCluster::start(NodeId i) {
   if (nodes_[i] && nodes_[i]->ending().code == SimEnding::kKilled) restore_backup(i);
   const Stage& stage = stage_for_start(i);
@@ -116,35 +156,13 @@ void SimCluster::start(NodeId i) {
   options.seed = options_.seed;
   options.start = starts_[i]++;
   options.has_later_book = first_ && &stage == &all_;
-  options.customize = [this, i, &stage, grown](NetworkOptions& network,
-                                               ParticipantOptions& participant) {
-    network.dial_only.insert(plan_.dial_only.begin(), plan_.dial_only.end());
-    network.awaits_books |= first_.has_value();  // as sites do
-    if (plan_.beat_s) network.beat = seconds_of(*plan_.beat_s);
-    if (plan_.part_bytes) network.part_bytes = *plan_.part_bytes;
-    if (plan_.misconfigured == i) network.shared["shared.seed"] += "1";
-    if (plan_.contains(Fault::Kind::lie))
-      network.keys = simulated_keys(i, stage.experiment->nodes());
-    if (!options_.rounding.empty()) participant.rounding = options_.rounding[i];
-    if (stage.config.shared.membership.checkpoint_every > 0) participant.checkpoints = disks_[i];
-    participant.switch_request = [this, i] { return graph_requests_[i]; };
-    participant.grown = grown;
-    if (&stage != &all_) participant.admits = [this, i] { return admitting_.count(i); };
-    participant.removes = [this] { return all_.experiment->removed; };
-    if (target_ || options_.on_step)
-      participant.on_step_start = [this, i](const StepStart& start) { watch_step(i, start); };
-    options_.customize(i, starts_[i] - 1, participant);
-  };
-  options.on_report = [this, i](const ParticipantReport& now) { options_.on_report(i, now); };
-  options.on_growth = [this, i] { start_after(kReload_s, i); };
   disks_[i]->node_starts(stream_of(options_.seed, i, starts_[i]), *disks_[(i + 1) % disks_.size()],
                          book_of(stage.config).listed());
   // A cluster that starts again would take the switch files of the earlier one as its own.
   if (nodes_[i] && std::ranges::all_of(nodes_, [](auto& node) { return !node || node->ended(); }))
     std::ranges::fill(graph_requests_, "");
   if (nodes_[i]) earlier_.push_back(std::move(nodes_[i]));
-  nodes_[i] = std::make_unique<SimNode>(std::move(options), stage.config, *stage.experiment,
-                                        stage.objectives[i], events_, network_, frame_counter_);
+  nodes_[i] = std::make_unique<Node>(*this, stage, i, std::move(options), std::move(grown));
   trace_.record(events_.now(), "started", i, i);
   nodes_[i]->start();
 }

@@ -79,6 +79,7 @@ class SimCluster {
   const Trace& trace() const { return trace_; }
 
  private:
+  struct Node;
   void start(NodeId node);
   const Stage& stage_for_start(NodeId node);
   void prepare_removal(NodeId node);

@@ -51,20 +51,9 @@ void SimNode::live() {
     ParticipantOptions participant_setup = options_with_rows();
     // Not secret, so that a seed repeats its frames. Masks that do not cancel fail the run.
     participant_setup.mask_secret = proof_of(options_.instance, std::to_string(options_.self));
-    options_.customize(network_setup, participant_setup);
+    customize(network_setup, participant_setup);
     note_start(participant_setup);
-    participant_setup.end_request = [this] { return request_; };
-    participant_setup.on_view_start = [this](const ViewStart& view) { begins(view); };
-    participant_setup.on_waiting = [this] { in_view_ = false; };
-    participant_setup.log =
-        participant_setup.warn = [this](const std::string& text) { write_log(text); };
-    participant_setup.audit = [this](auto&) { ending_.logged_s.push_back(seconds_since_start()); };
-    participant_setup.on_switch = [this](const SwitchReport& report) {
-      ending_.switch_reports.emplace_back(seconds_since_start(), report);
-    };
-    participant_setup.on_transfer = [this](std::span<const std::byte> model, bool received) {
-      (received ? ending_.fetched : ending_.offered).emplace_back(model.begin(), model.end());
-    };
+    participant_setup.events = this;
     const std::shared_ptr<const Adoption> adoption = participant_setup.adoption;
     const auto relative_rows = [&] {
       return adoption
@@ -117,7 +106,7 @@ void SimNode::live() {
   }
   ending_.at_s = seconds_since_start();
   network_.detach(options_.self, silent_);
-  if (ending_.code == SimEnding::kGrown) options_.on_growth();
+  if (ending_.code == SimEnding::kGrown) on_growth();
 }
 
 // A node that would hold only its own rows reads them, and gets their scaling as a process does.
@@ -163,16 +152,17 @@ void SimNode::note_start(const ParticipantOptions& setup) {
     ending_.disk.interval = held.back().step - before.step;
 }
 
-void SimNode::write_log(const std::string& text) {
+void SimNode::on_text(Level level, const std::string& text) {
   constexpr std::string_view kPause = " stays out for ";
   const double now_s = ending_.logged_s.emplace_back(seconds_since_start());
+  if (level == Level::audit) return;
   ending_.log += "at " + std::to_string(now_s) + " " + text + "\n";
   if (const std::size_t at = text.find(kPause); at != std::string::npos)
     ending_.keeps_out_until_s =
         std::max(ending_.keeps_out_until_s, now_s + std::stod(text.substr(at + kPause.size())));
 }
 
-void SimNode::begins(const ViewStart& view) {
+void SimNode::on_view_start(const ViewStart& view) {
   in_view_ = view.view.id != 0;
   if (in_view_) frame_counter_.begins(options_.self, view.view.id);
   ending_.views.push_back({view.view.id,
@@ -231,7 +221,7 @@ void SimNode::note(const ParticipantReport& now) {
   if (in_view_) ending_.views.back().until_s = seconds_since_start();
   const std::uint64_t bytes = now.bytes_sent.algorithm + now.bytes_sent.monitor;
   if (std::exchange(bytes_sent_, bytes) != bytes) ending_.sent_s = seconds_since_start();
-  options_.on_report(now);
+  on_report(now);
 }
 
 void SimNode::conclude() {

@@ -108,7 +108,7 @@ struct SimEnding {
 };
 
 // One start of a simulated node: the parts of a node process, on a fiber and a simulated transport.
-class SimNode {
+class SimNode : public NodeEvents {
  public:
   struct Options {
     NodeId self = 0;
@@ -118,10 +118,6 @@ class SimNode {
     std::uint64_t seed = 1;
     std::uint32_t start = 0;  // 0 for the first start of this node
     bool has_later_book = false;
-    // Changes the options that follow from the configuration.
-    std::function<void(NetworkOptions&, ParticipantOptions&)> customize = [](auto&, auto&) {};
-    std::function<void(const ParticipantReport&)> on_report = [](auto&) {};
-    std::function<void()> on_growth = [] {};  // the node has ended with kGrown
   };
   // objective: null for a program, which is a ProbeProgram.
   SimNode(Options options, const Config& config, const Experiment& experiment, Objective* objective,
@@ -143,11 +139,25 @@ class SimNode {
   const std::optional<NodeId>& waiting_for() const { return waiting_for_; }
   Instant moved_at() const { return moved_at_; }  // when the step last changed
 
+ protected:
+  // Changes the options that follow from the configuration.
+  virtual void customize(NetworkOptions&, ParticipantOptions&) = 0;
+  virtual void on_report(const ParticipantReport&) = 0;
+  virtual void on_growth() = 0;  // the node has ended with kGrown
+
  private:
+  void on_text(Level level, const std::string& text) override;
+  void on_waiting() override { in_view_ = false; }
+  void on_view_start(const ViewStart& view) override;
+  void on_switch(const SwitchReport& report) override {
+    ending_.switch_reports.emplace_back(seconds_since_start(), report);
+  }
+  void on_transfer(std::span<const std::byte> model, bool received) override {
+    (received ? ending_.fetched : ending_.offered).emplace_back(model.begin(), model.end());
+  }
+  EndRequest end_request() override { return request_; }
   void live();
   void note_start(const ParticipantOptions& setup);
-  void write_log(const std::string& text);
-  void begins(const ViewStart& view);
   ParticipantOptions options_with_rows();
   double seconds_since_start() const;
   template <class Real>

@@ -20,7 +20,7 @@ namespace starling::simulation {
 
 // One process whose program mixes in place, over the simulated network in virtual time. Its node
 // runs on a fiber, and the program reacts to each answer.
-class SimProgram {
+class SimProgram final : NodeEvents {
  public:
   using Values = std::vector<double>;
   struct World {
@@ -79,7 +79,7 @@ class SimProgram {
                   embedding::copy_of(std::as_bytes(std::span(start))));
     world.after(0, [this] { resume(); });
   }
-  ~SimProgram() { kill(); }
+  ~SimProgram() override { kill(); }
   SimProgram(const SimProgram&) = delete;
   SimProgram& operator=(const SimProgram&) = delete;
 
@@ -158,6 +158,14 @@ class SimProgram {
     log +=
         std::to_string(std::chrono::duration<double>(transport_.now()).count()) + " " + text + "\n";
   }
+  void on_text(Level level, const std::string& text) override {
+    if (level != Level::audit || logs_links) note(text);
+  }
+  EndRequest end_request() override {
+    if (blind_looks_ == 0) return request_;
+    --blind_looks_;
+    return EndRequest::none;
+  }
   std::string new_instance() {
     const std::string number = std::to_string(++world_.starts);
     return std::string(32 - number.size(), '0') + number;
@@ -171,13 +179,7 @@ class SimProgram {
     options.self = self;
     options.join = open;
     options.checkpoints = disk;
-    options.end_request = [this] {
-      if (blind_looks_ == 0) return request_;
-      --blind_looks_;
-      return EndRequest::none;
-    };
-    options.log = options.warn = [this](const std::string& text) { note(text); };
-    if (logs_links) options.audit = options.log;
+    options.events = this;
     ClusterState known = open ? ClusterState::of_open_job(self, open->entry().slots)
                               : ClusterState(world_.experiment.graph);
     NetworkOptions links = open ? network_options(config, open->entry(), new_instance())

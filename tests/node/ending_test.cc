@@ -150,7 +150,7 @@ TEST(Ending, BothSidesOfASplitWarnAndNameTheOther) {
     const LastMeanHosts hosts = process.program->state.end.hosts.value();
     EXPECT_EQ(hosts.present.size(), 2u);
     ASSERT_EQ(hosts.missing.size(), 2u);
-    EXPECT_NE(hosts.missing[0].why, "ended");
+    EXPECT_NE(hosts.missing[0].why, Loss::ended);
   }
 }
 

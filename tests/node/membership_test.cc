@@ -55,8 +55,8 @@ class Membership : public ::testing::Test {
   template <class Error>
   void fail_in_the_first_step(std::uint64_t seed, const std::set<NodeId>& broken = {2}) {
     begin_unevenly(seed);
-    options_.customize = [broken](NodeId id, std::uint32_t, ParticipantOptions& node) {
-      if (broken.contains(id)) node.on_step_start = [](const StepStart&) { throw Error("broken"); };
+    options_.on_step = [broken](NodeId id, const StepStart&, double) {
+      if (broken.contains(id)) throw Error("broken");
     };
   }
   // In a ring, the records of the first view reach node 3 through node 0.

@@ -113,7 +113,7 @@ TEST_P(ARunningCluster, SwitchesAtOneStepOnAllNodesLikeLockstep) {
   cluster.customize = [&](NodeId i, NetworkOptions& network, ParticipantOptions& participant) {
     network.grace = std::chrono::seconds(60);
     participant.start_limit_s = 120;
-    if (i == 3) participant.switch_request = [file] { return request_in(file); };
+    if (i == 3) participant.switch_file = file;
   };
   const auto outcomes = cluster.run();
   ASSERT_EQ(outcomes[0].error, "");
@@ -135,17 +135,21 @@ TEST(AnInvalidRequest, IsRefusedAndTheRunContinues) {
   std::ofstream(file) << "[shared.topology]\nkind = \"torsu\"\n";
   const Settings settings = tracking(3000);
   ThreadCluster cluster(settings, ring(), kDimension);
-  std::mutex guard;
-  std::vector<std::string> messages;
+  struct Log final : NodeEvents {
+    void on_text(Level level, const std::string& text) override {
+      const std::lock_guard lock(guard);
+      if (level == Level::info) messages.push_back(text);
+    }
+    std::mutex guard;
+    std::vector<std::string> messages;
+  } log;
+  const std::vector<std::string>& messages = log.messages;
   cluster.customize = [&](NodeId i, NetworkOptions& network, ParticipantOptions& participant) {
     network.grace = std::chrono::seconds(60);
     participant.start_limit_s = 120;
     if (i != 0) return;
-    participant.switch_request = [file] { return request_in(file); };
-    participant.log = [&](const std::string& text) {
-      const std::lock_guard lock(guard);
-      messages.push_back(text);
-    };
+    participant.switch_file = file;
+    participant.events = &log;
   };
   const auto outcomes = cluster.run();
   ASSERT_FALSE(messages.empty());

@@ -47,7 +47,7 @@ starling_tests(program_tests MODULE embedding FOLDER node LABELS simulation
     one_job_test
     open_job_test pair_gossip_test pinned_bits_test program_faults_test program_mixing_test
     robust_gossip_test scenario_test step_gossip_test segments_test slicer_test sweep_test
-    wait_advice_test
+    success_test wait_advice_test
   SWEEPS *
   LIBRARIES starling::simulation starling::embedding starling::xxhash)
 starling_tests(change_coder_tests MODULE embedding FOLDER node LABELS unit

@@ -125,8 +125,8 @@ BUGS = {
         "1",
     ),
     "late_gradients_trusted": (
-        "consensus/execution/runner.cc",
-        "piggyback_.vote && !exact_ && (late || own_steps())",
+        "consensus/execution/agreement_round.cc",
+        "piggyback.vote && !exact_ && (late || has_own_steps)",
         "false",
     ),
     "parcel_taken_twice": (  # after a timeout

@@ -12,6 +12,7 @@
 #include "consensus/execution/automatic_step.h"
 #include "consensus/execution/requirements.h"
 #include "consensus/mixing/mixing.h"
+#include "consensus/monitoring/divergence_watch.h"
 #include "consensus/program/vector.h"
 #include "node/cli/error.h"
 #include "node/files/ending.h"

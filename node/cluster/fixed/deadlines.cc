@@ -79,7 +79,8 @@ void Deadlines::report(const View& view) {
   const std::vector<NodeId> missing = member_.missing_in(view);
   if (std::exchange(wait_.reported_missing, missing) == missing) return;
   if (missing.empty()) return options_.log("all nodes are present");
-  (has_model && limit > kShortWait_s ? options_.warn : options_.log)(
+  options_.events->on_text(
+      has_model && limit > kShortWait_s ? Level::warning : Level::info,
       "waiting for " + list_of(missing) + " (at most " + in_words(limit) + ")");
 }
 

@@ -11,11 +11,12 @@ namespace starling::cluster {
 // has removed, so it pauses. The new id of the view tells the other members not to wait for frames.
 void LaterBook::poll(bool others_have_it) {
   explain_delay();
-  if (options_.admits() != 0 && !member_.stops && may_follow(others_have_it)) return follow();
+  if (options_.events->admits() != 0 && !member_.stops && may_follow(others_have_it))
+    return follow();
   if (std::exchange(member_.pause, roster_.later_book()) || !member_.pause) return;
   member_.is_broken = true;
   member_.network.rewiring.renew_view();
-  if (options_.admits() == 0) options_.warn("this node pauses: " + member_.pause->text);
+  if (options_.events->admits() == 0) options_.warn("this node pauses: " + member_.pause->text);
 }
 
 // Other nodes that leave finish their round. Those that follow a book do not, so nobody may wait
@@ -34,7 +35,7 @@ void LaterBook::tend_view() {
 // The members that this node can reach, and that the later book keeps.
 std::vector<NodeId> LaterBook::staying_members() const {
   std::vector<NodeId> members = state_.view(member_.self).members;
-  for (const NodeId removed : options_.removes()) std::erase(members, removed);
+  for (const NodeId removed : options_.events->removes()) std::erase(members, removed);
   return members;
 }
 
@@ -63,7 +64,7 @@ std::vector<NodeId> LaterBook::followers() const {
   std::erase_if(found, [&](NodeId i) {
     return !member_.view.holds(i) && !std::ranges::binary_search(staying, i);
   });
-  for (const NodeId removed : options_.removes()) std::erase(found, removed);
+  for (const NodeId removed : options_.events->removes()) std::erase(found, removed);
   return found;
 }
 
@@ -71,7 +72,7 @@ void LaterBook::follow() {
   Growth growth = !member_.has_begun() && options_.grown ? *options_.grown : Growth{};
   growth.founders = quorum_.voters();
   if (member_.has_begun()) {
-    if (options_.reads_book) roster_.tell_of_removal(options_.removes());
+    if (options_.reads_book) roster_.tell_of_removal(options_.events->removes());
     growth.members = member_.view.members;
     growth.followers = followers();
     growth.has_model = member_.has_run;
@@ -90,7 +91,7 @@ std::string LaterBook::obstacle() const {
            "; if the others are gone for good, start again with shared.membership.min_nodes";
   std::vector<NodeId> unwilling, differing;
   for (const NodeId i : staying)
-    if (const std::uint64_t admits = state_.wishes(i).admits; admits != options_.admits())
+    if (const std::uint64_t admits = state_.wishes(i).admits; admits != options_.events->admits())
       (admits == 0 ? unwilling : differing).push_back(i);
   if (!differing.empty()) return "the nodes or their keys differ on " + list_of(differing);
   return unwilling.empty() ? "" : "no admission yet from " + list_of(unwilling);
@@ -98,14 +99,14 @@ std::string LaterBook::obstacle() const {
 
 void LaterBook::explain_delay() {
   constexpr Instant kExplainEvery = std::chrono::seconds(10);
-  if (options_.admits() == 0) {
+  if (options_.events->admits() == 0) {
     explains_at_.reset();
     return reported_obstacle_.clear();
   }
   if (member_.now() < explains_at_ || !std::exchange(explains_at_, member_.now() + kExplainEvery))
     return;
   const std::string why = obstacle();
-  const bool shrinks = options_.removes().size() > member_.num_ids - state_.listed().size();
+  const bool shrinks = options_.events->removes().size() > member_.num_ids - state_.listed().size();
   if (!why.empty() && std::exchange(reported_obstacle_, why) != why)
     options_.warn(std::string("the cluster does not ") + (shrinks ? "shrink" : "grow") +
                   " yet: " + why);

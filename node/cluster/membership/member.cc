@@ -97,7 +97,7 @@ NodeRecord Member::pairwise_record(const View& some, const Mixing& mixing) const
 void Member::publish_wishes() {
   const Wishes& known = state.wishes(self);
   // A node that returns counts again when the others have taken it into a view.
-  Wishes own{known.revision, stops, has_begun() && !stops ? options.admits() : 0,
+  Wishes own{known.revision, stops, has_begun() && !stops ? options.events->admits() : 0,
              leaves || (known.left && !has_begun()), options.name};
   if (own == known) return;
   ++own.revision;

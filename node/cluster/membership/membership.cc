@@ -53,7 +53,7 @@ std::optional<Start> Membership::agree(const MayHaveEnded& may_have_ended) {
       const State before = std::exchange(state, step(state, attempt));
       if (state <= before) break;
     }
-    member_.options.on_state(kStateNames[static_cast<int>(state)]);
+    member_.options.events->on_state(kStateNames[static_cast<int>(state)]);
     if (state == State::running) return begin_view(attempt);
     if (state == State::done) return std::nullopt;
   }
@@ -208,7 +208,7 @@ bool Membership::has_scaling(Attempt& attempt) {
 void Membership::begin_wait() {
   const ParticipantOptions& options = member_.options;
   const LocalState& local = member_.local;
-  options.on_waiting();
+  options.events->on_waiting();
   member_.wait.began_at = member_.wait.since = member_.now();
   member_.wait.is_named = false;
   member_.step = local.step;

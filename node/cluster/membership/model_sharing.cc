@@ -23,7 +23,7 @@ void ModelSharing::offer(std::span<const std::byte> model, std::uint64_t step) {
   if (!member_.workload.mixes_in_place() && donor_.has_copy_of(step)) return donor_.reuse_copy();
   auto copy = member_.workload.copy_for_guests(model);
   if (!copy) return;
-  member_.options.on_transfer(*copy, false);
+  member_.options.events->on_transfer(*copy, false);
   donor_.keep(std::move(*copy), step, member_.now());
 }
 
@@ -111,7 +111,7 @@ void ModelSharing::take_fetched_model() {
   local_.has_model = true;
   local_.step = member_.step = fetch_.step();
   local_.model = std::exchange(fetch_, {}).take_model();
-  member_.options.on_transfer(local_.model, true);
+  member_.options.events->on_transfer(local_.model, true);
   member_.network.set_has_model();
 }
 

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <optional>
 #include <set>
@@ -69,8 +68,54 @@ struct Departure {};  // this node leaves, and the others continue
 // Why a node is done with its cluster before the end of a view, although nothing has failed.
 using Exit = std::variant<NeighborDone, Growth, Move, Departure>;
 
+enum class Level { audit, info, warning, long_wait };  // audit: for the log file only
+
+// All that a node tells its owner, and asks it. That is a process, a simulation or a test.
+class NodeEvents {
+ public:
+  virtual ~NodeEvents() = default;
+
+  virtual void on_text(Level, const std::string&) {}
+  virtual void on_state(const char*) {}  // Membership::State, by name
+  virtual void on_waiting() {}           // for the next view; called with the driver's lock
+  virtual void on_view_start(const ViewStart&) {}
+  virtual void on_step_start(const StepStart&) {}
+  virtual void on_switch(const SwitchReport&) {}
+  // This node keeps a copy of x for guests, or has received one.
+  virtual void on_transfer(std::span<const std::byte> /*model*/, bool /*received*/) {}
+  virtual void take_record(std::string& /*of_timing*/) {}  // (events.h); the rest stays in memory
+
+  virtual EndRequest end_request() { return EndRequest::none; }
+  // Requests for another graph (switching.h); empty: none. A command is returned only once.
+  // Errors    RunError or ConfigError if the file is unreadable.
+  virtual std::string read_switch_file(const std::string& path);
+  virtual std::string switch_command() { return {}; }
+  // The digest of the later address book that this node has read, 0: none; and whom that removes.
+  virtual std::uint64_t admits() { return 0; }
+  virtual std::vector<NodeId> removes() { return {}; }
+};
+inline NodeEvents no_events;
+
+// Stands between the owner's request to end and the node.
+struct EndScreen {
+  virtual ~EndScreen() = default;
+  virtual EndRequest screen(EndRequest request) = 0;
+};
+
 // Everything that a participant needs except its objective.
 struct ParticipantOptions {
+  NodeEvents* events = &no_events;
+  EndScreen* end_screen = nullptr;
+  void audit(const std::string& text) const { events->on_text(Level::audit, text); }
+  void log(const std::string& text) const { events->on_text(Level::info, text); }
+  void warn(const std::string& text) const { events->on_text(Level::warning, text); }
+  // A warning that the program sees, too.
+  void name_wait(const std::string& why) const { events->on_text(Level::long_wait, why); }
+  EndRequest end_request() const {
+    return end_screen ? end_screen->screen(events->end_request()) : events->end_request();
+  }
+  bool is_asked_to_end() const { return end_request() != EndRequest::none; }
+
   Settings settings;
   NodeId self = 0;
   std::shared_ptr<const Schedule> schedule;  // of a changing graph; null: the graph is static
@@ -80,26 +125,8 @@ struct ParticipantOptions {
   std::optional<double> rows_limit_s;  // for the private rows of a lost node; nothing: hold_limit_s
   bool others_wait = false;  // for this node if it leaves, even if they cannot go on without it
   std::string name;          // Wishes::name
-  // The current request for another graph or other weights (switching.h); empty: none.
-  // Errors    RunError or ConfigError if it is unreadable.
-  std::function<std::string()> switch_request;
-  // The same for `starling switch`. It returns each request once.
-  std::function<std::string()> switch_command = [] { return std::string(); };
-  std::function<void(const SwitchReport&)> on_switch = [](const SwitchReport&) {};
-  std::function<void(const std::string&)> log = [](const std::string&) {};
-  std::function<void(const std::string&)> audit = log;  // for the log file only
-  std::function<void(const std::string&)> warn = log;
-  std::function<void(const std::string&)> on_long_wait = [](const std::string&) {};
-  void name_wait(const std::string& text) const {  // a warning that the program sees, too
-    warn(text);
-    on_long_wait(text);
-  }
-  std::function<void(const ViewStart&)> on_view_start = [](const ViewStart&) {};
-  std::function<void()> on_waiting = [] {};  // for the next view; called with the driver's lock
-  std::function<void(const char*)> on_state = [](const char*) {};  // Membership::State, by name
-  JoinHandshake* join = nullptr;                                   // null: the cluster is fixed
-  // Receives the events of the run (events.h), piece by piece. Null: they stay in memory.
-  std::function<void(std::string_view)> store_events;
+  std::string switch_file;   // local.switch_file
+  JoinHandshake* join = nullptr;            // null: the cluster is fixed
   std::shared_ptr<Adoption> adoption;       // null: the run continues without data of lost nodes
   std::shared_ptr<OwnRows> own_rows;        // null: all nodes read the same data
   std::shared_ptr<CommonRows> common_rows;  // null: this node holds all rows of those, or see above
@@ -113,19 +140,10 @@ struct ParticipantOptions {
   }
   std::shared_ptr<Checkpoints> checkpoints;  // null: none
   std::string mask_secret;                   // for MaskKeys; empty: exact sums travel without masks
-  AskForEnd end_request = [] { return EndRequest::none; };
-  bool is_asked_to_end() const { return end_request() != EndRequest::none; }
-  // The digest of the later address book that this node has read, 0: none; and whom that removes.
-  std::function<std::uint64_t()> admits = [] { return 0; };
-  std::function<std::vector<NodeId>()> removes = [] { return std::vector<NodeId>(); };
   bool reads_book = true;               // false: newcomers announce themselves in a meeting folder
   std::shared_ptr<const Growth> grown;  // null: this process brings no model of an earlier cluster
 
   // --- for simulations and tests
-  std::function<void(const StepStart&)> on_step_start;  // null: nobody watches
-  // This node keeps a copy of x for guests, or has received one.
-  std::function<void(std::span<const std::byte> model, bool received)> on_transfer = [](auto,
-                                                                                        bool) {};
   double rounding = 0;                   // simulates a machine that rounds differently (rounded())
   std::optional<std::uint64_t> kill_at;  // sends SIGKILL to itself at the start of this step
   // From this step on, a view waits up to start_limit for the restart of this node.

@@ -141,8 +141,9 @@ void Calls::commit(const Exchange::Outcome& outcome) {
   const bool has_mean = what.kind == Kind::mean && !what.is_refusal();
   latest_mean_ = has_mean ? std::exchange(next_mean_, {}) : Storage();
   if (what.kind == Kind::mix) last_mean.keep_first(0);
-  end_.set(JobEnd::Phase::averaging, false);
-  end_.set(JobEnd::Phase::confirming, what.kind == Kind::finish && asked_for(what));
+  end_.on(JobEnd::Event::exchange_ends);
+  end_.on(what.kind == Kind::finish && asked_for(what) ? JobEnd::Event::mean_arrives
+                                                       : JobEnd::Event::mean_outdated);
   if (what.kind == Kind::mean && asked_for(what))
     has_mean ? answer_with_mean(outcome.weight) : refuse();
 }
@@ -170,7 +171,7 @@ void Calls::catch_up(const History& own, const History& leader, Storage mean, No
   // A node that has begun the last collective, and only lacks its result, was not absent.
   if (leader.collectives > own.collectives + (pending_ ? 1 : 0)) missed_mark_ = leader.mark;
   const Collective last = decode_label(std::as_bytes(std::span(leader.last)))->collective;
-  if (last.kind != Kind::finish) end_.set(JobEnd::Phase::confirming, false);
+  if (last.kind != Kind::finish) end_.on(JobEnd::Event::mean_outdated);
   answer_missed_call();
   Pending* const mix = pending(Kind::mix);
   if (model_.mixes() > own.mixes + (mix ? 1 : 0)) fall_behind();
@@ -179,7 +180,7 @@ void Calls::catch_up(const History& own, const History& leader, Storage mean, No
   // A mix that names its step is answered only when the model has passed that step.
   if (!missed_collectives || !asked_for(last) || (mix && model_.step())) return;
   if (last.kind == Kind::finish)
-    end_.set(JobEnd::Phase::confirming, true);
+    end_.on(JobEnd::Event::mean_arrives);
   else if (last.is_refusal())
     refuse();
   else if (last.kind == Kind::mean && latest_mean_.owner)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "node/cli/invariant.h"
 #include "node/cluster/timings.h"
 
 namespace starling::embedding {
@@ -18,17 +19,28 @@ const char* JobEnd::name_of_cause() const {
   return kNames[static_cast<int>(cause_)];
 }
 
-JobEnd::Phase JobEnd::phase_outside_last_mean() const {
-  if (hands_over()) return Phase::handing_over;
-  return waits_in_finish_        ? Phase::settling
-         : cause_ == Cause::none ? Phase::training
-                                 : Phase::closing;
+void JobEnd::enter(Phase next) {
+  using enum Phase;
+  require(next != confirming || waits_in_finish_, "only a program in finish gets a last mean");
+  require(next != training || phase_ == training || phase_ == averaging || phase_ == closing,
+          "a program trains again only after its finish has returned");
+  require(phase_ != handing_over || next == phase_ || next == averaging || next == confirming,
+          "a handover gives way only to a last mean");
+  phase_ = next;
+}
+
+void JobEnd::leave_last_mean() {
+  using enum Phase;
+  enter(hands_over()            ? handing_over
+        : waits_in_finish_      ? settling
+        : cause_ == Cause::none ? training
+                                : closing);
 }
 
 // The first cause stays, but a program may go on after `finish`.
 void JobEnd::note(Cause why) {
   if (cause_ <= Cause::finish) cause_ = why;
-  if (phase_ != Phase::averaging && phase_ != Phase::confirming) phase_ = phase_outside_last_mean();
+  if (phase_ != Phase::averaging && phase_ != Phase::confirming) leave_last_mean();
 }
 
 // If mixes do not wait for slow programs, these still have steps to make when a fast one closes.
@@ -59,17 +71,23 @@ void JobEnd::follow_handover(bool is_complete, Instant limit, Instant now) {
 }
 
 void JobEnd::accept(Kind call) {
+  require(!waits_in_finish_, "a program makes one call at a time");
   waits_in_finish_ = call == Kind::finish;
   if (waits_in_finish_) note(Cause::finish);
 }
 
-void JobEnd::set(Phase phase, bool is_in_it) {
-  if (is_in_it || phase_ == phase) phase_ = is_in_it ? phase : phase_outside_last_mean();
+void JobEnd::on(Event event) {
+  using enum Event;
+  if (event == settled || (event == mean_moves && phase_ != Phase::confirming))
+    enter(Phase::averaging);
+  if (event == mean_arrives) enter(Phase::confirming);
+  if (event == exchange_ends && phase_ == Phase::averaging) leave_last_mean();
+  if (event == mean_outdated && phase_ == Phase::confirming) leave_last_mean();
 }
 
 void JobEnd::end_call() {
   waits_in_finish_ = false;
-  if (phase_ != Phase::averaging) phase_ = phase_outside_last_mean();
+  if (phase_ != Phase::averaging) leave_last_mean();
 }
 
 void JobEnd::note_answer(Kind call) {

@@ -58,7 +58,14 @@ class JobEnd {
   void demand_finish() { must_finish_ = true; }  // of an algorithm on pairwise gossip
   bool must_finish() const { return must_finish_; }
   void accept(Kind call);
-  void set(Phase phase, bool is_in_it);  // averaging or confirming
+  enum class Event : std::uint8_t {
+    settled,        // the members have ended their pairwise transfers
+    mean_moves,     // values of the last mean have arrived
+    exchange_ends,  // a collective is complete, or its view has ended
+    mean_arrives,   // this node has the last mean, and its program waits for it
+    mean_outdated   // the latest collective of the members is another one
+  };
+  void on(Event event);
   void end_call();
   void note_answer(Kind call);                         // one with the model
   bool has_finished() const { return has_finished_; }  // and the program has not mixed since
@@ -91,7 +98,8 @@ class JobEnd {
 
  private:
   void note(Cause why);
-  Phase phase_outside_last_mean() const;
+  void enter(Phase next);
+  void leave_last_mean();
 
   Phase phase_ = Phase::training;
   Cause cause_ = Cause::none;

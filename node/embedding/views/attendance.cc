@@ -58,7 +58,7 @@ void Attendance::follow(const ClusterState& state, const Network& network, bool 
     // A router may have refused all calls to a living host. So only new refusals show a death.
     // Behind a silent link, the host may also have finished with others, and refuse since then.
     const auto refuses_since = network.refuses_since(one.host.id);
-    if (one.host.why == "absent" && refuses_since >= one.lost_by - network.options.grace &&
+    if (one.host.why == Loss::absent && refuses_since >= one.lost_by - network.options.grace &&
         !(one.is_behind_silence && has_company(one)))
       one.may_go_on = false;
   }
@@ -104,13 +104,13 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
     if (at_end) loss_at_end_ = now;
     miss({std::move(one), now, now - (is_silent ? limits.silence() : limits.grace), !has_ended,
           at_end || present_.size() == 1},
-         is_silent   ? "silent"
-         : has_ended ? "ended"
-                     : "absent");
+         is_silent   ? Loss::silent
+         : has_ended ? Loss::ended
+                     : Loss::absent);
   }
   for (Missing& one : missing_)
     one.is_behind_silence |= std::ranges::any_of(missing_, [&](const Missing& other) {
-      return other.host.why == "silent" &&
+      return other.host.why == Loss::silent &&
              std::chrono::abs(other.missed_at - one.missed_at) < timings.reunion;
     });
   if (present_.size() > 1) moved_at_.reset();
@@ -121,11 +121,11 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
 void Attendance::leave_partition(Instant now) {
   if (!present_.empty()) moved_at_ = now;
   for (auto& [key, one] : std::exchange(present_, {}))
-    if (one.host.id != self_) miss({std::move(one), now, now, true}, "absent");
+    if (one.host.id != self_) miss({std::move(one), now, now, true}, Loss::absent);
   version_ = generation_ = std::nullopt;
 }
 
-void Attendance::miss(Missing one, const char* why) {
+void Attendance::miss(Missing one, Loss why) {
   if (missing_.size() == kMostMissing) missing_.pop_front();
   one.host.why = why;
   missing_.push_back(std::move(one));
@@ -140,8 +140,8 @@ void Attendance::miss(Missing one, const char* why) {
 void Attendance::forget_returned(Instant grace) {
   const auto follows = [&](const Present& one, const Missing& lost) {
     if (one.host.id != self_) return one.since >= lost.lost_by && one.since > lost.since;
-    if (lost.host.why == "silent") return one.since >= lost.lost_by;
-    return lost.host.why == "absent" && one.host.address == lost.host.address &&
+    if (lost.host.why == Loss::silent) return one.since >= lost.lost_by;
+    return lost.host.why == Loss::absent && one.host.address == lost.host.address &&
            one.since >= std::max(lost.since, lost.lost_by - grace);
   };
   for (const bool is_same_host : {true, false})
@@ -173,7 +173,7 @@ std::vector<LastMeanHosts::Host> Attendance::may_have_other_model() const {
 
 bool Attendance::expects_host(const ClusterState& state) const {
   return std::ranges::any_of(missing_, [&](const Missing& one) {
-    return one.host.why == "absent" && state.slot(one.host.id).belongs_to(one.incarnation);
+    return one.host.why == Loss::absent && state.slot(one.host.id).belongs_to(one.incarnation);
   });
 }
 
@@ -198,7 +198,7 @@ std::string describe_missing_hosts(const std::vector<LastMeanHosts::Host>& hosts
   for (std::size_t k = hosts.size() - std::min(hosts.size(), kMostNamed); k < hosts.size(); ++k)
     text.append(text.empty() ? "node " : ", node ")
         .append(std::to_string(hosts[k].id))
-        .append(" (" + hosts[k].why + ")");
+        .append(std::string(" (") + kNamesOfLosses[static_cast<int>(hosts[k].why)] + ")");
   if (hosts.size() > kMostNamed)
     text += " and " + std::to_string(hosts.size() - kMostNamed) + " more";
   return text;

@@ -18,12 +18,8 @@ struct NetworkOptions;
 
 namespace starling::embedding {
 
-// Which hosts of an open job this one has lost, and how.
-//
-// A job has no majority, so each partition can make a last mean of its own. A host that has seen
-// the other processes end knows that it has the only model. One that has lost them by silence, or
-// together with the hosts between them, cannot know that. So it must remember its losses until its
-// end, across views and partitions.
+// Which hosts of an open job this one has lost, and how. Its success depends on that (success.h),
+// so it remembers its losses until its end, across views and partitions.
 //
 // A host counts as back when a process with its Slot::origin has come after the loss. Containers of
 // one image may all have the same origin, so each such process makes up for only one loss.
@@ -66,7 +62,7 @@ class Attendance {
   void follow_members(const ClusterState& state, const NetworkOptions& limits, bool at_end,
                       Instant now);
   bool has_company(const Missing& one) const;  // a host that was lost at about that time may go on
-  void miss(Missing one, const char* why);
+  void miss(Missing one, Loss why);
   void forget_returned(Instant grace);
 
   std::map<std::uint64_t, Present> present_;  // by incarnation and slot

@@ -8,6 +8,7 @@
 #include "node/cluster/timings.h"
 #include "node/embedding/views/program_context.h"
 #include "node/embedding/views/program_role.h"
+#include "node/embedding/views/success.h"
 #include "node/files/program_snapshot.h"
 
 namespace starling::embedding {
@@ -127,27 +128,20 @@ class OpenRole final : public ProgramRole {
 
   bool may_report_success(ProgramContext& context) override {
     follow_hosts();
-    if (program_.attendance.view_id() != member_.view.id) return false;  // the next view decides
-    // The end waits only once for hosts that dial, or hosts that keep dying would hold it.
-    if (program_.attendance.expects_host(member_.state)) {
-      waits_.for_hosts_since = waits_.for_hosts_since.value_or(member_.now());
-      if (member_.now() - *waits_.for_hosts_since < timings.new_neighbors) return false;
-    }
-    const auto since = std::max(program_.attendance.in_doubt_since(), join_.met_rival_at());
-    if (member_.view.size() > 1 || member_.stops) return true;
-    if (!since) return !awaits_host_that_hung_up(context);
-    const std::string lost = describe_missing_hosts(program_.attendance.hosts().missing);
-    const std::string text =
-        "this host is alone, and cannot know whether the job has gone on without it: " +
-        (lost.empty() ? "it has met a part that was ahead" : "it has lost " + lost);
-    if (member_.now() - *since > time_to_reunite())
-      throw LostError(text + "; x keeps its values, and the run folder has them");
-    if (!std::exchange(waits_.has_named_doubt, true)) {
-      context.notify(text + "; it waits up to " + in_whole_seconds(time_to_reunite()) +
-                     " for them");
+    const auto hung_up = program_.attendance.heard_since(member_.now() - time_to_reunite());
+    const Success verdict = may_succeed(evidence(!hung_up.empty()));
+    if (verdict == Success::no)
+      throw LostError(why_in_doubt() + "; x keeps its values, and the run folder has them");
+    const bool doubts = verdict == Success::after_reunion;
+    if ((doubts || verdict == Success::after_hang_up) &&
+        !std::exchange(doubts ? waits_.has_named_doubt : waits_.has_named_hang_up, true)) {
+      const std::string waits = " waits up to " + in_whole_seconds(time_to_reunite()) + " for ";
+      context.notify(doubts ? why_in_doubt() + "; it" + waits + "them"
+                            : "this host" + waits + describe_missing_hosts(hung_up) +
+                                  ", since a broken link looks the same");
       context.report();
     }
-    return false;
+    return verdict == Success::yes;
   }
 
   LastMeanHosts end_last_mean(ProgramContext& context) override {
@@ -188,16 +182,30 @@ class OpenRole final : public ProgramRole {
                                member_.now());
   }
 
-  // A router may reset a connection and then drop all packets, and each end sees a death. So both
-  // leave time to meet again. They do not fail after it, since many dead hosts refuse no call.
-  bool awaits_host_that_hung_up(ProgramContext& context) {
-    const auto hosts = program_.attendance.heard_since(member_.now() - time_to_reunite());
-    if (!hosts.empty() && !std::exchange(waits_.has_named_hang_up, true)) {
-      context.notify("this host waits up to " + in_whole_seconds(time_to_reunite()) + " for " +
-                     describe_missing_hosts(hosts) + ", since a broken link looks the same");
-      context.report();
-    }
-    return !hosts.empty();
+  EndEvidence evidence(bool has_fresh_hang_up) {
+    using enum EndEvidence::Doubt;
+    const Attendance& hosts = program_.attendance;
+    const Instant now = member_.now();
+    const bool is_current = hosts.view_id() == member_.view.id;
+    // The end waits only once for hosts that dial, or hosts that keep dying would hold it.
+    const bool expects = is_current && hosts.expects_host(member_.state);
+    if (expects && !waits_.for_hosts_since) waits_.for_hosts_since = now;
+    const auto since = std::max(hosts.in_doubt_since(), join_.met_rival_at());
+    return {.is_view_current = is_current,
+            .expects_call =
+                expects && now - *waits_.for_hosts_since<timings.new_neighbors,
+                                                         .has_company = member_.view.size()> 1,
+            .is_stopped = member_.stops,
+            .doubt = !since                             ? none
+                     : now - *since > time_to_reunite() ? old
+                                                        : fresh,
+            .has_fresh_hang_up = has_fresh_hang_up};
+  }
+
+  std::string why_in_doubt() const {
+    const std::string lost = describe_missing_hosts(program_.attendance.hosts().missing);
+    return "this host is alone, and cannot know whether the job has gone on without it: " +
+           (lost.empty() ? "it has met a part that was ahead" : "it has lost " + lost);
   }
 
   Instant time_to_reunite() const {

@@ -154,8 +154,8 @@ void ProgramContext::announce_view(Lock& lock, const View& view, const RunParame
   role.record_view(*this, view);
   result.views.push_back({view.members, model.mixes()});
   const Unlocked unlocked(cluster.driver, lock);
-  cluster.options.on_view_start({view, parameters, model.mixes(), model.values.bytes, settings,
-                                 nullptr, model.history.progress, role.slot()});
+  cluster.options.events->on_view_start({view, parameters, model.mixes(), model.values.bytes,
+                                         settings, nullptr, model.history.progress, role.slot()});
 }
 
 void ProgramContext::open_program(Lock& lock) {

@@ -35,7 +35,7 @@ class FixedRole final : public ProgramRole {
     LastMeanHosts hosts;
     for (const NodeId i : member_.view.members) hosts.present.push_back({i});
     for (const NodeId i : member_.missing_in(member_.view))
-      hosts.missing.push_back({i, "", member_.state.wishes(i).left ? "ended" : "absent"});
+      hosts.missing.push_back({i, "", member_.state.wishes(i).left ? Loss::ended : Loss::absent});
     return hosts;
   }
 

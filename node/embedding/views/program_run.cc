@@ -269,12 +269,16 @@ bool ProgramState::needs_view() const {
 }
 
 ParticipantResult run_program(const LiveCluster& cluster, ProgramState& program) {
+  struct Handover final : EndScreen {
+    Handover(ProgramState& of, Transport& by) : state(of), clock(by) {}
+    EndRequest screen(EndRequest request) override {
+      return state.opened && state.is_member ? state.end.screen(request, clock.now()) : request;
+    }
+    ProgramState& state;
+    Transport& clock;
+  } handover(program, cluster.transport);
   ParticipantOptions options = cluster.options;
-  options.end_request = [&] {
-    const EndRequest request = cluster.options.end_request();
-    if (!program.opened || !program.is_member) return request;
-    return program.end.screen(request, cluster.transport.now());
-  };
+  options.end_screen = &handover;
   const LiveCluster screened{options,           cluster.state, cluster.network, cluster.driver,
                              cluster.transport, cluster.pool,  cluster.report,  cluster.save};
   return ProgramRun(screened, program).run();

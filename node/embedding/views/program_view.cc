@@ -32,7 +32,7 @@ ProgramView::~ProgramView() noexcept(false) {
   if (!exchanges_.empty()) program_.calls->last_mean.extend(exchanges_.back()->complete_values());
   exchanges_.clear();
   program_.way->end_view(is_half_done, lock);
-  program_.end.set(JobEnd::Phase::averaging, false);
+  program_.end.on(JobEnd::Event::exchange_ends);
   context_.watch.reset();
 }
 
@@ -288,7 +288,7 @@ void ProgramView::show_last_mean(Instant now) {
   const std::uint64_t made = exchanges_.back()->complete_values();
   const std::uint64_t values = made + program_.calls->last_mean.complete();
   if (std::exchange(values_of_last_mean_, values) == values || made == 0) return;
-  if (!program_.calls->holds_last_mean()) program_.end.set(JobEnd::Phase::averaging, true);
+  program_.end.on(JobEnd::Event::mean_moves);
   context_.watch.reset();
   shown_at_ = shown_at_.value_or(now);
   if (now - *shown_at_ < kNotableWait) return;

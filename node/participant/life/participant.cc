@@ -30,11 +30,6 @@ template <class Real>
 Participant<Real>::~Participant() = default;
 
 template <class Real>
-double Participant<Real>::elapsed() const {
-  return std::chrono::duration<double>(transport_.now() - started_at_).count();
-}
-
-template <class Real>
 Objective& Participant<Real>::objective_in(const View& view) {
   Objective& own = own_ ? *own_ : options_.pooled_rows()->objective();
   return options_.adoption ? options_.adoption->objective(view.members, view.paces) : own;
@@ -74,7 +69,7 @@ bool Participant<Real>::run_view(Start start, const View* before) {
     options_.checkpoints->set_tuning(tuning_to_store(member_.settings, start.parameters));
   step_ = start.step;
   if (before) {
-    gossip_steps_ += view_->context().gossip_steps();
+    lent_.gossip_steps += view_->context().gossip_steps();
     sums_ += view_->context().fit().sums;
     result_.gradient_use += view_->executor().gradient_use();
     options_.log("from step " + std::to_string(step_) + ": " + describe_change(member_, *before) +
@@ -83,11 +78,12 @@ bool Participant<Real>::run_view(Start start, const View* before) {
   } else {
     if (!member_.has_all(member_.view)) options_.log("starting with " + describe_members(member_));
     load_checkpoint(start);
-    last_step_ = transport_.now();
+    lent_.last_step = transport_.now();
   }
   if (options_.checkpoints) options_.checkpoints->forget_after(step_);
-  view_ = std::make_unique<ViewRun<Real>>(*this, std::move(start.parameters), step_,
-                                          member_.local.model);
+  view_ = std::make_unique<ViewRun<Real>>(lent_, objective_in(member_.view),
+                                          std::move(start.parameters),
+                                          std::exchange(snapshot_, std::nullopt));
   return view_->run();
 }
 
@@ -171,9 +167,9 @@ void Participant<Real>::conclude() {
 
 template <class Real>
 void Participant<Real>::deliver_result() {
-  result_.wall_seconds = elapsed();
+  result_.wall_seconds = lent_.elapsed();
   result_.is_out_of_time = view_->runner().piggyback().requests & Piggyback::kOutOfTime;
-  result_.gossip_steps = gossip_steps_;
+  result_.gossip_steps = lent_.gossip_steps;
   result_.gossip_steps += view_->context().gossip_steps();
   result_.gradient_use += view_->executor().gradient_use();
   result_.events = view_->executor().events();

@@ -10,6 +10,22 @@ namespace starling::participant {
 template <class Real>
 class ViewRun;
 
+// What a Participant lends to each of its views, and what one view hands to the next.
+struct AcrossViews {
+  const LiveCluster& parts;
+  Member& member;
+  FixedCluster& cluster;
+  Membership& membership;
+  ParticipantResult& result;
+  const Instant& started_at;
+  std::uint64_t& step;
+  CostShares gossip_steps = {};  // of earlier views
+  Instant last_step{0}, notable_wait = kNotableWait;
+  bool is_isolated = false;  // for a test
+
+  double elapsed() const { return member.seconds_since(started_at); }
+};
+
 // A node that runs an algorithm.
 //
 // If the members change, the algorithm starts again from the current x of each node, with the
@@ -29,7 +45,6 @@ class Participant final : NodeLife {
   ParticipantResult run() { return live(membership_); }
 
  private:
-  friend class ViewRun<Real>;
   bool run_view(Start start, const View* before) override;
   void leave_view() override;
   bool may_have_ended(const DoneBody& done) override;
@@ -45,7 +60,6 @@ class Participant final : NodeLife {
   void report_stop();
   std::vector<double> samples_of_members();
   Objective& objective_in(const View& view);
-  double elapsed() const;
 
   Objective* const own_;
   std::uint64_t& step_;
@@ -53,10 +67,8 @@ class Participant final : NodeLife {
   FixedCluster cluster_{member_};
   Membership membership_{member_, cluster_};
   std::optional<Snapshot> snapshot_;  // from which the first view continues
-  bool isolated_ = false;             // for a test
-  CostShares gossip_steps_;           // these two are of earlier views
-  std::uint64_t sums_ = 0;
-  Instant last_step_{0}, notable_wait_ = kNotableWait;
+  AcrossViews lent_{parts_, member_, cluster_, membership_, result_, started_at_, step_};
+  std::uint64_t sums_ = 0;               // of earlier views
   std::unique_ptr<ViewRun<Real>> view_;  // the latest one
 };
 

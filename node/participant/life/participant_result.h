@@ -1,6 +1,6 @@
 #pragma once
 
-#include "consensus/execution/runner.h"
+#include "consensus/execution/progress.h"
 #include "consensus/program/gradient_use.h"
 #include "node/cluster/membership/options.h"
 #include "node/participant/life/last_mean_hosts.h"

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "consensus/execution/runner.h"
 #include "node/participant/executor/network_executor.h"
 #include "node/participant/life/participant.h"
 #include "node/participant/life/row_pace.h"
@@ -10,9 +11,9 @@ namespace starling::participant {
 template <class Real>
 class ViewRun {
  public:
-  // x: the model of this node, as bytes; empty: the start value of the objective.
-  ViewRun(Participant<Real>& node, RunParameters parameters, std::uint64_t first_step,
-          std::span<const std::byte> x);
+  // Begins with Member::local; without a model there, with the start value of the objective.
+  ViewRun(AcrossViews& node, Objective& objective, RunParameters parameters,
+          const std::optional<Snapshot>& resumed);
   // After this, the background thread sends no frames that refer to the context.
   ~ViewRun() { executor_.detach(); }
 
@@ -37,25 +38,34 @@ class ViewRun {
   void before_step(std::uint64_t step);
   void on_switched();
   void report_progress();
+  bool pass_requests_on();
+  bool serve_network(bool stops);
+  bool wait_for_frames();
+  bool is_out_of_time() const {
+    return settings_.stop.seconds > 0 && node_.elapsed() > settings_.stop.seconds;
+  }
   bool finished();
   void name_pause();
   void name_long_step();
   bool excludes_broken_member();
   std::span<const std::byte> model_bytes();
   void publish_pace();
-  BeatBody status();
 
-  Participant<Real>& node_;
-  Objective& objective_;
-  const Settings settings_;  // at the start of the view
+  AcrossViews& node_;
+  Member& member_ = node_.member;
+  Membership& membership_ = node_.membership;
+  const ParticipantOptions& options_ = member_.options;
+  Network& network_ = member_.network;
+  const Settings settings_ = member_.settings;  // at the start of the view
+  const std::uint64_t first_step_ = node_.step;
   RunParameters parameters_;
   NetworkExecutor<Real> executor_;
   Context<Real> context_;
-  Switching& switching_ = node_.membership_.switching();
+  Switching& switching_ = membership_.switching();
   Runner<Real> runner_;
   std::optional<RowPace> row_pace_;  // only if rows move by speed
-  NeighborWatch watch_{node_.options_, node_.network_};
-  const Instant began_at_ = node_.transport_.now();
+  NeighborWatch watch_{options_, network_};
+  const Instant began_at_ = member_.now();
   Instant reported_at_{0};
   std::optional<std::uint64_t> named_step_;  // the last one whose length the log explains
   bool is_halted_ = false;

@@ -24,14 +24,15 @@ namespace starling::participant {
 namespace {
 
 // The parts of a node in one cluster.
-struct Run {
-  Run(Process& node, Host& way_in, Host::Place given, Experiment& experiment,
+struct Run final : NodeEvents {
+  Run(Process& node, Host& way_in, Host::Place given, Experiment& read,
       const Resumption& resumption)
       : process(node),
         host(way_in),
+        experiment(read),
         place(std::move(given)),
         has_resumed(resumption.resumes),
-        participation(options_for(experiment, resumption)) {
+        participation(options_for(resumption)) {
     board.begin_cluster(process.config, participation.self);
     if (Checkpoints* const disk = participation.checkpoints.get()) {
       if (!disk->held().empty()) board.set_checkpoint(disk->held().back().step, false);
@@ -43,53 +44,52 @@ struct Run {
       place.sockets.expect_frames_of(program->dimension * sizeof(float));
   }
 
-  ParticipantOptions options_for(Experiment& experiment, const Resumption& resumption) {
+  ParticipantOptions options_for(const Resumption& resumption) {
     const Config& config = process.config;
     const LiveNodeOptions& options = process.options;
-    const auto writer = [this](spdlog::level::level_enum level) {
-      return [this, level](const std::string& text) {
-        if (level > spdlog::level::debug) board.add_event(text);
-        process.log->log(level, "{}", text);
-      };
-    };
+    const auto warn = [this](const std::string& text) { on_text(Level::warning, text); };
     ParticipantOptions p = participant_options(config, experiment, place.network.self);
     p.join = place.join;
     p.grown = process.grown;
-    p.admits = [this] { return process.larger.digest(); };
-    p.removes = [this] { return process.larger.removed(); };
+    p.events = this;
     p.reads_book = options.meet.empty();
     p.awaited = options.awaited;
     p.isolation = options.isolation;
     p.kill_at = options.kill_at;
-    p.end_request = [this] { return process.control->end_request(); };
-    p.switch_command = [this] { return process.control->take_switch(); };
-    p.on_switch = [this](const SwitchReport& report) { board.report(report); };
-    p.audit = writer(spdlog::level::debug);
-    p.log = writer(spdlog::level::info);
-    p.warn = writer(spdlog::level::warn);
-    if (options.program) p.on_long_wait = options.program->on_long_wait;
     if (experiment.outline)
-      p.common_rows = std::make_shared<CommonRows>(config, experiment, p.self, p.warn);
+      p.common_rows = std::make_shared<CommonRows>(config, experiment, p.self, warn);
     if (experiment.has_own_files)
       p.own_rows = std::make_shared<OwnRows>(config, experiment, p.self, place.keys,
-                                             random_instance(), p.warn);
+                                             random_instance(), warn);
     if (place.keys) p.mask_secret = make_key_pair().secret_key;
     p.checkpoints = open_checkpoints(resumption, config);
-    p.store_events = [this](std::string_view events) { process.folder->append_events(events); };
-    p.on_view_start = [this, &experiment](const ViewStart& start) {
-      begin_view(start, experiment);
-    };
-    p.on_state = [this](const char* state) { board.set_membership(state); };
-    p.on_waiting = [this] {
-      host.use_view(nullptr);
-      board.observe(place.state, network);
-      board.begin_waiting();
-    };
     return p;
   }
 
+  void on_text(Level level, const std::string& text) override {
+    if (level == Level::audit) return process.log->debug("{}", text);
+    board.add_event(text);
+    process.log->log(level == Level::info ? spdlog::level::info : spdlog::level::warn, "{}", text);
+    if (level == Level::long_wait && process.options.program)
+      process.options.program->on_long_wait(text);
+  }
+  void on_state(const char* state) override { board.set_membership(state); }
+  void on_waiting() override {
+    host.use_view(nullptr);
+    board.observe(place.state, network);
+    board.begin_waiting();
+  }
+  void on_switch(const SwitchReport& report) override { board.report(report); }
+  void take_record(std::string& text) override {
+    process.folder->append_events(std::exchange(text, {}));
+  }
+  EndRequest end_request() override { return process.control->end_request(); }
+  std::string switch_command() override { return process.control->take_switch(); }
+  std::uint64_t admits() override { return process.larger.digest(); }
+  std::vector<NodeId> removes() override { return process.larger.removed(); }
+
   // This node has joined, so the results of an earlier start give way.
-  void take_over_folder(std::uint64_t step, const Experiment& experiment) {
+  void take_over_folder(std::uint64_t step) {
     NodeFolder& folder = *process.folder;
     const std::string before = folder.text_in_summary("ending");
     const bool was_over = before == ending::kConverged || before == ending::kAllStepsDone ||
@@ -125,12 +125,12 @@ struct Run {
     log.debug("weights={}{}{}", note.rule, note.why.empty() ? "" : ": ", note.why);
   }
 
-  void begin_view(const ViewStart& start, const Experiment& experiment) {
+  void on_view_start(const ViewStart& start) override {
     const NodeFolder& folder = *process.folder;
     host.use_view(&start.view);
     last_sums.begin_view(start);
     if (!has_begun && !mixes_in_place()) log_start(start.parameters);
-    if (!has_begun) take_over_folder(start.step, experiment);
+    if (!has_begun) take_over_folder(start.step);
     const bool is_first = !std::exchange(has_begun, true) && !process.grown;
     if (const auto step = is_first ? unfinished_step(folder.path()) : std::nullopt;
         step && start.step == 0 && *step > 0)
@@ -155,6 +155,7 @@ struct Run {
 
   Process& process;
   Host& host;
+  Experiment& experiment;
   StatusBoard& board = process.control->board();
   Host::Place place;
   const bool has_resumed;
@@ -183,34 +184,36 @@ void close_ledger(PrivacyLedger& ledger, ParticipantResult& result, const NodeFo
 
 // failure: why the run is unfinished; nothing: it is not.
 template <class Real>
-void save_model(std::span<const Real> x, const Config& config, const Experiment& experiment,
-                const LocalObjective& local, const ParticipantResult& result,
-                const std::optional<std::string>& failure, bool has_resumed, NodeId id,
-                const NodeFolder& folder, spdlog::logger& log) {
+void save_model(std::span<const Real> x, const Run& run, const LocalObjective& local,
+                const ParticipantResult& result, const std::optional<std::string>& failure) {
+  const Config& config = run.process.config;
+  const NodeFolder& folder = *run.process.folder;
   const std::string fresh = folder.file("next-model.safetensors");
   const std::string_view how =
       failure && !result.lost ? ending::kFailed : ending_of_node(result, config.shared);
-  write_trained_model<Real>(fresh, config, experiment, local, x, result.progress,
+  write_trained_model<Real>(fresh, config, run.experiment, local, x, result.progress,
                             result.views.back().members, how, failure.value_or(""));
-  write_description(folder, experiment.data, experiment.study, id);
+  write_description(folder, run.experiment.data, run.experiment.study, run.participation.self);
   // A run that converges leaves no checkpoint, and a program saves its model at every departure.
-  const bool continues =
-      result.views.front().step > 0 && (has_resumed || config.shared.objective.kind == "program");
+  const bool continues = result.views.front().step > 0 &&
+                         (run.has_resumed || config.shared.objective.kind == "program");
   // Its owner has not asked for this folder, and may not know that it fills the disk.
   const bool is_default_of_program =
       config.shared.objective.kind == "program" &&
       std::filesystem::path(folder.path()).parent_path() == "runs/" + config.shared.name;
   const auto keeps = is_default_of_program ? EarlierModels::one : EarlierModels::all;
   if (const auto kept = replace_model(folder.path(), fresh, continues, keeps))
-    log.log(failure || result.status != RunStatus::converged ? spdlog::level::warn
-                                                             : spdlog::level::info,
-            "the model of an earlier run is now {}", *kept);
+    run.process.log->log(failure || result.status != RunStatus::converged ? spdlog::level::warn
+                                                                          : spdlog::level::info,
+                         "the model of an earlier run is now {}", *kept);
 }
 
 template <class Real>
-ParticipantResult run_participant(const Config& config, const Experiment& experiment, Run& run,
-                                  LocalObjective* local, NodeFolder& folder, NodeReport& report,
-                                  const HostProgram* program, spdlog::logger& log) {
+ParticipantResult run_participant(Run& run, LocalObjective* local, NodeReport& report) {
+  const Config& config = run.process.config;
+  const HostProgram* const program = run.process.options.program;
+  NodeFolder& folder = *run.process.folder;
+  spdlog::logger& log = *run.process.log;
   std::size_t num_logged = 0;
   bool estimate_logged = false;
   const auto log_mixing = [&](std::span<const Mismatch> mismatches,
@@ -233,15 +236,11 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
     if (program) program->on_report(now);
   };
   const auto deliver = [&](Context<Real>& context, const ParticipantResult& now) {
-    const auto& x = context.state("x");
-    if (program && !now.lost)
-      program->on_end(
-          std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size()))), now);
+    const std::span<const Real> x(context.state("x").data(), context.dimension());
+    if (program && !now.lost) program->on_end(std::as_bytes(x), now);
     const bool unfinished = now.lost || now.status == RunStatus::failed;
-    save_model<Real>({x.data(), static_cast<std::size_t>(x.size())}, config, experiment,
-                     local ? *local : run.participation.pooled_rows()->local(), now,
-                     unfinished ? std::optional(now.reason) : std::nullopt, run.has_resumed,
-                     run.participation.self, folder, log);
+    save_model(x, run, local ? *local : run.participation.pooled_rows()->local(), now,
+               unfinished ? std::optional(now.reason) : std::nullopt);
     if (now.lost)
       return log.info("the last model, of step {}, is in {}", now.steps,
                       folder.file("model.safetensors"));
@@ -255,7 +254,7 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
   ParticipantResult result =
       Participant<Real>(cluster, local ? local->objective.get() : nullptr, run.last_step, deliver)
           .run();
-  result.warning = with_column_names(result.warning, experiment.data, result.progress);
+  result.warning = with_column_names(result.warning, run.experiment.data, result.progress);
   if (knows_no_value) result.progress.objective = kUnknown;
   const auto& mixing = result.mixing;
   log_mixing(mixing.mismatches, mixing.estimate ? &*mixing.estimate : nullptr);
@@ -263,9 +262,9 @@ ParticipantResult run_participant(const Config& config, const Experiment& experi
 }
 
 // Runs a program, or a built-in algorithm by pairwise gossip.
-ParticipantResult run_in_place(const Config& config, const Experiment& experiment, Run& run,
-                               LocalObjective* local, NodeFolder& folder, NodeReport& report,
-                               const LiveNodeOptions& options, spdlog::logger& log) {
+ParticipantResult run_in_place(Run& run, LocalObjective* local, NodeReport& report) {
+  const Config& config = run.process.config;
+  const LiveNodeOptions& options = run.process.options;
   const HostProgram* const program = options.program;
   const auto tell = [&](const ParticipantReport& now) {
     report.update(now);
@@ -279,9 +278,8 @@ ParticipantResult run_in_place(const Config& config, const Experiment& experimen
                                  : local ? *local
                                          : run.participation.pooled_rows()->local();
     const auto write = [&]<class Real>(const Real* values) {
-      save_model<Real>({values, x.size() / sizeof(Real)}, config, experiment, rows, result,
-                       failure.empty() ? std::nullopt : std::optional(failure), run.has_resumed,
-                       run.participation.self, folder, log);
+      save_model<Real>({values, x.size() / sizeof(Real)}, run, rows, result,
+                       failure.empty() ? std::nullopt : std::optional(failure));
     };
     try {
       if (config.shared.precision == Precision::float32)
@@ -393,14 +391,10 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
   const Regularly watching([&] { host.watch(run.network); });
 
   try {
-    ParticipantResult result =
-        run.mixes_in_place()
-            ? run_in_place(config, experiment, run, local.get(), folder, report, options, log)
-        : config.shared.precision == Precision::float32
-            ? run_participant<float>(config, experiment, run, local.get(), folder, report, program,
-                                     log)
-            : run_participant<double>(config, experiment, run, local.get(), folder, report, program,
-                                      log);
+    ParticipantResult result = run.mixes_in_place() ? run_in_place(run, local.get(), report)
+                               : config.shared.precision == Precision::float32
+                                   ? run_participant<float>(run, local.get(), report)
+                                   : run_participant<double>(run, local.get(), report);
     if (result.next) return std::move(*result.next);
     const NodeEnd end = conclude(process, experiment, run, report, result);
     run.last_sums.write(process, experiment, run.participation, local.get(), result);

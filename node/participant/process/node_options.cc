@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "node/cluster/switch_requests.h"
 #include "node/config/proxy.h"
 #include "node/studies/config/site_lines.h"
 
@@ -121,8 +120,7 @@ ParticipantOptions participant_options(const Config& config, const Experiment& e
   options.grace_s = config.local.grace;
   options.notice_s = config.local.notice;
   options.stall_limit_s = config.local.stall_limit;
-  if (const std::string& file = config.local.switch_file; !file.empty())
-    options.switch_request = [file] { return request_in(file); };
+  options.switch_file = config.local.switch_file;
   if (moves_rows(config.shared))
     options.adoption = std::make_shared<Adoption>(config, experiment, id);
   if (config.shared.membership.on_death != "adopt") options.classes = experiment.classes;

@@ -36,7 +36,7 @@ Json hosts_json(const std::vector<LastMeanHosts::Host>& hosts) {
   for (const LastMeanHosts::Host& host : hosts) {
     Json& one = all.emplace_back(Json{{"id", host.id}});
     if (!host.address.empty()) one["address"] = host.address;
-    if (!host.why.empty()) one["why"] = host.why;
+    if (host.why != Loss::none) one["why"] = kNamesOfLosses[static_cast<int>(host.why)];
   }
   return all;
 }

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "consensus/execution/runner.h"
+#include "consensus/execution/progress.h"
 #include "node/studies/experiment/terms.h"
 
 namespace starling::experiment {

@@ -3,7 +3,7 @@
 #include <span>
 #include <vector>
 
-#include "consensus/execution/runner.h"
+#include "consensus/execution/progress.h"
 #include "node/experiment/experiment.h"
 
 namespace starling::experiment {

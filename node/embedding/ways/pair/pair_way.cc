@@ -295,7 +295,8 @@ Transfer PairWay::transfer(const Collective& what) {
 void PairWay::commit(const Exchange::Outcome& outcome) {
   is_stopped_ = outcome.collective.kind == Kind::stop ||
                 (is_stopped_ && outcome.collective.kind == Kind::settle);
-  context_->end.set(JobEnd::Phase::averaging, outcome.collective.kind == Kind::settle);
+  context_->end.on(outcome.collective.kind == Kind::settle ? JobEnd::Event::settled
+                                                           : JobEnd::Event::exchange_ends);
   const SwitchVotes& votes = outcome.votes;
   gossip().pause(!gossip().is_paused() && votes.least != 0 && votes.least == votes.most);
   if (rests()) {
