@@ -93,6 +93,8 @@ void judge_healing(const SimOutcome& outcome, const FaultPlan& plan, double due_
   for (const SimEnding* end : all_starts(outcome))
     for (const SimView& view : end->views)
       if (view.id != 0 && view.id == settled->id) begun_s = std::max(begun_s, view.at_s);
+  if (begun_s <= due_s && last->at_s > due_s)
+    verdict.exemptions.emplace("progress: a late view only moves rows, or awaited a switch's step");
   if (begun_s > due_s)
     verdict.violations.push_back("progress: the last fault ended" + at(plan.last_s()) +
                                  ", and the last view began" + at(begun_s));
@@ -113,6 +115,7 @@ void judge_progress(const SimOutcome& outcome, const FaultPlan& plan, const Conf
   const auto is_met_from = [&](double from_s) {
     SimVerdict found;
     judge_healing(outcome, plan, from_s + allowed_s, found);
+    if (found.violations.empty()) verdict.exemptions.merge(found.exemptions);
     return found.violations.empty();
   };
   if (is_met_from(healed_s)) return;

@@ -43,9 +43,11 @@ void judge_equal_bits(const SimOutcome& outcome, std::uint64_t last_step, SimVer
   std::map<std::pair<std::uint64_t, std::uint64_t>, std::uint64_t> hashes;  // by view and step
   for (const SimEnding& end : outcome.nodes)
     for (const auto& [view, step, hash] : end.probe.results)
-      if (end.start == 0 && step <= last_step &&
-          hashes.try_emplace({view, step}, hash).first->second != hash)
-        return report(verdict, end, "its mean of step " + std::to_string(step) + " differs");
+      if (end.start == 0 && hashes.try_emplace({view, step}, hash).first->second != hash) {
+        if (step <= last_step)
+          return report(verdict, end, "its mean of step " + std::to_string(step) + " differs");
+        verdict.exemptions.emplace("mixes: no equal bits after a switch to gossip");
+      }
 }
 
 // finished: a node with the last mean.
@@ -99,6 +101,13 @@ void judge_mixes(const SimOutcome& outcome, const Config& config, SimVerdict& ve
   const bool waits = config.values.at("shared.synchrony.mode").text == "bsp";
   const std::optional<std::uint64_t> gossips_from = switch_to_gossip(outcome, settings);
   if (!in_step && waits) judge_equal_bits(outcome, gossips_from.value_or(UINT64_MAX), verdict);
+  // Only if the programs differ in their steps or members can a broadcast lack all givers.
+  for (const SimEnding& end : outcome.nodes)
+    if (end.probe.has_lacked_giver && waits && outcome.earlier.empty() && end.views.size() == 1 &&
+        end.views[0].members.size() == outcome.nodes.size())
+      report(verdict, end, "a broadcast was refused, although all programs make it");
+    else if (end.probe.has_lacked_giver)
+      verdict.exemptions.emplace("mixes: a broadcast has lacked all givers");
   // For a switch, or for a program that is already in its next call, a mix in step becomes an exact
   // mean. Far nodes may have completed it by gossip.
   const bool may_move_mean = (in_step || (gossips_from && !names_pairwise(config))) &&

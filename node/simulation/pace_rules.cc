@@ -96,7 +96,7 @@ void judge_farewell(const SimOutcome& outcome, const FaultPlan& plan, const Conf
   constexpr double kRedial_s = 10, kTrips = 8, kLeastBandwidth = 1e6;
   const LinkModel& link = plan.link;
   if (plan.may_lose_nodes(config.local.grace) || plan.misconfigured || !outcome.earlier.empty() ||
-      !plan.firewalled.empty() || !link.slow.empty() || link.table || !plan.speeds.slow.empty() ||
+      !plan.firewalled.empty() || !link.slow.empty() || !plan.speeds.slow.empty() ||
       plan.speeds.gradient_s > config.local.grace / 10 ||
       (link.bandwidth > 0 && link.bandwidth < kLeastBandwidth))
     return;
@@ -110,7 +110,9 @@ void judge_farewell(const SimOutcome& outcome, const FaultPlan& plan, const Conf
   const double due_s =
       last_s + config.local.grace / 2 + kTrips * trip_s + 10 * plan.speeds.gradient_s;
   for (const SimEnding& end : outcome.nodes)
-    if (end.at_s > due_s)
+    if (end.at_s > due_s && link.table)
+      verdict.exemptions.emplace("farewell: a table of links has other delays");
+    else if (end.at_s > due_s)
       verdict.violations.push_back("farewell: the last step ended" + when(last_s) + ", and " +
                                    name_of(end) + when(end.at_s));
 }

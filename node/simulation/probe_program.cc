@@ -47,8 +47,11 @@ void ProbeProgram::take(const Answer& answer, ProgramState& program) {
   const std::uint64_t step = program.model->mixes();
   std::vector<double>& values = asked_ == Kind::mean ? metric_ : x_;
   if (asked_ == Kind::mean) metric_.resize(answer.values.bytes.size() / sizeof(double));
-  const bool may_lack_giver = asked_ == Kind::mean && asked_metric_ == Metric::broadcast;
-  if (may_lack_giver && answer.refusal.starts_with("all members give the weight 0"))
+  const bool lacks_giver = asked_ == Kind::mean && asked_metric_ == Metric::broadcast &&
+                           cluster_.options.self % 2 == 1 &&
+                           answer.refusal.starts_with("all members give the weight 0");
+  record_.has_lacked_giver |= lacks_giver;
+  if (lacks_giver)
     metric_ = {1, 0};
   else if (answer.refusal.empty())
     copy_bytes(answer.values.bytes, std::as_writable_bytes(std::span(values)));

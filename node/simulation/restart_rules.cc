@@ -68,6 +68,14 @@ bool is_scaled_anew(const SimOutcome& outcome, const SimEnding& end) {
   return false;
 }
 
+bool may_drop_checkpoint(const SimOutcome& outcome, const SimEnding& end, const SimView& view,
+                         SimVerdict& verdict) {
+  if (joins_running_majority(view, outcome)) return true;
+  if (!end.views[0].own_objective || !is_scaled_anew(outcome, end)) return false;
+  verdict.exemptions.emplace("restart: a checkpoint does not fit a new scaling");
+  return true;
+}
+
 // The run does not use the newest checkpoint of this node, although that is much better.
 void expect_kept(const SimOutcome& outcome, const SimEnding& end, SimVerdict& verdict) {
   if (!outcome.kept_aside[end.node].contains(end.disk.step))
@@ -79,13 +87,13 @@ void expect_kept(const SimOutcome& outcome, const SimEnding& end, SimVerdict& ve
 // In pairwise gossip, the steps of a node say nothing about the age of its model. Its progress may
 // lack the latest step of each node, whose news was still on its way.
 void judge_progress_kept(const SimOutcome& outcome, const SimEnding& end, std::uint64_t interval,
-                         bool is_unfit, SimVerdict& verdict) {
+                         SimVerdict& verdict) {
   std::uint64_t had = end.disk.progress;
   for (const SimView& view : end.views) {
     if (view.id == 0) continue;
     const bool is_first = &view == &end.views[0] || (&view)[-1].id == 0;
     if (view.progress + outcome.nodes.size() < had &&
-        !(is_first && (is_unfit || joins_running_majority(view, outcome))))
+        !(is_first && may_drop_checkpoint(outcome, end, view, verdict)))
       verdict.violations.push_back("restart: node " + std::to_string(end.node) +
                                    " had a model of progress " + std::to_string(had) +
                                    ", and went on from " + std::to_string(view.progress));
@@ -105,10 +113,8 @@ void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict&
     for (const SimEnding& end : *endings) interval = std::max(interval, end.disk.interval);
   for (const auto* endings : {&outcome.earlier, &outcome.nodes})
     for (const SimEnding& end : *endings) {
-      const bool is_unfit =
-          !end.views.empty() && end.views[0].own_objective && is_scaled_anew(outcome, end);
       if (names_pairwise(config)) {
-        judge_progress_kept(outcome, end, interval, is_unfit, verdict);
+        judge_progress_kept(outcome, end, interval, verdict);
         continue;
       }
       if (end.views.empty() || end.brings_model || end.views[0].id == 0) continue;
@@ -119,7 +125,7 @@ void judge_restarts(const SimOutcome& outcome, const Config& config, SimVerdict&
       };
       const bool may_go_back = settings.membership.resume == "exact" || settings.mixing.robust();
       if (view.step + interval < end.disk.step && !may_go_back) {
-        if (is_unfit || joins_running_majority(view, outcome))
+        if (may_drop_checkpoint(outcome, end, view, verdict))
           expect_kept(outcome, end, verdict);
         else
           report(", although its disk had step " + std::to_string(end.disk.step));

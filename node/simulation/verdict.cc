@@ -96,8 +96,7 @@ bool timing_decides(const Settings& settings) {
 // The optimizer L-BFGS has no line search, so no step size is known to be safe here.
 bool may_diverge(const Settings& settings) {
   return settings.optimizer.kind == "lbfgs" &&
-         (settings.synchrony.late_gradients() || settings.algorithm.participation < 1 ||
-          settings.privacy.on());
+         (settings.synchrony.late_gradients() || settings.algorithm.participation < 1);
 }
 
 class Judge {
@@ -126,25 +125,28 @@ class Judge {
       // Without an answer from the others, a node names the missing node and not the key.
       const bool named = end.code == exit_code(ExitCode::usage) ? mentions(end, "shared.seed")
                                                                 : mentions(end, "start_limit");
-      if (named) return {};
+      if (named) return lose("one configuration differs");
       // All other nodes may be frozen when this node starts. Then it ends before they notice.
       return (may_lose_ || all_froze_) && (lost || reference_.allows(end.code))
                  ? exempt("misconfigured: another fault has hidden the difference")
                  : "misconfigured: " + describe(end);
     }
     if (may_diverge_ && end.code == exit_code(ExitCode::failed) && mentions(end, "diverged"))
-      return exempt("ends: L-BFGS has diverged with steps that are late, noisy or left out");
+      return exempt("ends: L-BFGS has diverged with steps that are late or left out");
     if (!may_lose_) return violation_without_losses(end, i);
     if (reference_.allows(end.code) || end.result.status == RunStatus::left) return {};
     // The node was asked to leave while it waited for others. Before the start, all end with it.
-    if (lost && node_left_ && mentions(end, "stopped by a signal")) return {};
+    if (lost && node_left_ && mentions(end, "stopped by a signal"))
+      return lose("a node was asked to leave during a wait");
     if (lost && mentions(end, "has removed node " + std::to_string(end.node))) return {};
     const bool says_why = lost && (mentions(end, "node") || mentions(end, "link") ||
                                    mentions(end, "the run has ended"));
-    if (says_why && (!enough_ || left_behind(end, outcome_, reference_))) return {};
+    if (says_why && !enough_) return lose("too few nodes or links are left");
+    if (says_why && left_behind(end, outcome_, reference_))
+      return lose("the others have finished without it");
     if (says_why && no_view_began(outcome_))  // the first start needs all nodes
       return std::ranges::any_of(outcome_.nodes, gone)
-                 ? std::string()
+                 ? lose("a node is gone before the first view")
                  : exempt("survivors: all nodes are there, but the start has failed");
     if (says_why && missed_the_end(end))
       return exempt("survivors: the others ended while a member was cut off");
@@ -170,6 +172,11 @@ class Judge {
  private:
   std::string exempt(const char* exemption) const {
     verdict_.exemptions.emplace(exemption);
+    return {};
+  }
+
+  std::string lose(const char* cause) const {
+    verdict_.losses.emplace(cause);
     return {};
   }
 
@@ -202,7 +209,8 @@ class Judge {
             return reference_.allows(other.code) && other.start < end.start;
           });
       const bool lost = end.code == exit_code(ExitCode::lost);
-      if (lost && disks.diverged && mentions(end, "resume = ")) return {};
+      if (lost && disks.diverged && mentions(end, "resume = "))
+        return lose("no common checkpoint for an exact restart");
       const auto had_refused = [&](const SimEnding& other) {
         return other.at_s < end.started_s && mentions(other, "resume = ");
       };
@@ -291,6 +299,9 @@ SimVerdict judge(const SimOutcome& outcome, const FaultPlan& plan, const SimRefe
   for (std::size_t i = 0; i < outcome.nodes.size(); ++i)
     if (std::string violation = judge.violation_of(outcome.nodes[i], i); !violation.empty())
       verdict.violations.push_back(std::move(violation));
+  verdict.has_result = std::ranges::any_of(outcome.nodes, [&](const SimEnding& end) {
+    return end.code == SimEnding::kGrown || (!gone(end) && reference.allows(end.code));
+  });
   return verdict;
 }
 

@@ -1,12 +1,12 @@
 #pragma once
 
 #include <functional>
-#include <set>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "consensus/objectives/objective.h"
+#include "node/simulation/excuses.h"
 #include "node/simulation/sim_cluster.h"
 
 namespace starling::simulation {
@@ -35,12 +35,9 @@ inline Graces graces_of(const Config& config) {
 // The objectives of the members of a view, by rank.
 using ObjectivesOf = std::function<std::vector<Objective*>(const SimView& view)>;
 
-struct SimVerdict {
-  std::vector<std::string> violations;  // one sentence each
-  std::uint64_t compared = 0;           // nodes whose models were compared with lockstep
-  // Why a rule was broken without blame, or could not be checked. Each exemption may hide a fault,
-  // so the soak counts them, and fails if one is frequent.
-  std::set<std::string> exemptions = {};
+struct SimVerdict : Excuses {
+  std::vector<std::string> violations = {};  // one sentence each
+  std::uint64_t compared = 0;                // nodes whose models were compared with lockstep
 
   // Applies some rules. If `holds`, all that they find counts as this exemption.
   template <class Rules>

@@ -24,13 +24,33 @@ TEST(SoakCases, HaveEveryFeature) {
 }
 
 TEST(Exemptions, AreTooFrequentAboveATwentiethOfALongSeries) {
-  Exemptions exemptions;
-  for (std::uint64_t seed = 0; seed < 11; ++seed) exemptions.add("often", seed);
-  for (std::uint64_t seed = 0; seed < 10; ++seed) exemptions.add("seldom", seed);
-  EXPECT_EQ(exemptions.too_frequent(200),
+  const auto too_frequent = [](std::uint64_t runs) {
+    Exemptions exemptions;
+    for (std::uint64_t seed = 0; seed < runs; ++seed)
+      exemptions.add(seed < 11   ? Excuses{{"often"}}
+                     : seed < 21 ? Excuses{{"seldom"}}
+                                 : Excuses{},
+                     seed);
+    return exemptions.too_frequent();
+  };
+  EXPECT_EQ(too_frequent(200),
             std::vector<std::string>{"11 of 200 seeds have the exemption \"often\""});
-  EXPECT_TRUE(exemptions.too_frequent(199).empty());
-  EXPECT_TRUE(exemptions.too_frequent(220).empty());
+  EXPECT_TRUE(too_frequent(199).empty());
+  EXPECT_TRUE(too_frequent(220).empty());
+}
+
+TEST(Soak, CountsEachRunWithALossOnceAndByEachCause) {
+  Exemptions counts;
+  for (const Excuses& run :
+       {Excuses{}, {{}, {"a", "b"}}, {{}, {"a"}}, {{}, {"a"}, false}, {{}, {}, false}})
+    counts.add(run, 1);
+  EXPECT_EQ(counts.losses(), (std::map<std::string, std::uint64_t>{
+                                 {"lost a host", 2},
+                                 {"lost a host: a", 2},
+                                 {"lost a host: b", 1},
+                                 {"lost their result", 2},
+                                 {"lost their result: a", 1},
+                                 {"lost their result: a fault has ended every host", 1}}));
 }
 
 TEST(SoakData, StayOnlyForACommandThatReadsThem) {

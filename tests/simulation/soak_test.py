@@ -43,6 +43,14 @@ class Soak(unittest.TestCase):
             self.assertIn("2 fixed clusters and 1 open jobs: 0 new findings", done.stdout)
         self.assertEqual(len({re.search(r"--seed (\d+)", done.stdout)[1] for done in runs}), 2)
 
+    def test_it_says_how_the_jobs_have_ended(self):
+        said = soak("none", "1..2", "1..40").stdout
+        shares = {what: float(share)
+                  for share, what in re.findall(r"([\d.]+)% of the open jobs (.*)", said)}
+        causes = [share for what, share in shares.items() if what.startswith("lost a host: ")]
+        self.assertLessEqual(max(causes), shares["lost a host"])
+        self.assertLessEqual(shares["lost a host"], sum(causes))
+
     def test_it_names_the_rare_branches_that_neither_simulator_has_taken(self):
         marked = {name for file in (ROOT / "node").rglob("*.cc")
                   for name in re.findall(r'rare<"(.*?)">', file.read_text("utf-8"))}

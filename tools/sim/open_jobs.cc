@@ -81,7 +81,7 @@ int soak_open_jobs(const SeedsOptions& options, std::optional<double> minutes) {
     const OpenVerdict verdict = judge_open_job(scenario);
     ++runs;
     failed += verdict.violations.empty() ? 0 : 1;
-    if (!verdict.exemption.empty()) exemptions.add(verdict.exemption, seed);
+    exemptions.add(verdict, seed);
     for (const auto& [rule, sentence] : verdict.violations) {
       if (!failures.contains(rule)) {
         const Json& failure = failures[rule] = first_failure_of(rule, sentence, scenario);
@@ -93,11 +93,12 @@ int soak_open_jobs(const SeedsOptions& options, std::optional<double> minutes) {
       failures[rule]["seeds"] = failures[rule].value("seeds", 0) + 1;
     }
   }
-  const std::vector<std::string> unchecked = exemptions.too_frequent(runs);
+  const std::vector<std::string> unchecked = exemptions.too_frequent();
   if (options.json) {
     const Json result{{"jobs", runs},
                       {"failures", failures},
                       {"exemptions", exemptions.seeds()},
+                      {"losses", exemptions.losses()},
                       {"unreached", RareBranch::unreached()},
                       {"unchecked", unchecked}};
     std::puts(result.dump(2).c_str());

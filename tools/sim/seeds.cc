@@ -172,6 +172,8 @@ class Seeds {
     std::ranges::copy(larger.violations, std::back_inserter(verdict.violations));
     verdict.compared += larger.compared;
     verdict.exemptions.insert(larger.exemptions.begin(), larger.exemptions.end());
+    verdict.losses.insert(larger.losses.begin(), larger.losses.end());
+    verdict.has_result |= larger.has_result;
     judge_growth(outcome, plan, setup.cluster->config, first.reference, setup.reference, verdict);
     return verdict;
   }

@@ -57,7 +57,7 @@ int soak(const SeedsOptions& options, double minutes) {
     ++runs;
     faults += judged.faults.size();
     compared += judged.verdict.compared;
-    for (const std::string& why : judged.verdict.exemptions) exemptions.add(why, seed);
+    exemptions.add(judged.verdict, seed);
     std::vector<std::string>& violations = judged.verdict.violations;
     std::string replay = "starling-sim --soak 1 --seeds " + std::to_string(seed);
     if (!violations.empty()) {
@@ -72,13 +72,14 @@ int soak(const SeedsOptions& options, double minutes) {
     std::fflush(stdout);
     if (options.first_failure) break;
   }
-  const std::vector<std::string> unchecked = exemptions.too_frequent(runs);
+  const std::vector<std::string> unchecked = exemptions.too_frequent();
   if (options.json) {
     const Json result{{"configurations", runs},
                       {"faults", faults},
                       {"compared", compared},
                       {"failures", failures},
                       {"exemptions", exemptions.seeds()},
+                      {"losses", exemptions.losses()},
                       {"unreached", RareBranch::unreached()},
                       {"unchecked", unchecked}};
     std::puts(result.dump(2).c_str());

@@ -237,7 +237,7 @@ JudgedSeed SoakCase::run(const volatile std::sig_atomic_t* signal) const try {
   options.signal = signal;
   return judge_seed(options);
 } catch (const std::exception& error) {
-  return {{}, {{std::string("error: ") + error.what()}}};
+  return {{}, {{}, {std::string("error: ") + error.what()}}};
 }
 
 std::string SoakCase::command() const {

@@ -37,7 +37,7 @@ void Tally::add(std::uint64_t seed, const FaultPlan& plan, const SimOutcome& out
   ++seeds_;
   failed_ += !verdict.violations.empty();
   compared_ += verdict.compared;
-  for (const std::string& why : verdict.exemptions) exemptions_.add(why, seed);
+  exemptions_.add(verdict, seed);
   may_lose_ += plan.may_lose_nodes(grace_s);
   misconfigured_ += plan.misconfigured.has_value();
   bool disturbed = false;

@@ -47,6 +47,7 @@ class OpenJudge {
     check_founders();
     verdict_.exemption = why_no_progress_is_due();
     if (verdict_.exemption.empty() && heals() && passes_calm_phase() && spreads_notes()) finish();
+    if (!verdict_.exemption.empty()) verdict_.exemptions.insert(verdict_.exemption);
     check_founders();
     verdict_.logs = hosts_.logs();
     return std::move(verdict_);
@@ -86,7 +87,9 @@ class OpenJudge {
     // The last progress is exact, so it lacks the steps of a partition that has been dropped.
     const bool has_dropped_steps =
         process.asked == embedding::Kind::finish && process.program->entries.size() > 1;
-    if (progress < process.progress && !changes_job && !has_dropped_steps)
+    if (progress < process.progress && (changes_job || has_dropped_steps))
+      verdict_.exemptions.emplace("falls: a process has dropped its model for another one");
+    else if (progress < process.progress)
       violate("falls", "the progress of " + process.name() + " has fallen from " +
                            std::to_string(process.progress) + " to " + std::to_string(progress));
     if (!has_met_foreign_disk()) check_once(process, x, progress);
@@ -98,17 +101,25 @@ class OpenJudge {
   void check_newcomer(const HostProcess& process, const Values& x) {
     constexpr double kLeastShare = 0.6;
     std::optional<double> least;
+    double before_move = INFINITY;
     for (const HostProcess& other : hosts_.processes)
       if (!other.program->entries.empty() && &other != &process &&
           other.program->entries.back().job == process.program->entries.back().job &&
-          other.lives() && (!other.x.empty() || other.program->entries.back().founds))
-        least = std::min(least.value_or(INFINITY),
-                         work_at_entry_[{&process, &other, other.program->entries.size()}]);
+          other.lives() && (!other.x.empty() || other.program->entries.back().founds)) {
+        const std::size_t entry = other.program->entries.size();
+        before_move =
+            std::min(before_move, std::max(work_at_entry_[{&process, &other, entry}],
+                                           work_at_entry_[{&process, &other, entry - 1}]));
+        least = std::min(least.value_or(INFINITY), work_at_entry_[{&process, &other, entry}]);
+      }
     if (least && scenario_.has_slices) *least -= ModelRecord::kSlices;  // a node is a pass behind
     if (least >= kTrainedWork && x[ModelRecord::kWork] < kLeastShare * *least)
       violate("untrained", process.name() + " has joined with the work " +
                                with_digits(x[ModelRecord::kWork], 3) +
                                ", but each member has at least " + with_digits(*least, 3));
+    else if (least && before_move >= kTrainedWork + ModelRecord::kSlices &&
+             x[ModelRecord::kWork] < kLeastShare * (before_move - ModelRecord::kSlices))
+      verdict_.exemptions.emplace("untrained: a member has dropped its work during a join");
   }
 
   // In pairwise gossip, each frame of a transfer sees the model at another moment.
@@ -331,13 +342,21 @@ class OpenJudge {
     for (const HostProcess* process : members_) {
       if (process->program->end == "stopped" && !process->result().empty())
         successful.push_back(process);
-      else if (!process->is_told_to_end && !may_split && !may_fail_at_end(*process))
+      else if (const char* const cause =
+                   process->is_told_to_end ? "" : cause_of_failure(*process, may_split);
+               !cause)
         violate("finish", process->name() + " has ended: " + process->program->end);
+      else if (*cause)
+        verdict_.losses.emplace(cause);
     }
+    verdict_.has_result = !successful.empty();
     for (const HostProcess* process : successful) {
       for (const HostProcess* other : successful)
-        if (process->result() != other->result() &&
-            !(may_split && has_warned_of_split(*process) && has_warned_of_split(*other)))
+        if (process->result() == other->result())
+          continue;
+        else if (may_split && has_warned_of_split(*process) && has_warned_of_split(*other))
+          verdict_.exemptions.emplace("split end: two models, both with a warning");
+        else
           violate(may_split ? "split end" : "one model",
                   process->name() + " and " + other->name() + " succeed with different models");
       if (!is_hit) check_calm_steps(*process);
@@ -348,26 +367,40 @@ class OpenJudge {
     return process.program->log.find("may have gone on with another model") != std::string::npos;
   }
 
-  // A lone host cannot tell a power cut from a partition, and cannot call a host behind NAT.
-  bool may_fail_at_end(const HostProcess& process) const {
+  // A lone host cannot tell a power cut from a partition, and cannot call a host behind NAT. Its
+  // message must name the kind of loss that the faults explain. Null: nothing does.
+  const char* cause_of_failure(const HostProcess& process, bool may_split) const {
     const std::string& end = process.program->end;
-    if (process.hangs) return end.starts_with("this program has made no call");
+    if (process.hangs && end.starts_with("this program has made no call"))
+      return "its program hangs";
+    if (may_split && end == "stopped")
+      return "the others have ended while it was frozen or cut off";
+    if (!end.starts_with("this host is alone")) return nullptr;
+    if (may_split) return "alone after a freeze or a partition in finish";
+    const auto stays = [&](const HostProcess* one) {
+      return one != &process && !one->is_told_to_end && !one->hangs;
+    };
     const auto could_be_company = [&](const HostProcess* one) {
-      return one != &process && !one->is_told_to_end && !one->hangs &&
-             !(one->start.is_behind_nat && process.start.is_behind_nat);
+      return stays(one) && !(one->start.is_behind_nat && process.start.is_behind_nat);
     };
-    // A host that is among the members again leaves no doubt.
-    const auto leaves_doubt = [&](const HostEvent& event) {
-      const bool is_back = std::ranges::count(members_, event.hosts[0], &HostProcess::host) > 0;
-      if (event.is_behind_nat) return event.hosts[0] != process.host();
-      return (event.phase == Phase::finish || members_.size() == 1 || !is_back ||
-              hides_death(event)) &&
-             (event.kind == Kind::power_off || event.kind == Kind::partition ||
-              event.kind == Kind::freeze);
-    };
-    return end.starts_with("this host is alone") &&
-           std::ranges::none_of(members_, could_be_company) &&
-           std::ranges::any_of(scenario_.events, leaves_doubt);
+    if (process.hangs || std::ranges::any_of(members_, could_be_company)) return nullptr;
+    if (std::ranges::any_of(members_, stays)) return "alone, since all who are left are behind NAT";
+    const bool names_silence = end.find("(silent)") != end.npos;
+    const bool names_absence = end.find("(absent)") != end.npos;
+    for (const HostEvent& event : scenario_.events) {
+      if (event.is_behind_nat && event.hosts[0] != process.host() && names_absence)
+        return "alone, and cannot call a lost host behind NAT";
+      if (event.kind != Kind::power_off && event.kind != Kind::partition &&
+          event.kind != Kind::freeze)
+        continue;
+      if (event.phase == Phase::finish) return "alone after a power cut in finish";
+      if (members_.size() == 1) return "alone since a silence before finish";
+      // A host that is among the members again leaves no doubt.
+      if (names_silence && (std::ranges::count(members_, event.hosts[0], &HostProcess::host) == 0 ||
+                            hides_death(event)))
+        return "alone in finish, and a host has fallen silent before";
+    }
+    return nullptr;
   }
 
   // The witness that misses the end of a connection later finds only silence, if a new process has

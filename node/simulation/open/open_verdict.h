@@ -3,11 +3,12 @@
 #include <map>
 #include <string>
 
+#include "node/simulation/excuses.h"
 #include "node/simulation/open/scenario.h"
 
 namespace starling::simulation {
 
-struct OpenVerdict {
+struct OpenVerdict : Excuses {
   std::map<std::string, std::string> violations;  // by rule: the first sentence
   std::string exemption;                          // why progress was not checked; empty: it was
   std::string logs;                               // of all processes
