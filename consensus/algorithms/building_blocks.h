@@ -37,7 +37,7 @@ template <class Real>
 void fade_copy_of_tracker(Context<Real>& self) {
   constexpr double kFading = 1.0 / 16;  // of the share of a difference that the codec passes on
   const Codec& codec = self.parameters().codec;
-  if (sizeof(Real) == sizeof(double) || !codec || self.parameters().sampling.batch > 0) return;
+  if (sizeof(Real) == sizeof(double) || !codec) return;
   const auto kept = static_cast<Real>(1 - kFading * codec.entry->delta(codec));
   self.state("copy.1") *= kept;
   self.state("copy.1.apart") *= kept;

@@ -61,7 +61,7 @@ Task<Vector<Real>> mean_over_nodes(Context<Real>& self, const Vector<Real>& v) {
 template <class Real>
 Correction<Real>::Correction(Context<Real>& self, Vector<Real>* values)
     : self_(self), values_(values) {
-  if (sizeof(Real) == sizeof(float) && self.parameters().sampling.batch == 0)
+  if (sizeof(Real) == sizeof(float) && (self.parameters().codec || !self.parameters().has_noise()))
     anchor_ = &self.state("anchor");
 }
 

@@ -19,7 +19,8 @@
 //      removes the errors of the early steps, and those of a checkpoint without these states.
 //
 // The two means take further mixes, which count as those of the monitor. So the anchors become
-// rarer as the run goes on. With mini-batches, the noise hides all this, and there are none.
+// rarer as the run goes on. The noise of mini-batches makes the errors cancel, so then there are
+// none. But a codec keeps each error in its copies, and repeats it in every later step.
 
 #include "consensus/program/context.h"
 
@@ -43,7 +44,7 @@ void accumulate(Context<Real>& self, Vector<Real>& sum,
 
 // Keeps the mean of a correction at 0. In float64, it computes just the plain formulas.
 //
-// Keeps     in float32 with gradients of all rows: "anchor" and "lost" of d, and "anchor.clock".
+// Keeps     in float32, if it takes anchors: "anchor" and "lost" of d, and "anchor.clock".
 //           Zeros are a valid start.
 // Requires  a static graph; all nodes call end_step() once in each step, after its other mixes.
 template <class Real>

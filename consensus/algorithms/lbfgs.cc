@@ -72,6 +72,7 @@ extern const AlgorithmEntry lbfgs_entry = {
     .step_size = [](const RunParameters&) { return 1.0; },
     .needs = GraphNeed::doubly_stochastic,
     .sums = AlgorithmEntry::Sums::gradients,
+    .ends_by_itself = true,
     .mini_batches = false,
     .nonsmooth = true,
     .step_schedules = false,

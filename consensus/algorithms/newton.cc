@@ -46,6 +46,7 @@ extern const AlgorithmEntry newton_entry = {
     .step_size = [](const RunParameters&) { return 1.0; },
     .needs = GraphNeed::doubly_stochastic,
     .sums = AlgorithmEntry::Sums::hessians,
+    .ends_by_itself = true,
     .mini_batches = false,
     .nonsmooth = true,
     .step_schedules = false,

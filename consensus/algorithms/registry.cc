@@ -14,6 +14,7 @@ namespace starling::algorithms {
   LIST(dgd_cta)                   \
   LIST(exact_diffusion)           \
   LIST(extra)                     \
+  LIST(gossip_lbfgs)              \
   LIST(gradient_push)             \
   LIST(gradient_tracking)         \
   LIST(gt_hsgd)                   \

@@ -35,6 +35,8 @@ struct AlgorithmEntry {
   double (*step_size)(const RunParameters&);  // for step_size = "auto"
   GraphNeed needs = GraphNeed::symmetric_static;
   Sums sums = Sums::nothing;
+  // It finds its own steps, needs no constants, and tells by a Fit when it is at the optimum.
+  bool ends_by_itself = false;
   bool exact = true;         // converges to the global optimum with a constant step size
   bool mini_batches = true;  // does not amplify the noise of mini-batches
   double Constants::*convexity = nullptr;  // must be above 0; null: the algorithm does not use it

@@ -28,6 +28,7 @@ class CurvaturePairs {
   static std::size_t capacity(const ProblemSize& size, bool linear);
 
   void set_scales(ColumnScales scales) { scales_ = std::move(scales); }
+  const ColumnScales& scales() const { return scales_; }
   bool empty() const { return pairs_.front().values() == 0; }
   void clear();
   void restart_in(const Column& units);  // the usual size of each variable

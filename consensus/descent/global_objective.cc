@@ -2,22 +2,9 @@
 
 #include <limits>
 
-#include "consensus/objectives/rows.h"
-
 namespace starling::descent {
 
 namespace {
-
-// The mean of each column, or of its squares.
-Column column_means(const starling_data& data, bool squares) {
-  const DataRows rows(&data, "lbfgs");
-  Column sums = Column::Zero(static_cast<Index>(rows.columns()));
-  for (std::uint64_t row = 0; row < rows.count(); ++row)
-    rows.for_each(row, [&](std::uint64_t j, double a) {
-      sums[static_cast<Index>(j)] += squares ? a * a : a;
-    });
-  return sums / static_cast<double>(rows.count());
-}
 
 double unit_of(double diagonal) {
   return std::ldexp(1.0, -std::max(std::ilogb(diagonal), -900) / 2);
@@ -174,31 +161,18 @@ bool GlobalObjective<Real>::update_units(const Column& hessian) {
   return most <= kWidestRange * least;
 }
 
-// With an intercept, the columns already have a mean square of 1, penalty included.
 template <class Real>
 Task<ColumnScales> GlobalObjective<Real>::column_scales() {
   auto& problem = problem_;
-  const starling_data data = self_.data();
-  const bool intercept = data.penalty != nullptr;
-  ColumnScales scales;
-  scales.diagonal = Column::Ones(problem.dimension);
-  if (!problem.linear || (intercept && (!data.column || data.shift))) co_return scales;
   Summand sum;
-  sum.values = column_means(data, !intercept);
-  if (!intercept)
-    sum.values = (sum.values.array() + problem.l2).sqrt();  // a root needs half the bits
-  sum.values *= share_;
-  const std::vector<Summand*> parts(1, &sum);
-  const SumOutcome outcome = co_await exact_sum(self_, parts);
-  if (!outcome.finite) co_return scales;
-  const Index columns = sum.values.size() - intercept;
-  for (Index k = 0; k < columns * problem.outputs; ++k)
-    if (const double mean = sum.values[k / problem.outputs]; mean != 0)
-      scales.diagonal[k] = intercept ? std::max(1 - mean * mean, 0.5) : mean * mean;
-  if (intercept)
-    scales.means = sum.values.head(columns);
-  else
-    units_ = scales.diagonal.unaryExpr(&unit_of);
+  sum.values = share_ * ColumnScales::figures_of(problem, self_.data());
+  if (sum.values.size() > 0) {
+    const std::vector<Summand*> parts(1, &sum);
+    const SumOutcome outcome = co_await exact_sum(self_, parts);
+    if (!outcome.finite) sum.values.resize(0);
+  }
+  ColumnScales scales = ColumnScales::of(problem, sum.values);
+  if (sum.values.size() > 0 && !problem.intercept) units_ = scales.diagonal.unaryExpr(&unit_of);
   co_return scales;
 }
 

@@ -3,9 +3,22 @@
 #include <algorithm>
 #include <limits>
 
+#include "consensus/objectives/rows.h"
+
 namespace starling::descent {
 
 namespace {
+
+// The mean of each column, or of its squares.
+Column column_means(const starling_data& data, bool squares) {
+  const DataRows rows(&data, "lbfgs");
+  Column sums = Column::Zero(static_cast<Index>(rows.columns()));
+  for (std::uint64_t row = 0; row < rows.count(); ++row)
+    rows.for_each(row, [&](std::uint64_t j, double a) {
+      sums[static_cast<Index>(j)] += squares ? a * a : a;
+    });
+  return sums / static_cast<double>(rows.count());
+}
 
 void round_to(Precision precision, Column& x) {
   if (precision == Precision::float32)
@@ -34,6 +47,24 @@ void Iterate::keep_in(Fit& fit) {
   fit.keep("size", size);
   fit.keep("hessian", hessian);
   fit.keep("basis_gradient", basis_gradient);
+}
+
+// With an intercept, the columns already have a mean square of 1, penalty included.
+Column ColumnScales::figures_of(const Problem& problem, const starling_data& data) {
+  if (!problem.linear || (problem.intercept && (!data.column || data.shift))) return {};
+  if (problem.intercept) return column_means(data, false);
+  return (column_means(data, true).array() + problem.l2).sqrt();  // a root needs half the bits
+}
+
+ColumnScales ColumnScales::of(const Problem& problem, const Column& figures) {
+  ColumnScales scales{Column::Ones(problem.dimension), {}};
+  if (figures.size() == 0) return scales;
+  const Index columns = figures.size() - problem.intercept;
+  for (Index k = 0; k < columns * problem.outputs; ++k)
+    if (const double mean = figures[k / problem.outputs]; mean != 0)
+      scales.diagonal[k] = problem.intercept ? std::max(1 - mean * mean, 0.5) : mean * mean;
+  if (problem.intercept) scales.means = figures.head(columns);
+  return scales;
 }
 
 void ColumnScales::solve(double factor, Column& v) const {

@@ -37,10 +37,17 @@ struct Direction {
   bool ill_conditioned = false;  // the decrement may be far too small
 };
 
+struct Problem;
+
 // A guess of the Hessian from the columns of a linear model, as if they did not correlate.
 struct ColumnScales {
   Column diagonal;  // of the centered columns, for each parameter
   Column means;     // of the columns before the intercept; empty: 0
+
+  // What the rows of one node contribute; empty if the guess is the identity.
+  static Column figures_of(const Problem& problem, const starling_data& data);
+  static ColumnScales of(const Problem& problem,
+                         const Column& figures);  // their mean over the nodes
 
   void solve(double factor, Column& v) const;    // v <- factor guess^-1 v
   double inverse_square(const Column& v) const;  // v . guess^-1 v

@@ -10,6 +10,7 @@ namespace {
 
 // Toward an optimum at infinity, each step of Newton's method divides the decrement by e.
 constexpr double kLinearSteps = 6;
+constexpr double kFarDecrement = 1e-4;  // relative to F; that of L-BFGS is often far too small
 constexpr const char* kSeparated =
     "no finite optimum: some columns separate the classes, so their coefficients would grow "
     "without limit; set shared.objective.l2 > 0";
@@ -65,6 +66,7 @@ void StoppingRule::observe(const Iterate& here, const Direction& next) {
   rate_ = last_decrement_ > 0 ? next.decrement / last_decrement_ : 1;
   linear_ = newton_ && rate_ > 0.2 && rate_ < 0.6 ? linear_ + 1 : 0;
   last_decrement_ = next.decrement;
+  fit_.is_far = !next.scaled || next.decrement > kFarDecrement * (here.size + penalty);
 }
 
 // A general function may have its optimum at x = 0 with F = 0, where nothing is small in relation.
@@ -102,10 +104,14 @@ bool StoppingRule::doubts(const Iterate& here) {
       problem_.by_precision(1e-4, 1e-2) * std::max(size(here), 1e-2 * (first_value_ - fit_.value));
   const double promise = inner(problem_.subgradient(here.x, here.gradient).cwiseAbs(), largest_x_);
   if (promise <= much || doubted_value_ - fit_.value <= much) return false;
+  doubt();
+  return true;
+}
+
+void StoppingRule::doubt() {
   doubted_value_ = fit_.value;
   units_ = (largest_x_.array() > 1e-100).select(largest_x_, 1);
-  close_ = idle_ = 0;
-  return true;
+  restart();
 }
 
 bool StoppingRule::may_separate() const {

@@ -36,6 +36,9 @@ class StoppingRule {
   // a small relative change of x still promises much. It starts again in the units that this
   // returns once; empty: there is no such doubt.
   Column take_units() { return std::exchange(units_, {}); }
+  bool has_units() const { return units_.size() > 0; }
+  void doubt();                           // as if it had such a doubt
+  void restart() { close_ = idle_ = 0; }  // after a return to an earlier point
 
   // Whether rounding can explain that this direction leads to no better point.
   bool near_optimum(const Iterate& here, const Direction& direction) const;

@@ -64,7 +64,7 @@ std::vector<AlgorithmChoice> candidates(const Settings& settings, GraphNature na
     }
   std::erase_if(list, [&](const AlgorithmChoice& choice) {
     const AlgorithmEntry& entry = *find_algorithm(choice.kind);
-    if (entry.uses_sums())
+    if (entry.ends_by_itself)
       return entry.name != "lbfgs" || !find_objective(settings.objective.kind)->smooth;
     return entry.needs_inputs != vectors || (own_steps && !entry.local_steps);
   });
@@ -73,7 +73,7 @@ std::vector<AlgorithmChoice> candidates(const Settings& settings, GraphNature na
 
 // These keys tune or disturb gossip. Exact sums would run, but make them pointless.
 bool asks_for_gossip(const Settings& s, const Mixing& mixing) {
-  if (s.objective.kind == "smooth_function") return false;  // without L, gossip has no step size
+  if (s.objective.kind == "smooth_function") return false;  // its weights only describe a graph
   if (s.mixing.steps > 0 || s.mixing.lambda_2 || s.mixing.lambda_n) return true;
   if (s.synchrony.mode != "bsp" || s.attack.kind != "none") return true;
   if (mixing.schedule) return !mixing.schedule->period();
@@ -106,18 +106,35 @@ const AlgorithmChoice* first_able(const std::vector<AlgorithmChoice>& list,
   return nullptr;
 }
 
+std::optional<AlgorithmChoice> tracked_lbfgs(const Settings& settings, const Mixing& mixing) {
+  const ObjectiveSettings& objective = settings.objective;
+  const bool is_smooth = find_objective(objective.kind)->smooth || strongly_convex(objective);
+  // It does not measure the gradient bound, and an attack could take over its decisions.
+  if (!is_smooth || settings.stop.check_every > 0 || settings.attack.kind != "none" ||
+      unmet(demands_of(settings, nature_of(mixing)), *find_algorithm("gossip_lbfgs")))
+    return std::nullopt;
+  return AlgorithmChoice{"gossip_lbfgs", "full gradients, by gossip"};
+}
+
 }  // namespace
 
 AlgorithmChoice automatic_algorithm(const Settings& settings, const Mixing& mixing) {
-  AlgorithmChoice gossip = automatic_gossip_algorithm(settings, mixing);
+  AlgorithmChoice gossip = algorithm_with_step_size(settings, mixing);
+  const auto tracked = tracked_lbfgs(settings, mixing);
+  if (settings.algorithm.kind == "gossip") return tracked.value_or(gossip);
   const bool gossip_runs =
       !unmet(demands_of(settings, nature_of(mixing)), *find_algorithm(gossip.kind));
-  if ((gossip_runs && asks_for_gossip(settings, mixing)) || !sums_can_run(settings, mixing))
-    return gossip;
-  return {"lbfgs", "full gradients"};
+  if (!(gossip_runs && asks_for_gossip(settings, mixing)) && sums_can_run(settings, mixing))
+    return {"lbfgs", "full gradients"};
+  const ObjectiveEntry& objective = *find_objective(settings.objective.kind);
+  const bool lacks_step_size =
+      objective.counts || objective.survival || objective.name == "smooth_function";
+  const bool gives_way =
+      !gossip_runs || lacks_step_size || gossip.kind == "mudag" || gossip.kind == "acc_gt";
+  return tracked && gives_way ? *tracked : gossip;
 }
 
-AlgorithmChoice automatic_gossip_algorithm(const Settings& settings, const Mixing& mixing) {
+AlgorithmChoice algorithm_with_step_size(const Settings& settings, const Mixing& mixing) {
   const GraphNature nature = nature_of(mixing);
   auto list = candidates(settings, nature);
   std::erase_if(list, [](const AlgorithmChoice& c) { return find_algorithm(c.kind)->uses_sums(); });

@@ -14,6 +14,7 @@ namespace starling::execution {
 //   average, push_sum    for given vectors
 //   lbfgs                a smooth objective, full gradients, and no key about gossip steps;
 //                        plan_sums() replaces it by newton if the size of the data favors that
+//   gossip_lbfgs         replaces mudag and acc_gt, and all that would lack a step size
 //   mudag                strongly convex, full gradients, a static symmetric graph
 //   opapc                the same if vectors travel compressed
 //   acc_gt               the same on other graphs
@@ -26,9 +27,11 @@ namespace starling::execution {
 //
 // The first one of this list that meets all demands is chosen, else the first such one of the
 // registry. If there is none, require_runnable() names the settings that exclude each other.
+//
+// For kind = "gossip": gossip_lbfgs wherever it can run, and never exact sums.
 AlgorithmChoice automatic_algorithm(const Settings& settings, const Mixing& mixing);
-// The same without newton and lbfgs.
-AlgorithmChoice automatic_gossip_algorithm(const Settings& settings, const Mixing& mixing);
+// The same without the algorithms that end by themselves.
+AlgorithmChoice algorithm_with_step_size(const Settings& settings, const Mixing& mixing);
 
 // One line with settings that no algorithm supports together, each of which is part of the
 // conflict. Nothing if some algorithm meets all demands.

@@ -36,6 +36,7 @@ std::string remedies(const Settings& settings) {
 // With parcels, all trackers follow the rule for undirected graphs, which is what parcels need.
 std::optional<double> step_size(const Settings& settings, const AlgorithmEntry& algorithm,
                                 const RunParameters& parameters, bool checks) {
+  if (algorithm.ends_by_itself) return algorithm.step_size(parameters);
   if (algorithm.convexity && !(parameters.constants.*algorithm.convexity > 0))
     throw SettingsError(
         "shared.algorithm.kind = " + in_quotes(algorithm.name) +

@@ -87,7 +87,7 @@ Demands synchrony_demands(const Settings& settings) {
         "does not track the mean gradient; use \"push_diging\" or shared.stop.steps");
   if (!synchrony.late_gradients()) return demands;
   add(
-      mode, [](const AlgorithmEntry& a) { return !a.uses_sums(); },
+      mode, [](const AlgorithmEntry& a) { return !a.ends_by_itself; },
       "needs the gradients of all nodes at one point; use \"bsp\"");
   if (!synchrony.parcels())
     add(

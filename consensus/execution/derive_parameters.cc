@@ -199,6 +199,21 @@ void plan_steps(const Settings& settings, RunParameters& parameters, int steps, 
   parameters.step_size = step_size_with(steps, false).value();
 }
 
+FitSettings fit_settings(const Settings& settings) {
+  const ObjectiveSettings& keys = settings.objective;
+  const ObjectiveEntry* objective = find_objective(keys.kind);
+  const bool linear = objective && objective->loss_curvature > 0;
+  return {.linear = linear,
+          .classifies = linear && objective->classifies,
+          .l2 = keys.l2,
+          .stop = settings.stop,
+          .counts = linear && objective->counts,
+          .survival = linear && objective->survival,
+          .sandwich = keys.sandwich(),
+          .validates = keys.validate,
+          .quasi = keys.errors == "quasi"};
+}
+
 }  // namespace
 
 Spectrum forced(const Settings& settings, Spectrum found) {
@@ -259,10 +274,12 @@ Mixing make_mixing(const Settings& settings, const Graph& graph,
   const bool averages_nodes = settings.mixing.robust() || settings.synchrony.parcels() ||
                               settings.synchrony.pairwise() || settings.synchrony.balances_rows() ||
                               knows_no_samples(settings.topology.weights);
-  if (!schedule && !averages_nodes) return make_matrix(settings, graph, samples);
-  if (!schedule) {  // nothing tells how many samples are behind a vector
-    Mixing mixing = make_matrix(settings, graph, {});
-    mixing.objective_scale = objective_scale(settings, samples);
+  Mixing mixing;
+  if (!samples.empty()) mixing.most_samples = std::ranges::max(samples);
+  // Then nothing tells how many samples are behind a vector.
+  if (schedule || averages_nodes) mixing.objective_scale = objective_scale(settings, samples);
+  if (!schedule) {
+    mixing.matrix = make_matrix(settings, graph, averages_nodes ? samples.first(0) : samples);
     return mixing;
   }
   if (const ScheduleRate rate = schedule_rate(*schedule);
@@ -271,14 +288,12 @@ Mixing make_mixing(const Settings& settings, const Graph& graph,
         "shared.topology: the nodes do not agree under this schedule: its rate is " +
         shortest(rate.per_round) + " per round, and must be below 1 by more than rounding");
   const auto n = static_cast<double>(graph.nodes());
-  Mixing mixing;
   mixing.matrix.graph = graph;
   mixing.matrix.stationary.assign(graph.nodes(), 1 / n);
   mixing.schedule = std::move(schedule);
   mixing.matrix.note.rule = "schedule";
   mixing.matrix.note.why = "the schedule defines W: ";
   mixing.matrix.note.why += to_string(nature_of(mixing));
-  mixing.objective_scale = objective_scale(settings, samples);
   return mixing;
 }
 
@@ -351,13 +366,15 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
   parameters.algorithm = {settings.algorithm.kind, settings.algorithm.why};
   parameters.diameter = diameter_bounds(parameters.matrix.graph, kDiameterWork).upper;
   static_cast<LocalWork&>(parameters) = local_work(settings, parameters.matrix.graph.nodes());
+  if (algorithm.ends_by_itself) parameters.fit = fit_settings(settings);
   if (algorithm.uses_sums()) {
     plan_sums(settings, parameters);
     parameters.step_size = algorithm.step_size(parameters);
     return parameters;
   }
   parameters.codec = make_codec(settings.compression, settings.seed);
-  if (settings.stop.gradient_norm > 0 && !std::isfinite(parameters.constants.smoothness))
+  if (settings.stop.gradient_norm > 0 && !algorithm.ends_by_itself &&
+      !std::isfinite(parameters.constants.smoothness))
     throw SettingsError(
         "shared.stop.gradient_norm: its bound needs a finite smoothness, and the objective states "
         "none; use shared.stop.steps or seconds");

@@ -3,6 +3,8 @@
 #include "consensus/execution/automatic_step.h"
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/monitoring/diagnosis.h"
+#include "consensus/objectives/objective.h"
+#include "topology/text.h"
 
 namespace starling::execution {
 
@@ -43,16 +45,8 @@ Task<bool> Divergence<Real>::begin(bool is_resumed) {
 
 template <class Real>
 int Divergence<Real>::reach() const {
-  const RunParameters& run = parameters();
-  if (found_.estimate || !run.schedule)
-    return std::max(static_cast<int>(found_.estimate ? found_.estimate->diameter : run.diameter),
-                    1);
-  const std::uint64_t most = 1000 + 100 * std::uint64_t{run.matrix.graph.nodes()};
-  const auto rounds = topology::reach(*run.schedule, context_.round(), most);
-  if (!rounds)
-    throw SettingsError("shared.topology: information does not reach every node within " +
-                        std::to_string(most) + " rounds of this schedule");
-  return std::max(static_cast<int>(*rounds), 1);
+  if (!found_.estimate) return rounds_across(parameters(), context_.round());
+  return std::max(static_cast<int>(found_.estimate->diameter), 1);
 }
 
 template <class Real>
@@ -99,10 +93,11 @@ void Divergence<Real>::observe_objective(const Piggyback& before_entry) {
 
 // A program may give its model any value, and so may a Byzantine node. The tracked mean of the
 // drift shows the growth also to a node that happens to lie between the others. But on one-way
-// links, that mean may grow by itself.
+// links, that mean may grow by itself. An algorithm that doubles its steps has a watch of its own.
 template <class Real>
 bool Divergence<Real>::flies_apart(const Piggyback& piggyback) {
-  if (settings_.objective.kind == "program" || (!promises_ && !settings_.synchrony.parcels()))
+  if (algorithm_->ends_by_itself || settings_.objective.kind == "program" ||
+      (!promises_ && !settings_.synchrony.parcels()))
     return false;
   const Vector<Real>& x = context_.state("x");
   const double tracked = parameters().schedule ? 0 : std::abs(piggyback.drift);
@@ -117,6 +112,7 @@ template <class Real>
 void Divergence<Real>::enter(Piggyback& piggyback, int mixes) {
   if (monitors()) monitor_.begin_round(piggyback, mixes);
   entered_streams_ = context_.streams();
+  has_entered_value_ = context_.has_value();
   is_apart_ = flies_apart(piggyback);
   if (!is_apart_ && !growth_.explodes()) piggyback.requests |= Piggyback::kTogether;
   if (!growth_.has_grown()) piggyback.requests |= Piggyback::kModest;
@@ -127,6 +123,7 @@ void Divergence<Real>::read(const Piggyback& piggyback) {
   // Without any mix in this round there is nothing to compare.
   if (monitors() && context_.streams() > entered_streams_) monitor_.end_round(piggyback);
   found_.contraction_measured = monitor_.measured();
+  if (has_entered_value_) descent_.observe(context_.step(), piggyback.objective);
   has_grown_ = !(piggyback.requests & Piggyback::kModest);
 }
 
@@ -191,8 +188,28 @@ template <class Real>
 std::string Divergence<Real>::doubt() const {
   if (!step_doubt_.empty()) return step_doubt_;
   if (growth_.deserves_warning()) return doubt_about_growth(*in_force_);
+  if (algorithm_->ends_by_itself) return "";
   return note_on_short_steps(*in_force_, *algorithm_, context_.constants(), parameters(),
                              context_.start_step_size());
+}
+
+// The values of mini-batches are too noisy, and a network has no optimum to claim.
+template <class Real>
+std::string Divergence<Real>::doubt_about_distance() const {
+  const std::string far = "the run has ended far from the optimum: ";
+  if (algorithm_->ends_by_itself)
+    return context_.fit().is_far
+               ? far + "its budget was too small; set shared.stop.steps = \"auto\""
+               : "";
+  const ObjectiveSettings& objective = settings_.objective;
+  const ObjectiveEntry* const entry = find_objective(objective.kind);
+  const auto change = descent_.late_change();
+  if (!change || !algorithm_->exact || algorithm_->needs_inputs ||
+      parameters().sampling.batch > 0 || settings_.attack.kind != "none" ||
+      !(objective.is_function() || (entry && entry->smooth)))
+    return "";
+  return far + "the objective has still changed by " + with_digits(100 * *change, 2) +
+         " % in its last steps; raise shared.stop.steps, or try shared.algorithm.kind = \"gossip\"";
 }
 
 template class Divergence<float>;

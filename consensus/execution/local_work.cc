@@ -111,29 +111,29 @@ void add_nonsmooth(const Settings& settings, Demands& demands) {
          "needs the gradient of the whole objective");
   // The summary of a built-in objective would contradict such a check.
   if (settings.stop.monitors() && !o.is_function())
-    demand(&AlgorithmEntry::uses_sums, demands,
+    demand(&AlgorithmEntry::ends_by_itself, demands,
            key + " with shared.stop." +
                (settings.stop.gradient_norm > 0 ? "gradient_norm" : "check_every"),
            "needs shared.stop.steps or seconds, because its results only show the smooth part");
   const ObjectiveEntry* objective = find_objective(o.kind);
   if (o.intercept && objective && objective->loss_curvature > 0)
-    demand(&AlgorithmEntry::uses_sums, demands, key + " without shared.objective.intercept = false",
-           "would change the intercept too");
+    demand(&AlgorithmEntry::ends_by_itself, demands,
+           key + " without shared.objective.intercept = false", "would change the intercept too");
 }
 
 // A line search finds its own step size, and compares values over the same rows.
 void add_line_search(const Settings& settings, Demands& demands) {
   const auto add = [&](const std::string& key, const char* why) {
-    demands.push_back({key, std::not_fn(&AlgorithmEntry::uses_sums), [=](const AlgorithmEntry& a) {
-                         return key + ": " + in_quotes(a.name) + why;
-                       }});
+    demands.push_back(
+        {key, std::not_fn(&AlgorithmEntry::ends_by_itself),
+         [=](const AlgorithmEntry& a) { return key + ": " + in_quotes(a.name) + why; }});
   };
   if (settings.algorithm.batch > 0)
     add(setting("algorithm.batch", std::to_string(settings.algorithm.batch)),
         " needs the gradient of all rows; use 0");
   if (settings.algorithm.step_size > 0)
     add(setting("algorithm.step_size", shortest(settings.algorithm.step_size)),
-        " finds its steps by a line search; use \"auto\"");
+        " finds the length of its steps by itself; use \"auto\"");
 }
 
 }  // namespace

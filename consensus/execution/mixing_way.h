@@ -85,6 +85,10 @@ const WayEntry& way_of(const Settings& settings,
 inline bool uses_sums(const Settings& settings) {
   return way_of(settings).way == MixingWay::exact_sums;
 }
+inline bool ends_by_itself(const Settings& settings) {
+  const AlgorithmEntry* const algorithm = find_algorithm(settings.algorithm.kind);
+  return algorithm && algorithm->ends_by_itself;
+}
 
 // What a mix on a static graph does instead of multiplying by W; nothing if it does just that.
 std::optional<std::string> use_of_weights(const Settings& settings);

@@ -43,6 +43,7 @@ struct MixingReport {
   std::string route = {};                // of exact sums; empty: the run has none
   std::uint64_t sums = 0;
   bool masked = false;
+  std::uint64_t remedies = 0;  // of gossip_lbfgs against divergence, in the last view
 };
 
 }  // namespace starling::execution

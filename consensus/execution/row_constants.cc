@@ -55,7 +55,7 @@ void measure_rows(const Settings& settings, Objective& objective) {
   const ObjectiveEntry* const entry = find_objective(settings.objective.kind);
   const AlgorithmEntry* const algorithm = find_algorithm(settings.algorithm.kind);
   if (!entry || entry->loss_curvature == 0 || objective.rows() == 0 || settings.privacy.on() ||
-      !algorithm || algorithm->uses_sums())
+      !algorithm || algorithm->ends_by_itself)
     return;
   objective.measure_start();
   const std::uint64_t batch = settings.algorithm.batch;

@@ -60,6 +60,11 @@ Program Runner<Real>::run_main_loop() {
   for (; status_ == RunStatus::running; ++step_) {
     co_await Parked{*this};
     round_.progress.step = step_;
+    if (algorithm_->ends_by_itself) read_fit();
+    if (context_.fit().verdict != Fit::Verdict::running) {
+      co_await end_with_verdict();
+      break;
+    }
     if (relative()) {  // every step is an agreement round: the values spread before it begins
       keep_snapshot();
       begin_round();
@@ -86,7 +91,7 @@ Program Runner<Real>::run_main_loop() {
     }
     if (!relative() && step_ == round_end_) {
       keep_snapshot();
-      if (stop.monitors() && round_.check_is_due(step_)) {
+      if (stop.monitors() && !algorithm_->ends_by_itself && round_.check_is_due(step_)) {
         const bool is_exact = round_.needs_exact_check() || !settings_.synchrony.late_gradients() ||
                               context_.parameters().sampling.batch > 0;
         const MonitorReport report = co_await certify_gradient_bound(context_, is_exact);
@@ -106,6 +111,28 @@ template <class Real>
 Task<bool> Runner<Real>::begin_mixing() {
   co_await watch_.begin(resumed_.has_value());
   round_.progress.contraction_promised = watch_.found().contraction_promised;
+  co_return true;
+}
+
+template <class Real>
+void Runner<Real>::read_fit() {
+  const Fit& fit = context_.fit();
+  round_.progress.objective = fit.value;
+  round_.progress.findings = fit.findings;
+  round_.progress.gradient_bound = fit.gradient_norm;
+  round_.progress.consensus_error = std::sqrt(context_.drift());
+}
+
+// All nodes have the verdict, but they still tell each other. If a link broke during the last mix,
+// one node would otherwise leave with a model that its neighbors cannot confirm.
+template <class Real>
+Task<bool> Runner<Real>::end_with_verdict() {
+  auto& piggyback = round_.piggyback;
+  const bool has_converged = piggyback.vote = context_.fit().verdict == Fit::Verdict::converged;
+  if (!has_converged) piggyback.requests |= Piggyback::kDiverged;
+  auto spreading = context_.mix_scalars(watch_.reach(), piggyback);
+  co_await spreading;
+  end(has_converged ? RunStatus::converged : RunStatus::failed);
   co_return true;
 }
 
@@ -151,7 +178,9 @@ template <class Real>
 bool Runner<Real>::end_round() {
   watch_.read(round_.piggyback);
   round_.progress.contraction_measured = watch_.found().contraction_measured;
-  if (round_.conclude(own_steps())) {
+  const bool has_converged = round_.conclude(own_steps());
+  if (algorithm_->ends_by_itself) read_fit();
+  if (has_converged) {
     end(RunStatus::converged);
   } else if (round_.piggyback.requests & (Piggyback::kTogether | Piggyback::kDiverged) ||
              watch_.has_mismatch()) {
@@ -251,6 +280,13 @@ void Runner<Real>::end_on_request() {
 }
 
 template <class Real>
+void Runner<Real>::end_with_budget() {
+  end(settings_.stop.has_target() ? RunStatus::budget : RunStatus::stopped);
+  std::string& note = context_.fit().note;
+  if (status_ == RunStatus::stopped && note.empty()) note = watch_.doubt_about_distance();
+}
+
+template <class Real>
 void Runner<Real>::end(RunStatus status) {
   if (watch_.has_grown() && (status == RunStatus::stopped || status == RunStatus::budget)) {
     context_.fit().note = watch_.why_it_fails(true);
@@ -277,6 +313,7 @@ MixingReport Runner<Real>::mixing() const {
   report.neighbors = context_.tallies();
   report.route = plan.sum ? plan.sum->name() : "";
   report.sums = context_.fit().sums;
+  report.remedies = context_.fit().remedies;
   report.masked = context_.masks() != nullptr;
   return report;
 }

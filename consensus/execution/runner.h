@@ -82,6 +82,7 @@ class Runner {
   Program run_on_sums();
   Task<bool> begin_mixing();
   Task<bool> evaluate_result();
+  Task<bool> end_with_verdict();
   void read_fit();
   void start_program();
   void restart_program();
@@ -93,9 +94,7 @@ class Runner {
   void keep_snapshot();
   void carry(ScalarArchive& archive);
   void end_on_request();
-  void end_with_budget() {
-    end(settings_.stop.has_target() ? RunStatus::budget : RunStatus::stopped);
-  }
+  void end_with_budget();
   void end(RunStatus status);
   bool relative() const { return settings_.stop.relative_error > 0; }
   // relative() needs common steps. Only lockstep has both.

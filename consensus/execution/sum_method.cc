@@ -150,19 +150,9 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
         "need; use an undirected graph or \"base_graph\"");
   const ProblemSize& size = parameters.constants.size;
   const ObjectiveSettings& keys = settings.objective;
-  const ObjectiveEntry* objective = find_objective(keys.kind);
-  const bool linear = objective && objective->loss_curvature > 0;
+  const bool linear = parameters.fit.linear;
   if (settings.algorithm.by_size) parameters.algorithm = choose_by_size(keys, linear, size, plans);
-  parameters.fit = {.linear = linear,
-                    .classifies = linear && objective->classifies,
-                    .l2 = keys.l2,
-                    .stop = settings.stop,
-                    .counts = linear && objective->counts,
-                    .survival = linear && objective->survival,
-                    .sandwich = keys.sandwich(),
-                    .validates = keys.validate,
-                    .affords_hessian = linear && affords_check(size, plans),
-                    .quasi = keys.errors == "quasi"};
+  parameters.fit.affords_hessian = linear && affords_check(size, plans);
   if (settings.algorithm.by_size && parameters.algorithm.kind == "lbfgs" &&
       parameters.fit.affords_hessian && looks_easy(keys, linear, size))
     parameters.fit.newton_from = step_of_handover(size, plans);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -24,8 +25,9 @@ struct Mixing {
   std::shared_ptr<const Schedule> schedule;  // W of each gossip round; null: W never changes
   // The factor of each f_i, n pi_i: the rounds of a schedule average nodes, not samples. Empty: 1.
   std::vector<double> objective_scale;
-  bool follows_loss = false;    // of a node or an edge, so this is not the graph of the settings
-  bool follows_switch = false;  // in an earlier view, so the run has begun on another graph
+  double most_samples = HUGE_VAL;  // of any node, if known
+  bool follows_loss = false;       // of a node or an edge, so this is not the graph of the settings
+  bool follows_switch = false;     // in an earlier view, so the run has begun on another graph
 };
 
 // Row i of W in one gossip round: from which nodes i receives, with what weights, and to which

@@ -30,6 +30,16 @@ const std::string kCopies = "copy.";  // the states of CompressedMix
 
 }  // namespace
 
+int rounds_across(const RunParameters& parameters, std::uint64_t t) {
+  if (!parameters.schedule) return std::max<int>(static_cast<int>(parameters.diameter), 1);
+  const std::uint64_t most = 1000 + 100 * std::uint64_t{parameters.matrix.graph.nodes()};
+  const auto rounds = reach(*parameters.schedule, t, most);
+  if (!rounds)
+    throw SettingsError("shared.topology: information does not reach every node within " +
+                        std::to_string(most) + " rounds of this schedule");
+  return std::max(static_cast<int>(*rounds), 1);
+}
+
 template <class Real>
 Context<Real>::Context(const RunParameters& parameters, std::uint64_t dimension,
                        std::size_t chunk_values, Pool& pool, Executor<Real>& executor)
@@ -231,6 +241,7 @@ template <class Real>
 void Context<Real>::restart() {
   parked_ = nullptr;
   fresh_ = true;
+  fit_ = {};  // it refers to the variables of the earlier program
   for (StateVector& state : states_)
     if (state.name != "x") state.value.setZero();
 }

@@ -20,6 +20,9 @@
 
 namespace starling::program {
 
+// The number of gossip rounds, from round t on, until a value from any node has reached all nodes.
+int rounds_across(const RunParameters& parameters, std::uint64_t t);
+
 // Everything that an algorithm may ask for, on one node. It has no socket, clock or thread.
 //
 // mix() and gradient() copy v and start at the call, so the algorithm may change v immediately.
@@ -174,7 +177,11 @@ class Context {
   // Errors    std::runtime_error if the snapshot belongs to another program.
   void restore(const Snapshot& snapshot, ScalarArchive& archive);
   // The next mix carries this piggyback. The first mix of each step has one.
-  void attach_piggyback(Piggyback* piggyback) { piggyback_ = piggyback; }
+  // shows_drift: that mix is the first one.
+  void attach_piggyback(Piggyback* piggyback, bool shows_drift = true) {
+    piggyback_ = piggyback;
+    shows_drift_ = shows_drift;
+  }
   // The executor calls finish() when the result is complete, and release() when no frame refers to
   // the operation any more.
   void finish(MixOperation<Real>& operation);
@@ -250,6 +257,7 @@ class Context {
   bool fresh_ = true, continue_ = true;
   bool restored_ = false;  // until the program reaches its first next_step()
   Piggyback* piggyback_ = nullptr;
+  bool shows_drift_ = true;
   std::uint32_t next_stream_ = 0;
   std::uint64_t round_ = 0;
   std::uint64_t step_ = 0;
@@ -289,7 +297,8 @@ Pending<Real> Context<Real>::mix(const Eigen::MatrixBase<Expression>& v, int ste
     if (compressed) compressed.encode(static_cast<std::uint32_t>(begin / chunk_), operation.y[0]);
     if (begin + count == size) {
       if (steps == plan().steps()) recorder_.before(operation.stream, span_of(operation.y[0]));
-      if (operation.piggyback) drift_meter_.before(operation.stream, span_of(whole));
+      if (operation.piggyback && shows_drift_)
+        drift_meter_.before(operation.stream, span_of(whole));
     }
     executor_.filled(operation, begin + count);
   }

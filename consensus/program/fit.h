@@ -15,7 +15,8 @@
 
 namespace starling::program {
 
-// What an algorithm on exact sums shares with its executor. All nodes hold the same values.
+// What an algorithm that ends by itself shares with its executor. All nodes hold the same verdict,
+// and on exact sums the same values.
 class Fit {
  public:
   enum class Verdict { running, converged, failed };
@@ -23,7 +24,8 @@ class Fit {
   std::string note;  // why it has failed, or what the user must know about the result
   double value = std::numeric_limits<double>::quiet_NaN();  // of the global objective at x
   double gradient_norm = -1;
-  std::uint64_t sums = 0;  // in this view
+  bool is_far = false;                   // from the optimum, by what the next step promises
+  std::uint64_t sums = 0, remedies = 0;  // in this view; the second against divergence
   std::shared_ptr<const Findings> findings;
 
   // Makes a variable of the program part of every snapshot, in double whatever the precision of

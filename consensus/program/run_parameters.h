@@ -80,6 +80,11 @@ struct RunParameters : Mixing, LocalWork {
   double late_step_factor = 1;  // of the step size, once a gradient has been late
   AlgorithmChoice algorithm;
   FitSettings fit;
+
+  // Whether mini-batches leave out rows, so that no two steps round alike.
+  bool has_noise() const {
+    return sampling.batch > 0 && static_cast<double>(sampling.batch) < most_samples;
+  }
 };
 
 // What follows from the spectrum. Replaced as a whole when the nodes learn a better interval.

@@ -246,8 +246,10 @@ struct AlgorithmSettings {
 
   template <class Keys>
   void list_keys(Keys& key) {
-    key("kind", kind, "the algorithm; auto: chosen from objective, local work and graph")
-        .one_of("{algorithms}")
+    key("kind", kind,
+        "the algorithm; auto: chosen from objective, local work and graph; gossip: the same, but "
+        "never exact sums")
+        .one_of("{algorithms} gossip")
         .or_auto();
     key("step_size", step_size,
         "step size; auto: the rule of the algorithm, from the constants of objective and graph")
@@ -311,7 +313,7 @@ struct StopSettings {
   double gradient_norm = 0, relative_error = 0, seconds = 0;
   std::uint64_t check_every = 0;  // 0: auto
 
-  bool to_optimum = false;  // no key: there is no budget, so newton and lbfgs must converge
+  bool to_optimum = false;  // no key: there is no budget, so a fit that ends by itself must
   bool names_target() const { return gradient_norm > 0 || relative_error > 0; }
   bool has_target() const { return names_target() || to_optimum; }
   // Whether the nodes measure the gradient bound and the consensus error.
@@ -320,7 +322,8 @@ struct StopSettings {
   template <class Keys>
   void list_keys(Keys& key) {
     key("steps", steps,
-        "budget in steps; auto: 50000 for newton, lbfgs or a target gradient_norm, else 1000")
+        "budget in steps; auto: 50000 for newton, lbfgs, gossip_lbfgs or a target gradient_norm, "
+        "else 1000")
         .or_auto();
     key("gradient_norm", gradient_norm,
         "target: certified bound on the norm of the global gradient; 0: off");

@@ -53,7 +53,7 @@ void complete_steps(Config& config) {
     config.shared.stop.steps = std::numeric_limits<std::uint64_t>::max();
     return;
   }
-  if (uses_sums(config.shared)) {  // the word stays: a number would be a budget of the user
+  if (ends_by_itself(config.shared)) {  // the word stays: a number would be a budget of the user
     config.shared.stop.steps = 50'000;
     config.shared.stop.to_optimum = config.shared.stop.seconds == 0;
     return;
@@ -62,10 +62,10 @@ void complete_steps(Config& config) {
   steps.text = steps.toml = std::to_string(config.shared.stop.steps);
 }
 
-// Replaces algorithm.kind = "auto". config.values keeps the word, so all nodes still compare it.
+// Replaces algorithm.kind = "auto" or "gossip". config.values keeps the word, for the nodes to compare.
 void choose_algorithm(Config& config) {
   AlgorithmSettings& algorithm = config.shared.algorithm;
-  if (algorithm.kind != "auto") return;
+  if (algorithm.kind != "auto" && algorithm.kind != "gossip") return;
   ConfiguredTopology topology = topology_without_connections(config.shared.topology);
   Mixing mixing;
   mixing.matrix.graph = std::move(topology.graph);

@@ -149,10 +149,10 @@ void check_solver(const Config& config) {
   const Settings& s = config.shared;
   if (config.local.solver == "gradient") {
     if (config.local.threads > 1 &&
-        !(uses_sums(s) && find_objective(s.objective.kind)->loss_curvature > 0))
+        !(ends_by_itself(s) && find_objective(s.objective.kind)->loss_curvature > 0))
       throw ConfigError(shown(config, "local.threads") +
                         "local.solver = \"gradient\" uses one thread, except for linear models "
-                        "with newton or lbfgs; set 1, or another solver");
+                        "with newton, lbfgs or gossip_lbfgs; set 1, or another solver");
     return;
   }
   const auto require = [&](bool met, const std::string& key, const std::string& expected) {

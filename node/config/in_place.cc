@@ -28,7 +28,8 @@ std::optional<std::string> why_not_in_place(const Settings& s) {
   const AggregatorEntry* const rule = find_aggregator(s.mixing.aggregator);
   const std::pair<bool, const char*> obstacles[] = {
       {s.objective.kind != "program", "objective.kind"},
-      {s.algorithm.kind != "auto" && s.algorithm.kind != "dgd_atc", "algorithm.kind"},
+      {s.algorithm.kind != "auto" && s.algorithm.kind != "gossip" && s.algorithm.kind != "dgd_atc",
+       "algorithm.kind"},
       {s.objective.l1 > 0, "objective.l1"},
       {s.objective.lower.has_value(), "objective.lower"},
       {s.objective.upper.has_value(), "objective.upper"},

@@ -49,7 +49,8 @@ StoredSettings settings_to_store(const Config& config,
   // Each view chooses between these two, so the snapshot itself says which one it has.
   settings["shared.algorithm.kind"].text =
       s.algorithm.by_size ? "newton or lbfgs" : s.algorithm.kind;
-  if (uses_sums(s)) settings["shared.stop.steps"].text = std::to_string(s.stop.steps);
+  settings["shared.algorithm.kind"].automatic |= !s.algorithm.why.empty();
+  if (ends_by_itself(s)) settings["shared.stop.steps"].text = std::to_string(s.stop.steps);
   settings["shared.synchrony.mode"].text = s.synchrony.mode;
   if (s.synchrony.late_gradients()) {
     store_number("shared.synchrony.patience", s.synchrony.patience);

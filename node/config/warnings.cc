@@ -15,7 +15,6 @@
 #include <string_view>
 #include <utility>
 
-#include "consensus/execution/automatic_algorithm.h"
 #include "consensus/execution/mixing_way.h"
 #include "consensus/robust/aggregator.h"
 #include "node/config/configured_graph.h"
@@ -101,11 +100,8 @@ class UnreadKeys {
     if (mixing.schedule)
       add(std::string("mixing.lambda_2 mixing.lambda_n mixing.on_mismatch") +
               (s_.mixing.acceleration == "chebyshev" ? " mixing.acceleration" : ""),
-          why, "algorithm.kind = \"mudag\", and take a static undirected graph");
-    Settings gossip = s_;
-    gossip.algorithm.kind = "auto";
-    add(keys, why,
-        "algorithm.kind = " + in_quotes(automatic_gossip_algorithm(gossip, mixing).kind));
+          why, "algorithm.kind = \"gossip\", and take a static undirected graph");
+    add(keys, why, "algorithm.kind = \"gossip\"");
   }
 
   void of_algorithm() {
@@ -115,6 +111,9 @@ class UnreadKeys {
           "step_schedule.least step_schedule.reference_batch",
           name_ + " only averages the given vectors", "algorithm.kind = \"gradient_tracking\"");
     if (algorithm_.uses_sums()) return;
+    if (algorithm_.ends_by_itself)
+      add("stop.check_every", name_ + " sees its gradient in every step",
+          "algorithm.kind = \"gradient_tracking\"");
     add("objective.errors objective.cluster", name_ + " computes no standard errors",
         "algorithm.kind = \"newton\"");
     if (algorithm_.gradients == 0 && s_.algorithm.batch > 0)

@@ -19,12 +19,12 @@ inline constexpr std::string_view kFailed = "failed";  // or it has lost its clu
 
 // is_complete  it has used its budget of steps or seconds, or its program has come to the end.
 //              RunStatus::stopped does not tell that from a request to stop.
-// A fit on exact sums always ends by itself at the optimum, so that is its target.
+// The target of an algorithm that ends by itself is the optimum.
 inline std::string_view ending_of(RunStatus status, bool is_complete, const Settings& settings) {
   if (status == RunStatus::converged) return ending::kConverged;
   if (status == RunStatus::budget) return ending::kTargetMissed;
   if (status == RunStatus::stopped && is_complete)
-    return uses_sums(settings) ? ending::kTargetMissed : ending::kAllStepsDone;
+    return ends_by_itself(settings) ? ending::kTargetMissed : ending::kAllStepsDone;
   return status == RunStatus::failed ? ending::kFailed : ending::kInterrupted;
 }
 

@@ -342,6 +342,7 @@ nlohmann::ordered_json mixing_json(const MixingReport& mixing) {
     json["mismatches"].push_back({{"step", mismatch.step}, {"what", mismatch.what}});
   if (!mixing.route.empty())
     json["sums"] = {{"count", mixing.sums}, {"route", mixing.route}, {"masked", mixing.masked}};
+  if (mixing.remedies > 0) json["remedies"] = mixing.remedies;
   if (mixing.aggregator != "none") {
     Json neighbors = Json::array();
     for (const NeighborTally& t : mixing.neighbors)

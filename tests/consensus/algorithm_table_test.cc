@@ -23,10 +23,10 @@ std::string documented(const AlgorithmEntry& a) {
   row += " " + std::to_string(a.mixes_in_flight) + end + " " + std::to_string(a.keeps) + end;
   row += yes(a.mini_batches && !a.needs_inputs);
   row += yes(a.local_steps);
-  row += a.optimizers == Takes::any        ? " all |"
-         : a.optimizers == Takes::linear   ? " `sgd`, `momentum`, `nesterov` |"
-         : a.needs_inputs || a.uses_sums() ? " none |"
-                                           : " plain steps |";
+  row += a.optimizers == Takes::any           ? " all |"
+         : a.optimizers == Takes::linear      ? " `sgd`, `momentum`, `nesterov` |"
+         : a.needs_inputs || a.ends_by_itself ? " none |"
+                                              : " plain steps |";
   return row + yes(a.convexity) + "\n";
 }
 

@@ -32,7 +32,7 @@ using Rows = Eigen::Matrix<double, Eigen::Dynamic, Eigen::Dynamic, Eigen::RowMaj
 inline std::vector<AlgorithmEntry> gossip_algorithms() {
   std::vector<AlgorithmEntry> found;
   for (const AlgorithmEntry& entry : all_algorithms())
-    if (!entry.uses_sums()) found.push_back(entry);
+    if (!entry.ends_by_itself) found.push_back(entry);
   return found;
 }
 

@@ -150,10 +150,65 @@ TEST_P(EveryExactAlgorithmInFloat32, NeverLetsItsErrorGrowTenfold) {
   }
 }
 
+// The mean of the objective over the last tenth of the steps, at the model of node 0.
+template <class Real>
+double late_objective(const Config& config, Cluster& judge) {
+  constexpr std::uint64_t kSamples = 50;
+  Nodes<Real> nodes(config);
+  const std::uint64_t steps = config.shared.stop.steps;
+  double sum = 0;
+  nodes.run->on_step([&](std::uint64_t step) {
+    if (10 * step < 9 * steps || step % (steps / 10 / kSamples) != 0) return;
+    Eigen::VectorXd x = nodes.model(0), unused = x;
+    for (NodeId i = 0; i < judge.nodes(); ++i)
+      sum += judge.parameters.matrix.stationary[i] *
+             judge.objective(i).gradient(x.data(), unused.data());
+  });
+  return nodes.run->run() == RunStatus::failed ? NAN : sum / kSamples;
+}
+
+// Each key is drawn until the configuration can run. Both precisions draw the same rows.
+TEST(LongRuns, EndInFloat32WhereTheyEndInFloat64) {
+  std::vector<std::string> kinds, codecs{"none", "none"};
+  for (const AlgorithmEntry& entry : all_algorithms())
+    if (!entry.needs_inputs && !entry.ends_by_itself) kinds.emplace_back(entry.name);
+  for (const CodecEntry& entry : all_codecs()) codecs.emplace_back(entry.name);
+  for (std::uint64_t seed = 0; seed < (full_sweeps() ? 200 : 4); ++seed) {
+    RandomStream draw(seed, Purpose::test);
+    const auto one_of = [&](const char* key, const Keys& values) {
+      return key + ("=" + values[draw.below(values.size())]);
+    };
+    for (bool has_run = false; !has_run;) try {
+        Keys keys = logistic("auto");
+        keys.insert(keys.end(),
+                    {one_of("algorithm.kind", kinds), one_of("compression.codec", codecs),
+                     one_of("algorithm.batch", {"0", "4", "16", "16", "1000"}),
+                     one_of("algorithm.local_steps", {"1", "1", "3"}),
+                     one_of("topology.kind", {"ring", "star", "complete", "hypercube", "path",
+                                              "base_graph", "random_matching", "directed_ring"}),
+                     "stop.steps=60000"});
+        const Config wide = config_of(keys, {"precision=float64"});
+        const auto judge = make_cluster(wide);
+        has_run = true;
+        const double expected = late_objective<double>(wide, *judge);
+        const double found = late_objective<float>(config_of(keys), *judge);
+        std::string text;
+        for (std::size_t k = 4; k < 9; ++k) text += keys[k] + " ";
+        std::printf("%s %.6f %.6f\n", text.c_str(), expected, found);
+        // Random codecs round other values, so the noise is only alike.
+        EXPECT_NEAR(found, expected,
+                    (keys[6].ends_with("=0") || keys[6].ends_with("000") ? 1e-4 : 1e-2) * expected)
+            << text;
+      } catch (const std::runtime_error& refusal) {
+        ASSERT_FALSE(has_run) << refusal.what();
+      }
+  }
+}
+
 // Older releases kept the same states in float32 as in float64, and no others.
 TEST_P(EveryExactAlgorithmInFloat32, ContinuesFromACheckpointOfAnOlderRelease) {
   const AlgorithmEntry& entry = *find_algorithm(GetParam());
-  if (entry.needs_inputs || entry.uses_sums()) return;
+  if (entry.needs_inputs || entry.ends_by_itself) return;
   const Keys problem = logistic(entry.name);
   Nodes<double> whole(config_of(problem, {"precision=float64", "stop.steps=14"}));
   std::map<NodeId, Snapshot> kept;

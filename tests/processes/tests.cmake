@@ -16,6 +16,7 @@ function(starling_process_test name script)
 endfunction()
 
 starling_process_test(optimum optimum_test.py PARTS slow)
+starling_process_test(gossip_lbfgs gossip_lbfgs_test.py PARTS slow)
 starling_process_test(softmax softmax_test.py)
 starling_process_test(fits fits_test.py PARTS slow)
 starling_process_test(inference inference_test.py)

@@ -85,7 +85,7 @@ std::string automatic(const PlanChoice& choice) {
   settings.mixing.steps = choice.automatic_steps ? 0 : choice.mixing_steps;
   Mixing mixing;
   mixing.schedule = choice.graph->schedule;
-  return automatic_gossip_algorithm(settings, mixing).kind;
+  return algorithm_with_step_size(settings, mixing).kind;
 }
 
 // With one local step, some algorithms equal another one; they are planned only if the question

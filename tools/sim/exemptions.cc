@@ -15,7 +15,8 @@ void Exemptions::add(const Excuses& run, std::uint64_t seed) {
   if (!run.losses.empty() || !run.has_result) count(losses_, what);
   for (const std::string& why : run.losses) count(losses_, what + ": " + why);
   if (run.losses.empty() && !run.has_result)
-    count(losses_, what + ": a fault has ended every host");
+    count(losses_, what + (run.exemptions.empty() ? ": a fault has ended every host"
+                                                  : ": see the exemptions"));
 }
 
 std::vector<std::string> Exemptions::too_frequent() const {

@@ -78,10 +78,10 @@ std::vector<NodeResult> read_results(const std::string& folder, std::uint32_t no
   return results;
 }
 
-// What newton and lbfgs add to f at x: l1. With l1 or bounds, a gradient becomes a subgradient.
+// What a fit adds to f at x: l1. With l1 or bounds, a gradient becomes a subgradient.
 double penalty_at(const Cluster& cluster, Evaluator& rows, const Values& x,
                   Values* gradient = nullptr) {
-  if (!cluster.parameters.mix.sum || !cluster.parameters.nonsmooth.any()) return 0;
+  if (!cluster.parameters.nonsmooth.any() || !ends_by_itself(cluster.config.shared)) return 0;
   const Problem problem(cluster.parameters, rows.columns(), std::ssize(x), cluster.ran_in);
   const Column at = Eigen::Map<const Column>(x.data(), std::ssize(x));
   if (gradient) {

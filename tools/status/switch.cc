@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdio>
+#include <filesystem>
 #include <thread>
 
 #include "node/transport/curve.h"
@@ -35,6 +36,18 @@ NodeClient& best_node(std::vector<NodeClient>& nodes) {
   if (!best.state.contains("switches"))
     throw RunError("these nodes have an earlier version of Starling; use local.switch_file");
   return best;
+}
+
+std::string settings_of(const NodeClient& node) { return node.files.folder() + "/config.toml"; }
+
+// A node answers from its first moment, but writes its settings only when it has read its data.
+NodeClient& node_with_settings(std::vector<NodeClient>& nodes, double timeout_s) {
+  for (const auto began = Clock::now();; std::this_thread::sleep_for(kBetweenLooks)) {
+    NodeClient& best = best_node(nodes);
+    if (std::filesystem::exists(settings_of(best))) return best;
+    if (Clock::now() - began > std::chrono::duration<double>(timeout_s))
+      throw RunError("node " + std::to_string(best.id) + " is still starting; try again later");
+  }
 }
 
 // What the nodes know about this request; null: nothing. A node that has died knows less than the
@@ -114,9 +127,9 @@ int switch_graph(const Arguments& arguments) {
   std::vector<NodeClient> nodes = find_nodes(words.size() == 2 ? words[0] : only_active_run(),
                                              arguments.integer("id", 0, UINT32_MAX));
   const double timeout_s = arguments.real("timeout", 1, 1e6).value_or(kDefaultTimeout_s);
-  NodeClient& asked = best_node(nodes);
-  const std::string text = switch_request(words.back(), arguments, describe_switch(),
-                                          asked.files.folder() + "/config.toml");
+  NodeClient& asked = node_with_settings(nodes, timeout_s);
+  const std::string text =
+      switch_request(words.back(), arguments, describe_switch(), settings_of(asked));
   const Json report = await_end(text, &asked, nodes, timeout_s);
   if (arguments.has("json")) std::fputs(json_line(report).c_str(), stdout);
   if (report["state"] == "waiting")

@@ -1,0 +1,170 @@
+#!/usr/bin/env python3
+"""L-BFGS by gossip reaches the optimum with about the passes of one machine, and ends there."""
+
+import json
+import pathlib
+import re
+import statistics
+import sys
+import tempfile
+import unittest
+
+import numpy as np
+
+from convex_problems import draw_problem, optimum
+from harness import DATA, label, large_data, run, scratch
+
+METHOD = {"algorithm.kind": "gossip_lbfgs"}
+
+
+def simulate(keys, *more):
+    """The summary, with the exit code and the messages."""
+    words = [word for key, value in keys.items() for word in ("--set", f"shared.{key}={value}")]
+    done = run("starling-sim", "--json", *words, *more)
+    if not done.stdout:
+        raise AssertionError(f"{keys}: {done.stderr}")
+    return {**json.loads(done.stdout), "code": done.returncode, "said": done.stderr}
+
+
+def keys_of(problem, seed, folder):
+    file = folder / ("rows.svm" if seed % 4 == 0 else "rows.csv")
+    problem.write(file, sparse=seed % 4 == 0)
+    keys = {"objective.kind": problem.kind, "objective.data": file, "objective.l2": problem.l2,
+            "objective.intercept": json.dumps(problem.intercept), **problem.keys, **METHOD}
+    if problem.l1:
+        keys["objective.l1"] = problem.l1
+    if np.isfinite(problem.bound):
+        keys.update({"objective.lower": -problem.bound, "objective.upper": problem.bound})
+    return keys
+
+
+def fit_drawn(seed, **more):
+    """The summary, and by how much the worst model misses the optimum, relative to its bound."""
+    problem = draw_problem(seed)
+    with tempfile.TemporaryDirectory() as folder:
+        summary = simulate({**keys_of(problem, seed, pathlib.Path(folder)), **more})
+    best = optimum(problem)
+    size = max(best, 1e-3) if problem.kind in ("logistic", "softmax") else best
+    allowed = 1e-4 if problem.keys["precision"] == "float32" else 1e-8
+    return summary, abs(summary["objective_worst"] - best) / size / allowed
+
+
+class DrawnProblems(unittest.TestCase):
+    def check(self, seeds):
+        steps, remedies = [], 0
+        for seed in seeds:
+            with self.subTest(seed=seed):
+                # Each fifth run has a target that it cannot meet, and so must stay at the optimum.
+                more = {"stop.gradient_norm": 1e-200} if seed % 5 == 0 else {}
+                summary, miss = fit_drawn(seed, **more)
+                self.assertEqual((summary["code"], summary["status"]), (0, "converged"))
+                self.assertLessEqual(miss, 1, summary["said"])
+                steps.append(summary["steps"])
+                remedies += "remedies" in summary["mixing"]
+        print(f"{len(steps)} fits, {statistics.median(steps)} steps in the median and at most "
+              f"{max(steps)}; {remedies} needed the remedy", file=sys.stderr)
+
+    def test_a_sample_ends_at_the_optimum_of_another_solver(self):
+        self.check(range(40))
+
+    @label("slow")
+    def test_a_thousand_do(self):
+        self.check(range(1000))
+
+
+def counts(folder):
+    draw = np.random.default_rng(1)
+    rows = np.c_[draw.lognormal(size=1600), draw.random(1600) < 0.01, draw.normal(size=(1600, 10))]
+    labels = draw.poisson(np.exp(2 + rows @ np.r_[0.1, 0.4 * draw.normal(size=11)]))
+    np.savetxt(folder / "counts.csv", np.c_[rows, labels], "%.17g", ",")
+    return folder / "counts.csv"
+
+
+# The passes to 1e-8 of a plain version in NumPy: ring of 8, ring of 32, random pairs of 8.
+PASSES = {"cancer": (35, 40, 40), "cancer-1e-5": (238, 243, 228), "spam": (106, 99, 97),
+          "digits": (87, 88, 84), "poisson": (48, 49, 43), "debpkg": (103, 105, 107)}
+NETWORKS = (("ring", 8), ("ring", 32), ("random_matching", 8))
+
+
+def known_problem(name, folder):
+    kind, file, l2 = {
+        "cancer": lambda: ("logistic", DATA / "breast_cancer.libsvm.gz", 1e-3),
+        "cancer-1e-5": lambda: ("logistic", DATA / "breast_cancer.libsvm.gz", 1e-5),
+        "spam": lambda: ("logistic", large_data("spambase.train.libsvm.gz"), 1e-4),
+        "digits": lambda: ("softmax", DATA / "digits.libsvm.gz", 1e-3),
+        "poisson": lambda: ("poisson", counts(folder), 0),
+        "debpkg": lambda: ("logistic", large_data("debpkg.train.libsvm.gz"), 2e-5)}[name]()
+    return {"objective.kind": kind, "objective.data": file, "objective.l2": l2,
+            "objective.scale": "none" if name == "debpkg" else "standardize"}
+
+
+class KnownProblems(unittest.TestCase):
+    def check(self, name):
+        problem = known_problem(name, scratch(self))
+        best = simulate({**problem, "topology.nodes": 1})["objective"]
+        for (graph, nodes), passes in zip(NETWORKS, PASSES[name]):
+            for partition in "iid", "sorted":
+                summary = simulate({**problem, **METHOD, "topology.kind": graph,
+                                    "topology.nodes": nodes, "objective.partition": partition,
+                                    "stop.steps": int(1.5 * passes) - 1})
+                self.assertLess(summary["objective_worst"] / best - 1, 1e-8, (graph, nodes))
+
+    def test_small_ones_need_few_passes(self):
+        for name in "cancer", "cancer-1e-5", "poisson":
+            self.check(name)
+
+    @label("slow")
+    def test_larger_ones_do(self):
+        for name in "digits", "spam", "debpkg":
+            self.check(name)
+
+
+CANCER = {"objective.data": DATA / "breast_cancer.libsvm.gz", "objective.scale": "standardize",
+          "objective.l2": 1e-4, "topology.nodes": 8}
+
+
+class Choices(unittest.TestCase):
+    def test_gossip_names_the_best_method_that_can_run(self):
+        for more, expected in (({}, "gossip_lbfgs"), ({"objective.l1": 0.01}, "gossip_lbfgs"),
+                               ({"objective.kind": "softmax"}, "gossip_lbfgs"),
+                               ({"algorithm.batch": 8}, "exact_diffusion"),
+                               ({"algorithm.step_size": 0.1}, "mudag"),
+                               ({"compression.codec": "bfloat16"}, "opapc")):
+            summary = simulate({**CANCER, "algorithm.kind": "gossip", "stop.steps": 2, **more})
+            self.assertEqual(summary["algorithm"], expected)
+
+    def test_counts_need_no_step_size_on_a_random_graph(self):
+        summary = simulate({**known_problem("poisson", scratch(self)), "topology.nodes": 8,
+                            "topology.kind": "random_matching"})
+        self.assertEqual((summary["algorithm"], summary["status"]), ("gossip_lbfgs", "converged"))
+
+    def test_a_target_for_the_gradient_holds_at_the_mean(self):
+        for target in 1e-2, 1e-4, 1e-6, 1e-10:
+            summary = simulate({**CANCER, **METHOD, "objective.partition": "sorted",
+                                "stop.gradient_norm": target})
+            self.assertEqual(summary["said"], "")
+            self.assertLessEqual(summary["gradient_norm"], target)
+
+
+class AnEndWithoutATarget(unittest.TestCase):
+    def test_it_warns_if_and_only_if_it_is_far_from_the_optimum(self):
+        seen = set()
+        for l2 in 1e-4, 0.1:
+            problem = {**CANCER, "objective.l2": l2}
+            best = simulate(problem)["objective"]
+            for kind in "acc_gt", "mudag", "extra", "gradient_tracking", "gossip_lbfgs", "lbfgs":
+                for steps in 10, 100, 1000:
+                    summary = simulate({**problem, "algorithm.kind": kind, "stop.steps": steps})
+                    gap = summary["objective"] / best - 1
+                    warns = bool(re.search("far from the optimum", summary["said"]))
+                    if not 1e-6 < gap < 0.03:
+                        self.assertEqual(warns, gap > 1e-6, (l2, kind, steps, gap))
+                        seen.add(warns)
+        self.assertEqual(seen, {False, True})
+
+    def test_a_biased_algorithm_claims_nothing(self):
+        self.assertEqual(simulate({**CANCER, "algorithm.kind": "dgd_atc"})["said"], "")
+
+
+if __name__ == "__main__":
+    unittest.main()
