@@ -42,6 +42,7 @@ TrackedFit<Real>::TrackedFit(Context<Real>& self) : self_(self), problem_(proble
   fit_.keep("height", height_);
   fit_.keep("waited", waited_);
   fit_.keep("best_slope", best_slope_);
+  fit_.keep("rests", rests_);
   fit_.keep("agreed", agreed_);
 }
 
@@ -98,6 +99,11 @@ std::uint32_t TrackedFit<Real>::judge() {
 template <class Real>
 Task<bool> TrackedFit<Real>::step() {
   auto& there = there_;
+  if (rests_ > 0) {  // the agreement round needs a mix, whose rounding must not move x
+    auto mixing = self_.mix(self_.state("x"));
+    co_await mixing;
+    co_return true;
+  }
   std::uint32_t flags = judge();
   std::string note = std::exchange(fit_.note, std::string());
   const double whole = length_of_step(direction_.step);
@@ -117,7 +123,9 @@ Task<bool> TrackedFit<Real>::step() {
   // A target for the gradient must hold twice, so that the models have come together.
   agreed_ = flags & (kOpen | kRounded) ? 0 : agreed_ + 1;
   if (agreed_ > (problem_.stop.gradient_norm > 0 && !is_stalled() ? 1 : 0)) {
-    fit_.verdict = Fit::Verdict::converged;
+    rests_ = problem_.stop.uses_whole_budget;
+    if (rests_ == 0) fit_.verdict = Fit::Verdict::converged;
+    fit_.is_far = false;
     fit_.note = std::move(note);
     if (is_stalled()) here.x = best_x_;
     co_return true;

@@ -298,7 +298,8 @@ void Runner<Real>::end(RunStatus status) {
   context_.unpark(false);
   if (algorithm_->uses_sums() || status_ == RunStatus::failed || status_ == RunStatus::left) return;
   evaluates_ = settings_.objective.is_function() && !settings_.privacy.on();
-  if (status_ != RunStatus::converged) context_.fit().note = watch_.doubt();
+  if (status_ != RunStatus::converged && context_.fit().note.empty())
+    context_.fit().note = watch_.doubt();
 }
 
 template <class Real>

@@ -48,12 +48,18 @@ void complete_topology(Config& config) {
 // A target may need many steps, as the data decide how many.
 void complete_steps(Config& config) {
   ConfigValue& steps = config.values.at("shared.stop.steps");
+  StopSettings& stop = config.shared.stop;
+  // Gossip that the user has not named makes all the steps that the user has named.
+  stop.uses_whole_budget = config.values.at("shared.algorithm.kind").text == "auto" &&
+                           !uses_sums(config.shared) && !stop.names_target() &&
+                           (steps.text != "auto" || stop.seconds > 0);
   if (steps.text != "auto") return;
   if (config.shared.objective.kind == "program") {  // it ends when the program closes it
     config.shared.stop.steps = std::numeric_limits<std::uint64_t>::max();
     return;
   }
-  if (ends_by_itself(config.shared)) {  // the word stays: a number would be a budget of the user
+  if (ends_by_itself(config.shared) &&
+      !stop.uses_whole_budget) {  // the word stays: a number would be a budget of the user
     config.shared.stop.steps = 50'000;
     config.shared.stop.to_optimum = config.shared.stop.seconds == 0;
     return;

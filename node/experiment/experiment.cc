@@ -338,9 +338,12 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
        config.local.solver}}.dump();
   request.local = local_keys.c_str();
   request.program = experiment.program;
+  // The constants cost many passes. After a switch, auto may take an algorithm that needs them.
+  const bool is_automatic = config.values.at("shared.algorithm.kind").text == "auto";
+  const bool needs_constants =
+      is_automatic ? !uses_sums(config.shared) : !ends_by_itself(config.shared);
   try {
-    local->objective =
-        std::make_unique<Objective>(*experiment.table, request, !uses_sums(config.shared));
+    local->objective = std::make_unique<Objective>(*experiment.table, request, needs_constants);
   } catch (const ObjectiveError& error) {
     throw ConfigError(with_full_keys(error.what()));
   }

@@ -24,7 +24,8 @@ inline std::string_view ending_of(RunStatus status, bool is_complete, const Sett
   if (status == RunStatus::converged) return ending::kConverged;
   if (status == RunStatus::budget) return ending::kTargetMissed;
   if (status == RunStatus::stopped && is_complete)
-    return ends_by_itself(settings) ? ending::kTargetMissed : ending::kAllStepsDone;
+    return ends_by_itself(settings) && !settings.stop.uses_whole_budget ? ending::kTargetMissed
+                                                                        : ending::kAllStepsDone;
   return status == RunStatus::failed ? ending::kFailed : ending::kInterrupted;
 }
 

@@ -11,7 +11,7 @@ starling_tests(files_tests MODULE files FOLDER node LABELS unit
 starling_tests(experiment_tests MODULE experiment FOLDER node LABELS unit
   SOURCES adoption_test cpus_test every_method_test experiment_test intercept_test own_rows_test
     trained_model_test float32_test unread_keys_test
-  SWEEPS EveryExactAlgorithmInFloat32
+  SWEEPS EveryExactAlgorithmInFloat32 LongRuns
   LIBRARIES starling::network_tool)
 
 starling_tests(cluster_tests MODULE cluster FOLDER node LABELS unit

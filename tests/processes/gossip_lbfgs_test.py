@@ -12,7 +12,7 @@ import unittest
 import numpy as np
 
 from convex_problems import draw_problem, optimum
-from harness import DATA, label, large_data, run, scratch
+from harness import DATA, label, large_data, run, scratch, toml
 
 METHOD = {"algorithm.kind": "gossip_lbfgs"}
 
@@ -133,6 +133,17 @@ class Choices(unittest.TestCase):
             summary = simulate({**CANCER, "algorithm.kind": "gossip", "stop.steps": 2, **more})
             self.assertEqual(summary["algorithm"], expected)
 
+    def test_auto_makes_all_steps_of_a_budget_and_stays_at_the_optimum(self):
+        best = simulate(CANCER)["objective"]
+        keys = {**CANCER, "topology.weights": "fdla", "precision": "float32"}
+        by_itself, budget = simulate(keys), simulate({**keys, "stop.steps": 20000})
+        self.assertEqual((by_itself["algorithm"], by_itself["ending"]),
+                         ("gossip_lbfgs", "converged"))
+        self.assertEqual((budget["steps"], budget["ending"], budget["said"]),
+                         (20000, "all steps done", ""))
+        self.assertEqual(budget["objective"], by_itself["objective"])
+        self.assertAlmostEqual(budget["objective"] / best, 1, 5)
+
     def test_counts_need_no_step_size_on_a_random_graph(self):
         summary = simulate({**known_problem("poisson", scratch(self)), "topology.nodes": 8,
                             "topology.kind": "random_matching"})
@@ -144,6 +155,25 @@ class Choices(unittest.TestCase):
                                 "stop.gradient_norm": target})
             self.assertEqual(summary["said"], "")
             self.assertLessEqual(summary["gradient_norm"], target)
+
+
+class RealNodes(unittest.TestCase):
+    def fit(self, *words, **keys):
+        folder = scratch(self)
+        values = {**CANCER, "objective.data": str(CANCER["objective.data"]), **METHOD, **keys}
+        (folder / "run.toml").write_text(toml({f"shared.{k}": v for k, v in values.items()}))
+        (folder / "next.toml").write_text(toml({"shared.topology.kind": "random_matching",
+                                                "shared.topology.from_step": 15}))
+        done = run("starling", "run", folder / "run.toml", "--keys", "--json", "--out",
+                   folder / "run", "--set", f"local.switch_file={folder}/next.toml", *words)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return json.loads(done.stdout)
+
+    def test_they_reach_the_optimum_after_a_switch_a_death_and_a_restart(self):
+        summary = self.fit("--kill", "3@40", "--restart", "3@50")
+        self.assertEqual((summary["status"], len(summary["views"]) > 2), ("converged", True))
+        self.assertEqual(len(summary["switches"]), 1)
+        self.assertLess(summary["objective_worst"] / simulate(CANCER)["objective"] - 1, 1e-9)
 
 
 class AnEndWithoutATarget(unittest.TestCase):

@@ -89,12 +89,12 @@ class Readme(unittest.TestCase):
         self.assertEqual((printed["status"], printed["spectral_gap"]), ("converged", "0.5"))
 
     def test_one_node_per_host_switches_its_graph(self):
-        """Without its target, the run cannot end before the switch."""
+        """With a slower algorithm and no target, the run cannot end before the switch."""
         node, switch = block_with("starling switch").splitlines()
         node = node.replace("--id 0", "--id $i").replace("/shared/", "")
         done = self.shell(f"""
             export STARLING_LOCAL_BIND='tcp://127.0.0.1:*' STARLING_SHARED_STOP_GRADIENT_NORM=0
-            export STARLING_SHARED_STOP_STEPS=1000000000
+            export STARLING_SHARED_STOP_STEPS=1000000000 STARLING_SHARED_ALGORITHM_KIND=acc_gt
             trap 'kill -9 $(jobs -p)' EXIT
             for i in $(seq 0 7); do {node} & done
             until starling status runs/mine > /dev/null; do sleep 0.2; done
@@ -103,13 +103,14 @@ class Readme(unittest.TestCase):
 
     def test_the_first_result_is_that_of_the_quickstart(self):
         """The simulator returns the bits of the cluster, for a fraction of its time."""
-        summary = json.loads(self.simulate(QUICKSTART, []).stdout)
+        summary = json.loads(self.simulate(QUICKSTART, [quickstart.GOSSIP]).stdout)
         config = self.shell(f"starling run --config {QUICKSTART} --print-config").stdout
         found = dict(results.rows(summary, results.known_optimum(tomllib.loads(config))))
         for method, setting in quickstart.METHODS.items():
             other = summary
             if setting:
-                other = json.loads(self.simulate(QUICKSTART, setting.split()).stdout)
+                other = json.loads(self.simulate(QUICKSTART, [quickstart.GOSSIP, *setting.split()])
+                                   .stdout)
             found[method] = quickstart.costs(other)
         printed = rows(blocks("text", README)[0])
         self.assertLessEqual({"status", *quickstart.METHODS}, set(printed))

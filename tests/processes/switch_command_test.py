@@ -82,11 +82,12 @@ class Command(unittest.TestCase):
         steps = int(numpy.ceil(numpy.log(0.05) / numpy.log(1 - gap)))  # of plain gossip
         self.assertEqual(lines, [f"switched at step {step} to kind = star, weights = metropolis",
                                  "nodes         5", f"spectral gap  {gap:.6g}",
-                                 f"gossip steps  {steps} per mix", "algorithm     mudag"])
+                                 f"gossip steps  {steps} per mix", "algorithm     gossip_lbfgs"])
         cluster.until_all_logged(f"{SWITCHED} {step} ")
 
     def test_chebyshev_gossip_on_unequal_rows_switches_to_a_schedule_and_back(self):
-        cluster = self.start(**{"shared.mixing.acceleration": "chebyshev"})
+        cluster = self.start(**{"shared.mixing.acceleration": "chebyshev",
+                                "shared.stop.check_every": 1000})  # which gossip_lbfgs lacks
         first = switch(cluster, "ring")
         there, back = switch(cluster, "base_graph"), switch(cluster, "ring")
         self.assertEqual([(made["algorithm"], made["restarts"]) for made in (first, there, back)],
@@ -95,6 +96,18 @@ class Command(unittest.TestCase):
         cluster.until_connected_as("ring")
         switch(cluster, "random_matching")
         end_at_the_optimum(cluster)
+
+    def test_it_waits_for_a_node_that_has_not_written_its_settings_yet(self):
+        cluster = self.start(2)
+        files = [cluster.out / f"node-{i}/config.toml" for i in range(2)]
+        for file in files:
+            file.rename(file.with_suffix(".aside"))
+        self.assertIn("still starting", switch(cluster, "path", "--timeout", 1, code=1))
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            made = pool.submit(switch, cluster, "path")
+            for file in files:
+                file.with_suffix(".aside").rename(file)
+            self.assertEqual(made.result()["state"], "made")
 
     def test_the_simulator_makes_such_a_switch_too(self):
         cluster = Cluster(self, heart(5, **RUN, **{"shared.stop.steps": STEPS_TO_OPTIMUM}))

@@ -236,7 +236,7 @@ def _one_algorithm(commands: list[Command]) -> list[str]:
 
     def rank(kind: str) -> tuple[bool, int, bool]:
         accepted = sum(bool(_start_of([*command, *option(kind)])) for command in commands)
-        return kind not in ON_SUMS, accepted, kind != "mudag"
+        return kind not in ON_SUMS, accepted, kind not in ("mudag", "gossip_lbfgs")
 
     return option(max(chosen, key=rank))
 

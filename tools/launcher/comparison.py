@@ -90,7 +90,7 @@ class Variant:
         ran = " or ".join(sorted({run.algorithm for run in self.runs} - {""})) or kind
         if "algorithm" not in self.names:
             self.names = {"algorithm": ran, **self.names}
-        elif ran != "auto" and (kind == "auto" or "auto" in self.names["algorithm"].split()):
+        elif ran != "auto" and {"auto", "gossip"} & {kind, *self.names["algorithm"].split()}:
             self.names["algorithm"] += f" ({ran})"
 
     def status(self) -> str:

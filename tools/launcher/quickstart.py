@@ -21,6 +21,7 @@ Eight processes fit one logistic regression without a server. Each process holds
 breast cancer data (569 samples) and exchanges parameters with its two neighbors on a ring.
 """
 
+GOSSIP = "shared.algorithm.kind=gossip"
 # The cluster runs the second one; the simulator counts the others.
 METHODS = {
     "plain gossip": "shared.mixing.acceleration=none",
@@ -75,7 +76,7 @@ def demo(argv: list[str]) -> int:
     given = parser.parse_args(argv)
     print(INTRODUCTION, file=sys.stderr)
     options = [f"--config={ROOT / 'configs/quickstart.toml'}", f"--bin={given.bin}",
-               f"--out={given.out or default_folder()}"]
+               f"--out={given.out or default_folder()}", "--set", GOSSIP]
     code = run(arguments.parse(options), more_rows)
     if code == 0:
         print(f"\nFor a project of your own: {starling_command(pathlib.Path(given.bin))} init",

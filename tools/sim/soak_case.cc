@@ -151,6 +151,7 @@ class CaseDraw {
     }
     maybe(0.9, "shared.algorithm.kind", names(all_algorithms()));
     maybe(0.1, "shared.algorithm.kind", {"newton", "lbfgs"});
+    maybe(0.1, "shared.algorithm.kind", {"gossip"});
   }
 
   void draw_objective() {
