@@ -147,7 +147,10 @@ Task<bool> TrackedFit<Real>::step() {
     longest_ = kFirstLength;
     best_slope_ = INFINITY;  // it has other units
   }
-  if (flags & kRounded) co_await f_.renew(here);
+  if (flags & kRounded) {
+    co_await f_.renew(here);
+    rule_.forget_start();
+  }
   if (flags & (kUnits | kRounded)) pairs_.find_direction(here, direction_);
   fit_.value = here.value + problem_.penalty(here.x);
   co_return true;

@@ -54,10 +54,10 @@ class TrackedFit {
   Column best_x_;       // where the slope was least
   double best_slope_ = INFINITY, best_decrement_ = 0;
   double remedies_ = 0;  // since then
-  double waited_ = 0,
-         height_ = 0;  // the steps since the last sign of progress, and their change of F
-  double rests_ = 0;   // 1: at the optimum, until the budget is used
-  double agreed_ = 0;  // steps in a row in which all nodes were at the optimum
+  double waited_ = 0;    // steps since the last sign of progress
+  double height_ = 0;    // their change of F
+  double rests_ = 0;     // 1: at the optimum, until the budget is used
+  double agreed_ = 0;    // steps in a row in which all nodes were at the optimum
 };
 
 }  // namespace starling::descent

@@ -129,8 +129,9 @@ AlgorithmChoice automatic_algorithm(const Settings& settings, const Mixing& mixi
   const ObjectiveEntry& objective = *find_objective(settings.objective.kind);
   const bool lacks_step_size =
       objective.counts || objective.survival || objective.name == "smooth_function";
-  const bool gives_way =
-      !gossip_runs || lacks_step_size || gossip.kind == "mudag" || gossip.kind == "acc_gt";
+  const bool is_accelerated = gossip.kind == "mudag" || gossip.kind == "acc_gt";
+  const bool may_be_late = settings.synchrony.mode == "auto";  // gossip_lbfgs always waits
+  const bool gives_way = !gossip_runs || lacks_step_size || (is_accelerated && !may_be_late);
   return tracked && gives_way ? *tracked : gossip;
 }
 

@@ -196,7 +196,7 @@ std::string Divergence<Real>::doubt() const {
 // The values of mini-batches are too noisy, and a network has no optimum to claim.
 template <class Real>
 std::string Divergence<Real>::doubt_about_distance() const {
-  const std::string far = "the run has ended far from the optimum: ";
+  const std::string far = kEndedFar;
   if (algorithm_->ends_by_itself)
     return context_.fit().is_far
                ? far + "its budget was too small; set shared.stop.steps = \"auto\""

@@ -313,9 +313,8 @@ struct StopSettings {
   double gradient_norm = 0, relative_error = 0, seconds = 0;
   std::uint64_t check_every = 0;  // 0: auto
 
-  bool to_optimum = false;  // no key: there is no budget, so a fit that ends by itself must
-  bool uses_whole_budget =
-      false;  // no key: gossip_lbfgs waits at the optimum, as auto has promised
+  bool to_optimum = false;         // no key: there is no budget, so a fit that ends by itself must
+  bool uses_whole_budget = false;  // no key: gossip_lbfgs rests at the optimum until its end
   bool names_target() const { return gradient_norm > 0 || relative_error > 0; }
   bool has_target() const { return names_target() || to_optimum; }
   // Whether the nodes measure the gradient bound and the consensus error.

@@ -68,7 +68,7 @@ void complete_steps(Config& config) {
   steps.text = steps.toml = std::to_string(config.shared.stop.steps);
 }
 
-// Replaces algorithm.kind = "auto" or "gossip". config.values keeps the word, for the nodes to compare.
+// Replaces algorithm.kind = "auto" or "gossip". config.values keeps the word for the comparison.
 void choose_algorithm(Config& config) {
   AlgorithmSettings& algorithm = config.shared.algorithm;
   if (algorithm.kind != "auto" && algorithm.kind != "gossip") return;

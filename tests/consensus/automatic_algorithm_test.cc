@@ -57,7 +57,7 @@ TEST(AutomaticAlgorithm, TakesExactSumsForFullGradients) {
   for (const Mixing& mixing : {ring(), changing()})
     for (const double l2 : {0.0, 1e-3}) expect("lbfgs", linear(l2), mixing);
   for (const auto& [mixer, kind] :
-       {std::pair("chebyshev", "lbfgs"), {"relay", "lbfgs"}, {"none", "mudag"}}) {
+       {std::pair("chebyshev", "lbfgs"), {"relay", "lbfgs"}, {"none", "gossip_lbfgs"}}) {
     Settings settings = linear();
     settings.mixing.acceleration = mixer;
     expect(kind, settings, ring());

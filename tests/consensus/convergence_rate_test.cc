@@ -17,7 +17,7 @@ std::vector<AlgorithmEntry> algorithms_with_modes() {
 TEST(StepModes, AreGivenForEveryExactOptimizerWithOneGradientPerStepOnUndirectedGraphs) {
   for (const AlgorithmEntry& entry : all_algorithms())
     EXPECT_EQ(entry.modes.has_value(), entry.exact && !entry.needs_inputs && entry.gradients == 1 &&
-                                           !entry.reads_all_rows &&
+                                           !entry.reads_all_rows && !entry.ends_by_itself &&
                                            entry.needs != GraphNeed::column_stochastic)
         << entry.name;
 }

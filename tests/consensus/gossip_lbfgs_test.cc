@@ -123,7 +123,8 @@ TEST(GossipLbfgs, KeepsAnExplodingGradientOutOfItsTrackers) {
 }
 
 TEST(GossipLbfgs, FailsAfterItsRemediesIfNoOptimumIsInSight) {
-  const CurveFit kink(0.7, [](double x) { return std::pair(std::abs(x), x < 0 ? -1.0 : 1.0); });
+  const CurveFit kink(0.7,
+                      [](double x) { return std::pair(std::abs(x - 0.3), x < 0.3 ? -1.0 : 1.0); });
   EXPECT_EQ(kink.status, RunStatus::failed);
   EXPECT_GT(kink.executor->runner(3).mixing().remedies, 0u);
   EXPECT_NE(kink.executor->context(3).fit().note.find("must be smooth"), std::string::npos);

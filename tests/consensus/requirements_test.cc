@@ -43,6 +43,7 @@ TEST(Requirements, LetAlgorithmsRunWhereTheirTheoryHolds) {
                                                                    {"gradient_tracking", doubly},
                                                                    {"exact_diffusion", symmetric},
                                                                    {"extra", symmetric},
+                                                                   {"gossip_lbfgs", doubly},
                                                                    {"k_gt", doubly},
                                                                    {"lbfgs", doubly},
                                                                    {"newton", doubly},
@@ -170,7 +171,7 @@ TEST(Requirements, LateGradientsAreRefusedWhereTheyCannotHelp) {
   const auto uncorrected = [](Settings& s) { s.synchrony.correction = "none"; };
   for (const AlgorithmEntry& algorithm : all_algorithms())
     EXPECT_EQ(text(algorithm.name.data(), nothing) == "accepted",
-              !algorithm.needs_inputs && !algorithm.uses_sums())
+              !algorithm.needs_inputs && !algorithm.ends_by_itself)
         << algorithm.name;
   EXPECT_TRUE(text("average", nothing).ends_with("use \"bsp\""));
   EXPECT_EQ(text("average", [](Settings& s) { s.synchrony.bound = 0; }), "accepted");

@@ -41,7 +41,7 @@ TEST(EveryMethod, ContinuesAfterADeathAndAReturn) {
   SeedsOptions options;
   options.faults = folder.file("faults");
   for (const AlgorithmEntry& entry : all_algorithms()) {
-    if (entry.needs_inputs || entry.uses_sums()) continue;  // these have ended before the return
+    if (entry.needs_inputs || entry.ends_by_itself) continue;  // these end before the return
     SCOPED_TRACE(entry.name);
     const Json summary = on_a_network({"shared.algorithm.kind=" + std::string(entry.name),
                                        "shared.stop.steps=200", "shared.objective.l2=0.1"},

@@ -73,6 +73,7 @@ TEST_P(LockstepAndSockets, GiveEveryNodeTheSameBytes) {
   const std::string acceleration = c.acceleration;
   settings.mixing.steps = acceleration == "none" ? 1 : acceleration == "relay" ? 0 : 5;
   settings.algorithm.kind = c.algorithm;
+  settings.objective.kind = "plugin";
   settings.stop.steps = 7;
   settings.stop.gradient_norm = 1e-300;  // so there are also mixes of the monitor, and piggybacks
   settings.chunk = 64 * 1024;

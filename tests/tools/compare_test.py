@@ -88,12 +88,12 @@ class Compare(unittest.TestCase):
         self.config.write_text('[shared]\nobjective.kind = "reference_logistic"\n'
                                "topology.nodes = 8\nstop.steps = 20\n", encoding="utf-8")
         for options, algorithms in (
-            (("--sweep", "mixing.acceleration=chebyshev,none"), ["mudag"] * 2),
+            (("--sweep", "mixing.acceleration=chebyshev,none"), ["gossip_lbfgs"] * 2),
             (("--sweep", "mixing.steps=auto,1", "--set", "mixing.acceleration=none"),
              ["exact_diffusion"] * 2),
             (("--sweep", "compression.codec=none,dither,top_k"), ["gradient_tracking"] * 3),
             (("--sweep", "mixing.acceleration=chebyshev,none", "--algorithms", "auto,extra"),
-             ["auto (mudag)"] * 2 + ["extra"] * 2),
+             ["auto (gossip_lbfgs)"] * 2 + ["extra"] * 2),
             (("--graphs", "ring,star"), ["newton"] * 2),
         ):
             done = self.compare("--json", *options)

@@ -477,7 +477,7 @@ Json summary_from(Cluster& cluster, Evaluator& rows, std::span<const NodeResult>
   add_outcome(summary, cluster, owners_of_data(cluster, members));
   summary["ending"] = ending_of_run(summary, cluster.config.shared, nodes, members);
   summary["contraction"] = contraction(cluster, nodes, members);
-  if (!summary.contains("warning"))
+  if (summary.value("warning", kEndedFar).starts_with(kEndedFar))
     if (const std::string doubt = doubt_about(summary, cluster, rows, members); !doubt.empty())
       summary["warning"] = doubt;
   const Json* used = mixing(nodes);

@@ -185,8 +185,14 @@ void Participant<Real>::deliver_result() {
   result_.mixing = view_->runner().mixing();
   result_.mixing.sums += sums_;
   result_.algorithm = view_->runner().algorithm();
-  if (const std::string& note = view_->context().fit().note; !note.empty() && !result_.lost)
+  if (const std::string& note = view_->context().fit().note; !note.empty() && !result_.lost) {
     (result_.status == RunStatus::failed ? result_.reason : result_.warning) = note;
+    const std::optional<NodeId> first = view_->executor().first_non_finite();
+    if (result_.status == RunStatus::failed && first && *first != options_.self &&
+        !find_algorithm(result_.algorithm)->uses_sums())
+      result_.reason = "a value is not finite, and node " + std::to_string(*first) +
+                       " sent the first one; " + note;
+  }
   deliver_(view_->context(), result_);
   if (result_.lost ||
       (result_.status != RunStatus::converged && result_.status != RunStatus::failed))
