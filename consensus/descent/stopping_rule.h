@@ -37,9 +37,9 @@ class StoppingRule {
   // returns once; empty: there is no such doubt.
   Column take_units() { return std::exchange(units_, {}); }
   bool has_units() const { return units_.size() > 0; }
-  void doubt();                                // as if it had such a doubt
-  void restart() { close_ = idle_ = 0; }       // after a return to an earlier point
-  void forget_start() { first_x_.resize(0); }  // its size no longer excuses an error
+  void doubt();                                  // as if it had such a doubt
+  void restart() { close_ = idle_ = 0; }         // after a return to an earlier point
+  void forget_start() { largest_x_.setZero(); }  // its size no longer excuses an error
 
   // Whether rounding can explain that this direction leads to no better point.
   bool near_optimum(const Iterate& here, const Direction& direction) const;

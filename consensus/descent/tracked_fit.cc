@@ -43,6 +43,7 @@ TrackedFit<Real>::TrackedFit(Context<Real>& self) : self_(self), problem_(proble
   fit_.keep("waited", waited_);
   fit_.keep("best_slope", best_slope_);
   fit_.keep("rests", rests_);
+  fit_.keep("renewals", renewals_);
   fit_.keep("agreed", agreed_);
 }
 
@@ -149,7 +150,7 @@ Task<bool> TrackedFit<Real>::step() {
   }
   if (flags & kRounded) {
     co_await f_.renew(here);
-    rule_.forget_start();
+    if (++renewals_ == 1) rule_.forget_start();  // only once, because x may tend to 0
   }
   if (flags & (kUnits | kRounded)) pairs_.find_direction(here, direction_);
   fit_.value = here.value + problem_.penalty(here.x);

@@ -56,6 +56,7 @@ class TrackedFit {
   double remedies_ = 0;  // since then
   double waited_ = 0;    // steps since the last sign of progress
   double height_ = 0;    // their change of F
+  double renewals_ = 0;  // of the trackers
   double rests_ = 0;     // 1: at the optimum, until the budget is used
   double agreed_ = 0;    // steps in a row in which all nodes were at the optimum
 };

@@ -128,7 +128,7 @@ simulation_seeds(common_slowdown distant 107340543..107340543 NODES 5..5 CONFIG 
   BUG paces_count_at_once progress
   SET --vary-timings --set shared.topology.kind=star --set shared.mixing.acceleration=none
       --set shared.objective.kind=least_squares --set shared.objective.l2=0.5
-      --set shared.objective.intercept=false --set shared.algorithm.kind=auto
+      --set shared.objective.intercept=false --set shared.algorithm.kind=mudag
       --set shared.stop.steps=51 --set shared.stop.gradient_norm=0 --set local.link_window=64)
 simulation_seeds(rows_that_return switches 1..30 NODES 3..6 CONFIG balance)
 simulation_seeds(dead_before_a_switch ${simulation}/dead_before_a_switch.faults 1..13)
