@@ -1,4 +1,4 @@
-starling_module(kernels)
+starling_module(kernels LIBRARIES Threads::Threads)
 starling_module(mixing USES topology kernels)
 starling_module(objectives USES topology kernels
   LIBRARIES Eigen3::Eigen nlohmann_json::nlohmann_json Threads::Threads)
@@ -15,9 +15,9 @@ starling_module(execution USES algorithms robust monitoring)
 # those would be instantiated twice, which clang refuses.
 set_source_files_properties(execution/runner.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
-# g++ 12 vectorizes the optimizers' loops only with -O3.
-set_source_files_properties(optimizers/optimizer.cc PROPERTIES COMPILE_OPTIONS -O3
-  SKIP_PRECOMPILE_HEADERS ON)
+# g++ 12 vectorizes the optimizers' loops only with -O3, and if no root sets errno.
+set_source_files_properties(optimizers/optimizer.cc objectives/network/unweighted.cc PROPERTIES
+  COMPILE_OPTIONS "-O3;-fno-math-errno;-fno-trapping-math" SKIP_PRECOMPILE_HEADERS ON)
 
 # The same holds for the codecs. Nobody reads floating-point flags, so min and max need no branch.
 set_source_files_properties(mixing/codec.cc PROPERTIES COMPILE_OPTIONS "-O3;-fno-trapping-math"
@@ -30,14 +30,12 @@ set_source_files_properties(${simd} PROPERTIES COMPILE_OPTIONS -O3)
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   set_property(SOURCE kernels/mix_simd.cc APPEND PROPERTY COMPILE_OPTIONS -fno-loop-unroll-and-jam)
 endif()
-# Sanitizers would take minutes and gigabytes for Eigen's products.
-set_property(SOURCE kernels/product_simd.cc APPEND PROPERTY COMPILE_OPTIONS -fno-sanitize=all)
 
 function(starling_simd level name)
   add_library(starling_simd_${level} OBJECT ${ARGN})
   target_compile_definitions(starling_simd_${level} PRIVATE
-    STARLING_SIMD=${level} STARLING_SIMD_NAME="${name}" STARLING_EIGEN=Eigen_${level})
-  target_link_libraries(starling_simd_${level} PRIVATE starling::flags Eigen3::Eigen)
+    STARLING_SIMD=${level} STARLING_SIMD_NAME="${name}")
+  target_link_libraries(starling_simd_${level} PRIVATE starling::flags)
   target_sources(starling_kernels PRIVATE $<TARGET_OBJECTS:starling_simd_${level}>)
 endfunction()
 starling_simd(baseline baseline ${simd})

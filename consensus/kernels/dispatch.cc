@@ -7,6 +7,7 @@
 #include "consensus/kernels/mix.h"
 #include "consensus/kernels/product.h"
 #include "consensus/kernels/row_blocks.h"
+#include "consensus/kernels/team.h"
 
 namespace starling::kernels {
 
@@ -16,7 +17,8 @@ namespace starling::kernels {
                  float, std::size_t, float*);                                                     \
   bool mix_double(const double*, const double*, const double* const*, const double*, std::size_t, \
                   double, std::size_t, double*);                                                  \
-  void add_product(const MatrixView&, const MatrixView&, Transposed, double*);                    \
+  void multiply_alone(const MatrixProduct<float>&);                                               \
+  void multiply_alone(const MatrixProduct<double>&);                                              \
   extern const RowBlockKernels kRowBlocks;                                                        \
   }
 STARLING_DECLARE_KERNELS(baseline)
@@ -89,13 +91,35 @@ std::span<const RowBlockKernels> row_block_kernels() {
   return kernels;
 }
 
-void add_product(const MatrixView& a, const MatrixView& b, Transposed which, double* c) {
+// Each thread copies its columns of B, so it pays to divide the columns rather than the rows.
+template <class Real>
+void multiply_matrices(const MatrixProduct<Real>& product) {
+  static const auto fastest = [] {
+    void (*kernel)(const MatrixProduct<Real>&) = baseline::multiply_alone;
 #if defined(__x86_64__)
-  static const auto fastest = runs_v3() ? v3::add_product : baseline::add_product;  // v4 has none
-#else
-  static const auto fastest = baseline::add_product;
+    if (runs_v3()) kernel = v3::multiply_alone;  // v4 has none
 #endif
-  fastest(a, b, which, c);
+    return kernel;
+  }();
+  constexpr std::size_t kStrip = 16;
+  const std::size_t strips = (product.columns + kStrip - 1) / kStrip;
+  const bool by_columns = strips >= Team::size();
+  const std::uint64_t work = product.rows * product.inner * product.columns / kProductsPerWork;
+  in_ranges(by_columns ? strips : product.rows, work, [&](std::size_t begin, std::size_t end) {
+    MatrixProduct<Real> part = product;
+    const std::size_t i = by_columns ? 0 : begin, j = by_columns ? begin * kStrip : 0;
+    if (by_columns)
+      part.columns = std::min(end * kStrip, product.columns) - j;
+    else
+      part.rows = end - begin;
+    part.a_row += i;
+    part.b += j * part.b_column;
+    part.c += i * part.c_row + j;
+    if (part.s) part.s += i * part.s_row + j;
+    fastest(part);
+  });
 }
+template void multiply_matrices(const MatrixProduct<float>&);
+template void multiply_matrices(const MatrixProduct<double>&);
 
 }  // namespace starling::kernels

@@ -6,19 +6,33 @@
 
 namespace starling::kernels {
 
-// A dense row-major matrix.
-struct MatrixView {
-  const double* values;
-  std::size_t rows, columns;
+// C = S + A B, for the layers of a network.
+//
+//   A(i, k) = a[a_row[i] + a_column[k]]    a matrix, its transpose, or the patches of an image
+//   B(k, j) = b[k b_row + j b_column]
+//   S(i, j) = s[i s_row + j]               s = c adds to C; s_row = 0 repeats a bias; null: 0
+//   C(i, j) = c[i c_row + j]
+//
+// Shapes    i < rows, k < inner, j < columns; inner is at least 1.
+// Requires  C overlaps neither A nor B.
+template <class Real>
+struct MatrixProduct {
+  std::size_t rows, inner, columns;
+  const Real* a;
+  const std::size_t *a_row, *a_column;
+  const Real* b;
+  std::size_t b_row, b_column;
+  const Real* s;
+  std::size_t s_row;
+  Real* c;
+  std::size_t c_row;
 };
 
-enum class Transposed { none, left, right };
+inline constexpr std::size_t kProductsPerWork = 8;  // in the unit of team.h
 
-// C += A B, with A or B transposed if so asked. Unlike in the mixing kernel, the bits depend on the
-// instruction set of this processor.
-//
-// Shapes    C: row-major, with the rows and columns of the product.
-// Requires  C overlaps neither A nor B.
-void add_product(const MatrixView& a, const MatrixView& b, Transposed which, double* c);
+// Multiplies on the threads of the team. Each entry adds its products in a fixed order. Unlike in
+// the mixing kernel, its bits depend on whether the processor fuses a product and a sum.
+template <class Real>
+void multiply_matrices(const MatrixProduct<Real>& product);
 
 }  // namespace starling::kernels

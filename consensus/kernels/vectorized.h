@@ -2,6 +2,13 @@
 
 #include "modules.h"
 
+// In front of a loop whose turns do not depend on each other, though its arrays might overlap.
+#if defined(__clang__)
+#define STARLING_INDEPENDENT
+#else
+#define STARLING_INDEPENDENT _Pragma("GCC ivdep")
+#endif
+
 namespace starling::kernels {
 
 #if defined(__x86_64__)

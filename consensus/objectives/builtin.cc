@@ -5,6 +5,8 @@
 #include <exception>
 #include <vector>
 
+#include "consensus/objectives/wide_gradient.h"
+
 namespace starling::objectives {
 namespace {
 
@@ -74,6 +76,14 @@ int gradient(starling_objective* handle, const void* x, void* result, double* va
 
 int stochastic_gradient(starling_objective* handle, const void* x, std::uint64_t seed,
                         std::uint64_t step, std::uint64_t batch, void* result, double* value) {
+  std::optional<double> in_float;
+  const int failure = guarded(handle, [&](BuiltinInstance& instance) {
+    if (instance.precision == STARLING_FLOAT32)
+      in_float = instance.objective->batch_gradient_in_float(
+          static_cast<const float*>(x), seed, step, batch, static_cast<float*>(result));
+  });
+  if (in_float) *value = *in_float;
+  if (in_float || failure != 0) return failure;
   return evaluate_in_double(handle, x, result, value,
                             [&](BuiltinObjective& objective, const double* point, double* to) {
                               return objective.stochastic_gradient(point, seed, step, batch, to);
@@ -172,12 +182,13 @@ RowObjective::RowObjective(const starling_objective_request& request, const Obje
     : name_(entry.name),
       rows_(request.data, name_),
       keys_(entry, request.config),
-      threads_(static_cast<unsigned>(std::atoi(local_value(request, "threads", "1").c_str()))),
       l2_(keys_.number("l2", 0, 0, 1e6)),
-      sampler_(rows_.count(), request.node) {}
+      sampler_(rows_.count(), request.node),
+      has_derivatives_(entry.has_hessian && !entry.survival) {}
 
 double RowObjective::gradient(const double* x, double* gradient) {
-  if (!rows_.data().shift) return gradient_over({nullptr, rows_.count()}, x, gradient);
+  const bool is_wide = has_derivatives_ && has_wide_rows(rows_) && dimension() == rows_.columns();
+  if (!rows_.data().shift && !is_wide) return gradient_over({nullptr, rows_.count()}, x, gradient);
   std::vector<double> unused(gradient ? 0 : dimension());
   double value = 0;
   derivatives({x, nullptr, &value, gradient ? gradient : unused.data(), nullptr});

@@ -16,7 +16,7 @@ namespace starling::objectives {
 // A built-in objective. builtin.cc wraps it in the C interface.
 //
 // It computes in double and adds in a fixed order. A float instance converts x to double and rounds
-// its gradient once, so both precisions differ by one rounding only.
+// its gradient once, so both precisions differ by one rounding only. Networks depart from this.
 //
 // To add an objective, write a file such as least_squares.cc and name it in registry.cc.
 class BuiltinObjective {
@@ -28,6 +28,13 @@ class BuiltinObjective {
   virtual double stochastic_gradient(const double*, std::uint64_t /*seed*/, std::uint64_t /*step*/,
                                      std::uint64_t /*batch*/, double* /*gradient*/) {
     throw ObjectiveError("the objective has no rows to draw from");
+  }
+  // The same for a float instance. Nothing: the objective computes this one in double.
+  virtual std::optional<double> batch_gradient_in_float(const float*, std::uint64_t /*seed*/,
+                                                        std::uint64_t /*step*/,
+                                                        std::uint64_t /*batch*/,
+                                                        float* /*gradient*/) {
+    return std::nullopt;
   }
   // For entries with has_hessian.
   virtual void derivatives(const starling_derivatives&) {
@@ -58,6 +65,7 @@ class RowObjective : public BuiltinObjective {
   double gradient(const double* x, double* gradient) final;
   double stochastic_gradient(const double* x, std::uint64_t seed, std::uint64_t step,
                              std::uint64_t batch, double* gradient) override {
+    if (batch >= rows_.count()) return this->gradient(x, gradient);
     return gradient_over(sampler_.draw(seed, step, batch), x, gradient);
   }
   bool makes_local_steps() const final { return row_steps_ != nullptr; }
@@ -81,11 +89,11 @@ class RowObjective : public BuiltinObjective {
   const std::string name_;
   const DataRows rows_;
   const ObjectiveKeys keys_;
-  const unsigned threads_;  // local.threads
   const double l2_;
+  BatchSampler sampler_;
 
  private:
-  BatchSampler sampler_;
+  const bool has_derivatives_;
   std::unique_ptr<RowSteps> row_steps_;
 };
 

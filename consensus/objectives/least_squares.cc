@@ -35,21 +35,19 @@ class LeastSquares final : public RowObjective {
   double gradient_over(const Batch& batch, const double* x, double* gradient) override {
     if (rows_.has_row_terms())
       return weighted_gradient(rows_, RowLoss::squared, batch, l2_, x, gradient);
-    const std::uint64_t d = dimension();
     const double m = static_cast<double>(batch.size);
-    if (gradient) std::fill_n(gradient, d, 0.0);
-    double sum = 0;
-    rows_.through(batch, x, gradient, [&](std::uint64_t row, double value) {
-      const double residual = value - rows_.label(row);
-      sum += residual * residual;
-      return residual / m;
-    });
+    const double sum = rows_.gradient_of(batch, x, gradient,
+                                         [&](std::uint64_t row, double value, double& squares) {
+                                           const double residual = value - rows_.label(row);
+                                           squares += residual * residual;
+                                           return residual / m;
+                                         });
     const double penalty = rows_.regularize(l2_, 1, x, gradient);
     return sum / (2 * m) + penalty;
   }
 
   void derivatives(const starling_derivatives& wanted) override {
-    linear_derivatives(rows_, RowLoss::squared, l2_, threads_, wanted);
+    linear_derivatives(rows_, RowLoss::squared, l2_, wanted);
   }
 
   Curvature curvature() override {

@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <optional>
-#include <thread>
 
+#include "consensus/kernels/product.h"
 #include "consensus/objectives/row_basis.h"
 #include "consensus/objectives/wide_gradient.h"
 
@@ -233,18 +233,34 @@ void add_penalty(const DataRows& rows, std::size_t outputs, double l2,
   *wanted.value += sum / 2;
 }
 
+// A Hessian has a product for each pair of entries in a row, and each pair of outputs.
+PartsOfSum parts_of_pass(const DataRows& rows, std::uint64_t outputs, bool has_hessian) {
+  const std::uint64_t m = rows.count(), d = rows.columns(),
+                      pairs = has_hessian ? triangle(outputs) : 0;
+  const std::uint64_t work =
+      rows.work(m) * (outputs + pairs * (rows.stored() / m) / kProductsPerWork);
+  return {m, work, d * (outputs + pairs * d), rows.stored()};
+}
+
+void add_sums(RowSums& total, const RowSums& more) {
+  total.loss += more.loss;
+  add_scaled(total.gradient.data(), 1, more.gradient.data(), more.gradient.size());
+  in_ranges(more.blocks.size(), more.blocks.size(), [&](std::size_t begin, std::size_t end) {
+    add_scaled(total.blocks.data() + begin, 1, more.blocks.data() + begin, end - begin);
+  });
+}
+
 }  // namespace
 
 double weighted_gradient(const DataRows& rows, RowLoss loss, const Batch& batch, double l2,
                          const double* x, double* gradient) {
   const auto m = static_cast<double>(batch.size);
-  if (gradient) std::fill_n(gradient, rows.columns(), 0.0);
-  double sum = 0;
-  rows.through(batch, x, gradient, [&](std::uint64_t row, double z) {
-    sum += weighted_derivatives(loss, rows.label(row), rows.offset(row), rows.weight(row), &z,
-                                nullptr);
-    return z / m;
-  });
+  const double sum =
+      rows.gradient_of(batch, x, gradient, [&](std::uint64_t row, double z, double& losses) {
+        losses += weighted_derivatives(loss, rows.label(row), rows.offset(row), rows.weight(row),
+                                       &z, nullptr);
+        return z / m;
+      });
   return sum / m + rows.regularize(l2, 1, x, gradient);
 }
 
@@ -269,37 +285,29 @@ void finish_derivatives(const DataRows& rows, const RowSums& sums, double l2,
   if (l2 > 0) add_penalty(rows, outputs, l2, wanted);
 }
 
-void linear_derivatives(const DataRows& rows, RowLoss loss, double l2, unsigned threads,
+void linear_derivatives(const DataRows& rows, RowLoss loss, double l2,
                         const starling_derivatives& wanted, SecondOrder order) {
-  constexpr std::uint64_t kLeastRows = 256;  // that are worth a thread
-  const std::uint64_t m = rows.count();
-  const std::uint64_t parts =
-      std::max<std::uint64_t>(std::min<std::uint64_t>(threads, m / kLeastRows), 1);
-  if (rows.sparse() && rows.columns() >= kLeastWideColumns && loss != RowLoss::cross_entropy &&
-      !wanted.hessian && !wanted.basis)
-    return wide_gradient(rows, loss, l2, parts, wanted);
+  const std::uint64_t outputs = loss == RowLoss::cross_entropy ? rows.classes() : 1;
+  if (has_wide_rows(rows) && outputs == 1 && !wanted.hessian && !wanted.basis)
+    return wide_gradient(rows, loss, l2, wanted);
   std::optional<RowBasis> wide;
   if (wanted.basis && rows.columns() > kMostFullBasisColumns)
     wide.emplace(wanted.basis, rows.columns());
-  std::vector<RowPass> passes;
-  passes.reserve(parts);
-  while (passes.size() < parts)
-    passes.emplace_back(rows, loss, order, wanted, wide ? &*wide : nullptr);
-  const auto work = [&](std::uint64_t part) {
-    passes[part].add(m * part / parts, m * (part + 1) / parts);
-  };
-  {
-    std::vector<std::jthread> others;
-    for (std::uint64_t part = 1; part < parts; ++part) others.emplace_back(work, part);
-    work(0);
-  }
-  RowSums& total = passes[0].sums();
-  for (std::uint64_t part = 1; part < parts; ++part) {
-    const RowSums& more = passes[part].sums();
-    total.loss += more.loss;
-    add_scaled(total.gradient.data(), 1, more.gradient.data(), more.gradient.size());
-    add_scaled(total.blocks.data(), 1, more.blocks.data(), more.blocks.size());
-  }
+  const PartsOfSum parts = parts_of_pass(rows, outputs, wanted.hessian != nullptr);
+  const RowSums none(0, 0, false);
+  std::vector<RowSums> sums(parts.slots(), none);
+  RowSums total = none;
+  parts.in_waves(
+      [&](std::uint64_t begin, std::uint64_t end, std::size_t slot) {
+        RowPass pass(rows, loss, order, wanted, wide ? &*wide : nullptr);
+        pass.add(begin, end);
+        sums[slot] = std::move(pass.sums());
+      },
+      [&](std::size_t first, std::size_t count) {
+        if (first == 0) total = std::move(sums[0]);
+        for (std::size_t slot = first == 0 ? 1 : 0; slot < count; ++slot)
+          add_sums(total, RowSums(std::move(sums[slot])));
+      });
   finish_derivatives(rows, total, l2, wanted);
 }
 

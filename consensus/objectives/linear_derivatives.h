@@ -16,11 +16,11 @@ enum class SecondOrder { curvature, squared_slopes };
 //   H(jc, ke)  = 1/m sum a_j a_k loss''(c, e) + l2 penalty_j [j = k, c = e]
 //
 // With a basis B, each row becomes B^T a before the products. B^T H B then has digits that H lacks.
-// The bits depend on the number of threads, but not on the instruction set.
+// The bits depend neither on the number of threads nor on the instruction set.
 //
 // Shapes    B: columns x columns, the same for each output.
 // Cost      m C (C + 1) / 2 times half the square of the entries in a row.
-void linear_derivatives(const DataRows& rows, RowLoss loss, double l2, unsigned threads,
+void linear_derivatives(const DataRows& rows, RowLoss loss, double l2,
                         const starling_derivatives& wanted,
                         SecondOrder order = SecondOrder::curvature);
 

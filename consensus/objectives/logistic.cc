@@ -43,7 +43,7 @@ class Logistic final : public RowObjective {
     return logistic_gradient(rows_, batch, l2_, x, gradient);
   }
   void derivatives(const starling_derivatives& wanted) override {
-    linear_derivatives(rows_, RowLoss::logistic, l2_, threads_, wanted);
+    linear_derivatives(rows_, RowLoss::logistic, l2_, wanted);
   }
 
   Curvature curvature() override {

@@ -25,16 +25,14 @@ inline LogisticLoss logistic_loss(double z) {
 // With an intercept, |x|^2 has the penalties of the columns (DataRows::regularize).
 inline double logistic_gradient(const DataRows& rows, const Batch& batch, double l2,
                                 const double* x, double* gradient) {
-  const std::uint64_t d = rows.columns();
   const double m = static_cast<double>(batch.size);
-  if (gradient) std::fill_n(gradient, d, 0.0);
-  double sum = 0;
-  rows.through(batch, x, gradient, [&](std::uint64_t row, double score) {
-    const double b = 2 * rows.label(row) - 1;
-    const LogisticLoss loss = logistic_loss(b * score);
-    sum += loss.value;
-    return b * loss.derivative / m;
-  });
+  const double sum =
+      rows.gradient_of(batch, x, gradient, [&](std::uint64_t row, double score, double& losses) {
+        const double b = 2 * rows.label(row) - 1;
+        const LogisticLoss loss = logistic_loss(b * score);
+        losses += loss.value;
+        return b * loss.derivative / m;
+      });
   const double penalty = rows.regularize(l2, 1, x, gradient);
   return sum / m + penalty;
 }

@@ -57,29 +57,35 @@ class MatrixFactorization final : public RowObjective {
  private:
   double gradient_over(const Batch& batch, const double* x, double* gradient) override {
     const double m = static_cast<double>(batch.size);
-    if (gradient) std::fill_n(gradient, dimension(), 0.0);
-    double sum = 0;
-    for (std::uint64_t k = 0; k < batch.size; ++k) {
-      row_.items.clear();
-      row_.ratings.clear();
-      rows_.for_each(batch.row(k), [&](std::uint64_t item, double rating) {
-        row_.items.push_back(item);
-        row_.ratings.push_back(rating);
-      });
-      if (row_.items.empty()) continue;
-      row_.fit(x, rank_, l2_);
-      sum += dot_in_order(row_.residual.data(), row_.residual.data(), row_.residual.size()) / 2;
-      if (!gradient) continue;
-      for (std::size_t item = 0; item < row_.items.size(); ++item)
-        add_scaled(gradient + row_.items[item] * rank_, row_.residual[item] / m,
-                   row_.factors.data(), rank_);
-    }
+    const double sum = rows_.sum_over(batch, rank_, gradient, [&](const Batch& part, double* into) {
+      return add_rows(part, m, x, into);
+    });
     if (gradient) add_scaled(gradient, l2_, x, dimension());
     return sum / m + l2_ / 2 * dot_in_order(x, x, dimension());
   }
 
+  double add_rows(const Batch& batch, double m, const double* x, double* gradient) const {
+    RowFactors row;
+    double sum = 0;
+    for (std::uint64_t k = 0; k < batch.size; ++k) {
+      row.items.clear();
+      row.ratings.clear();
+      rows_.for_each(batch.row(k), [&](std::uint64_t item, double rating) {
+        row.items.push_back(item);
+        row.ratings.push_back(rating);
+      });
+      if (row.items.empty()) continue;
+      row.fit(x, rank_, l2_);
+      sum += dot_in_order(row.residual.data(), row.residual.data(), row.residual.size()) / 2;
+      if (!gradient) continue;
+      for (std::size_t item = 0; item < row.items.size(); ++item)
+        add_scaled(gradient + row.items[item] * rank_, row.residual[item] / m, row.factors.data(),
+                   rank_);
+    }
+    return sum;
+  }
+
   const std::uint64_t rank_, seed_;
-  RowFactors row_;
 };
 
 }  // namespace

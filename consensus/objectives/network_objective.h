@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "consensus/objectives/builtin.h"
@@ -11,6 +12,7 @@
 namespace starling::objectives {
 
 // The stages of a plan, one after the other.
+template <class Real>
 class NeuralNetwork {
  public:
   // Errors    ObjectiveError if there are more than 2^32 parameters.
@@ -27,21 +29,24 @@ class NeuralNetwork {
 
   // Returns the output for a block of rows. The caller may replace it by the gradient with respect
   // to it, and then call `backward`, which adds the gradient of the block to `gradient`.
-  Stage::Values& forward(const Pass& pass, const double* x, const double* rows);
-  void backward(const Pass& pass, const double* x, double* gradient);
+  std::span<Real> forward(const Pass& pass, const Real* x, const Real* rows);
+  void backward(const Pass& pass, const Real* x, Real* gradient);
+  // Room for the rows of a block.
+  Real* inputs(std::size_t size);
 
  private:
-  const double* in(std::size_t stage) const;
+  const Real* in(std::size_t stage) const;
 
   struct Built {
-    std::unique_ptr<Stage> stage;
+    std::unique_ptr<Stage<Real>> stage;
     bool has_parameters;
+    std::uint64_t outputs;  // of a row
   };
   std::vector<Built> stages_;
   Extent end_;
-  const double* rows_ = nullptr;
-  std::vector<Stage::Values> out_;  // of each stage
-  Stage::Values slope_, below_;
+  const Real* rows_ = nullptr;
+  std::vector<std::vector<Real>> out_;  // of each stage
+  std::vector<Real> inputs_, slopes_[2];
 };
 
 // A kind of network: its registry entry and the plan for its configuration.
@@ -62,6 +67,9 @@ extern const NetworkKind kMlp, kCnn;
 // |x| does not include the statistics. Dropout applies to mini-batches only; its random stream is
 // (seed, node, step).
 //
+// A float instance computes its mini-batches in float. Gradients over all rows stay in double,
+// because a line search needs these digits.
+//
 // Constants L = infinity. Therefore the user must set a step size, and the gradient norm has no
 //           certified bound.
 class NetworkObjective : public RowObjective {
@@ -73,26 +81,31 @@ class NetworkObjective : public RowObjective {
   void initial(double* x) final { network_.start(seed_, x); }
   double stochastic_gradient(const double* x, std::uint64_t seed, std::uint64_t step,
                              std::uint64_t batch, double* gradient) final;
+  std::optional<double> batch_gradient_in_float(const float* x, std::uint64_t seed,
+                                                std::uint64_t step, std::uint64_t batch,
+                                                float* gradient) final;
   // Predicts the class with the highest output, or the first of several.
   std::uint64_t correct(const double* x, const starling_data& data) final;
 
  private:
-  using Values = Stage::Values;
   double gradient_over(const Batch& batch, const double* x, double* gradient) final;
-  template <class Visit>
-  void for_blocks(const DataRows& rows, const Batch& batch, Pass pass, const double* x,
-                  Visit visit);
-  const double* dense(const DataRows& rows, const Batch& batch, std::uint64_t first,
-                      std::uint64_t count);
-  double losses(const Batch& batch, std::uint64_t first, const Pass& pass, Values& z) const;
+  RandomStream dropout_of(std::uint64_t seed, std::uint64_t step) const;
+  template <class Real>
+  double learn(NeuralNetwork<Real>& network, const Batch& batch, RandomStream* dropout,
+               const Real* x, Real* gradient);
+  template <class Real, class Visit>
+  void for_blocks(NeuralNetwork<Real>& network, const DataRows& rows, const Batch& batch, Pass pass,
+                  const Real* x, Visit visit);
+  template <class Real>
+  double losses(const Batch& batch, std::uint64_t first, const Pass& pass, Real* outputs) const;
 
   const std::uint64_t block_size_;
   const std::uint64_t seed_;
   const std::uint32_t node_;
   const bool squared_;
-  NeuralNetwork network_;
-  Values block_;
-  std::optional<RandomStream> dropout_;
+  const Plan plan_;
+  NeuralNetwork<double> network_;
+  NeuralNetwork<float> in_float_;
 };
 
 }  // namespace starling::objectives

@@ -39,7 +39,7 @@ class Poisson final : public RowObjective {
     return weighted_gradient(rows_, RowLoss::poisson, batch, l2_, x, gradient);
   }
   void derivatives(const starling_derivatives& wanted) override {
-    linear_derivatives(rows_, RowLoss::poisson, l2_, threads_, wanted);
+    linear_derivatives(rows_, RowLoss::poisson, l2_, wanted);
   }
   Curvature curvature() override { return {std::numeric_limits<double>::infinity(), 0}; }
 };

@@ -60,7 +60,7 @@ class ReferenceLogistic final : public BuiltinObjective {
     return logistic_gradient(rows(own_), l2_, x, gradient);
   }
   void derivatives(const starling_derivatives& wanted) override {
-    linear_derivatives(rows(own_), RowLoss::logistic, l2_, 1, wanted);
+    linear_derivatives(rows(own_), RowLoss::logistic, l2_, wanted);
   }
 
   Curvature curvature() override { return {logistic_smoothness(rows(own_), l2_), l2_}; }

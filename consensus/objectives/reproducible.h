@@ -12,12 +12,13 @@ namespace starling::objectives {
 
 // sum_k a_k b_k as eight running sums that are added at the end. With one running sum the compiler
 // could not use vector registers; with eight, their width does not change the result.
-inline double dot_in_order(const double* a, const double* b, std::size_t size) {
+template <class Real>
+double dot_in_order(const Real* a, const Real* b, std::size_t size) {
   double lane[8] = {};
   std::size_t k = 0;
   for (; k + 8 <= size; k += 8)
-    for (std::size_t l = 0; l < 8; ++l) lane[l] += a[k + l] * b[k + l];
-  for (std::size_t l = 0; k < size; ++k, ++l) lane[l] += a[k] * b[k];
+    for (std::size_t l = 0; l < 8; ++l) lane[l] += static_cast<double>(a[k + l]) * b[k + l];
+  for (std::size_t l = 0; k < size; ++k, ++l) lane[l] += static_cast<double>(a[k]) * b[k];
   return ((lane[0] + lane[1]) + (lane[2] + lane[3])) + ((lane[4] + lane[5]) + (lane[6] + lane[7]));
 }
 

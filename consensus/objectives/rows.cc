@@ -106,9 +106,8 @@ std::vector<double> DataRows::scores(const double* x, std::uint64_t outputs) con
 }
 
 void DataRows::normal_product(const double* x, double* y) const {
-  std::fill_n(y, columns(), 0.0);
-  through({nullptr, count()}, x, y,
-          [&](std::uint64_t row, double product) { return weight(row) * product; });
+  gradient_of({nullptr, count()}, x, y,
+              [&](std::uint64_t row, double product, double&) { return weight(row) * product; });
 }
 
 double DataRows::regularize(double l2, std::uint64_t outputs, const double* x,
@@ -136,11 +135,15 @@ constexpr double kRounding = 1e-14;  // relative error of the eigenvalue solver
 // A^T A
 DenseMatrix normal_matrix(const DataRows& rows) {
   const auto d = static_cast<Eigen::Index>(rows.columns());
-  DenseMatrix gram = DenseMatrix::Zero(d, d);
-  for (std::uint64_t row = 0; row < rows.count(); ++row)
-    rows.for_each(row, [&](std::uint64_t j, double value) {
-      rows.add(row, rows.weight(row) * value, gram.data() + j * rows.columns());
-    });
+  DenseMatrix gram(d, d);
+  rows.sum_over({nullptr, rows.count()}, rows.columns(), gram.data(),
+                [&](const Batch& part, double* into) {
+                  for (std::uint64_t row = part.first; row < part.first + part.size; ++row)
+                    rows.for_each(row, [&](std::uint64_t j, double value) {
+                      rows.add(row, rows.weight(row) * value, into + j * rows.columns());
+                    });
+                  return 0.0;
+                });
   return gram;
 }
 

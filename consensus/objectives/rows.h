@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "consensus/kernels/row_blocks.h"
+#include "consensus/kernels/team.h"
 #include "consensus/objectives/reproducible.h"
 #include "consensus/objectives/starling_objective.h"
 
@@ -19,9 +20,9 @@ inline std::uint64_t stored_values(const starling_data& data) {
 
 // The rows of one gradient.
 struct Batch {
-  const std::uint64_t* rows = nullptr;  // null: the first `size` rows in order
-  std::uint64_t size = 0;
-  std::uint64_t row(std::uint64_t k) const { return rows ? rows[k] : k; }
+  const std::uint64_t* rows = nullptr;  // null: the rows in order
+  std::uint64_t size = 0, first = 0;
+  std::uint64_t row(std::uint64_t k) const { return rows ? rows[first + k] : first + k; }
 };
 
 // Mini-batches without replacement: every epoch visits each row once, in a new random order.
@@ -104,6 +105,33 @@ class DataRows {
       return add_scaled(y, factor, data_.value + row * data_.columns, data_.columns);
     for (std::uint64_t k = data_.row_begin[row]; k < data_.row_begin[row + 1]; ++k)
       y[data_.column[k]] += factor * data_.value[k];
+  }
+  // The work of one pass over these rows, in the unit of team.h.
+  std::uint64_t work(std::uint64_t rows) const {
+    constexpr std::uint64_t kOfEntry = 8, kOfLoss = 32;
+    return rows * ((sparse() ? kOfEntry * stored() / count() : columns()) + kOfLoss);
+  }
+  // A sum over the batch, on the threads of the team. add_part(part, into) adds the terms of some
+  // rows to `into`, unless that is null, and returns the sum of their losses.
+  //
+  // Shapes    total: columns x outputs, or null.
+  template <class Add>
+  double sum_over(const Batch& batch, std::uint64_t outputs, double* total, Add add_part) const {
+    if (total) std::fill_n(total, columns() * outputs, 0.0);
+    return PartsOfSum(batch.size, work(batch.size) * outputs, columns() * outputs, stored())
+        .add_to(total, [&](std::uint64_t begin, std::uint64_t end, double* into) {
+          return add_part(Batch{batch.rows, end - begin, batch.first + begin}, into);
+        });
+  }
+  // Such a sum for one output. slope(row, a_row . x, losses) adds the loss of a row, and returns
+  // its factor in the gradient.
+  template <class Slope>
+  double gradient_of(const Batch& batch, const double* x, double* gradient, Slope slope) const {
+    return sum_over(batch, 1, gradient, [&](const Batch& part, double* into) {
+      double losses = 0;
+      through(part, x, into, [&](std::uint64_t row, double z) { return slope(row, z, losses); });
+      return losses;
+    });
   }
   // For each row of the batch in order, computes factor = slope(row, a_row . x). Then, unless
   // `gradient` is null, gradient += factor * a_row.

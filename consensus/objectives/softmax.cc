@@ -39,7 +39,7 @@ class Softmax final : public RowObjective {
       throw ObjectiveError("softmax: " + std::to_string(rows_.columns()) + " columns times " +
                            std::to_string(classes_) +
                            " classes exceed the limit of 2^32 parameters");
-    scores_.resize(kRowBlock * classes_);
+    scores_.resize(classes_);
     allow_row_steps(request, RowLoss::cross_entropy);
   }
 
@@ -47,15 +47,19 @@ class Softmax final : public RowObjective {
 
   double gradient_over(const Batch& batch, const double* x, double* gradient) override {
     const double m = static_cast<double>(batch.size);
-    if (gradient) std::fill_n(gradient, dimension(), 0.0);
     const double sum =
-        rows_.sparse() ? sparse_losses(batch, x, gradient) : dense_losses(batch, x, gradient);
+        rows_.sum_over(batch, classes_, gradient, [&](const Batch& part, double* into) {
+          thread_local std::vector<double> scores;
+          scores.resize(kRowBlock * classes_);
+          return rows_.sparse() ? sparse_losses(part, batch.size, x, scores.data(), into)
+                                : dense_losses(part, batch.size, x, scores.data(), into);
+        });
     const double penalty = rows_.regularize(l2_, classes_, x, gradient);
     return sum / m + penalty;
   }
 
   void derivatives(const starling_derivatives& wanted) override {
-    linear_derivatives(rows_, RowLoss::cross_entropy, l2_, threads_, wanted);
+    linear_derivatives(rows_, RowLoss::cross_entropy, l2_, wanted);
   }
 
   Curvature curvature() override {
@@ -79,29 +83,29 @@ class Softmax final : public RowObjective {
   }
 
  private:
-  // Return the sum of the losses. Add the gradient of their mean, unless `gradient` is null.
-  double sparse_losses(const Batch& batch, const double* x, double* gradient) {
+  // Return the sum of the losses. Add its gradient divided by `size`, unless `gradient` is null.
+  double sparse_losses(const Batch& batch, std::uint64_t size, const double* x, double* scores,
+                       double* gradient) const {
     double sum = 0;
     for (std::uint64_t k = 0; k < batch.size; ++k) {
       const std::uint64_t row = batch.row(k);
-      const auto [column, value, size] = rows_.entries(row);
-      row_blocks().entry_scores(column, value, size, x, classes_, scores_.data());
-      sum += cross_entropy(row, batch.size, scores_.data());
-      if (gradient)
-        row_blocks().entry_outer(column, value, size, scores_.data(), classes_, gradient);
+      const auto [column, value, count] = rows_.entries(row);
+      row_blocks().entry_scores(column, value, count, x, classes_, scores);
+      sum += cross_entropy(row, size, scores);
+      if (gradient) row_blocks().entry_outer(column, value, count, scores, classes_, gradient);
     }
     return sum;
   }
-  double dense_losses(const Batch& batch, const double* x, double* gradient) {
+  double dense_losses(const Batch& batch, std::uint64_t size, const double* x, double* scores,
+                      double* gradient) const {
     const std::uint64_t columns = rows_.columns();
     double sum = 0;
     rows_.for_each_block(
         batch, [&](const double* const* rows, std::uint64_t count, std::uint64_t first) {
-          row_blocks().scores(rows, count, columns, x, classes_, scores_.data());
+          row_blocks().scores(rows, count, columns, x, classes_, scores);
           for (std::uint64_t r = 0; r < count; ++r)
-            sum += cross_entropy(batch.row(first + r), batch.size, &scores_[r * classes_]);
-          if (gradient)
-            row_blocks().outer(rows, count, columns, scores_.data(), classes_, gradient);
+            sum += cross_entropy(batch.row(first + r), size, &scores[r * classes_]);
+          if (gradient) row_blocks().outer(rows, count, columns, scores, classes_, gradient);
         });
     return sum;
   }
@@ -126,7 +130,7 @@ class Softmax final : public RowObjective {
   }
 
   std::uint64_t classes_;
-  std::vector<double> scores_;  // kRowBlock x classes
+  std::vector<double> scores_;  // of the row to predict
 };
 
 }  // namespace

@@ -12,11 +12,12 @@
 #include <deque>
 #include <memory>
 #include <new>
-#include <thread>
 
 namespace starling::objectives {
 
 namespace {
+
+constexpr std::uint64_t kWorkPerColumn = 4;
 
 struct Cell {
   double x, gradient;
@@ -89,43 +90,48 @@ double add_wide_rows(const DataRows& rows, RowLoss loss, std::uint64_t begin, st
 }  // namespace
 
 // With a shift s, a row is its entries minus s times its last column.
-void wide_gradient(const DataRows& rows, RowLoss loss, double l2, std::uint64_t parts,
+void wide_gradient(const DataRows& rows, RowLoss loss, double l2,
                    const starling_derivatives& wanted) {
   const std::uint64_t m = rows.count(), d = rows.columns();
   const double *const x = wanted.x, *const shift = rows.data().shift;
   thread_local std::deque<Cells> of_thread;  // the system would clear new pages in every pass
   std::deque<Cells>& cells = of_thread;
   if (!cells.empty() && cells[0].columns() != d) cells.clear();
-  while (cells.size() < parts) cells.emplace_back(d);
-  std::vector<double> losses(parts);
-  const auto work = [&](std::uint64_t part) {
-    Cell* const own = cells[part].data();
-    for (std::uint64_t j = 0; j < d; ++j) own[j] = {x[j], 0};
-    if (shift) own[d - 1].x -= dot_in_order(shift, x, d - 1);
-    losses[part] = add_wide_rows(rows, loss, m * part / parts, m * (part + 1) / parts, own);
+  const PartsOfSum parts(m, rows.work(m), d, rows.stored());
+  while (cells.size() < parts.slots()) cells.emplace_back(d);
+  const double last_x = x[d - 1] - (shift ? dot_in_order(shift, x, d - 1) : 0);
+  std::vector<double> losses(parts.slots());
+  double total_loss = 0, *const total = wanted.gradient;
+  parts.in_waves(
+      [&](std::uint64_t begin, std::uint64_t end, std::size_t slot) {
+        Cell* const own = cells[slot].data();
+        for (std::uint64_t j = 0; j < d; ++j) own[j] = {x[j], 0};
+        own[d - 1].x = last_x;
+        losses[slot] = add_wide_rows(rows, loss, begin, end, own);
+      },
+      [&](std::size_t first, std::size_t count) {
+        for (std::size_t slot = 0; slot < count; ++slot) total_loss += losses[slot];
+        in_ranges(d, kWorkPerColumn * d, [&](std::size_t begin, std::size_t end) {
+          for (std::size_t slot = 0; slot < count; ++slot) {
+            const Cell* const more = cells[slot].data();
+            const bool is_first = first + slot == 0;
+            for (std::size_t j = begin; j < end; ++j)
+              total[j] = is_first ? more[j].gradient : total[j] + more[j].gradient;
+          }
+        });
+      });
+  const double share = 1 / static_cast<double>(m), slopes = total[d - 1];
+  const auto finish = [&](std::uint64_t begin, std::uint64_t end, double*) {
+    double squares = 0;
+    for (std::uint64_t j = begin; j < end; ++j) {
+      const double pull = l2 > 0 ? l2 * rows.penalty(j) * x[j] : 0;
+      total[j] = share * (shift && j + 1 < d ? total[j] - shift[j] * slopes : total[j]) + pull;
+      squares += pull * x[j];
+    }
+    return squares;
   };
-  {
-    std::vector<std::jthread> others;
-    for (std::uint64_t part = 1; part < parts; ++part) others.emplace_back(work, part);
-    work(0);
-  }
-  Cell* const total = cells[0].data();
-  for (std::uint64_t part = 1; part < parts; ++part) {
-    losses[0] += losses[part];
-    const Cell* const more = cells[part].data();
-    for (std::uint64_t j = 0; j < d; ++j) total[j].gradient += more[j].gradient;
-  }
-  for (std::uint64_t j = 0; shift && j + 1 < d; ++j)
-    total[j].gradient -= shift[j] * total[d - 1].gradient;
-  total[d - 1].x = x[d - 1];
-  const double share = 1 / static_cast<double>(m);
-  double squares = 0;
-  for (std::uint64_t j = 0; j < d; ++j) {
-    const double pull = l2 > 0 ? l2 * rows.penalty(j) * total[j].x : 0;
-    wanted.gradient[j] = share * total[j].gradient + pull;
-    squares += pull * total[j].x;
-  }
-  *wanted.value = share * losses[0] + squares / 2;
+  *wanted.value =
+      share * total_loss + PartsOfSum(d, kWorkPerColumn * d, 0).add_to<double>(nullptr, finish) / 2;
 }
 
 }  // namespace starling::objectives

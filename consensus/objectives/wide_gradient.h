@@ -8,11 +8,14 @@ namespace starling::objectives {
 // Below this, x and the gradient fit into the L2 cache together.
 inline constexpr std::uint64_t kLeastWideColumns = 1 << 15;
 
+inline bool has_wide_rows(const DataRows& rows) {
+  return rows.sparse() && rows.columns() >= kLeastWideColumns;
+}
+
 // Value and gradient as in linear_derivatives(), for sparse rows with many columns and one output.
 //
-// parts     of the rows, each with a thread
-// Cost      16 bytes per column and part, during the call.
-void wide_gradient(const DataRows& rows, RowLoss loss, double l2, std::uint64_t parts,
+// Cost      16 bytes per column and thread.
+void wide_gradient(const DataRows& rows, RowLoss loss, double l2,
                    const starling_derivatives& wanted);
 
 }  // namespace starling::objectives

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <limits>
 
+#include "consensus/kernels/team.h"
+#include "consensus/kernels/vectorized.h"
 #include "consensus/optimizers/outer_rule.h"
 #include "topology/text.h"
 
@@ -14,7 +16,13 @@ namespace {
 template <class Real, class Update, bool decoupled>
 void update_vector(const VectorUpdate<Real>& u) {
   const Real kept = kept_by_decay(u, decoupled);
-  for (std::size_t k = 0; k < u.size; ++k) update_entry<Real, Update, decoupled>(u, kept, k);
+  in_ranges(u.size, (2 + Update::kStates) * u.size, [&](std::size_t begin, std::size_t end) {
+    vectorized([&] {
+      const VectorUpdate<Real> own = u;  // which no store can change
+      STARLING_INDEPENDENT
+      for (std::size_t k = begin; k < end; ++k) update_entry<Real, Update, decoupled>(own, kept, k);
+    });
+  });
 }
 
 // Automatic step sizes. With momentum b, each gradient counts 1 / (1 - b) times in total.

@@ -41,9 +41,10 @@ struct LocalSettings {
         .one_of("none tf32 bf16");
     key("cpus", cpus, "the CPUs that this process may use: any, a list such as 0-3,8, or numa:N");
     key("threads", threads,
-        "threads of newton, lbfgs, gossip_lbfgs or the solver; a solver with more than 1 is not "
-        "reproducible")
-        .from(1, 1024);
+        "threads that compute; auto: this node's share of the cores, but 1 for a solver of single "
+        "rows, which is not reproducible with more")
+        .from(1, 1024)
+        .or_auto();
     key("solver", solver, "how local steps are computed")
         .one_of("gradient hogwild atomic striped locked");
     key("grace", grace,

@@ -147,14 +147,7 @@ void check_balance(const Config& config) {
 // A solver other than "gradient" takes steps of single rows, which excludes many settings.
 void check_solver(const Config& config) {
   const Settings& s = config.shared;
-  if (config.local.solver == "gradient") {
-    if (config.local.threads > 1 &&
-        !(ends_by_itself(s) && find_objective(s.objective.kind)->loss_curvature > 0))
-      throw ConfigError(shown(config, "local.threads") +
-                        "local.solver = \"gradient\" uses one thread, except for linear models "
-                        "with newton, lbfgs or gossip_lbfgs; set 1, or another solver");
-    return;
-  }
+  if (config.local.solver == "gradient") return;
   const auto require = [&](bool met, const std::string& key, const std::string& expected) {
     if (!met)
       throw ConfigError(shown(config, key) + "expected " + expected + " with local.solver = \"" +

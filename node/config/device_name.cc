@@ -37,6 +37,20 @@ std::uint32_t turn_on_host(const Config& config, std::uint32_t node) {
   return node;
 }
 
+std::uint32_t nodes_on_host(const Config& config, std::uint32_t node) {
+  const auto own = std::ranges::find(config.nodes, node, &NodeAddress::id);
+  if (own != config.nodes.end() && !host_of(*own).empty())
+    return static_cast<std::uint32_t>(std::ranges::count(config.nodes, host_of(*own), host_of));
+  for (const char* name : {"LOCAL_WORLD_SIZE", "OMPI_COMM_WORLD_LOCAL_SIZE", "MPI_LOCALNRANKS",
+                           "SLURM_STEP_TASKS_PER_NODE"})
+    if (const char* const variable = std::getenv(name)) {
+      const std::string_view text = variable;  // Slurm writes "4(x2),3"
+      const auto count = number_in<std::uint32_t>(text.substr(0, text.find_first_of("(,")));
+      if (count && *count > 0) return *count;
+    }
+  return 1;
+}
+
 std::string quoted_key(const std::string& device) {
   return "local.device = \"" + printable(device) + "\": ";
 }

@@ -13,6 +13,9 @@ inline constexpr std::string_view kDevicesInTurn = "cuda:auto";
 // of a launcher, else its id.
 std::uint32_t turn_on_host(const Config& config, std::uint32_t node);
 
+// How many nodes that host has: by the address book, else by the variables of a launcher, else 1.
+std::uint32_t nodes_on_host(const Config& config, std::uint32_t node);
+
 // Checks local.device: "cpu", "cuda" (the first GPU), "cuda:N" or kDevicesInTurn.
 //
 // Errors  ConfigError with the accepted names.

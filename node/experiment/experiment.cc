@@ -19,6 +19,7 @@
 #include "node/data/loaders/loaders.h"
 #include "node/data/schema.h"
 #include "node/experiment/bare_model.h"
+#include "node/experiment/core_share.h"
 #include "node/experiment/memory_limit.h"
 #include "node/experiment/node_rows.h"
 #include "node/experiment/objective_library.h"
@@ -316,6 +317,9 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
                                                std::uint32_t node,
                                                std::span<const std::uint64_t> rows) {
   auto local = std::make_unique<LocalObjective>();
+  if (!experiment.program)
+    local->team = std::make_unique<Team>(
+        threads_of(config, experiment.simulated ? std::nullopt : std::optional(node)));
   ProgramRequest request{};
   request.abi = STARLING_OBJECTIVE_ABI;
   request.node = node;

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "consensus/kernels/team.h"
 #include "consensus/objectives/objective.h"
 #include "consensus/program/run_parameters.h"
 #include "node/config/config.h"
@@ -96,6 +97,7 @@ void release_rows(const Config& config, Experiment& experiment);
 
 // f_i of one node, and the rows that it reads.
 struct LocalObjective {
+  std::unique_ptr<Team> team;  // null: the cores belong to a program
   Dataset shard;
   starling_data view{};
   std::unique_ptr<Objective> objective;

@@ -10,7 +10,8 @@
 namespace starling::tests::cnn_test {
 namespace {
 
-using Values = Stage::Values;
+using Values = std::vector<double>;
+using Kind = StagePlan::Kind;
 
 constexpr std::uint64_t kRows = 70, kColumns = 32;  // more rows than a block, 4 x 4 x 2
 
@@ -54,11 +55,11 @@ TEST(ACnn, HasACorrectGradientForAllStages) {
 TEST(AConvolution, IsTheSumOverTheKernelWithZerosBeyondTheBorder) {
   const Shape shape{3, 5, 2};
   constexpr std::int64_t kUnits = 4, kKernel = 3;
-  const auto stage = make_convolution(shape, kUnits, kKernel, 1);
+  const auto stage = make_weighted<double>({Kind::convolution, shape, kUnits, kKernel});
   const auto x = random_point((kKernel * kKernel * shape.channels + 1) * kUnits, 1);
   const auto in = random_point(2 * shape.values(), 2);
-  Values out;
-  stage->forward({Pass::Aim::learn, 2}, x.data(), in.data(), out);
+  Values out(2 * shape.pixels() * kUnits);
+  stage->forward({Pass::Aim::learn, 2}, x.data(), in.data(), out.data());
   const double* bias = x.data() + kKernel * kKernel * 2 * kUnits;
   for (std::int64_t row = 0, at = 0; row < 2; ++row)
     for (std::int64_t i = 0; i < 3; ++i)
@@ -79,21 +80,22 @@ TEST(AConvolution, IsTheSumOverTheKernelWithZerosBeyondTheBorder) {
 
 TEST(APool, TakesMaximumOrMeanAndDropsIncompleteSquares) {
   const Values in{1, 5, 3, 2, 4, 9, -1, -2, 8};  // 3 x 3
-  Values out;
-  make_pool({3, 3, 1}, 2, Pooling::max)->forward({Pass::Aim::learn, 1}, nullptr, in.data(), out);
+  Values out(1);
+  make_unweighted<double>({Kind::max, {3, 3, 1}, 0, 2})
+      ->forward({Pass::Aim::learn, 1}, nullptr, in.data(), out.data());
   EXPECT_EQ(out, Values{5});
-  make_pool({3, 3, 1}, 2, Pooling::average)
-      ->forward({Pass::Aim::learn, 1}, nullptr, in.data(), out);
+  make_unweighted<double>({Kind::average, {3, 3, 1}, 0, 2})
+      ->forward({Pass::Aim::learn, 1}, nullptr, in.data(), out.data());
   EXPECT_EQ(out, Values{3});
 }
 
 TEST(ANormalization, MakesEachChannelOfABlockMeanZeroAndVarianceOne) {
   const Shape shape{2, 2, 3};
-  const auto stage = make_normalization(shape, false);
+  const auto stage = make_normalization<double>(shape, false);
   const Values x{1, 1, 2, 0, 0, 5};  // gamma, beta
   const auto in = random_point(10 * shape.values(), 2);
-  Values out;
-  stage->forward({Pass::Aim::learn, 10}, x.data(), in.data(), out);
+  Values out(in.size());
+  stage->forward({Pass::Aim::learn, 10}, x.data(), in.data(), out.data());
   for (std::size_t c = 0; c < 3; ++c) {
     double mean = 0, square = 0;
     for (std::size_t k = c; k < out.size(); k += 3) mean += out[k] / 40, square += out[k] * out[k];
@@ -103,7 +105,6 @@ TEST(ANormalization, MakesEachChannelOfABlockMeanZeroAndVarianceOne) {
 }
 
 TEST(APlan, PlacesTheParametersOfAllStagesBeforeTheStatistics) {
-  using Kind = StagePlan::Kind;
   const Shape image{5, 7, 2};
   Plan plan{{Kind::convolution, image, 3, 3},
             {Kind::normalization, {5, 7, 3}},
@@ -186,8 +187,8 @@ TEST(AGossipedNormalization, PullsItsStatisticsTowardThoseOfTheRows) {
   const auto x = random_point(objective.dimension(), 3);
   const auto gradient = gradient_at(objective, x);
   Values z(kFew * 3);
-  make_dense({4, 4, 2}, 3, 1)
-      ->forward({Pass::Aim::learn, kFew}, x.data(), one.data.value.data(), z);
+  make_weighted<double>({Kind::dense, {4, 4, 2}, 3})
+      ->forward({Pass::Aim::learn, kFew}, x.data(), one.data.value.data(), z.data());
   for (std::size_t c = 0; c < 3; ++c) {
     double mean = 0, variance = 0;
     for (std::size_t k = c; k < z.size(); k += 3) mean += z[k] / kFew;

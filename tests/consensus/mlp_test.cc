@@ -3,9 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <cmath>
-#include <tuple>
 
-#include "consensus/kernels/product.h"
 #include "tests/consensus/objective_fixture.h"
 
 namespace starling::tests::mlp_test {
@@ -19,35 +17,6 @@ double norm(const std::vector<double>& v) {
   double sum = 0;
   for (const double entry : v) sum += entry * entry;
   return std::sqrt(sum);
-}
-
-TEST(AProduct, IsCorrectWithEitherFactorTransposed) {
-  RandomStream draw(1, Purpose::test);
-  constexpr std::size_t kRows = 13, kInner = 37, kColumns = 9;
-  std::vector<double> a(kRows * kInner), b(kInner * kColumns), c(kRows * kColumns, 2.0);
-  for (double& entry : a) entry = draw.normal();
-  for (double& entry : b) entry = draw.normal();
-  std::vector<double> a_t(a.size()), b_t(b.size());
-  for (std::size_t i = 0; i < kRows; ++i)
-    for (std::size_t j = 0; j < kInner; ++j) a_t[j * kRows + i] = a[i * kInner + j];
-  for (std::size_t i = 0; i < kInner; ++i)
-    for (std::size_t j = 0; j < kColumns; ++j) b_t[j * kInner + i] = b[i * kColumns + j];
-  for (const auto& [which, left, right] :
-       {std::tuple{Transposed::none, MatrixView{a.data(), kRows, kInner},
-                   MatrixView{b.data(), kInner, kColumns}},
-        std::tuple{Transposed::left, MatrixView{a_t.data(), kInner, kRows},
-                   MatrixView{b.data(), kInner, kColumns}},
-        std::tuple{Transposed::right, MatrixView{a.data(), kRows, kInner},
-                   MatrixView{b_t.data(), kColumns, kInner}}}) {
-    std::fill(c.begin(), c.end(), 2.0);
-    add_product(left, right, which, c.data());
-    for (std::size_t i = 0; i < kRows; ++i)
-      for (std::size_t j = 0; j < kColumns; ++j) {
-        double sum = 2;
-        for (std::size_t k = 0; k < kInner; ++k) sum += a[i * kInner + k] * b[k * kColumns + j];
-        EXPECT_NEAR(c[i * kColumns + j], sum, 1e-12) << static_cast<int>(which);
-      }
-  }
 }
 
 TEST(AnMlp, WithoutHiddenLayersIsSoftmaxWithAnIntercept) {

@@ -8,6 +8,7 @@ starling_tests(consensus_tests MODULE consensus FOLDER consensus LABELS consensu
     requirements_test robust_lockstep_test robust_reference_test row_blocks_test snapshot_test
     spectrum_estimate_test stopping_test switch_test weights_setting_test methods_test privacy_test
     exact_sum_test fits_test gossip_lbfgs_test short_mixes_test stability_test wide_fits_test
+    team_test
   SWEEPS "*"
   LIBRARIES starling::execution)
 # This test replaces operator new to count allocations.

@@ -2,12 +2,16 @@
 
 #include <gtest/gtest.h>
 #include <sched.h>
+#include <unistd.h>
 
+#include <cstdlib>
 #include <fstream>
+#include <map>
 #include <string>
 #include <thread>
 
 #include "node/cli/error.h"
+#include "node/experiment/core_share.h"
 
 namespace starling::tests::cpus_test {
 namespace {
@@ -91,6 +95,75 @@ TEST(Cpus, RefusesMalformedListsAndMissingCpus) {
                                "\": this process may only use CPUs "));
   for (const std::string cpus : {"numa:", "numa:9999", "numa:0/../node0"})
     EXPECT_NE(complaint(cpus).find("this host"), std::string::npos) << complaint(cpus);
+}
+
+using Texts = std::map<std::string, std::string>;
+
+std::optional<unsigned> cores_with(const std::string& membership, const Texts& files) {
+  const std::filesystem::path root = ::testing::TempDir() + "cgroups-" + std::to_string(getpid());
+  const auto write = [&](const std::filesystem::path& file, const std::string& text) {
+    std::filesystem::create_directories((root / file).parent_path());
+    std::ofstream(root / file) << text;
+  };
+  write("proc/self/cgroup", membership);
+  for (const auto& [file, text] : files) write("sys/fs/cgroup/" + file, text);
+  const auto cores = cores_of_cgroups(root);
+  std::filesystem::remove_all(root);
+  return cores;
+}
+
+TEST(Cores, AreThoseOfTheStrictestCgroup) {
+  EXPECT_EQ(cores_with("0::/\n", {{"cpu.max", "max 100000\n"}}), std::nullopt);
+  EXPECT_EQ(cores_with("0::/unseen\n", {{"cpu.max", "50000 100000\n"}}), 1U);
+  EXPECT_EQ(cores_with("0::/a/b\n",
+                       {{"a/cpu.max", "250000 100000\n"}, {"a/b/cpu.max", "800000 100000\n"}}),
+            3U);
+  Texts first = {{"cpu/a/cpu.cfs_quota_us", "400000\n"}, {"cpu/a/cpu.cfs_period_us", "100000\n"}};
+  EXPECT_EQ(cores_with("5:cpuset:/b\n4:cpu,cpuacct:/a\n0::/\n", first), 4U);
+  EXPECT_EQ(cores_with("5:cpuset:/a\n", first), std::nullopt);
+  first.begin()->second = "none";
+  EXPECT_EQ(cores_with("4:cpu:/a\n", first), std::nullopt);
+}
+
+// Of node 0.
+unsigned threads_with(const std::vector<std::string>& hosts, std::vector<std::string> set = {},
+                      const Texts& variables = {}) {
+  ConfigSources sources;
+  sources.file = "test.toml";
+  sources.text =
+      "[shared.objective]\nkind = \"reference_quadratic\"\n[shared.topology]\nnodes = 3\n";
+  sources.set = std::move(set);
+  Config config = load_config(sources);
+  for (const std::string& host : hosts) {
+    NodeAddress& node = config.nodes.emplace_back();
+    node.id = static_cast<NodeId>(config.nodes.size() - 1);
+    node.listen = "tcp://" + host + ":" + std::to_string(7000 + node.id);
+  }
+  for (const auto& [name, value] : variables) setenv(name.c_str(), value.c_str(), 1);
+  const unsigned threads = threads_of(config, 0);
+  for (const auto& [name, value] : variables) unsetenv(name.c_str());
+  return threads;
+}
+
+TEST(Cores, AreDividedAmongTheNodesOfAHost) {
+  const cpu_set_t cpus = allowed();
+  const unsigned all =
+      std::min(static_cast<unsigned>(CPU_COUNT(&cpus)), cores_of_cgroups().value_or(CPU_SETSIZE));
+  const unsigned half = std::max(all / 2, 1U);
+  EXPECT_EQ(threads_with({"a", "b", "b"}), all);
+  EXPECT_EQ(threads_with({"a", "b", "a"}), half);
+  EXPECT_EQ(threads_with({"a", "b", "a"}, {"local.cpus=numa:0"}), all);
+  EXPECT_EQ(threads_with({"a", "b", "a"}, {"local.threads=7"}), 7U);
+  EXPECT_EQ(threads_with({"a", "b", "c"}, {"local.threads=1"}), 1U);
+  EXPECT_EQ(threads_with({}, {}, {{"SLURM_STEP_TASKS_PER_NODE", "2(x1),1"}}), half);
+  EXPECT_EQ(threads_with({"a", "b", "c"}, {}, {{"SLURM_CPUS_PER_TASK", "1"}}), 1U);
+  EXPECT_EQ(threads_with({"a", "a", "a"}, {},
+                         {{"SLURM_CPUS_PER_TASK", "2"}, {"SLURM_STEP_NUM_TASKS", "3"}}),
+            std::min(all, 2U));
+  aside([&] {
+    pin_to_cpus(std::to_string(highest(cpus)));
+    EXPECT_EQ(threads_with({"a", "b", "c"}), 1U);
+  });
 }
 
 }  // namespace

@@ -129,6 +129,9 @@ class WithoutTorch(Runs):
         for row in rows:
             self.assertLessEqual(abs(float(row["gap"])), 1e-6, row)
 
+    def test_cores(self):
+        self.assertEqual(len(self.table("cores", "--quick")), 7)
+
     def test_survival(self):
         if not works("Rscript", "-e", "stopifnot(nzchar(system.file(package = 'survival')))"):
             skip("there is no R with the package survival")

@@ -1,4 +1,4 @@
-// Times full gradients of a built-in objective, for starling-bench gradient.
+// Times gradients of a built-in objective, for starling-bench gradient and cores.
 
 #include <boost/program_options.hpp>
 #include <chrono>
@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "consensus/kernels/team.h"
 #include "consensus/objectives/objective.h"
 #include "node/cli/error.h"
 #include "node/data/data.h"
@@ -19,7 +20,8 @@ namespace {
 
 struct Task {
   std::string data, labels, scale, kind, config, out;
-  std::uint32_t repeats = 10;
+  std::uint32_t repeats = 10, threads = 1, batch = 0;
+  bool float32 = false;
 };
 
 // The point at which all programs compute the gradient: between -0.05 and 0.05, exact in double.
@@ -28,6 +30,7 @@ double point(std::uint64_t k) {
 }
 
 // Prints {"seconds": [...], "value": f} and writes the gradient to the file `out`.
+template <class Real>
 void measure(const Task& task) {
   const ObjectiveEntry* entry = find_objective(task.kind);
   if (!entry || !entry->vtable)
@@ -36,22 +39,31 @@ void measure(const Task& task) {
                              entry->classifies ? LabelKind::classes : LabelKind::values);
   scale_dataset(set, task.scale);
   const starling_data view = set.view();
-  Objective objective(*entry->vtable, {STARLING_OBJECTIVE_ABI, 0, 1, STARLING_FLOAT64,
-                                       task.config.c_str(), &view, nullptr});
-  std::vector<double> x(objective.dimension()), gradient(x.size());
-  for (std::uint64_t k = 0; k < x.size(); ++k) x[k] = point(k);
-  double value = objective.gradient(x.data(), gradient.data());
+  const Team team(task.threads);
+  Objective objective(
+      *entry->vtable,
+      {STARLING_OBJECTIVE_ABI, 0, 1, task.float32 ? STARLING_FLOAT32 : STARLING_FLOAT64,
+       task.config.c_str(), &view, nullptr},
+      /*needs_constants=*/false);
+  std::vector<Real> x(objective.dimension()), gradient(x.size());
+  for (std::uint64_t k = 0; k < x.size(); ++k) x[k] = static_cast<Real>(point(k));
+  const auto evaluate = [&](std::uint32_t step) {
+    return task.batch == 0
+               ? objective.gradient(x.data(), gradient.data())
+               : objective.stochastic_gradient(x.data(), 1, step, task.batch, gradient.data());
+  };
+  double value = evaluate(0);
   std::printf("{\"seconds\": [");
   for (std::uint32_t r = 0; r < task.repeats; ++r) {
     const auto start = std::chrono::steady_clock::now();
-    value = objective.gradient(x.data(), gradient.data());
+    value = evaluate(r);
     const std::chrono::duration<double> seconds = std::chrono::steady_clock::now() - start;
     std::printf("%s%.9g", r ? "," : "", seconds.count());
   }
   std::printf("], \"value\": %.17g}\n", value);
   std::ofstream(task.out, std::ios::binary)
       .write(reinterpret_cast<const char*>(gradient.data()),
-             static_cast<std::streamsize>(gradient.size() * sizeof(double)));
+             static_cast<std::streamsize>(gradient.size() * sizeof(Real)));
 }
 
 Task parse(int argc, char** argv) {
@@ -65,6 +77,9 @@ Task parse(int argc, char** argv) {
   add("config", po::value(&task.config)->default_value("{}"),
       "keys of the objective, as a JSON object");
   add("repeats", po::value(&task.repeats), "number of timed gradients");
+  add("threads", po::value(&task.threads), "as local.threads");
+  add("batch", po::value(&task.batch), "rows of a gradient; 0: all");
+  add("float32", po::bool_switch(&task.float32), "instead of float64");
   add("out", po::value(&task.out)->required(), "file for the gradient");
   po::variables_map given;
   po::store(po::parse_command_line(argc, argv, options), given);
@@ -76,7 +91,8 @@ Task parse(int argc, char** argv) {
 }  // namespace starling::tools
 
 int main(int argc, char** argv) try {
-  starling::tools::measure(starling::tools::parse(argc, argv));
+  const auto task = starling::tools::parse(argc, argv);
+  task.float32 ? starling::tools::measure<float>(task) : starling::tools::measure<double>(task);
   return 0;
 } catch (const std::exception& error) {
   std::fprintf(stderr, "starling-bench-gradient: %s\n", error.what());

@@ -76,6 +76,8 @@ def starling(given: argparse.Namespace, problem: Problem, nodes: int, own: bool,
         keys[f"{section}.labels"] = f"{file}.labels.npy"
     if problem.suffix == "libsvm":
         keys["shared.objective.features"] = problem.columns
+    if nodes == 1:  # the measure of processor time, to which waiting threads would add
+        keys["local.threads"] = 1
     if target:
         keys["shared.stop.gradient_norm"] = target
     config, out = given.folder / "run.toml", given.folder / "run"

@@ -30,6 +30,7 @@ constexpr const char* kUsage =
   rounds      newton over slow links, beside mudag and Newton's method around a server
   fit         a fit on two processes beside scikit-learn       [--sparse FILE]
   large       large fits from the file to the model, beside LIBLINEAR and scikit-learn
+  cores       gradients on one core and on all, beside NumPy and SciPy
   survival    a Cox model on two processes beside R's coxph    [--rscript FILE]
   study       fits in one starling.Site beside runs of starling node; needs root
   schedules   changing graphs of 10^6 nodes: time and memory  [--nodes N] [--kind KIND]
@@ -52,7 +53,8 @@ example: starling-bench kernel --benchmark_filter=float/1e6
 
 // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
 const char* python_of(const std::string& command) {
-  for (const char* name : {"rounds", "fit", "large", "neighbors", "headline", "study", "survival"})
+  for (const char* name :
+       {"rounds", "fit", "large", "cores", "neighbors", "headline", "study", "survival"})
     if (command == name) return "/usr/bin/python3";
   return "python3";
 }

@@ -48,7 +48,8 @@ def cpu_options(config: dict, node: int, nodes: int, cpus: list[int]) -> list[st
     A frame passes four threads on its way. On one CPU, each of them wakes the next one faster.
     """
     local = config.get("local", {})
-    if nodes % len(cpus) or local.get("cpus", "any") != "any" or local.get("threads", 1) > 1:
+    has_threads = local.get("threads", "auto") not in ("auto", 1)
+    if nodes % len(cpus) or local.get("cpus", "any") != "any" or has_threads:
         return []
     return ["--set", f"local.cpus={cpus[node % len(cpus)]}"]
 

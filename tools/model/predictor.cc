@@ -116,7 +116,8 @@ void Predictor::score_network(const Dataset& rows, std::uint64_t row) {
   if (mean && deviation)
     for (std::size_t j = 0; j < input_.size(); ++j)
       input_[j] = (input_[j] - mean->values[j]) / deviation->values[j];
-  outputs_ = network_->forward({Pass::Aim::predict, 1}, x_.data(), input_.data());
+  const auto scores = network_->forward({Pass::Aim::predict, 1}, x_.data(), input_.data());
+  outputs_.assign(scores.begin(), scores.end());
 }
 
 }  // namespace starling::tools

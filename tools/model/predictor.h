@@ -44,7 +44,7 @@ class Predictor {
 
   const Model& model_;
   const ModelTensor *coefficients_ = nullptr, *intercept_ = nullptr;  // of a linear model
-  std::optional<NeuralNetwork> network_;
+  std::optional<NeuralNetwork<double>> network_;
   std::vector<double> x_, input_;       // of the network
   const ModelTensor* items_ = nullptr;  // of a factorization
   double l2_ = 0;

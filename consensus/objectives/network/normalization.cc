@@ -24,7 +24,11 @@ namespace {
 //           value per channel. r starts at 0 and 1.
 // Source    [IoffeSzegedy2015]; local: [WuJohnson2021], precise statistics instead of running
 //           averages. Departure: v is divided by the count, not by the count minus 1.
-class Normalize final : public Stage {
+template <class Real>
+class Normalize final : public Stage<Real> {
+  using Stage<Real>::at_;
+  using Values = std::vector<double>;
+
  public:
   Normalize(Shape input, bool gossip) : shape_(input), gossip_(gossip) {}
 
@@ -43,54 +47,52 @@ class Normalize final : public Stage {
     std::fill_n(x + at_.statistics + channels, channels, 1.0);
   }
 
-  void forward(const Pass& pass, const double* x, const double* in, Values& out) override {
+  void forward(const Pass& pass, const Real* x, const Real* in, Real* out) override {
     const std::uint64_t channels = shape_.channels;
     choose_statistics(pass, x, in);
-    const double *gamma = x + at_.parameters, *beta = gamma + channels;
+    const Real *gamma = x + at_.parameters, *beta = gamma + channels;
     inverse_.resize(channels);
     for (std::uint64_t c = 0; c < channels; ++c)
       inverse_[c] = 1 / std::sqrt(std::max(statistics_[channels + c], 0.0) + kNormalizationEpsilon);
-    out.resize(pass.rows * shape_.values());
-    unit_.resize(out.size());
-    for (std::size_t k = 0; k < out.size(); k += channels)
+    unit_.resize(pass.rows * shape_.values());
+    for (std::size_t k = 0; k < unit_.size(); k += channels)
       for (std::uint64_t c = 0; c < channels; ++c) {
         unit_[k + c] = (in[k + c] - statistics_[c]) * inverse_[c];
-        out[k + c] = gamma[c] * unit_[k + c] + beta[c];
+        out[k + c] = static_cast<Real>(gamma[c] * unit_[k + c] + beta[c]);
       }
   }
 
   // With the gradient g along a, that along z is gamma / sqrt(v + eps) (g - mean(g) - u mean(u g)).
-  void backward(const Pass& pass, const double* x, const double*, const Values& slope,
-                Values* below, double* gradient) override {
+  void backward(const Pass& pass, const Real* x, const Real*, const Real* slope, Real* below,
+                Real* gradient) override {
     const std::uint64_t channels = shape_.channels;
     const double count = static_cast<double>(pass.rows * shape_.pixels());
     Values along_gamma(channels), along_beta(channels);
-    for (std::size_t k = 0; k < slope.size(); k += channels)
+    for (std::size_t k = 0; k < unit_.size(); k += channels)
       for (std::uint64_t c = 0; c < channels; ++c) {
         along_gamma[c] += slope[k + c] * unit_[k + c];
         along_beta[c] += slope[k + c];
       }
     for (std::uint64_t c = 0; c < channels; ++c) {
-      gradient[at_.parameters + c] += along_gamma[c];
-      gradient[at_.parameters + channels + c] += along_beta[c];
+      gradient[at_.parameters + c] += static_cast<Real>(along_gamma[c]);
+      gradient[at_.parameters + channels + c] += static_cast<Real>(along_beta[c]);
     }
     if (gossip_)
       for (std::uint64_t c = 0; c < 2 * channels; ++c)
-        gradient[at_.statistics + c] +=
-            pass.share * static_cast<double>(pass.rows) * (x[at_.statistics + c] - statistics_[c]);
+        gradient[at_.statistics + c] += static_cast<Real>(
+            pass.share * static_cast<double>(pass.rows) * (x[at_.statistics + c] - statistics_[c]));
     if (!below) return;
-    below->resize(slope.size());
-    const double* gamma = x + at_.parameters;
-    for (std::size_t k = 0; k < slope.size(); k += channels)
+    const Real* gamma = x + at_.parameters;
+    for (std::size_t k = 0; k < unit_.size(); k += channels)
       for (std::uint64_t c = 0; c < channels; ++c)
-        (*below)[k + c] =
+        below[k + c] = static_cast<Real>(
             gamma[c] * inverse_[c] *
-            (slope[k + c] - along_beta[c] / count - unit_[k + c] * (along_gamma[c] / count));
+            (slope[k + c] - along_beta[c] / count - unit_[k + c] * (along_gamma[c] / count)));
   }
 
  private:
   // Sets statistics_ to the means and variances that the pass uses, and gathers those of the block.
-  void choose_statistics(const Pass& pass, const double* x, const double* in) {
+  void choose_statistics(const Pass& pass, const Real* x, const Real* in) {
     statistics_.assign(2 * shape_.channels, 0.0);
     if (pass.aim != Pass::Aim::predict)
       set_block_statistics(pass, in);
@@ -105,7 +107,7 @@ class Normalize final : public Stage {
     rows_gathered_ += rows;
   }
 
-  void set_block_statistics(const Pass& pass, const double* in) {
+  void set_block_statistics(const Pass& pass, const Real* in) {
     const std::uint64_t channels = shape_.channels;
     const std::uint64_t values = pass.rows * shape_.values();
     const double count = static_cast<double>(values / channels);
@@ -129,8 +131,11 @@ class Normalize final : public Stage {
 
 }  // namespace
 
-std::unique_ptr<Stage> make_normalization(Shape input, bool gossip) {
-  return std::make_unique<Normalize>(input, gossip);
+template <class Real>
+std::unique_ptr<Stage<Real>> make_normalization(Shape input, bool gossip) {
+  return std::make_unique<Normalize<Real>>(input, gossip);
 }
+template std::unique_ptr<Stage<float>> make_normalization(Shape, bool);
+template std::unique_ptr<Stage<double>> make_normalization(Shape, bool);
 
 }  // namespace starling::objectives

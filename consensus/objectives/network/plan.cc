@@ -1,8 +1,6 @@
 #include "consensus/objectives/network/plan.h"
 
-#include <algorithm>
 #include <charconv>
-#include <cmath>
 #include <string>
 
 #include "consensus/objectives/objective.h"
@@ -13,30 +11,7 @@ namespace {
 constexpr std::uint64_t kMostParameters = std::uint64_t{1} << 32;
 constexpr std::uint64_t kMostUnits = 1'000'000, kMostLayers = 64;
 
-double relu(double z) { return z > 0 ? z : 0; }
-double relu_slope(double z) { return z > 0 ? 1 : 0; }
-double tanh_slope(double z) {
-  const double t = std::tanh(z);
-  return 1 - t * t;
-}
-// z Phi(z), where Phi is the distribution function of N(0, 1)
-double normal(double z) { return 0.5 * std::erfc(-z * 0.7071067811865476); }
-double gelu(double z) { return z * normal(z); }
-double gelu_slope(double z) { return normal(z) + z * 0.3989422804014327 * std::exp(-z * z / 2); }
-double tanh_of(double z) { return std::tanh(z); }
-
-template <double value(double)>
-void values(const double* z, std::size_t size, double* a) {
-  std::transform(z, z + size, a, [](double one) { return value(one); });
-}
-template <double slope(double)>
-void times_slopes(const double* z, std::size_t size, double* y) {
-  for (std::size_t k = 0; k < size; ++k) y[k] *= slope(z[k]);
-}
-
-const Activation kActivations[] = {{"relu", values<relu>, times_slopes<relu_slope>, 2},
-                                   {"gelu", values<gelu>, times_slopes<gelu_slope>, 2},
-                                   {"tanh", values<tanh_of>, times_slopes<tanh_slope>, 1}};
+const Activation kActivations[] = {{"relu", 2}, {"gelu", 2}, {"tanh", 1}};
 
 [[noreturn]] void refuse_hidden(const std::string& hidden) {
   throw ObjectiveError("objective.hidden = " + hidden + ": must list up to " +

@@ -10,11 +10,9 @@
 
 namespace starling::objectives {
 
-// An activation function, for arrays.
+// An activation function; unweighted.cc computes it.
 struct Activation {
   std::string_view name;
-  void (*values)(const double* z, std::size_t size, double* a);        // a = activation(z)
-  void (*times_slopes)(const double* z, std::size_t size, double* y);  // y *= activation'(z)
   double gain;  // the initial weights before it have variance gain / inputs
 };
 // Errors    ObjectiveError with the names that exist.

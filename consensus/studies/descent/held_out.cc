@@ -118,7 +118,7 @@ class Calibration {
     if (sets_)
       cox_derivatives(rows_, *sets_, least_cox_loss(rows_, *sets_), 0, wanted);
     else
-      linear_derivatives(rows_, problem_.loss(), 0, 1, wanted);
+      linear_derivatives(rows_, problem_.loss(), 0, wanted);
   }
   // Calls visit(row, first, second) with the derivatives of each row's loss by its score.
   template <class Visit>

@@ -24,7 +24,7 @@ Column meat_of_rows(const Problem& problem, const DataRows& rows, const double* 
   const auto d = static_cast<std::size_t>(problem.dimension);
   std::vector<double> square(d * d), gradient(d);
   double value = 0;
-  linear_derivatives(rows, problem.loss(), 0, 1, {x, basis, &value, gradient.data(), square.data()},
+  linear_derivatives(rows, problem.loss(), 0, {x, basis, &value, gradient.data(), square.data()},
                      SecondOrder::squared_slopes);
   return static_cast<double>(rows.count()) * packed_triangle(square, problem.dimension, d);
 }

@@ -189,7 +189,7 @@ void Participant<Real>::deliver_result() {
     (result_.status == RunStatus::failed ? result_.reason : result_.warning) = note;
     const std::optional<NodeId> first = view_->executor().first_non_finite();
     if (result_.status == RunStatus::failed && first && *first != options_.self &&
-        !find_algorithm(result_.algorithm)->uses_sums())
+        !find_algorithm(result_.algorithm.kind)->uses_sums())
       result_.reason = "a value is not finite, and node " + std::to_string(*first) +
                        " sent the first one; " + note;
   }
