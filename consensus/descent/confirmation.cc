@@ -59,6 +59,11 @@ Task<bool> finish_by_newton(Context<Real>& self, Iterate& here) {
 
 }  // namespace
 
+bool is_confirmed_by_penalty(const Problem& problem, const starling_data& data,
+                             const Iterate& here) {
+  return problem.penalized() && relative_gap(problem, data, here) <= kTolerableGap;
+}
+
 template <class Real>
 Task<bool> confirm_optimum(Context<Real>& self, const Problem& problem, Iterate& here, bool moved) {
   Fit& fit = self.fit();

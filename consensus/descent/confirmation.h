@@ -24,4 +24,8 @@ namespace starling::descent {
 template <class Real>
 Task<bool> confirm_optimum(Context<Real>& self, const Problem& problem, Iterate& here, bool moved);
 
+// For a method without a Hessian: whether a penalty confirms this end of a linear model.
+bool is_confirmed_by_penalty(const Problem& problem, const starling_data& data,
+                             const Iterate& here);
+
 }  // namespace starling::descent

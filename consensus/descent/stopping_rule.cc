@@ -11,6 +11,7 @@ namespace {
 // Toward an optimum at infinity, each step of Newton's method divides the decrement by e.
 constexpr double kLinearSteps = 6;
 constexpr double kFarDecrement = 1e-4;  // relative to F; that of L-BFGS is often far too small
+constexpr double kSeparatedInFloat = 1e-6;
 constexpr const char* kSeparated =
     "no finite optimum: some columns separate the classes, so their coefficients would grow "
     "without limit; set shared.objective.l2 > 0";
@@ -156,6 +157,9 @@ std::string StoppingRule::doubt_about(const Iterate& here, const Direction& dire
     doubt =
         "the fit is as precise as rounding allows in float32, which costs a visible part of the "
         "objective; use shared.precision = \"float64\"";
+  // In float32, a fit that escapes meets the rounding errors before kSeparatedLoss.
+  if (!doubt.empty() && problem_.classifies && may_separate() && here.value <= kSeparatedInFloat)
+    doubt = kSeparated;
   if (direction.undetermined > 0)
     doubt = "the data do not determine the coefficients in " +
             std::to_string(direction.undetermined) +

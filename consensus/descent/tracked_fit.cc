@@ -1,5 +1,7 @@
 #include "consensus/descent/tracked_fit.h"
 
+#include "consensus/descent/confirmation.h"
+
 namespace starling::descent {
 
 namespace {
@@ -13,6 +15,10 @@ constexpr double kSteep = 1000;      // times the least slope: no point to begin
 constexpr double kMostRemedies = 8;  // without a better point
 constexpr double kCaution = 10;      // by which a decrement may be too small
 constexpr int kMostDoublings = 3;
+
+constexpr const char* kNoProof =
+    "gossip_lbfgs cannot confirm its optimum: coefficients may be far off if columns almost depend "
+    "on each other; to be sure, use \"newton\", or a larger shared.objective.l2";
 
 // Flags, beside the veto. Each says that some node ...
 constexpr std::uint32_t kOpen = 2;      // is not at the optimum
@@ -128,6 +134,9 @@ Task<bool> TrackedFit<Real>::step() {
     if (rests_ == 0) fit_.verdict = Fit::Verdict::converged;
     fit_.is_far = false;
     fit_.note = std::move(note);
+    if (fit_.note.empty() && problem_.linear && !problem_.stop.names_target() &&
+        !is_confirmed_by_penalty(problem_, self_.data(), here))
+      fit_.note = kNoProof;
     if (is_stalled()) here.x = best_x_;
     co_return true;
   }
@@ -201,7 +210,8 @@ Task<bool> TrackedFit<Real>::take_remedy() {
         std::string(problem_.linear
                         ? "the problem is too ill-conditioned for gossip; use "
                           "shared.algorithm.kind = \"newton\", or a larger shared.objective.l2"
-                        : "the function must be smooth, bounded below and free of noise");
+                        : "the function must be smooth, bounded below and free of noise, and the "
+                          "gradient must belong to its value");
     co_return false;
   }
   if (f_.doublings() < kMostDoublings) f_.mix_better();

@@ -73,7 +73,7 @@ Task<bool> TrackedObjective<Real>::settle(Column& v, double& number, double tole
     Piggyback news;
     news.requests = has_moved;
     news.probe = number;
-    const Column before = v;
+    const Column before = mixed;
     co_await mix(mixed, &news);
     number = news.probe;
     if (news.requests == 0) break;

@@ -157,6 +157,28 @@ class Choices(unittest.TestCase):
             self.assertLessEqual(summary["gradient_norm"], target)
 
 
+class Doubts(unittest.TestCase):
+    def fit(self, rows, labels, **keys):
+        file = scratch(self) / "rows.csv"
+        np.savetxt(file, np.c_[rows, labels], "%.17g", ",")
+        return simulate({**METHOD, "objective.data": file, "topology.nodes": 4, **keys})
+
+    def test_almost_equal_columns_give_the_optimum_or_a_warning(self):
+        seen, hidden, noise = np.random.default_rng(1).normal(size=(3, 400))
+        labels = seen + hidden / 4 + noise
+        for apart in 10.0 ** -np.arange(3, 10):
+            rows = np.c_[seen, seen + apart * hidden]
+            summary = self.fit(rows, labels, **{"objective.kind": "least_squares"})
+            best = np.linalg.lstsq(np.c_[seen, hidden, np.ones(400)], labels, None)[1][0] / 800
+            self.assertTrue(summary["objective"] < best * (1 + 1e-6) or summary["said"], apart)
+
+    def test_separated_classes_are_named_in_both_precisions(self):
+        rows = np.random.default_rng(2).normal(size=(400, 3))
+        for precision in "float32", "float64":
+            summary = self.fit(rows, rows.sum(axis=1) > 0, precision=precision)
+            self.assertIn("no finite optimum", summary["said"], precision)
+
+
 class RealNodes(unittest.TestCase):
     def fit(self, *words, **keys):
         folder = scratch(self)
