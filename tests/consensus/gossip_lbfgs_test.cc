@@ -5,6 +5,7 @@
 #include <map>
 
 #include "tests/consensus/scenario.h"
+#include "topology/dense.h"
 
 namespace starling::tests::gossip_lbfgs_test {
 namespace {

@@ -13,7 +13,8 @@ void Exemptions::add(const Excuses& run, std::uint64_t seed) {
   for (const std::string& why : run.exemptions) count(seeds_, why);
   const std::string what = run.has_result ? "lost a host" : "lost their result";
   if (!run.losses.empty() || !run.has_result) count(losses_, what);
-  for (const std::string& why : run.losses) count(losses_, what + ": " + why);
+  const std::string cause = what + ": ";
+  for (const std::string& why : run.losses) count(losses_, cause + why);
   if (run.losses.empty() && !run.has_result)
     count(losses_, what + (run.exemptions.empty() ? ": a fault has ended every host"
                                                   : ": see the exemptions"));
