@@ -69,7 +69,7 @@ class FramePool {
     return pool;
   }
 
-  std::array<Frame, 16> free_{};
+  std::array<Frame, 64> free_{};  // frames that are used once must leave room for the others
   std::size_t count_ = 0;
 };
 

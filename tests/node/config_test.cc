@@ -269,8 +269,8 @@ TEST(Config, StepsOfSingleRowsExcludeOtherSettings) {
       {"shared.optimizer.clip_norm", "1", "expected 0"},
       {"shared.optimizer.clip_value", "1", "expected 0"},
       {"local.device", "cuda", "cpu"},
-      {"local.solver", "gradient", "one thread"},
   };
+  EXPECT_EQ(complaint(text, with_one("local.solver", "gradient")), "");
   for (const auto& [key, value, allowed] : cases)
     EXPECT_TRUE(holds(complaint(text, with_one(key, value)), {key, allowed, "local.solver"}))
         << key << ": " << complaint(text, with_one(key, value));
