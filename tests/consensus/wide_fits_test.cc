@@ -71,7 +71,7 @@ TEST(WideGradient, FollowsTheFormula) {
     for (const bool has_shift : {false, true})
       for (const unsigned threads : {1U, 3U}) {
         const Team team(threads);
-        SampleRows rows = texts(1001, kColumns, 1);
+        SampleRows rows = texts(40'001, kColumns, 1);
         if (has_terms) rows = with_row_terms(rows);
         Column shift = x.head(has_shift ? kColumns : 0).reverse() / 100;
         starling_data data = rows.view();
@@ -79,9 +79,11 @@ TEST(WideGradient, FollowsTheFormula) {
           shift[kColumns - 1] = 0;
           data.shift = shift.data();
         }
+        const DataRows all(&data, "test");
+        ASSERT_GT(PartsOfSum(all.count(), all.work(all.count()), kColumns).parts(), 1U);
         double value = 0;
         Column gradient = Column::Ones(kColumns);
-        linear_derivatives(DataRows(&data, "test"), RowLoss::logistic, 0.01,
+        linear_derivatives(all, RowLoss::logistic, 0.01,
                            {x.data(), nullptr, &value, gradient.data(), nullptr});
         const auto [right_value, right_gradient] = by_formula(rows, x, 0.01, shift);
         EXPECT_NEAR(value, right_value, 1e-11);
