@@ -63,10 +63,13 @@ class Array {
   }
   // Requires  the numbers belong to another array.
   void append(const T* from, std::size_t count) {
-    if (count == 0) return;
+    if (count > 0) std::memcpy(extend(count), from, count * sizeof(T));
+  }
+  // Appends `count` numbers, which the caller must write.
+  T* extend(std::size_t count) {
     make_room(count);
-    std::memcpy(const_cast<T*>(first_) + size_, from, count * sizeof(T));
     size_ += count;
+    return const_cast<T*>(first_) + (size_ - count);
   }
   // Frees the unused capacity.
   void seal() {

@@ -6,6 +6,7 @@
 #include <cmath>
 #include <limits>
 
+#include "consensus/kernels/team.h"
 #include "node/cli/error.h"
 #include "node/data/loaders/loaders.h"
 
@@ -57,20 +58,42 @@ Limbs squares_in(const std::uint64_t* words) {
   return limbs_of(low, (words[4] >> (128 - 2 * kLimbBits)) + (low < lower));
 }
 
-// Calls visit(column, value) as Dataset::for_each_value() does, and ahead(column) some values
-// earlier. The columns of a wide set lie far apart in memory.
+// Calls visit(column, value) for the entries in some columns, and ahead(column) some entries earlier.
+// The columns of a wide set lie far apart in memory.
+template <class Ahead, class Visit>
+void visit_entries(const Dataset& data, std::size_t begin, std::size_t end, Ahead ahead,
+                   Visit visit) {
+  constexpr std::size_t kAhead = 24, kPiece = 4096;
+  std::uint32_t own[kPiece];  // positions in the piece
+  for (std::size_t first = 0; first < data.column.size(); first += kPiece) {
+    const double* const value = data.value.data() + first;
+    const std::uint32_t* const column = data.column.data() + first;
+    std::size_t count = 0;
+    for (std::uint32_t k = 0; k < std::min(kPiece, data.column.size() - first); ++k) {
+      own[count] = k;
+      count += column[k] - begin < end - begin;  // a branch would be a guess
+    }
+    for (std::size_t k = 0; k < count; ++k) {
+      ahead(column[own[std::min(k + kAhead, count - 1)]]);
+      visit(column[own[k]], value[own[k]]);
+    }
+  }
+}
+
+// The same for all values. Each thread has its own columns, and enough of them to share few cache
+// lines with the others.
 template <class Ahead, class Visit>
 void visit_values(const Dataset& data, Ahead ahead, Visit visit) {
-  constexpr std::size_t kAhead = 24;
-  const double* value = data.value.data();
-  const std::uint32_t* const column = data.column.data();
-  const std::size_t entries = data.column.size(), columns = data.columns;
-  for (std::size_t k = 0; k < entries; ++k) {
-    ahead(column[std::min(k + kAhead, entries - 1)]);
-    visit(column[k], value[k]);
-  }
-  for (std::uint64_t row = data.dense() ? data.rows() : 0; row > 0; --row, value += columns)
-    for (std::size_t j = 0; j < columns; ++j) visit(j, value[j]);
+  constexpr std::size_t kGroup = 64, kWorkOfValue = 8;
+  const std::size_t columns = data.columns, groups = std::max<std::size_t>(columns / kGroup, 1);
+  in_ranges(groups, kWorkOfValue * data.value.size(), [&](std::size_t first, std::size_t last) {
+    const std::size_t begin = first * kGroup, end = last == groups ? columns : last * kGroup;
+    if (!data.dense()) return visit_entries(data, begin, end, ahead, visit);
+    const Visit own = visit;  // which no store can change
+    const double* value = data.value.data();
+    for (std::uint64_t row = data.rows(); row > 0; --row, value += columns)
+      for (std::size_t j = begin; j < end; ++j) own(j, value[j]);
+  });
 }
 
 Limbs times(const Limbs& a, std::uint64_t factor) {

@@ -255,6 +255,7 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
   const DataStore store(config.local.data_store);  // refuses a wrong folder, also without data
   Experiment experiment;
   experiment.simulated = !self;
+  if (!program.program) experiment.team = std::make_shared<Team>(threads_of(config, self));
   // One process for all nodes treats the removed ones like any other that is missing.
   use_book(experiment, settings, self ? book_of(config) : Book{settings.topology.nodes, {}});
   experiment.objective = find_objective(settings.objective.kind);

@@ -32,6 +32,7 @@ struct ProgramRequest : starling_objective_request {
 // What follows from a configuration before a run starts. It is the same on every node and in every
 // executor.
 struct Experiment {
+  std::shared_ptr<Team> team;                // reads the data; null: the cores belong to a program
   Graph graph;                               // all links that the run uses
   std::shared_ptr<const Schedule> schedule;  // W of each round; null: a static, undirected graph
   // Of a node's address book. They have no edge, and the schedule is that of the other nodes.

@@ -11,10 +11,12 @@
 #include <random>
 #include <set>
 
+#include "consensus/kernels/team.h"
 #include "node/cli/data_parts.h"
 #include "node/cli/error.h"
 #include "node/data/data_files.h"
 #include "node/data/loaders/loaders.h"
+#include "node/data/statistics.h"
 #include "node/files/file.h"
 #include "tests/node/temporary_folder.h"
 
@@ -124,8 +126,30 @@ class Shares : public testing::TestWithParam<unsigned> {
         files_of(folder_.file("part-*"), labels ? folder_.file("labels-*") : "");
     expect_same_rows(load_dataset(parts, kind_, {}, options_),
                      load_dataset(one, kind_, {}, options_));
+    check_threads(parts);
+    for (std::string damaged = file(0, rows); !is_npz(damaged) && !one_in(4);) {
+      for (int k = 0; k < 2; ++k) damaged[below(damaged.size())] = "x\n\r\":, #\x7F"[below(9)];
+      check_threads(files_of(write("damaged", damaged), labels ? folder_.file("y") : ""));
+    }
+    const Team team(1 + below(3));
     check_shares(one);
     check_shares(parts);
+  }
+
+  // More threads change neither the rows, nor the sums of their columns, nor the first error.
+  void check_threads(const DataFiles& files) {
+    Dataset rows[2];
+    Words sums[2];
+    std::string errors[2];
+    for (const unsigned k : {0U, 1U}) {
+      const Team team(1 + 2 * k);
+      errors[k] = error_of([&] { rows[k] = load_dataset(files, kind_, {}, options_); });
+      if (rows[k].columns < 100'000) sums[k] = sums_of(rows[k], exponents_of(rows[k]));
+    }
+    EXPECT_EQ(errors[1], errors[0]);
+    EXPECT_EQ(description_of(rows[1]), description_of(rows[0]));
+    EXPECT_TRUE(sums[1] == sums[0]);
+    expect_same_rows(rows[1], rows[0]);
   }
 
   void check_shares(const DataFiles& files) {

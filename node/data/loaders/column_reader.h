@@ -1,6 +1,8 @@
 #pragma once
 
+#include <cmath>
 #include <map>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -47,9 +49,12 @@ class ColumnReader {
   ColumnReader(Table& table, Variable& variable, std::uint64_t trained_field);
 
   // The number, or 0 for any level, or NaN for a missing value.
-  double read(const Fields& fields) {
+  //
+  // numbers  of Records::numbers()
+  double read(const Fields& fields, std::span<const double> numbers = {}) {
     double number = 0;
     if (!plain_) return read_any(fields);
+    if (!numbers.empty() && !std::isnan(numbers[variable_.field])) return numbers[variable_.field];
     std::string_view field = fields[variable_.field];
     return take_number(field, number) && field.empty() ? number : read_any(fields);
   }

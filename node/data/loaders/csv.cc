@@ -64,6 +64,7 @@ class TableReader {
     row_fields_.emplace(table_);
     suspicious_.emplace(layout_.form.variables);
     row_.resize(columns_.size());
+    records_.parse_ahead(choice_);
     if (choice_.outline()) follow(*choice_.outline());
   }
 
@@ -75,8 +76,8 @@ class TableReader {
   void read_records();
   void choose_skimmed();
   bool is_complete() const;
-  bool read_variables(const Fields& fields, std::uint64_t line);
-  void add_row(const Fields& fields, std::uint64_t line);
+  bool read_variables(const Fields& fields, std::span<const double> numbers, std::uint64_t line);
+  void add_row(const Fields& fields, std::span<const double> numbers, std::uint64_t line);
   bool lacks_label(std::string_view field) const;
   double label(std::string_view field);
   void count_missing(std::size_t column, std::uint64_t line);
@@ -218,7 +219,8 @@ void TableReader::choose_skimmed() {
 }
 
 // Fills row_. Returns whether its missing values allow to use the row.
-bool TableReader::read_variables(const Fields& fields, std::uint64_t line) {
+bool TableReader::read_variables(const Fields& fields, std::span<const double> numbers,
+                                 std::uint64_t line) {
   bool usable = true;
   const auto note_missing = [&](std::size_t j) {
     const Variable& variable = layout_.form.variables[j];
@@ -233,7 +235,7 @@ bool TableReader::read_variables(const Fields& fields, std::uint64_t line) {
   };
   if (is_complete()) {
     for (std::size_t j = 0; j < columns_.size(); ++j)
-      if (std::isnan(row_[j] = columns_[j].read(fields))) note_missing(j);
+      if (std::isnan(row_[j] = columns_[j].read(fields, numbers))) note_missing(j);
     return usable;
   }
   has_skimmed_ = true;
@@ -245,7 +247,8 @@ bool TableReader::read_variables(const Fields& fields, std::uint64_t line) {
   return usable;
 }
 
-void TableReader::add_row(const Fields& fields, std::uint64_t line) {
+void TableReader::add_row(const Fields& fields, std::span<const double> numbers,
+                          std::uint64_t line) {
   const bool complete = is_complete(), keeps = choice_.wants_next();
   if (every_line_counts_ && !keeps) {
     has_skimmed_ = true;
@@ -253,7 +256,7 @@ void TableReader::add_row(const Fields& fields, std::uint64_t line) {
   }
   const auto& variables = layout_.form.variables;
   const std::uint64_t missing = missing_;
-  bool usable = read_variables(fields, line);
+  bool usable = read_variables(fields, numbers, line);
   for (const std::size_t field : row_fields_->read(fields)) {
     if (std::ranges::count(variables, field, &Variable::field) == 0) count_missing(field, line);
     usable = false;
@@ -327,7 +330,7 @@ void TableReader::read_records() {
   Fields fields;
   std::uint64_t blanks = 0, first_blank = 0;
   const auto add_blanks = [&] {
-    for (; blanks > 0; --blanks) add_row(Fields(records_.width()), first_blank);
+    for (; blanks > 0; --blanks) add_row(Fields(records_.width()), {}, first_blank);
   };
   for (std::uint64_t record = 0; !choice_.has_all(); ++record) {
     if (!choice_.is_whole() && record % kRowsPerChoice == 0) choose_skimmed();
@@ -339,7 +342,7 @@ void TableReader::read_records() {
     }
     add_blanks();
     records_.require_width(fields);
-    add_row(fields, records_.line());
+    add_row(fields, records_.numbers(), records_.line());
   }
   if (options_.missing != "refuse" && records_.width() > 1) add_blanks();
 }

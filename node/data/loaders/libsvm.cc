@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <optional>
 
+#include "node/data/loaders/lines_ahead.h"
 #include "node/data/loaders/numbers.h"
 #include "node/data/loaders/parts.h"
 #include "topology/text.h"
@@ -32,6 +33,54 @@ std::string_view word(std::string_view& line) {
   if (colon > kExactDigits && !number_in<std::uint64_t>(text.substr(0, colon))) return false;
   text.remove_prefix(colon + 1);
   return true;
+}
+
+// The "index:value" of a row.
+struct Pairs {
+  std::vector<std::uint32_t> columns;  // index - 1
+  std::vector<double> values;
+  std::uint64_t first = 0, last = 0;  // indices
+
+  // Returns what is wrong, or nothing.
+  std::string parse(std::string_view line) {
+    columns.clear();
+    values.clear();
+    for (; !line.empty(); skip_gap(line)) {
+      std::string_view pair = line;
+      std::uint64_t index = 0;
+      double value = 0;
+      if (!take_index(line, index) || !take_number(line, value) ||
+          !(line.empty() || is_gap(line.front())))
+        return in_quotes(word(pair)) + " is not index:value";
+      if (index > kMaxColumns)
+        return "index " + std::to_string(index) + ": expected 1 to " + std::to_string(kMaxColumns);
+      if (values.empty())
+        first = index;
+      else if (index <= last)
+        return "index " + std::to_string(index) + " after " + std::to_string(last) +
+               ": indices must ascend";
+      last = index;
+      columns.push_back(static_cast<std::uint32_t>(index - 1));
+      values.push_back(value);
+    }
+    return {};
+  }
+};
+
+// Removes the "qid:N" that may follow a label, and the gaps around it.
+bool skip_query(std::string_view& line) {
+  skip_gap(line);
+  if (!line.starts_with("qid:")) return false;
+  word(line);
+  skip_gap(line);
+  return true;
+}
+
+bool parse_ahead(std::string_view line, Pairs& pairs) {
+  line = line.substr(0, line.find('#'));
+  word(line);
+  skip_query(line);
+  return pairs.parse(line).empty();
 }
 
 // A file whose first column is empty has no index 0, although it may count from 0.
@@ -102,6 +151,7 @@ class LibsvmReader {
   void read_part() {
     Source& source = parts_.source();
     std::string_view line;
+    ahead_.forget();
     while (!choice_.has_all() && source.line(line)) {
       const std::size_t bytes = line.size();
       if (line.starts_with("# Column indices are "))
@@ -111,26 +161,28 @@ class LibsvmReader {
         source.skip_line(bytes);
         continue;
       }
-      if (choice_.wants_next() || choice_.is_outline()) read_row(line.substr(0, line.find('#')));
+      if (choice_.wants_next() || choice_.is_outline())
+        read_row(line.substr(0, line.find('#')), ahead_.find(source, line, choice_, parse_ahead));
       choice_.pass();
     }
   }
 
-  void read_row(std::string_view line) {
+  // parsed  its pairs, or null
+  void read_row(std::string_view line, const Pairs* parsed) {
     read_label(line);
-    skip_gap(line);
-    if (line.starts_with("qid:")) {
-      if (data_.notes.empty()) data_.notes.emplace_back("left out qid, the number of the query");
-      word(line);
-      skip_gap(line);
-    }
+    if (skip_query(line) && data_.notes.empty())
+      data_.notes.emplace_back("left out qid, the number of the query");
     if (choice_.is_outline() && parsed_ >= kOutlineValues && read_ends(line)) return;
-    read_pairs(line);
+    if (!parsed)
+      if (const std::string wrong = pairs_.parse(line); !wrong.empty()) refuse(wrong);
+    const auto& [columns, values, first, last] = parsed ? *parsed : pairs_;
+    parsed_ += values.size();
+    if (!values.empty()) note_indices(first, last);
     if (choice_.is_outline()) return;
-    if (data_.value.size() + values_.size() > data_.store().max_values())
+    if (data_.value.size() + values.size() > data_.store().max_values())
       refuse(too_many(data_.store()));
-    data_.column.append(columns_.data(), columns_.size());
-    data_.value.append(values_.data(), values_.size());
+    data_.column.append(columns.data(), columns.size());
+    data_.value.append(values.data(), values.size());
     data_.row_begin.push_back(data_.value.size());
   }
 
@@ -164,32 +216,6 @@ class LibsvmReader {
     return true;
   }
 
-  void read_pairs(std::string_view line) {
-    columns_.clear();
-    values_.clear();
-    std::uint64_t first = 0, last = 0;
-    for (; !line.empty(); skip_gap(line)) {
-      std::string_view pair = line;
-      std::uint64_t index = 0;
-      double value = 0;
-      if (!take_index(line, index) || !take_number(line, value) ||
-          !(line.empty() || is_gap(line.front())))
-        refuse(in_quotes(word(pair)) + " is not index:value");
-      if (index > kMaxColumns)
-        refuse("index " + std::to_string(index) + ": expected 1 to " + std::to_string(kMaxColumns));
-      if (values_.empty())
-        first = index;
-      else if (index <= last)
-        refuse("index " + std::to_string(index) + " after " + std::to_string(last) +
-               ": indices must ascend");
-      last = index;
-      columns_.push_back(static_cast<std::uint32_t>(index - 1));
-      values_.push_back(value);
-    }
-    parsed_ += values_.size();
-    if (!values_.empty()) note_indices(first, last);
-  }
-
   void note_indices(std::uint64_t first, std::uint64_t last) {
     data_.columns = std::max(data_.columns, last);
     data_.form.from_zero |= first == 0;
@@ -201,9 +227,9 @@ class LibsvmReader {
   RowChoice& choice_;
   Dataset data_;
   std::optional<bool> declared_;
-  std::uint64_t parsed_ = 0;            // values
-  std::vector<std::uint32_t> columns_;  // of one row
-  std::vector<double> values_;
+  std::uint64_t parsed_ = 0;  // values
+  Pairs pairs_;
+  LinesAhead<Pairs> ahead_;
 };
 
 }  // namespace

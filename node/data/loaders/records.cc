@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <limits>
 #include <map>
 #include <tuple>
 
@@ -202,6 +203,7 @@ Records::Records(Source& source, const TableForm* single) : source_(&source) {
 void Records::continue_with(Source& source) {
   source_ = &source;
   first_lines_.clear();
+  ahead_.forget();
   next_ = line_ = reached_ = 0;
   read_first_lines();
   Fields title;
@@ -295,13 +297,36 @@ bool Records::take_less(std::string_view line, Fields& fields, Wanted wanted) co
   return !fields.front().empty();
 }
 
+// False if the line needs the splitter, or is one of the first lines.
+bool Records::take_parsed(std::string_view line, Fields& fields) {
+  if (!choice_ || separator_ == ' ' || reached_ != source_->line_number()) return false;
+  const auto parse = [this](std::string_view text, Parsed& to) {
+    if (text.size() >= kMaxFields || text.find('"') != text.npos) return false;
+    to.fields.clear();
+    split_plain(text, separator_, to.fields);
+    to.numbers.resize(to.fields.size());
+    for (double* number = to.numbers.data(); std::string_view field : to.fields) {
+      if (!take_number(field, *number) || !field.empty())
+        *number = std::numeric_limits<double>::quiet_NaN();
+      ++number;
+    }
+    return !is_blank(to.fields);
+  };
+  const Parsed* const parsed = ahead_.find(*source_, line, *choice_, parse);
+  if (!parsed) return false;
+  fields = parsed->fields;
+  numbers_ = parsed->numbers;
+  return true;
+}
+
 bool Records::next(Fields& fields, bool also_blank, Wanted wanted) {
+  numbers_ = {};
   std::string_view line;
   std::size_t bytes = 0;
   bool open = false;
   while (next_line(line)) {
     if (!open) line_ = reached_;
-    if (!open && take_less(line, fields, wanted)) return true;
+    if (!open && (take_less(line, fields, wanted) || take_parsed(line, fields))) return true;
     const auto state = splitter_->take(line, fields);
     if (state == Splitter::State::wrong)
       fail("a quote (\") inside a field: write \"\" for it, and put quotes around the field");

@@ -3,12 +3,14 @@
 #include <csv.h>
 
 #include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "node/data/loaders/fields.h"
+#include "node/data/loaders/lines_ahead.h"
 
 namespace starling::data {
 
@@ -67,6 +69,10 @@ class Records {
   enum class Wanted { all, ends, first };
   // Begins with the first record of the table; false at the end.
   bool next(Fields& fields, bool also_blank = false, Wanted wanted = Wanted::all);
+  // Lets all threads parse the rows that this choice wants. It must outlive the records.
+  void parse_ahead(const RowChoice& choice) { choice_ = &choice; }
+  // Of the last record, if it was parsed ahead: each field as take_number() reads it, or NaN.
+  std::span<const double> numbers() const { return numbers_; }
   // Continues with the next part of the table, which has the same separator.
   void continue_with(Source& source);
   std::uint64_t line() const { return line_; }  // where the last record begins, from 1
@@ -75,6 +81,12 @@ class Records {
   [[noreturn]] void fail(const std::string& why) const;  // with line()
 
  private:
+  struct Parsed {
+    Fields fields;
+    std::vector<double> numbers;
+  };
+
+  bool take_parsed(std::string_view line, Fields& fields);
   void read_first_lines();
   void choose_separator();
   bool is_single_column(const TableForm& form) const;
@@ -91,6 +103,9 @@ class Records {
   std::vector<Record> sample_;
   std::size_t width_ = 0, titles_ = 0;
   bool decimal_comma_ = false;
+  const RowChoice* choice_ = nullptr;
+  LinesAhead<Parsed> ahead_;
+  std::span<const double> numbers_;
 };
 
 // Names separated by commas, as in `columns = "age, weight"`. A name with a comma needs quotes.

@@ -133,6 +133,14 @@ bool Source::line(std::string_view& line) {
   }
 }
 
+void Source::append_buffered_lines(std::vector<std::string_view>& lines) const {
+  std::string_view rest(buffer_.data() + begin_, end_ - begin_);
+  for (auto end = rest.find(line_end_); end != rest.npos; end = rest.find(line_end_)) {
+    lines.push_back(rest.substr(0, end - (end > 0 && rest[end - 1] == '\r')));
+    rest.remove_prefix(end + 1);
+  }
+}
+
 // A spreadsheet pads a table to 2^20 lines, and some programs write a blank line after each row.
 void Source::skip_line(std::size_t bytes) {
   constexpr std::uint64_t kMostSkipped = 1 << 23, kBytesPerLine = 256;

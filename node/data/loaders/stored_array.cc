@@ -8,6 +8,8 @@
 #include <cstring>
 #include <limits>
 
+#include "consensus/kernels/team.h"
+
 namespace starling::data {
 namespace {
 
@@ -77,23 +79,34 @@ ArrayReader::ArrayReader(Source& source, const StoredArray& array)
       begin_(source.offset()),
       rows_(array.rows()),
       columns_(array.columns()),
-      bytes_(kPieceValues * type_.bytes),
       numbers_(kPieceValues) {}
+
+void ArrayReader::read_bytes(std::uint64_t position, std::uint64_t count) {
+  if (bytes_.size() < count * type_.bytes) bytes_.resize(count * type_.bytes);
+  source_.go_to(begin_ + position * type_.bytes, kValues);
+  source_.read_exactly(bytes_.data(), count * type_.bytes, kValues);
+}
 
 std::span<const double> ArrayReader::read(std::uint64_t position, std::uint64_t most) {
   const std::span<double> numbers(numbers_.data(), std::min(kPieceValues, most));
-  source_.go_to(begin_ + position * type_.bytes, kValues);
-  source_.read_exactly(bytes_.data(), numbers.size() * type_.bytes, kValues);
+  read_bytes(position, numbers.size());
   type_.convert(bytes_.data(), numbers.size(), numbers.data());
   require_finite(position, numbers);
   return numbers;
 }
 
+// Most of the time goes into new pages, so each thread gets a whole one.
 void ArrayReader::append(std::uint64_t position, std::uint64_t count, Array<double>& values) {
-  for (const std::uint64_t last = position + count; position < last;) {
-    const auto numbers = read(position, last - position);
-    values.append(numbers.data(), numbers.size());
-    position += numbers.size();
+  constexpr std::uint64_t kHugePageValues = 1 << 18, kMostPages = 16, kWorkOfValue = 4;
+  const std::uint64_t most = std::min<std::uint64_t>(Team::size(), kMostPages) * kHugePageValues;
+  for (const std::uint64_t last = position + count; position < last; position += count) {
+    count = std::min(last - position, Team::size() > 1 ? most : kPieceValues);
+    read_bytes(position, count);
+    double* const numbers = values.extend(count);
+    in_ranges(count, kWorkOfValue * count, [&](std::size_t begin, std::size_t end) {
+      type_.convert(&bytes_[begin * type_.bytes], end - begin, numbers + begin);
+      require_finite(position + begin, {numbers + begin, numbers + end});
+    });
   }
 }
 

@@ -50,6 +50,7 @@ class ArrayReader {
 
  private:
   std::uint64_t end() const { return begin_ + rows_ * columns_ * type_.bytes; }
+  void read_bytes(std::uint64_t position, std::uint64_t count);
   void append_strip(std::span<const RowChoice::Run> runs, Array<double>& values);
   void require_finite(std::uint64_t position, std::span<const double> numbers) const;
 
