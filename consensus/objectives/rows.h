@@ -175,10 +175,17 @@ class DataRows {
 template <class Slope>
 void DataRows::through(const Batch& batch, const double* x, double* gradient, Slope slope) const {
   if (sparse()) {
-    for (std::uint64_t k = 0; k < batch.size; ++k) {
-      const std::uint64_t row = batch.row(k);
-      const double factor = slope(row, dot(row, x));
-      if (gradient) add(row, factor, gradient);
+    // The losses of several rows overlap in the processor. But if x exceeds its cache, the misses
+    // of one row should rather overlap with those of the next.
+    constexpr std::uint64_t kSeveral = 8, kCachedColumns = 1 << 16;
+    const std::uint64_t most = columns() <= kCachedColumns ? kSeveral : 1;
+    for (std::uint64_t first = 0; first < batch.size; first += most) {
+      const std::uint64_t count = std::min(most, batch.size - first);
+      double values[kSeveral];
+      for (std::uint64_t r = 0; r < count; ++r) values[r] = dot(batch.row(first + r), x);
+      for (std::uint64_t r = 0; r < count; ++r) values[r] = slope(batch.row(first + r), values[r]);
+      for (std::uint64_t r = 0; r < count && gradient; ++r)
+        add(batch.row(first + r), values[r], gradient);
     }
     return;
   }
