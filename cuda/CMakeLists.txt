@@ -16,6 +16,7 @@ add_library(starling_cuda_kernels OBJECT ${STARLING_CUDA_KERNELS})
 set_target_properties(starling_cuda_kernels PROPERTIES
   CUDA_STANDARD 17 POSITION_INDEPENDENT_CODE ON CUDA_VISIBILITY_PRESET hidden)
 target_include_directories(starling_cuda_kernels PRIVATE ${PROJECT_SOURCE_DIR})
+target_link_libraries(starling_cuda_kernels PRIVATE starling::random123)
 target_compile_options(starling_cuda_kernels PRIVATE
   --extended-lambda -fmad=false -Xcompiler=-Wall,-Wextra,-ffp-contract=off)
 

@@ -87,7 +87,7 @@ struct Device::State {
   cublasHandle_t blas = nullptr;
   void* workspace = nullptr;
   Rounding rounding = Rounding::none;
-  cudaGraphExec_t graph = nullptr;  // the last recording
+  cudaGraphExec_t graphs[kSlots] = {};
   unsigned char* pinned[2] = {};
   cudaEvent_t copied[2] = {};
   int side = 0;  // the pinned buffer for the next piece
@@ -95,7 +95,7 @@ struct Device::State {
   explicit State(int which) : index(which) { check(cudaSetDevice(index), "cudaSetDevice"); }
   ~State() {
     cudaSetDevice(index);
-    forget();
+    for (cudaGraphExec_t& graph : graphs) forget(graph);
     if (blas) cublasDestroy(blas);
     cudaFree(workspace);
     for (cudaEvent_t event : copied)
@@ -104,7 +104,7 @@ struct Device::State {
       if (buffer) cudaFreeHost(buffer);
     if (stream) cudaStreamDestroy(stream);
   }
-  void forget() {
+  void forget(cudaGraphExec_t& graph) {
     if (!graph) return;
     cudaStreamSynchronize(stream);  // the graph may still run
     cudaGraphExecDestroy(graph);
@@ -203,15 +203,15 @@ void Device::download(void* to, const void* from, std::size_t bytes) {
   }
 }
 
-void Device::begin_recording() {
-  state_->forget();
+void Device::begin_recording(std::size_t slot) {
+  state_->forget(state_->graphs[slot]);
   check(cudaStreamBeginCapture(state_->stream, cudaStreamCaptureModeThreadLocal), "a recording");
 }
 
-void Device::end_recording() {
+void Device::end_recording(std::size_t slot) {
   cudaGraph_t graph = nullptr;
   check(cudaStreamEndCapture(state_->stream, &graph), "a recording");
-  const cudaError_t code = cudaGraphInstantiate(&state_->graph, graph, 0);
+  const cudaError_t code = cudaGraphInstantiate(&state_->graphs[slot], graph, 0);
   cudaGraphDestroy(graph);
   check(code, "cudaGraphInstantiate");
 }
@@ -222,8 +222,8 @@ void Device::drop_recording() noexcept {
   if (graph) cudaGraphDestroy(graph);
 }
 
-void Device::launch_recording() {
-  check(cudaGraphLaunch(state_->graph, state_->stream), "cudaGraphLaunch");
+void Device::launch_recording(std::size_t slot) {
+  check(cudaGraphLaunch(state_->graphs[slot], state_->stream), "cudaGraphLaunch");
 }
 
 template <class Real>

@@ -56,9 +56,10 @@ class Device {
   // The second call records it as a CUDA graph, and later calls launch that graph with one command.
   // After any allocation, this starts over.
   //
-  // Requires  Every call passes the same body. It may only queue kernels, products and clears,
-  //           always on the same memory.
-  void repeat(const std::function<void()>& body);
+  // Requires  All calls with one `slot` pass the same body. It may only queue kernels, products and
+  //           clears, always on the same memory.
+  static constexpr std::size_t kSlots = 2;
+  void repeat(std::size_t slot, const std::function<void()>& body);
 
   // C = A B + beta C in the column-major format of BLAS. C is rows x columns. lda, ldb and ldc are
   // the lengths of the stored columns.
@@ -79,38 +80,41 @@ class Device {
 
  private:
   // Between begin and end, the stream records work instead of doing it. The new recording replaces
-  // the last one. After a failure, `drop` takes the place of `end`.
-  void begin_recording();
-  void end_recording();
+  // the last one of its slot. After a failure, `drop` takes the place of `end`.
+  void begin_recording(std::size_t slot);
+  void end_recording(std::size_t slot);
   void drop_recording() noexcept;
-  void launch_recording();
+  void launch_recording(std::size_t slot);
 
   struct State;
   std::unique_ptr<State> state_;
-  std::uint64_t allocations_ = 0;            // so far
-  std::uint64_t allocations_at_repeat_ = 0;  // when `repeat` last ran its body unrecorded
-  bool recorded_ = false;
+  std::uint64_t allocations_ = 0;  // so far
+  struct Repeated {
+    std::uint64_t allocations = 0;  // when its body last ran unrecorded
+    bool recorded = false;
+  } repeated_[kSlots];
 };
 
-inline void Device::repeat(const std::function<void()>& body) {
-  if (allocations_at_repeat_ != allocations_) {
-    recorded_ = false;
+inline void Device::repeat(std::size_t slot, const std::function<void()>& body) {
+  Repeated& repeated = repeated_[slot];
+  if (repeated.allocations != allocations_) {
+    repeated.recorded = false;
     body();
-    allocations_at_repeat_ = allocations_;
+    repeated.allocations = allocations_;
     return;
   }
-  if (!recorded_) {
-    begin_recording();
+  if (!repeated.recorded) {
+    begin_recording(slot);
     try {
       body();
     } catch (...) {
       drop_recording();
       throw;
     }
-    end_recording();
-    recorded_ = true;
+    end_recording(slot);
+    repeated.recorded = true;
   }
-  launch_recording();
+  launch_recording(slot);
 }
 
 // An array on the device.

@@ -30,7 +30,7 @@ RowSums sums_on_device(Device& device, const RowsView<Real>& rows, RowLoss loss,
 
   for (std::size_t first = 0; first < rows.rows; first += block) {
     const std::size_t m = std::min(block, rows.rows - first);
-    gather_rows(stream, rows, {rows.rows, nullptr, nullptr}, first, m, gathered.reserve(m * d));
+    gather_rows(stream, rows, {rows.rows, nullptr}, first, m, gathered.reserve(m * d));
     widen(stream, gathered.data(), m * d, plain.reserve(m * d));
     const double* a = plain.data();
     device.multiply(kAsIs, kAsIs, outputs, m, d, x.data(), outputs, a, d, 0.0,

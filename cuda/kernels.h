@@ -10,16 +10,16 @@
 #include "consensus/objectives/row_loss.h"
 #include "consensus/optimizers/update.h"
 #include "cuda/device.h"
+#include "topology/random_draws.h"
 
 namespace starling::cuda {
 
 // --- the rows of a data matrix A (rows.cu) ---
 
-constexpr std::size_t kSegment = 256;          // nonzeros
-constexpr std::uint32_t kAbsent = 0xffffffff;  // marks a row outside the batch
+constexpr std::size_t kSegment = 256;  // nonzeros
 
-// A on the device. Gradients need A^T, so a sparse A is also stored by columns. Segments cut long
-// columns into pieces that run in parallel.
+// A on the device. Gradients over all rows need A^T, so a sparse A is also stored by columns.
+// Segments cut long columns into pieces that run in parallel.
 template <class Real>
 struct RowsView {
   std::size_t rows, columns;
@@ -34,13 +34,13 @@ struct RowsView {
   const std::uint64_t* first_segment;  // columns + 1
   const std::uint32_t* row;            // of each nonzero, by ascending column and row
   const Real* column_value;            // the nonzeros in the same order
+  const double* largest;               // above 0, and at least |value| in each column
 };
 
 // The rows of one gradient.
 struct BatchView {
   std::size_t size;
   const std::uint64_t* rows;  // null: all rows in order
-  std::uint32_t* slot;        // position of each row of A in `rows`, or kAbsent; null: all rows
   STARLING_HOST_DEVICE std::size_t row(std::size_t k) const { return rows ? rows[k] : k; }
 };
 
@@ -51,26 +51,40 @@ template <class Real>
 void row_products(Stream stream, const RowsView<Real>& a, const BatchView& batch,
                   std::size_t classes, const Real* x, Real* scores);
 
-// gradient = A_B^T slopes + l2 W * X for a sparse A, entry by entry with the weights W; null: 1. It
-// reads all nonzeros of A, for any batch.
-//
-// Shapes    gradient, X, W: columns x classes. slopes: size x classes. partial: segments x classes.
+// The term l2 W * X of a gradient, entry by entry with the weights W; null: 1.
 template <class Real>
-void column_products(Stream stream, const RowsView<Real>& a, const BatchView& batch,
-                     std::size_t classes, const Real* slopes, Real l2, const Real* x, Real* partial,
-                     Real* gradient, const Real* weights = nullptr);
+struct Penalty {
+  Real l2;
+  const Real *x, *weights;
+  STARLING_HOST_DEVICE Real at(std::size_t k) const {
+    return (weights ? l2 * weights[k] : l2) * x[k];
+  }
+};
+
+// gradient = A^T slopes + penalty for a sparse A.
+//
+// Shapes    gradient: columns x classes. slopes: rows x classes. partial: segments x classes.
+template <class Real>
+void column_products(Stream stream, const RowsView<Real>& a, std::size_t classes,
+                     const Real* slopes, Penalty<Real> penalty, Real* partial, Real* gradient);
+
+// The same for A_B. It reads only the rows of the batch.
+//
+// Requires  *total = sum |slopes|. `sums` has a 0 for each entry of the gradient, also afterwards.
+template <class Real>
+void batch_products(Stream stream, const RowsView<Real>& a, const BatchView& batch,
+                    std::size_t classes, const Real* slopes, const double* total,
+                    Penalty<Real> penalty, std::int64_t* sums, Real* gradient);
 
 // Copies the rows first .. first + count - 1 of A_B to a dense array, count x columns.
 template <class Real>
 void gather_rows(Stream stream, const RowsView<Real>& a, const BatchView& batch, std::size_t first,
                  std::size_t count, Real* to);
 
-// Sets slot[row(k)] = k for the rows of the batch, or kAbsent if they are not `present`.
-void mark_slots(Stream stream, const BatchView& batch, bool present);
-
 // --- losses and activations (losses.cu) ---
 
 // For each row k of the batch: losses[k] = loss(scores[k]), scores[k] = share loss'(scores[k]).
+// `losses` may be null.
 template <class Real>
 void linear_losses(Stream stream, RowLoss loss, const RowsView<Real>& a, const BatchView& batch,
                    Real share, Real* scores, double* losses);
@@ -95,6 +109,10 @@ void activation_slopes(Stream stream, ActivationKind kind, std::size_t size, con
 
 // --- vectors (vectors.cu) ---
 
+// mask_k = 0 if draw k is below the probability p, else 1 / (1 - p). Then x_k *= mask_k.
+template <class Real>
+void drop_units(Stream stream, RandomDraws draws, double p, std::size_t size, Real* mask, Real* x);
+
 // x_k *= factors_k
 template <class Real>
 void scale_by(Stream stream, std::size_t size, const Real* factors, Real* x);
@@ -115,9 +133,19 @@ template <class Real>
 void sum_of_squares(Stream stream, const Real* x, std::size_t size, double* partial, double* sum,
                     const Real* weights = nullptr);
 
-// One update of the named optimizer. Returns false if there is no such optimizer.
 template <class Real>
-bool update(Stream stream, const std::string& optimizer, const VectorUpdate<Real>& u);
+void sum_of_sizes(Stream stream, const Real* x, std::size_t size, double* partial, double* sum);
+
+// *clipped = scale, or less, so that |clipped g| <= most for |g|^2 = *square.
+template <class Real>
+void clip_scale(Stream stream, const double* square, double scale, double most, Real* clipped);
+
+// One update of the named optimizer. Unless `scale` is null, it replaces u.scale.
+//
+// Errors    DeviceError if there is no such optimizer, or if `u` lacks one of its vectors.
+template <class Real>
+void update(Stream stream, const std::string& optimizer, const VectorUpdate<Real>& u,
+            const Real* scale = nullptr);
 
 // --- sums over the pixels of a block, for each channel (channels.cu) ---
 

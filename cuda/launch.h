@@ -15,6 +15,15 @@ namespace starling::cuda {
 
 constexpr std::size_t kLanes = 32;
 
+// Many threads may add to one sum at a time.
+STARLING_HOST_DEVICE inline void add_atomically(std::int64_t* sum, std::int64_t term) {
+#ifdef __CUDA_ARCH__
+  atomicAdd(reinterpret_cast<unsigned long long*>(sum), static_cast<unsigned long long>(term));
+#else
+  *sum += term;
+#endif
+}
+
 struct Warp {
   // The sum of term(k) for k in [begin, end), equal on all lanes. Lane l adds the terms begin + l,
   // begin + l + 32, ...; then the lanes add the results of lanes at distance 16, 8, 4, 2 and 1.

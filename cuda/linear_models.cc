@@ -29,8 +29,9 @@ class LinearModel : public Model<Real> {
         gathered_(device),
         scores_(device),
         partial_(device),
-        penalties_(device) {
-    if (!this->rows_.dense()) partial_.reserve(this->rows_.view().segments * classes);
+        penalties_(device),
+        sizes_(device),
+        sums_(device) {
     if (!request.data->penalty) return;
     std::vector<Real> penalty(dimension());
     for (std::size_t k = 0; k < penalty.size(); ++k)
@@ -67,8 +68,17 @@ class LinearModel : public Model<Real> {
                     double* found) {
     row_products(stream(), view(), batch, classes_, x, scores_.data());
     losses(batch, share, scores_.data(), found);
-    column_products(stream(), view(), batch, classes_, scores_.data(), static_cast<Real>(this->l2_),
-                    x, partial_.data(), gradient, this->penalty_);
+    const Penalty<Real> penalty{static_cast<Real>(this->l2_), x, this->penalty_};
+    if (!batch.rows)
+      return column_products(stream(), view(), classes_, scores_.data(), penalty,
+                             partial_.reserve(view().segments * classes_), gradient);
+    if (!sums_.data())
+      this->device_.clear(sums_.reserve(dimension()), dimension() * sizeof(std::int64_t));
+    const std::size_t slopes = batch.size * classes_;
+    double* const total = sizes_.reserve(1 + partial_sums(slopes));
+    sum_of_sizes(stream(), scores_.data(), slopes, total + 1, total);
+    batch_products(stream(), view(), batch, classes_, scores_.data(), total, penalty, sums_.data(),
+                   gradient);
   }
 
   void queue_dense(const BatchView& batch, Real share, const Real* x, Real* gradient,
@@ -98,6 +108,8 @@ class LinearModel : public Model<Real> {
   const RowLoss loss_;
   const DataRows host_rows_;
   Buffer<Real> gathered_, scores_, partial_, penalties_;
+  Buffer<double> sizes_;
+  Buffer<std::int64_t> sums_;
 };
 
 template <class Real, RowLoss loss>

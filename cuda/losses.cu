@@ -6,17 +6,15 @@
 namespace starling::cuda {
 namespace {
 
-template <class Real>
-struct LossAt {
-  Real value, slope;
-};
-
 // (z - b)^2 / 2
 struct SquaredLoss {
   template <class Real>
-  STARLING_HOST_DEVICE static LossAt<Real> at(Real z, Real b) {
-    const Real residual = z - b;
-    return {residual * residual / 2, residual};
+  STARLING_HOST_DEVICE static Real value(Real z, Real b) {
+    return (z - b) * (z - b) / 2;
+  }
+  template <class Real>
+  STARLING_HOST_DEVICE static Real slope(Real z, Real b) {
+    return z - b;
   }
 };
 
@@ -24,11 +22,15 @@ struct SquaredLoss {
 // overflow.
 struct LogisticLoss {
   template <class Real>
-  STARLING_HOST_DEVICE static LossAt<Real> at(Real z, Real label) {
+  STARLING_HOST_DEVICE static Real value(Real z, Real label) {
+    const Real margin = (2 * label - 1) * z;
+    return std::log1p(std::exp(margin > 0 ? -margin : margin)) + (margin > 0 ? Real(0) : -margin);
+  }
+  template <class Real>
+  STARLING_HOST_DEVICE static Real slope(Real z, Real label) {
     const Real s = 2 * label - 1, margin = s * z;
     const Real e = std::exp(margin > 0 ? -margin : margin);
-    const Real value = std::log1p(e) + (margin > 0 ? Real(0) : -margin);
-    return {value, -s * (margin >= 0 ? e / (1 + e) : 1 / (1 + e))};
+    return -s * (margin >= 0 ? e / (1 + e) : 1 / (1 + e));
   }
 };
 
@@ -75,9 +77,9 @@ template <class Loss, class Real>
 void linear(Stream stream, const RowsView<Real>& a, const BatchView& batch, Real share,
             Real* scores, double* losses) {
   for_each_index(stream, batch.size, [=] STARLING_HOST_DEVICE(std::size_t k) {
-    const LossAt<Real> loss = Loss::at(scores[k], static_cast<Real>(a.label[batch.row(k)]));
-    losses[k] = loss.value;
-    scores[k] = loss.slope * share;
+    const Real z = scores[k], label = static_cast<Real>(a.label[batch.row(k)]);
+    if (losses) losses[k] = Loss::value(z, label);
+    scores[k] = Loss::slope(z, label) * share;
   });
 }
 
@@ -87,8 +89,9 @@ void weighted(Stream stream, RowLoss loss, const RowsView<Real>& a, const BatchV
   for_each_index(stream, batch.size, [=] STARLING_HOST_DEVICE(std::size_t k) {
     const std::size_t row = batch.row(k);
     double z = scores[k];
-    losses[k] = weighted_derivatives(loss, a.label[row], a.offset ? a.offset[row] : 0,
-                                     a.weight ? a.weight[row] : 1, &z, nullptr);
+    const double value = weighted_derivatives(loss, a.label[row], a.offset ? a.offset[row] : 0,
+                                              a.weight ? a.weight[row] : 1, &z, nullptr);
+    if (losses) losses[k] = value;
     scores[k] = static_cast<Real>(z) * share;
   });
 }
@@ -155,7 +158,7 @@ void class_losses(Stream stream, ClassLoss loss, const RowsView<Real>& a, const 
     const double value = loss == ClassLoss::squared
                              ? squared(warp, classes, label, share, row)
                              : cross_entropy(warp, classes, label, share, row);
-    if (warp.leads()) losses[first + k] = value;
+    if (losses && warp.leads()) losses[first + k] = value;
   });
 }
 

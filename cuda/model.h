@@ -11,7 +11,7 @@
 
 namespace starling::cuda {
 
-// The rows of a node on the device, and the batch of the current gradient.
+// The rows of a node on the device.
 //
 // Requires  DataRows (consensus/objectives/rows.h) accepted the data.
 // Errors    DeviceError if memory is short or if there are 2^32 - 1 rows or more.
@@ -25,25 +25,22 @@ class ResidentRows {
   std::size_t count() const { return view_.rows; }
   std::size_t columns() const { return view_.columns; }
 
-  // The result is valid until the next call.
-  const BatchView& select(const Batch& batch);
-
  private:
   void store_columns(const starling_data& data);
 
-  Device& device_;
   RowsView<Real> view_{};
-  BatchView batch_{};
-  Buffer<double> label_, offset_, weight_;
+  Buffer<double> label_, offset_, weight_, largest_;
   Buffer<Real> value_, column_value_;
-  Buffer<std::uint64_t> row_begin_, segment_begin_, first_segment_, batch_rows_;
-  Buffer<std::uint32_t> column_, row_, slot_;
+  Buffer<std::uint64_t> row_begin_, segment_begin_, first_segment_;
+  Buffer<std::uint32_t> column_, row_;
 };
 
 // The random stream of a mini-batch.
 struct Draw {
   std::uint64_t seed, step;
 };
+
+enum class WithValue : bool { no, yes };
 
 // f_i over a batch of rows, on the device:
 //
@@ -70,8 +67,9 @@ class Model {
   //
   // Requires  The same arrays x and gradient in all calls, because gradients over all rows are
   //           recorded.
-  void gradient(const BatchView& batch, std::optional<Draw> draw, const Real* x, Real* gradient);
-  double value();  // f_i at the last gradient
+  void gradient(const BatchView& batch, std::optional<Draw> draw, const Real* x, Real* gradient,
+                WithValue with_value);
+  double value();  // f_i at the last gradient with a value
   // Of linear models, with arrays on the host.
   virtual void derivatives(const starling_derivatives&) {
     throw DeviceError("this model has no Hessian");
@@ -80,7 +78,7 @@ class Model {
   virtual std::size_t parameters() const { return dimension(); }  // the first values of x
 
  protected:
-  // Queues the loss of each row and the gradient including l2 x.
+  // Queues the gradient including l2 x, and the loss of each row unless `losses` is null.
   virtual void queue(const BatchView& batch, std::optional<Draw> draw, const Real* x,
                      Real* gradient, double* losses) = 0;
 
@@ -93,22 +91,23 @@ class Model {
   // More rows keep the device busy while the host queues commands, so recording would not help.
   static constexpr std::size_t kMostRecordedRows = 16384;
 
-  std::size_t size_ = 1;  // of the last batch
+  std::size_t size_ = 1;  // of the last batch with a value
   Buffer<double> losses_, partial_, sums_;
 };
 
 template <class Real>
 void Model<Real>::gradient(const BatchView& batch, std::optional<Draw> draw, const Real* x,
-                           Real* gradient) {
-  size_ = batch.size;
+                           Real* gradient, WithValue with_value) {
+  if (with_value == WithValue::yes) size_ = batch.size;
   const auto all = [&] {
+    if (with_value == WithValue::no) return queue(batch, draw, x, gradient, nullptr);
     queue(batch, draw, x, gradient, losses_.reserve(batch.size));
     partial_.reserve(std::max(partial_sums(batch.size), partial_sums(parameters())));
     sum(device_.stream(), losses_.data(), batch.size, partial_.data(), sums_.data());
     sum_of_squares(device_.stream(), x, parameters(), partial_.data(), sums_.data() + 1, penalty_);
   };
   if (!batch.rows && !draw && batch.size <= kMostRecordedRows)
-    device_.repeat(all);
+    device_.repeat(static_cast<std::size_t>(with_value), all);
   else
     all();
 }

@@ -2,7 +2,6 @@
 // twins in the C interface and exports them.
 
 #include <algorithm>
-#include <cmath>
 #include <cstdio>
 #include <exception>
 #include <string>
@@ -13,6 +12,7 @@
 
 #include "consensus/objectives/keys.h"
 #include "consensus/objectives/objective.h"
+#include "cuda/batches.h"
 #include "cuda/model.h"
 #include "cuda/starling_cuda.h"
 
@@ -52,6 +52,7 @@ class Twin {
                           std::uint64_t batch, void* gradient) = 0;
   virtual void derivatives(const starling_derivatives& wanted) = 0;
   virtual double local_steps(const starling_local_steps& steps, void* x) = 0;
+  virtual void optimizer_states(void* const states[3]) = 0;
   virtual std::pair<double, double> constants() const = 0;
   virtual std::uint64_t correct(const void* x, const starling_data& data) = 0;
   virtual void initial(void* x) = 0;
@@ -65,12 +66,13 @@ class TwinOf final : public Twin {
  public:
   TwinOf(const char* kind, const starling_objective_request& request, MakeModel<Real> make)
       : builtin_(*find_objective(kind)->vtable, request),
-        sampler_(request.data->rows, request.node),
         device_(device_index(request)),
+        batches_(device_, request.data->rows, request.node),
         model_(make(device_, request)),
         x_(device_),
         gradient_(device_),
         shift_(device_),
+        scale_(device_),
         states_{Buffer<Real>(device_), Buffer<Real>(device_), Buffer<Real>(device_)},
         norm_(device_),
         partial_(device_) {
@@ -92,7 +94,7 @@ class TwinOf final : public Twin {
                   void* gradient) override {
     device_.make_current();
     x_.assign(static_cast<const Real*>(x), dimension());
-    queue_gradient(seed, step, batch);
+    queue_gradient(batches_.draw(seed, step, 1, batch)[0], batch, {seed, step}, WithValue::yes);
     const double value = model_->value();
     if (gradient) device_.download(gradient, gradient_.data(), dimension() * sizeof(Real));
     return value;
@@ -107,7 +109,7 @@ class TwinOf final : public Twin {
     std::copy(slope.begin(), slope.end(), wanted.gradient);
   }
 
-  // Copies x and the vectors of the optimizer once in each direction, and no gradient.
+  // Copies x once in each direction, and no gradient. The host waits only for the result.
   double local_steps(const starling_local_steps& steps, void* x) override {
     device_.make_current();
     const std::size_t d = dimension();
@@ -117,24 +119,34 @@ class TwinOf final : public Twin {
     update.gradient = gradient_.data();
     update.size = d;
     update.factors.step_size = static_cast<Real>(steps.step_size);
+    update.scale = static_cast<Real>(steps.scale);
     update.share = static_cast<Real>(steps.share);
     if (steps.shift) update.shift = shift_.assign(static_cast<const Real*>(steps.shift), d);
-    for (int s = 0; s < 3; ++s)
-      if (steps.states[s])
-        update.states[s] = states_[s].assign(static_cast<const Real*>(steps.states[s]), d);
-    for (std::uint64_t e = 0; e < steps.steps; ++e) {
-      queue_gradient(steps.seed, steps.step + e, steps.batch);
-      set_numbers(update, steps.optimizer, static_cast<double>(steps.updates + e + 1));
-      update.scale = static_cast<Real>(steps.scale * clipping(steps));
-      if (!cuda::update(device_.stream(), steps.optimizer.kind, update))
-        throw ObjectiveError("shared.optimizer.kind = \"" + std::string(steps.optimizer.kind) +
-                             "\": does not run on a GPU; set local.device = \"cpu\"");
+    for (int s = 0; s < 3; ++s) {
+      if (steps.states[s]) states_[s].assign(static_cast<const Real*>(steps.states[s]), d);
+      update.states[s] = states_[s].data();
     }
+    for (std::uint64_t e = 0; e < steps.steps;)
+      for (const BatchView& rows :
+           batches_.draw(steps.seed, steps.step + e, steps.steps - e, steps.batch)) {
+        const Draw draw{steps.seed, steps.step + e++};
+        queue_gradient(rows, steps.batch, draw, WithValue{e == steps.steps});
+        set_numbers(update, steps.optimizer, static_cast<double>(steps.updates + e));
+        cuda::update(device_.stream(), steps.optimizer.kind, update, clipped_scale(steps));
+      }
     const double value = model_->value();
-    for (int s = 0; s < 3; ++s)
-      if (steps.states[s]) device_.download(steps.states[s], states_[s].data(), d * sizeof(Real));
+    optimizer_states(steps.states);
     device_.download(x, x_.data(), d * sizeof(Real));
     return value;
+  }
+
+  void optimizer_states(void* const states[3]) override {
+    device_.make_current();
+    for (int s = 0; s < 3; ++s) {
+      if (!states[s]) continue;
+      if (!states_[s].data()) throw ObjectiveError("the device has no vectors of the optimizer");
+      device_.download(states[s], states_[s].data(), dimension() * sizeof(Real));
+    }
   }
 
  private:
@@ -147,31 +159,28 @@ class TwinOf final : public Twin {
     device_.round_factors(rounding == "tf32" ? Rounding::tf32 : Rounding::bf16);
   }
 
-  void queue_gradient(std::uint64_t seed, std::uint64_t step, std::uint64_t batch) {
-    const Batch rows =
-        batch == 0 ? Batch{nullptr, model_->rows().count()} : sampler_.draw(seed, step, batch);
-    const auto draw = batch == 0 ? std::nullopt : std::optional(Draw{seed, step});
-    model_->gradient(model_->rows().select(rows), draw, x_.data(), gradient_.data());
+  // batch  the size that was asked for. Gradients with 0 have no dropout.
+  void queue_gradient(const BatchView& rows, std::uint64_t batch, Draw draw, WithValue with_value) {
+    model_->gradient(rows, batch == 0 ? std::nullopt : std::optional(draw), x_.data(),
+                     gradient_.data(), with_value);
   }
 
-  // The factor that limits |scale g| to clip_norm. The host waits for the norm.
-  double clipping(const starling_local_steps& steps) {
+  // Where the device will have the factor of the gradient; null without clip_norm.
+  const Real* clipped_scale(const starling_local_steps& steps) {
     const double most = steps.optimizer.clip_norm;
-    if (most == 0) return 1;
+    if (most == 0) return nullptr;
     partial_.reserve(partial_sums(dimension()));
     sum_of_squares(device_.stream(), gradient_.data(), dimension(), partial_.data(),
                    norm_.reserve(1));
-    double square = 0;
-    device_.download(&square, norm_.data(), sizeof square);
-    const double norm = std::abs(steps.scale) * std::sqrt(square);
-    return norm > most ? most / norm : 1;
+    clip_scale(device_.stream(), norm_.data(), steps.scale, most, scale_.reserve(1));
+    return scale_.data();
   }
 
   Objective builtin_;
-  BatchSampler sampler_;
   Device device_;
+  Batches batches_;
   std::unique_ptr<Model<Real>> model_;
-  Buffer<Real> x_, gradient_, shift_, states_[3];
+  Buffer<Real> x_, gradient_, shift_, scale_, states_[3];
   Buffer<double> norm_, partial_;
 };
 
@@ -252,6 +261,9 @@ starling_objective_vtable table_of() {
                          double* value) {
     if (!steps) return 0;
     return guarded(handle, [&](Twin& twin) { *value = twin.local_steps(*steps, x); });
+  };
+  table.optimizer_states = [](starling_objective* handle, void* const states[3]) {
+    return guarded(handle, [&](Twin& twin) { twin.optimizer_states(states); });
   };
   if (find_objective(table.name)->has_hessian)
     table.derivatives = [](starling_objective* handle, const starling_derivatives* wanted) {

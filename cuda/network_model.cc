@@ -90,9 +90,10 @@ class NetworkModel final : public Model<Real> {
 
   void queue(const BatchView& batch, std::optional<Draw> draw, const Real* x, Real* gradient,
              double* losses) override {
-    std::optional<RandomStream> dropout;
+    std::optional<RandomDraws> dropout;
     if (draw && drops_)
-      dropout.emplace(draw->seed, Purpose::dropout, node_, static_cast<std::uint32_t>(draw->step));
+      dropout =
+          RandomDraws{draw->seed, Purpose::dropout, node_, static_cast<std::uint32_t>(draw->step)};
     const std::size_t block = dropout ? block_with_dropout_ : block_;
     const double share = 1 / static_cast<double>(batch.size);
     this->device_.clear(gradient, dimension() * sizeof(Real));

@@ -1,7 +1,6 @@
 #include "cuda/network_stages.h"
 
 #include <optional>
-#include <vector>
 
 #include "cuda/images.h"
 #include "cuda/kernels.h"
@@ -116,7 +115,9 @@ class Biased final : public Stage<Real> {
     Real* const a = activates_ ? out_.reserve(size) : nullptr;
     add_bias(device_.stream(), kind_, pass.rows * shape_.pixels(), shape_.channels,
              bias_ ? x + *bias_ : nullptr, in, a);
-    if (drops(pass)) drop(*pass.dropout, size, a);
+    if (drops(pass))
+      drop_units(device_.stream(), pass.dropout->take(size), dropout_, size, mask_.reserve(size),
+                 a);
     return a ? a : in;
   }
 
@@ -134,14 +135,6 @@ class Biased final : public Stage<Real> {
  private:
   bool drops(const Pass& pass) const { return pass.dropout && dropout_ > 0; }
 
-  // Draws on the host, in the same order as the CPU stage, so that both drop the same units.
-  void drop(RandomStream& dropout, std::size_t size, Real* a) {
-    drawn_.resize(size);
-    for (Real& kept : drawn_)
-      kept = dropout.uniform() < dropout_ ? Real(0) : static_cast<Real>(1 / (1 - dropout_));
-    scale_by(device_.stream(), size, mask_.assign(drawn_.data(), size), a);
-  }
-
   Device& device_;
   const Shape shape_;
   const std::optional<std::uint64_t> bias_;
@@ -150,7 +143,6 @@ class Biased final : public Stage<Real> {
   const double dropout_;
   Buffer<Real> out_, mask_;
   Buffer<double> partial_;
-  std::vector<Real> drawn_;
 };
 
 template <class Real>

@@ -4,15 +4,15 @@
 
 #include "consensus/objectives/network/plan.h"
 #include "cuda/device.h"
-#include "topology/random.h"
+#include "topology/random_draws.h"
 
 namespace starling::cuda {
 
 // One pass of a block of rows through a network.
 struct Pass {
   std::size_t rows;
-  double share;           // weight of one row in the mean over all rows
-  RandomStream* dropout;  // null: no dropout
+  double share;          // weight of one row in the mean over all rows
+  RandomDraws* dropout;  // null: no dropout
 };
 
 // One stage of a network on the device: out = stage(in), for a block of rows. The calls only queue

@@ -26,6 +26,12 @@ $1 == "slices" {
     sprintf("\"share_of_time\":%s,\"steps_per_pass\":%s}", $4, $5)
   rows = rows sprintf("| %s | %s s | %.1f %% | %s |\n", $2, $3, 100 * $4, $5)
 }
+$1 == "steps" {
+  steps = steps (steps ? "," : "") \
+    sprintf("\n{\"case\":\"%s\",\"starling_us\":%s,\"pytorch_us\":%s}", $2, $3, $4)
+  step_rows = step_rows sprintf("| %s | %s | %s |\n", $2, $3, \
+    $4 == "null" ? "not installed |" : sprintf("%s | %.2f", $4, $3 / $4))
+}
 NR > 1 && FILENAME == ARGV[1] {
   printf "%s\n{\"name\":\"%s\",\"unit\":\"%s\",\"rate\":%s,\"of_peak\":%s,", \
     (NR > 2 ? "," : ""), $1, $2, $3, $4 > json
@@ -33,7 +39,9 @@ NR > 1 && FILENAME == ARGV[1] {
   printf "| %s | %s %s | %s | %s | %s | %s | %s |\n", $1, $3, $2, $4, $5, $6, $7, $8 > markdown
 }
 END {
-  printf "],\"slices\":[%s],\"not_run\":[%s]}\n", slices, not_run > json
+  printf "],\"slices\":[%s],\"steps\":[%s],\"not_run\":[%s]}\n", slices, steps, not_run > json
+  if (steps) printf "\n| local step of | Starling, us | PyTorch, us | ratio |\n%s\n%s", \
+    "|---|---:|---:|---:|", step_rows > markdown
   if (rows) printf "\n| slices of | step | share of the time | steps per pass |\n%s\n%s", \
     "|---|---:|---:|---:|", rows > markdown
   if (notes) printf "\n%s", notes > markdown

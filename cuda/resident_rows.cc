@@ -1,4 +1,6 @@
 #include <algorithm>
+#include <cmath>
+#include <limits>
 #include <string>
 #include <vector>
 
@@ -21,22 +23,21 @@ const Real* store(Buffer<Real>& buffer, const double* values, std::size_t size) 
 
 template <class Real>
 ResidentRows<Real>::ResidentRows(Device& device, const starling_data& data)
-    : device_(device),
-      label_(device),
+    : label_(device),
       offset_(device),
       weight_(device),
+      largest_(device),
       value_(device),
       column_value_(device),
       row_begin_(device),
       segment_begin_(device),
       first_segment_(device),
-      batch_rows_(device),
       column_(device),
-      row_(device),
-      slot_(device) {
-  if (data.rows >= kAbsent)
+      row_(device) {
+  constexpr std::uint32_t kTooMany = std::numeric_limits<std::uint32_t>::max();
+  if (data.rows >= kTooMany)
     throw DeviceError(std::to_string(data.rows) + " rows: a device accepts fewer than " +
-                      std::to_string(kAbsent) + " rows per node");
+                      std::to_string(kTooMany) + " rows per node");
   view_.rows = data.rows;
   view_.columns = data.columns;
   view_.label = label_.assign(data.label, data.rows);
@@ -51,8 +52,6 @@ ResidentRows<Real>::ResidentRows(Device& device, const starling_data& data)
   view_.row_begin = row_begin_.assign(data.row_begin, data.rows + 1);
   view_.column = column_.assign(data.column, nonzeros);
   store_columns(data);
-  const std::vector<std::uint32_t> absent(data.rows, kAbsent);
-  slot_.assign(absent.data(), absent.size());
 }
 
 // Stores A by columns.
@@ -73,29 +72,20 @@ void ResidentRows<Real>::store_columns(const starling_data& data) {
   segment_begin.push_back(nonzeros);
 
   std::vector<std::uint32_t> row(nonzeros);
-  std::vector<double> value(nonzeros);
+  std::vector<double> value(nonzeros), largest(data.columns, std::numeric_limits<double>::min());
   for (std::size_t s = 0; s < data.rows; ++s)
     for (std::uint64_t e = data.row_begin[s]; e < data.row_begin[s + 1]; ++e) {
       const std::uint64_t to = begin[data.column[e]]++;
       row[to] = static_cast<std::uint32_t>(s);
       value[to] = data.value[e];
+      largest[data.column[e]] =
+          std::max<double>(largest[data.column[e]], std::abs(static_cast<Real>(value[to])));
     }
   view_.segment_begin = segment_begin_.assign(segment_begin.data(), segment_begin.size());
   view_.first_segment = first_segment_.assign(first_segment.data(), first_segment.size());
   view_.row = row_.assign(row.data(), row.size());
   view_.column_value = store(column_value_, value.data(), nonzeros);
-}
-
-template <class Real>
-const BatchView& ResidentRows<Real>::select(const Batch& batch) {
-  if (batch_.slot) mark_slots(device_.stream(), batch_, false);
-  batch_ = {static_cast<std::size_t>(batch.size), nullptr, nullptr};
-  if (!batch.rows) return batch_;
-  batch_.rows = batch_rows_.assign(batch.rows, batch.size);
-  if (dense()) return batch_;
-  batch_.slot = slot_.data();
-  mark_slots(device_.stream(), batch_, true);
-  return batch_;
+  view_.largest = largest_.assign(largest.data(), largest.size());
 }
 
 template class ResidentRows<float>;

@@ -115,7 +115,7 @@ class Bench {
     data.value = value.data();
     data.label = label.data();
     ResidentRows<Real> rows(device_, data);
-    const BatchView all = rows.select({nullptr, kRows});
+    const BatchView all = {kRows, nullptr};
     Buffer<Real> x(device_), r(device_), partial(device_), gradient(device_);
     device_.clear(x.reserve(kColumns), kColumns * sizeof(Real));
     device_.clear(r.reserve(kRows), kRows * sizeof(Real));
@@ -129,7 +129,7 @@ class Bench {
     run(
         std::string("sparse A^T r, ") + precision, "GB/s", bytes,
         [&] {
-          column_products(device_.stream(), rows.view(), all, 1, r.data(), Real(0), x.data(),
+          column_products(device_.stream(), rows.view(), 1, r.data(), {Real(0), x.data(), nullptr},
                           partial.data(), gradient.data());
         },
         peak);

@@ -24,8 +24,8 @@ add_library(starling_topology STATIC
 )
 add_library(starling::topology ALIAS starling_topology)
 starling_compile(starling_topology)
-target_link_libraries(starling_topology PUBLIC starling::flags
-  PRIVATE Eigen3::Eigen EXPAT::EXPAT starling::spectra starling::random123)
+target_link_libraries(starling_topology PUBLIC starling::flags starling::random123
+  PRIVATE Eigen3::Eigen EXPAT::EXPAT starling::spectra)
 set_target_properties(starling_topology PROPERTIES UNITY_BUILD_BATCH_SIZE 30)
 # -O3 takes a third longer to compile here.
 target_compile_options(starling_topology PRIVATE $<$<CONFIG:Release>:-O2>)

@@ -1,35 +1,24 @@
 #include "topology/random.h"
 
-#include <Random123/philox.h>
-
 #include <cmath>
 #include <numbers>
 
+#include "topology/random_draws.h"
+
 namespace starling::topology {
 
-// Philox's key is the seed. Its counter holds the name of the stream and the index of the block in
-// the stream, so that two streams never share a block:
-//   (index, step, node, purpose + 2^8 * carry of the index)
 RandomStream::RandomStream(std::uint64_t seed, Purpose purpose, std::uint32_t node,
                            std::uint32_t step)
-    : key_{static_cast<std::uint32_t>(seed), static_cast<std::uint32_t>(seed >> 32)},
-      counter_{0, step, node, static_cast<std::uint32_t>(purpose)} {}
+    : seed_(seed), purpose_(purpose), node_(node), step_(step) {}
 
 std::uint64_t RandomStream::bits() {
-  if (left_ == 0) {
-    const r123::Philox4x32::ctr_type counter = {
-        {counter_[0], counter_[1], counter_[2], counter_[3]}};
-    const r123::Philox4x32::key_type key = {{key_[0], key_[1]}};
-    const auto words = r123::Philox4x32()(counter, key);
-    block_[0] = words[0] | static_cast<std::uint64_t>(words[1]) << 32;
-    block_[1] = words[2] | static_cast<std::uint64_t>(words[3]) << 32;
-    if (++counter_[0] == 0) counter_[3] += 1u << 8;  // after 2^32 blocks
-    left_ = 2;
-  }
-  return block_[2 - left_--];
+  if (drawn_++ % 2 == 1) return odd_;
+  const auto block = RandomDraws{seed_, purpose_, node_, step_}.block(drawn_ / 2);
+  odd_ = block.odd;
+  return block.even;
 }
 
-double RandomStream::uniform() { return static_cast<double>(bits() >> 11) * 0x1p-53; }
+double RandomStream::uniform() { return RandomDraws::uniform(bits()); }
 
 // The high half of a 128-bit product. Some results would be hit once too often; products with a low
 // half below the threshold are rejected to correct this.

@@ -45,10 +45,10 @@ class RandomStream {
   double gamma(double shape);                // Gamma(shape, 1), Marsaglia-Tsang
 
  private:
-  std::uint32_t key_[2];
-  std::uint32_t counter_[4];
-  std::uint64_t block_[2] = {};
-  int left_ = 0;
+  std::uint64_t seed_;
+  Purpose purpose_;
+  std::uint32_t node_, step_;
+  std::uint64_t drawn_ = 0, odd_ = 0;  // odd_: the second half of the latest block
 };
 
 // Fisher-Yates, i = n-1 .. 1.

@@ -19,8 +19,8 @@ Task<Vector<Real>> local_steps(Context<Real>& self, const Vector<Real>& x,
     if (pull > 0)
       throw SettingsError(
           "shared.algorithm.pull cannot run if the objective takes the local steps itself; use 0");
-    // The vectors of the optimizer belong to the context, and travel with this call. So checkpoints
-    // and views do not depend on where the steps run.
+    // The vectors of the optimizer belong to the context, so checkpoints and views do not depend on
+    // where the steps run.
     auto path = self.local_steps(start, updates(self, steps, shift, share));
     co_return self.evaluate(co_await path);
   }

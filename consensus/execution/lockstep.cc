@@ -60,7 +60,9 @@ class LockstepExecutor final : public Executor<Real> {
     return true;
   }
   bool repeats_rounds() const override { return false; }
-  bool objective_takes_steps() const override { return objective_.has_local_steps(); }
+  Objective* taker_of_steps() const override {
+    return objective_.has_local_steps() ? &objective_ : nullptr;
+  }
   starling_data data() const override { return objective_.data(); }
   CellLimits cell_limits() const override { return objective_.cell_limits(); }
 

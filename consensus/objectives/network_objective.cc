@@ -162,14 +162,14 @@ NetworkObjective::NetworkObjective(const starling_objective_request& request,
 
 Curvature NetworkObjective::curvature() { return {std::numeric_limits<double>::infinity(), 0}; }
 
-RandomStream NetworkObjective::dropout_of(std::uint64_t seed, std::uint64_t step) const {
+RandomDraws NetworkObjective::dropout_of(std::uint64_t seed, std::uint64_t step) const {
   return {seed, Purpose::dropout, node_, static_cast<std::uint32_t>(step)};
 }
 
 double NetworkObjective::stochastic_gradient(const double* x, std::uint64_t seed,
                                              std::uint64_t step, std::uint64_t batch,
                                              double* gradient) {
-  RandomStream dropout = dropout_of(seed, step);
+  RandomDraws dropout = dropout_of(seed, step);
   return learn(network_, sampler_.draw(seed, step, batch), &dropout, x, gradient);
 }
 
@@ -178,7 +178,7 @@ std::optional<double> NetworkObjective::batch_gradient_in_float(const float* x, 
                                                                 std::uint64_t batch,
                                                                 float* gradient) {
   if (batch >= rows_.count()) return std::nullopt;
-  RandomStream dropout = dropout_of(seed, step);
+  RandomDraws dropout = dropout_of(seed, step);
   return learn(in_float_, sampler_.draw(seed, step, batch), &dropout, x, gradient);
 }
 
@@ -188,7 +188,7 @@ double NetworkObjective::gradient_over(const Batch& batch, const double* x, doub
 
 template <class Real>
 double NetworkObjective::learn(NeuralNetwork<Real>& network, const Batch& batch,
-                               RandomStream* dropout, const Real* x, Real* gradient) {
+                               RandomDraws* dropout, const Real* x, Real* gradient) {
   const double penalty = begin_with_penalty(l2_, x, network.parameters(), gradient);
   if (gradient) std::fill(gradient + network.parameters(), gradient + dimension(), Real(0));
   const double m = static_cast<double>(batch.size);

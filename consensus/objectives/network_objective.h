@@ -89,9 +89,9 @@ class NetworkObjective : public RowObjective {
 
  private:
   double gradient_over(const Batch& batch, const double* x, double* gradient) final;
-  RandomStream dropout_of(std::uint64_t seed, std::uint64_t step) const;
+  RandomDraws dropout_of(std::uint64_t seed, std::uint64_t step) const;
   template <class Real>
-  double learn(NeuralNetwork<Real>& network, const Batch& batch, RandomStream* dropout,
+  double learn(NeuralNetwork<Real>& network, const Batch& batch, RandomDraws* dropout,
                const Real* x, Real* gradient);
   template <class Real, class Visit>
   void for_blocks(NeuralNetwork<Real>& network, const DataRows& rows, const Batch& batch, Pass pass,

@@ -65,6 +65,11 @@ class Objective {
   // Makes all local steps in place. Returns f_i at the last gradient.
   template <class Real>
   double local_steps(const starling_local_steps& steps, Real* x);
+  // Whether the vectors of the optimizer may stay with the objective, until a call fetches them.
+  bool keeps_states() const { return has_local_steps_ && vtable_.optimizer_states; }
+  void fetch_states(void* const states[3]) {
+    check(vtable_.optimizer_states(instance_.get(), states));
+  }
   // From now on, algorithms receive only these gradients (evaluate() in operation.h). L and mu
   // depend on the rows, so they become unknown.
   void make_private(PrivateGradients gradients);

@@ -102,6 +102,15 @@ void Context<Real>::begin_compressed(MixOperation<Real>& operation) {
                              operation.round, state(copy, size), state(copy + ".apart", size));
 }
 
+// Only the first local steps of a program bring the vectors of the optimizer.
+template <class Real>
+void Context<Real>::leave_states_with_objective(starling_local_steps& steps) {
+  if (outdated_[0])
+    std::ranges::fill(steps.states, nullptr);
+  else if (executor_.taker_of_steps()->keeps_states())
+    std::ranges::copy(steps.states, outdated_);
+}
+
 template <class Real>
 GradientOperation<Real>& Context<Real>::begin_gradient(Eigen::Index size, const Sampling& sampling,
                                                        const starling_local_steps* steps) {
@@ -110,6 +119,7 @@ GradientOperation<Real>& Context<Real>::begin_gradient(Eigen::Index size, const 
   if (operation.result.size() != size) operation.result = Vector<Real>(pool_, size);
   operation.sampling = sampling;
   operation.steps = steps ? std::optional(*steps) : std::nullopt;
+  if (steps) leave_states_with_objective(*operation.steps);
   operation.monitors = monitors_;
   operation.late = false;
   operation.derivatives.reset();
@@ -241,6 +251,7 @@ template <class Real>
 void Context<Real>::restart() {
   parked_ = nullptr;
   fresh_ = true;
+  std::ranges::fill(outdated_, nullptr);
   fit_ = {};  // it refers to the variables of the earlier program
   for (StateVector& state : states_)
     if (state.name != "x") state.value.setZero();
@@ -260,6 +271,7 @@ void Context<Real>::save(Snapshot& snapshot, ScalarArchive& archive) {
   archive(round_, step_, gossip_steps_.algorithm, gossip_steps_.monitor, draws_, last_value_,
           has_value_, expects_late_);
   drift_meter_.carry(archive);
+  if (outdated_[0]) executor_.taker_of_steps()->fetch_states(outdated_);
   for (const StateVector& state : states_) {
     const auto bytes =
         std::as_bytes(std::span(state.value.data(), static_cast<std::size_t>(state.value.size())));
@@ -283,6 +295,7 @@ void Context<Real>::restore(const Snapshot& snapshot, ScalarArchive& archive) {
                                std::to_string(mine.size()));
     std::memcpy(mine.data(), saved.values.data(), saved.values.size());
   }
+  std::ranges::fill(outdated_, nullptr);
   fresh_ = false;
   restored_ = true;
 }

@@ -97,8 +97,9 @@ class Context {
     return gradient(v, Sampling{});
   }
   // Whether the objective takes all local steps itself, in one operation that begins at v. The
-  // vectors that `steps` points to must not change until it has finished.
-  bool objective_takes_steps() const { return executor_.objective_takes_steps(); }
+  // vectors that `steps` points to must not change until it has finished. If the objective can keep
+  // those of the optimizer, only save() brings them up to date here.
+  bool objective_takes_steps() const { return executor_.taker_of_steps() != nullptr; }
   template <class Expression>
   Pending<Real> local_steps(const Eigen::MatrixBase<Expression>& v,
                             const starling_local_steps& steps) {
@@ -236,6 +237,7 @@ class Context {
   static std::span<const Real> span_of(const Vector<Real>& v) {
     return {v.data(), static_cast<std::size_t>(v.size())};
   }
+  void leave_states_with_objective(starling_local_steps& steps);
   void begin_compressed(MixOperation<Real>& operation);
   void wake(Operation<Real>& operation);
   // Throws the error of an operation that the program did not await.
@@ -250,6 +252,7 @@ class Context {
   double step_size_;
   std::shared_ptr<const Tuning> tuning_;
   std::deque<StateVector> states_;  // a deque keeps references to its elements valid
+  void* outdated_[3] = {};          // the values of those states that the objective keeps
   std::vector<std::unique_ptr<MixOperation<Real>>> mixes_;
   std::vector<std::unique_ptr<GradientOperation<Real>>> gradients_;
   Queue<std::coroutine_handle<>> ready_;

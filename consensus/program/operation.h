@@ -8,12 +8,11 @@
 #include <vector>
 
 #include "consensus/mixing/sum_route.h"
-#include "consensus/objectives/starling_objective.h"
+#include "consensus/objectives/objective.h"
 #include "consensus/program/compressed_mix.h"
 #include "consensus/program/piggyback.h"
 #include "consensus/program/run_parameters.h"
 #include "consensus/program/vector.h"
-#include "consensus/studies/objectives/cell_limits.h"
 
 namespace starling::program {
 
@@ -114,8 +113,8 @@ class Executor {
   virtual void start_gradient(GradientOperation<Real>& operation) = 0;
   // Whether a neighbor may ask again for any y_k of a mix on a changing graph.
   virtual bool repeats_rounds() const { return true; }
-  // Whether this node's objective takes the local steps itself.
-  virtual bool objective_takes_steps() const { return false; }
+  // This node's objective, if it takes the local steps itself. Between two steps it is idle.
+  virtual Objective* taker_of_steps() const { return nullptr; }
   virtual starling_data data() const { return {}; }  // of this objective
   virtual CellLimits cell_limits() const { return {}; }
   // A value below 64 that depends on the time. A node records it, and a replay returns it again.

@@ -187,7 +187,9 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     context_->finish(*std::exchange(gradient_, nullptr));
   }
 
-  bool objective_takes_steps() const override { return objective().has_local_steps(); }
+  Objective* taker_of_steps() const override {
+    return objective().has_local_steps() ? &objective() : nullptr;
+  }
   starling_data data() const override { return objective().data(); }
 
   const LiveCluster& cluster_;

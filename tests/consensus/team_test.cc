@@ -182,7 +182,12 @@ std::vector<double> all_results(const ObjectiveCase& one, unsigned threads) {
 }
 
 TEST(EveryObjectiveWithRows, HasTheSameBitsWithAnyNumberOfThreads) {
-  for (const ObjectiveCase& one : large_cases()) {
+  std::vector<ObjectiveCase> cases = large_cases();
+  cases.push_back({"cnn with dropout and normalization", find_objective("cnn"),
+                   R"({"layers":"convolution:15:3,max:5,dense:401","dropout":0.3,)"
+                   R"("normalization":"gossip"})",
+                   sample_rows(134, 100, 3, false, 1)});
+  for (const ObjectiveCase& one : cases) {
     const std::vector<double> alone = all_results(one, 1);
     for (const unsigned threads : {2U, 5U})
       EXPECT_TRUE(all_results(one, threads) == alone) << one.name;
@@ -218,6 +223,30 @@ TEST(EveryObjectiveWithRows, IsTheMeanOfItsSmallBatches) {
     std::vector<double> found(mean.size());
     f.derivatives<double>({x.data(), nullptr, found.data(), &found[1], nullptr});
     EXPECT_LT(distance(found, mean), 1e-12) << one.name;
+  }
+}
+
+TEST(EveryHessian, IsTheChangeOfTheGradientAlsoInParts) {
+  constexpr double kStep = 1e-5;
+  const Team team(3);
+  for (const ObjectiveCase& one : large_cases()) {
+    Objective f = one.make();
+    if (!f.has_hessian()) continue;
+    const std::size_t d = f.dimension();
+    const auto x = point<double>(d, 4, 0.1), along = point<double>(d, 5, 1);
+    std::vector<double> hessian(d * d), gradient(d), change(1 + d), product(1 + d);
+    f.derivatives<double>({x.data(), nullptr, change.data(), gradient.data(), hessian.data()});
+    product[0] = change[0];
+    for (const double side : {-kStep, kStep}) {
+      std::vector<double> moved = x;
+      for (std::size_t k = 0; k < d; ++k) moved[k] += side * along[k];
+      f.gradient(moved.data(), gradient.data());
+      for (std::size_t k = 0; k < d; ++k) change[1 + k] += gradient[k] / (2 * side);
+    }
+    for (std::size_t i = 0; i < d; ++i)
+      for (std::size_t j = 0; j < d; ++j)
+        product[1 + i] += hessian[std::max(i, j) * d + std::min(i, j)] * along[j];
+    EXPECT_LT(distance(product, change), 1e-7) << one.name;
   }
 }
 

@@ -62,6 +62,7 @@ std::uint32_t device_count(std::string&) { return 1; }
 
 struct Device::State {
   HostStream stream;
+  std::vector<std::function<void()>> recordings[kSlots];
   std::size_t used = 0;
   Rounding rounding = Rounding::none;
 };
@@ -107,14 +108,17 @@ void Device::download(void* to, const void* from, std::size_t bytes) {
   if (bytes > 0) std::memcpy(to, from, bytes);
 }
 
-void Device::begin_recording() {
+void Device::begin_recording(std::size_t) {
   state_->stream.recorded.clear();
   state_->stream.recording = true;
 }
-void Device::end_recording() { state_->stream.recording = false; }
+void Device::end_recording(std::size_t slot) {
+  state_->recordings[slot].swap(state_->stream.recorded);
+  state_->stream.recording = false;
+}
 void Device::drop_recording() noexcept { state_->stream.recording = false; }
-void Device::launch_recording() {
-  for (const auto& work : state_->stream.recorded) work();
+void Device::launch_recording(std::size_t slot) {
+  for (const auto& work : state_->recordings[slot]) work();
 }
 
 template <class Real>

@@ -10,6 +10,8 @@ import sys
 import unittest
 from unittest import mock
 
+import steps_on_gpu
+
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "processes"))
 
 from harness import Cluster, heart, programs, run, scratch  # noqa: E402
@@ -142,9 +144,7 @@ class Staging(StandInCase):
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
 
 
-class Nodes(StandInCase):
-    NODES = 4
-
+class ProgramsCase(StandInCase):
     def setUp(self) -> None:
         """The programs load the module from their own folder, so the tests use copies of them."""
         super().setUp()
@@ -153,6 +153,54 @@ class Nodes(StandInCase):
                      module("unchanged")):
             shutil.copy2(file, folder)
         self.set_environment(STARLING_BIN=str(folder))
+
+
+class LocalSteps(ProgramsCase):
+    """Counts the work of the cases that tools/gpu-check times, at a smaller size."""
+
+    BATCH, ROWS, STEPS = 8, 64, 3
+    COUNTED = ("launches", "waits", "copied bytes", "visited values")
+
+    def of_run(self, keys: dict[str, object], mixes: int) -> Counters:
+        steps_on_gpu.run_starling(programs(), "cuda", keys, mixes)
+        (counters,) = self.reports()
+        next(self.report_folder.iterdir()).unlink()
+        of_losses = sum(n for name, n in launches(counters).items() if "6Values" in name)
+        return counters | {"launches": sum(launches(counters).values()) + counters.get("products", 0),
+                           "waits": counters["sleeping waits"], "sums of losses": of_losses}
+
+    def of_mix(self, name: str, rows: int = ROWS, steps: int = STEPS, kind: str = "adam") -> Counters:
+        """The counts of the second mix of a run, with its local steps."""
+        case = steps_on_gpu.CASES[name]
+        keys = case.keys | steps_on_gpu.write_rows(scratch(self), case.sparse, rows,
+                                                   500 if case.sparse else 64)
+        keys |= {"algorithm.batch": self.BATCH, "algorithm.local_steps": steps,
+                 "optimizer.kind": kind}
+        if "objective.hidden" in keys:
+            keys["objective.hidden"] = "16,16"
+        short, long = self.of_run(keys, 1), self.of_run(keys, 2)
+        return {key: long[key] - short[key] for key in (*self.COUNTED, "sums of losses")}
+
+    def test_the_work_follows_the_batch_and_stays_on_the_device(self) -> None:
+        for name in steps_on_gpu.CASES:
+            with self.subTest(name):
+                plain = self.of_mix(name)
+                print(name, plain, file=sys.stderr)
+                self.assertGreater(min(plain.values()), 0)
+                self.assertEqual(self.of_mix(name, rows=16 * self.ROWS), plain)
+                for kind in ("sgd", "amsgrad"):
+                    other = self.of_mix(name, kind=kind)
+                    for key in ("launches", "waits", "copied bytes"):
+                        self.assertEqual(other[key], plain[key], f"{key} of {kind}")
+                longer = self.of_mix(name, steps=2 * self.STEPS)
+                for key in ("waits", "sums of losses"):
+                    self.assertEqual(longer[key], plain[key], key)
+                row_numbers = 8 * self.BATCH * self.STEPS
+                self.assertEqual(longer["copied bytes"] - plain["copied bytes"], row_numbers)
+
+
+class Nodes(ProgramsCase):
+    NODES = 4
 
     def reach_the_optimum(self, algorithm: str, kernel: str) -> None:
         data = problem(self, "heart_scale")

@@ -130,6 +130,24 @@ void batches_are_equal(Pair<Real>& pair) {
   report(pair.name + ": mini-batches", worst, kTolerance<Real>);
 }
 
+// Integers hold the sums of a sparse batch. So a column in small units must keep its digits, and
+// slopes that are not finite must not vanish.
+void sparse_batches_keep_their_digits(const starling_cuda_module& module) {
+  ObjectiveCase from{"units", find_objective("least_squares"), "{}",
+                     sample_rows(90, 9, 0, true, 4)};
+  for (std::size_t e = 0; e < from.data.value.size(); ++e)
+    from.data.value[e] *= std::pow(1e-15, from.data.column[e]);
+  Pair<double> pair(module, from);
+  auto wanted = pair.zero(), found = pair.zero();
+  pair.builtin.stochastic_gradient(pair.x.data(), 3, 0, 80, wanted.data());
+  pair.twin.stochastic_gradient(pair.x.data(), 3, 0, 80, found.data());
+  for (std::size_t j = 0; j < found.size(); ++j)
+    report("sparse batch, column " + std::to_string(j), distance(found[j], wanted[j]), 1e-12);
+  pair.x[0] = std::numeric_limits<double>::infinity();
+  pair.twin.stochastic_gradient(pair.x.data(), 3, 0, 80, found.data());
+  report("sparse batch at infinity", std::isfinite(found[1]) ? 1 : 0, 0);
+}
+
 // The definition in starling_objective.h: x <- update(x, scale grad f_i(x)) - share shift.
 template <class Real>
 double step_by_step(Objective& f, const starling_local_steps& steps, std::vector<Real>& x) {
@@ -166,7 +184,8 @@ double step_by_step(Objective& f, const starling_local_steps& steps, std::vector
   return value;
 }
 
-// Makes seven steps with a shift, twice, on mini-batches or, if `full`, on all rows.
+// Makes seven steps with a shift, twice, on mini-batches or, if `full`, on all rows. With `clipped`,
+// the second call brings the vectors of the optimizer again; otherwise the twin keeps them.
 template <class Real>
 void local_steps_are_equal(Pair<Real>& pair, const OptimizerEntry& optimizer, bool clipped,
                            bool full = false) {
@@ -189,16 +208,18 @@ void local_steps_are_equal(Pair<Real>& pair, const OptimizerEntry& optimizer, bo
   std::vector<Real> x[2] = {pair.x, pair.x};
   std::vector<std::vector<Real>> states[2];
   for (int which = 0; which < 2; ++which) {
-    auto local = steps;
     states[which].assign(static_cast<std::size_t>(optimizer.states), pair.zero());
     for (std::size_t s = 0; s < states[which].size(); ++s)
-      local.states[s] = states[which][s].data();
+      steps.states[s] = states[which][s].data();
+    auto local = steps;
     for (const std::uint64_t before : {0, 7}) {
       local.updates = local.step = before;
+      if (which == 1 && before > 0 && !clipped) std::ranges::fill(local.states, nullptr);
       value[which] = which == 0 ? step_by_step(pair.builtin, local, x[0])
                                 : pair.twin.local_steps(local, x[1].data());
     }
   }
+  if (!clipped) pair.twin.fetch_states(steps.states);
   double worst = std::max(distance(value[1], value[0]), distance(x[1], x[0]));
   for (std::size_t s = 0; s < states[0].size(); ++s)
     worst = std::max(worst, distance(states[1][s], states[0][s]));
@@ -330,6 +351,7 @@ int run(const char* path, const std::string& only, bool brief) {
     tensor_cores(module, {"cnn", find_objective("cnn"),
                           R"({"layers":"convolution:8:3,average:2","activation":"tanh"})",
                           sample_rows(64, 64, 8, false, 8)});
+    sparse_batches_keep_their_digits(module);
     refusals(module);
   }
   std::printf("%d failed\n", failures);

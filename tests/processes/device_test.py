@@ -5,6 +5,7 @@ On a machine without a GPU, the tests use the module that tests/cuda builds for 
 programs load it like the real one.
 """
 
+import json
 import pathlib
 import re
 import shutil
@@ -157,10 +158,27 @@ class Device(unittest.TestCase):
                 for mine, theirs in zip(device, cpu):
                     self.assertAlmostEqual(mine, theirs, delta=1e-12)
 
+    def test_a_checkpoint_has_the_state_of_the_optimizer_that_stays_on_the_device(self):
+        self.add_fake_module(self.bin.parent / "lib")
+        keys = {"shared.algorithm.kind": "dgd_atc", "shared.algorithm.local_steps": 3,
+                "shared.algorithm.batch": 16, "shared.optimizer.kind": "adam",
+                "shared.membership.checkpoint_every": 10, "shared.membership.resume": "exact"}
+        with mock.patch.dict("os.environ", {"STARLING_BIN": str(self.bin)}):
+            cluster = Cluster(self, self.config(**keys)).start().finish(60)
+            whole = cluster.models()
+            for file in cluster.out.glob("node-*/*"):
+                if file.is_file():
+                    file.unlink()
+            cluster.start().finish(60)
+        first = (cluster.out / "node-0/metrics.jsonl").read_text("utf-8").splitlines()[0]
+        self.assertIn(json.loads(first)["step"], range(10, 25), "it must resume before its end")
+        self.assertEqual(cluster.models(), whole)
+
     def test_pairwise_gossip_takes_its_local_steps_on_the_device(self):
         self.add_fake_module(self.bin.parent / "lib")
         keys = {"shared.synchrony.mode": "pairwise", "shared.algorithm.kind": "dgd_atc",
-                "shared.algorithm.local_steps": 5, "shared.algorithm.batch": 16}
+                "shared.algorithm.local_steps": 5, "shared.algorithm.batch": 16,
+                "shared.optimizer.kind": "momentum"}
         found = []
         # Virtual time repeats the transfers. There the five steps of a device take one gradient.
         for device, gradient in (("cuda", "50ms"), ("cpu", "10ms")):

@@ -28,6 +28,7 @@ MEASURED = (
 PARTS = {
     "attach": "not run: no torch\n",
     "slices": "slices\t8 values in bfloat16\t0.100\t0.095\t16.5\nok\tslices\n",
+    "steps": "steps\tcnn\t300\t600\nsteps\tmlp\t200\tnull\n",
     "cluster": "FAILED\ta value\tdiffers\n",
 }
 
@@ -127,6 +128,8 @@ class GpuCheck(unittest.TestCase):
         self.assertEqual(report["slices"], [{"model": "8 values in bfloat16", "step_s": 0.1,
                                              "share_of_time": 0.095, "steps_per_pass": 16.5}])
         self.assertIn("| 8 values in bfloat16 | 0.100 s | 9.5 % | 16.5 |", table)
+        self.assertEqual(report["steps"][1], {"case": "mlp", "starling_us": 200, "pytorch_us": None})
+        self.assertIn("| cnn | 300 | 600 | 0.50 |\n| mlp | 200 | not installed | |\n", table)
         self.assertEqual(report["not_run"], ["attach"])
         self.assertIn("- attach, not run: no torch\n- cluster, FAILED: a value: differs\n", table)
 
@@ -145,10 +148,10 @@ class GpuCheck(unittest.TestCase):
                                       PATH=f"{self.folder}:/usr/bin:/bin"):
             done = run(CHECK, "--out", out, "--device", 5, "--no-sanitizer", timeout=600)
         self.assertEqual(done.returncode, 1, done.stderr)
-        self.assertIn("5 checks passed, 1 failed", done.stdout)
+        self.assertIn("6 checks passed, 1 failed", done.stdout)
         self.assertIn("- attach, FAILED: attach ended with code 3", done.stdout)
-        for part in ("slices", "cluster", "roofline"):
-            self.assertRegex((out / f"{part}.tsv").read_text("utf-8"), r"\s5\n$")
+        for part in ("slices", "cluster", "steps", "roofline"):
+            self.assertRegex((out / f"{part}.tsv").read_text("utf-8"), r"(\s|cuda:)5\n$")
 
     @label("slow")
     def test_the_whole_script_builds_and_reports_or_says_that_there_is_no_gpu(self):

@@ -8,6 +8,8 @@
 #include <set>
 #include <vector>
 
+#include "topology/random_draws.h"
+
 namespace starling::tests::random_test {
 namespace {
 
@@ -16,6 +18,18 @@ TEST(RandomStream, IsPhilox4x32With10Rounds) {
   RandomStream stream(0, static_cast<Purpose>(0));
   EXPECT_EQ(stream.bits(), 0xe169c58d6627e8d5u);
   EXPECT_EQ(stream.bits(), 0x9b00dbd8bc57ac4cu);
+}
+
+TEST(RandomDraws, AreThoseOfTheStreamHoweverTheyAreCut) {
+  RandomStream stream(0x123456789, Purpose::dropout, 3, 7);
+  RandomDraws left{0x123456789, Purpose::dropout, 3, 7};
+  for (const std::size_t count : {1, 1, 2, 3, 4, 5, 6, 1}) {
+    const RandomDraws draws = left.take(count);
+    std::vector<double> found(count);
+    for (std::size_t pair = draws.pairs(count); pair-- > 0;)
+      draws.visit_pair(pair, count, [&](std::size_t k, double drawn) { found.at(k) += drawn; });
+    for (const double drawn : found) EXPECT_EQ(drawn, stream.uniform());
+  }
 }
 
 // Every part of the name changes the stream.

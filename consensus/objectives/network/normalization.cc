@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <cmath>
+#include <span>
 
+#include "consensus/kernels/team.h"
 #include "consensus/objectives/network/stage.h"
 
 namespace starling::objectives {
@@ -55,11 +57,10 @@ class Normalize final : public Stage<Real> {
     for (std::uint64_t c = 0; c < channels; ++c)
       inverse_[c] = 1 / std::sqrt(std::max(statistics_[channels + c], 0.0) + kNormalizationEpsilon);
     unit_.resize(pass.rows * shape_.values());
-    for (std::size_t k = 0; k < unit_.size(); k += channels)
-      for (std::uint64_t c = 0; c < channels; ++c) {
-        unit_[k + c] = (in[k + c] - statistics_[c]) * inverse_[c];
-        out[k + c] = static_cast<Real>(gamma[c] * unit_[k + c] + beta[c]);
-      }
+    for_values(pass, [&](std::size_t k, std::size_t c) {
+      unit_[k] = (in[k] - statistics_[c]) * inverse_[c];
+      out[k] = static_cast<Real>(gamma[c] * unit_[k] + beta[c]);
+    });
   }
 
   // With the gradient g along a, that along z is gamma / sqrt(v + eps) (g - mean(g) - u mean(u g)).
@@ -67,12 +68,12 @@ class Normalize final : public Stage<Real> {
                 Real* gradient) override {
     const std::uint64_t channels = shape_.channels;
     const double count = static_cast<double>(pass.rows * shape_.pixels());
-    Values along_gamma(channels), along_beta(channels);
-    for (std::size_t k = 0; k < unit_.size(); k += channels)
-      for (std::uint64_t c = 0; c < channels; ++c) {
-        along_gamma[c] += slope[k + c] * unit_[k + c];
-        along_beta[c] += slope[k + c];
-      }
+    Values along(2 * channels);
+    const double *along_gamma = along.data(), *along_beta = along_gamma + channels;
+    sum_values(pass, along, [&](std::size_t k, std::size_t c, double* sums) {
+      sums[c] += slope[k] * unit_[k];
+      sums[channels + c] += slope[k];
+    });
     for (std::uint64_t c = 0; c < channels; ++c) {
       gradient[at_.parameters + c] += static_cast<Real>(along_gamma[c]);
       gradient[at_.parameters + channels + c] += static_cast<Real>(along_beta[c]);
@@ -83,14 +84,39 @@ class Normalize final : public Stage<Real> {
             pass.share * static_cast<double>(pass.rows) * (x[at_.statistics + c] - statistics_[c]));
     if (!below) return;
     const Real* gamma = x + at_.parameters;
-    for (std::size_t k = 0; k < unit_.size(); k += channels)
-      for (std::uint64_t c = 0; c < channels; ++c)
-        below[k + c] = static_cast<Real>(
-            gamma[c] * inverse_[c] *
-            (slope[k + c] - along_beta[c] / count - unit_[k + c] * (along_gamma[c] / count)));
+    for (double& sum : along) sum /= count;
+    for_values(pass, [&](std::size_t k, std::size_t c) {
+      below[k] = static_cast<Real>(gamma[c] * inverse_[c] *
+                                   (slope[k] - along_beta[c] - unit_[k] * along_gamma[c]));
+    });
   }
 
  private:
+  static constexpr std::uint64_t kWorkOfValue = 4;
+
+  // Calls visit(position, channel) for the values of some pixels.
+  template <class Visit>
+  void in_pixels(std::size_t begin, std::size_t end, Visit visit) const {
+    const std::size_t channels = shape_.channels;
+    for (std::size_t k = begin * channels; k < end * channels; k += channels)
+      for (std::size_t c = 0; c < channels; ++c) visit(k + c, c);
+  }
+  template <class Visit>
+  void for_values(const Pass& pass, Visit visit) const {
+    in_ranges(pass.rows * shape_.pixels(), kWorkOfValue * pass.rows * shape_.values(),
+              [&](std::size_t begin, std::size_t end) { in_pixels(begin, end, visit); });
+  }
+  // add(position, channel, sums) adds the terms of one value.
+  template <class Add>
+  void sum_values(const Pass& pass, std::span<double> total, Add add) const {
+    PartsOfSum(pass.rows * shape_.pixels(), kWorkOfValue * pass.rows * shape_.values(),
+               total.size())
+        .add_to(total.data(), [&](std::size_t begin, std::size_t end, double* sums) {
+          in_pixels(begin, end, [&](std::size_t k, std::size_t c) { add(k, c, sums); });
+          return 0.0;
+        });
+  }
+
   // Sets statistics_ to the means and variances that the pass uses, and gathers those of the block.
   void choose_statistics(const Pass& pass, const Real* x, const Real* in) {
     statistics_.assign(2 * shape_.channels, 0.0);
@@ -109,18 +135,15 @@ class Normalize final : public Stage<Real> {
 
   void set_block_statistics(const Pass& pass, const Real* in) {
     const std::uint64_t channels = shape_.channels;
-    const std::uint64_t values = pass.rows * shape_.values();
-    const double count = static_cast<double>(values / channels);
-    double *mean = statistics_.data(), *variance = mean + channels;
-    for (std::size_t k = 0; k < values; k += channels)
-      for (std::uint64_t c = 0; c < channels; ++c) mean[c] += in[k + c];
-    for (std::uint64_t c = 0; c < channels; ++c) mean[c] /= count;
-    for (std::size_t k = 0; k < values; k += channels)
-      for (std::uint64_t c = 0; c < channels; ++c) {
-        const double off = in[k + c] - mean[c];
-        variance[c] += off * off;
-      }
-    for (std::uint64_t c = 0; c < channels; ++c) variance[c] /= count;
+    const double count = static_cast<double>(pass.rows * shape_.pixels());
+    const std::span mean(statistics_.data(), channels), variance(mean.data() + channels, channels);
+    sum_values(pass, mean, [&](std::size_t k, std::size_t c, double* sums) { sums[c] += in[k]; });
+    for (double& sum : mean) sum /= count;
+    sum_values(pass, variance, [&](std::size_t k, std::size_t c, double* sums) {
+      const double off = in[k] - mean[c];
+      sums[c] += off * off;
+    });
+    for (double& sum : variance) sum /= count;
   }
 
   const Shape shape_;

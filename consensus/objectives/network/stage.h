@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "consensus/objectives/network/plan.h"
-#include "topology/random.h"
+#include "topology/random_draws.h"
 
 namespace starling::objectives {
 
@@ -18,8 +18,8 @@ struct Pass {
   };
   Aim aim;
   std::uint64_t rows;
-  double share = 0;                 // weight of one row in the mean over all rows
-  RandomStream* dropout = nullptr;  // null: no dropout
+  double share = 0;                // weight of one row in the mean over all rows
+  RandomDraws* dropout = nullptr;  // null: no dropout
 };
 
 // One stage of a network: out = stage(in), for a block of rows.

@@ -124,10 +124,14 @@ class Activate final : public Stage<Real> {
     if (!drops(pass)) return;
     kept_.resize(pass.rows * shape_.values());
     const Real factors[] = {static_cast<Real>(1 / (1 - dropout_)), 0};  // a branch would be a guess
-    for (std::size_t k = 0; k < kept_.size(); ++k) {
-      kept_[k] = factors[pass.dropout->uniform() < dropout_ ? 1 : 0];
-      out[k] *= kept_[k];
-    }
+    const std::size_t size = kept_.size();
+    const RandomDraws draws = pass.dropout->take(size);
+    in_ranges(draws.pairs(size), kWorkOfDraw * size, [&](std::size_t begin, std::size_t end) {
+      for (std::size_t pair = begin; pair < end; ++pair)
+        draws.visit_pair(pair, size, [&](std::size_t k, double drawn) {
+          out[k] *= kept_[k] = factors[drawn < dropout_ ? 1 : 0];
+        });
+    });
   }
 
   void backward(const Pass& pass, const Real*, const Real* in, const Real* slope, Real* below,
@@ -138,6 +142,8 @@ class Activate final : public Stage<Real> {
   }
 
  private:
+  static constexpr std::uint64_t kWorkOfDraw = 20;
+
   bool drops(const Pass& pass) const { return pass.dropout && dropout_ > 0; }
 
   template <class Visit>

@@ -33,7 +33,9 @@ class NetworkExecutor final : public Executor<Real> {
   void start_mix(MixOperation<Real>& operation) override;
   void filled(MixOperation<Real>& operation, std::size_t count) override;
   void start_gradient(GradientOperation<Real>& operation) override;
-  bool objective_takes_steps() const override { return objective_.has_local_steps(); }
+  Objective* taker_of_steps() const override {
+    return objective_.has_local_steps() ? &objective_ : nullptr;
+  }
   starling_data data() const override { return objective_.data(); }
   CellLimits cell_limits() const override { return objective_.cell_limits(); }
   unsigned timed(unsigned value) override {

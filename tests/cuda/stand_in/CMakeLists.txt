@@ -18,6 +18,7 @@ function(stand_in_objects target)
   if(ARGN MATCHES "\\.cu$")
     target_compile_options(${target} PRIVATE --no-compress
       $<TARGET_PROPERTY:starling_cuda_kernels,COMPILE_OPTIONS>)
+    target_link_libraries(${target} PRIVATE starling::random123)
   else()
     target_link_libraries(${target} PRIVATE starling::flags CUDA::toolkit)
   endif()

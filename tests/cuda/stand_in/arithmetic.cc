@@ -122,6 +122,11 @@ void add_conversions(Operations& all) {
   all["cvt.rn.f32.s32"] = conversion<float, int32_t>();
   all["cvt.rn.f32.u64"] = conversion<float, uint64_t>();
   all["cvt.rn.f64.u64"] = conversion<double, uint64_t>();
+  all["cvt.rn.f64.s64"] = conversion<double, std::int64_t>();
+  all["cvt.rni.s64.f64"] = lanewise<double>([](double a) {
+    require(std::abs(a) < 0x1p63, "a kernel rounds a number that no integer holds");
+    return static_cast<uint64_t>(std::llrint(a));
+  });
   all["cvt.rni.f32.f32"] = lanewise<float>([](float a) { return std::nearbyint(a); });
   all["cvt.rzi.f32.f32"] = lanewise<float>([](float a) { return std::trunc(a); });
   all["cvt.sat.f32.f32"] = lanewise<float>([](float a) { return a > 0 ? std::min(a, 1.0f) : 0; });

@@ -56,6 +56,8 @@ cublasStatus_t gemm(cublasHandle_t handle, Real alpha, DeviceMatrix<Real> a, Dev
   if (!a.valid() || !b.valid() || !c.valid()) return CUBLAS_STATUS_INVALID_VALUE;
   const std::lock_guard lock(gpu().mutex);
   ++counter("products");
+  counter("visited values") +=
+      static_cast<std::uint64_t>(a.rows * a.columns + b.rows * b.columns + c.rows * c.columns);
   gpu().stream(handle->stream).queue([=] {
     Matrix<Real> result = a.read() * b.read();
     result *= alpha;

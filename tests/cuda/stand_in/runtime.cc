@@ -119,6 +119,7 @@ cudaError_t cudaMemcpyAsync(void* to, const void* from, size_t size, cudaMemcpyK
                             cudaStream_t stream) {
   const std::lock_guard lock(gpu().mutex);
   require(kind == cudaMemcpyHostToDevice || kind == cudaMemcpyDeviceToHost, "an unknown copy");
+  counter("copied bytes") += size;
   gpu().stream(stream).queue([=] {
     if (kind == cudaMemcpyHostToDevice)
       std::memcpy(gpu().memory.bytes(address_of(to), size), from, size);

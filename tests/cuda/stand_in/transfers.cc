@@ -33,6 +33,8 @@ void load_argument(const Instruction& instruction, WarpState& warp) {
 template <class Bits>
 unsigned char* aligned_bytes(WarpState& warp, Address address) {
   require(address % sizeof(Bits) == 0, "a kernel uses a misaligned address");
+  static std::uint64_t& visited = counter("visited values");
+  ++visited;
   return warp.memory.bytes(address, sizeof(Bits));
 }
 
@@ -61,6 +63,20 @@ void store(const Instruction& instruction, WarpState& warp) {
     const auto bits = static_cast<Bits>(value[lane]);
     std::memcpy(aligned_bytes<Bits>(warp, address), &bits, sizeof bits);
     if (!warp.races.write(warp.memory.accesses(address), lane)) fail_with_race(warp);
+  });
+}
+
+// atom.global.add result, [address], term. It is no race with its like, but with a store.
+void add_atomically(const Instruction& instruction, WarpState& warp) {
+  Register& result = operand(instruction, warp, 0);
+  const Register &base = operand(instruction, warp, 1), &term = operand(instruction, warp, 2);
+  for_each_lane(warp.active, [&](unsigned lane) {
+    const Address address = base[lane] + instruction.offset;
+    unsigned char* const bytes = aligned_bytes<std::uint64_t>(warp, address);
+    const std::uint64_t before = read_bits<std::uint64_t>(bytes), sum = before + term[lane];
+    std::memcpy(bytes, &sum, sizeof sum);
+    result[lane] = before;
+    if (!warp.races.read(warp.memory.accesses(address), lane)) fail_with_race(warp);
   });
 }
 
@@ -100,6 +116,7 @@ void add_transfers(Operations& all) {
   for (const char* type : {"u32", "f32"}) add_accesses<std::uint32_t>(all, type);
   for (const char* type : {"u64", "f64"}) add_accesses<std::uint64_t>(all, type);
   all["ld.param.u8"] = load_argument<std::uint8_t, 1>;
+  all["atom.global.add.u64"] = add_atomically;
   all["bar.warp.sync"] = barrier;
   all["shfl.sync.bfly.b32"] = shuffle;
 }
