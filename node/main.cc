@@ -53,6 +53,7 @@ CliProgram describe() {
   program.options = config_options();
   for (const CliOption& option : std::vector<CliOption>{
            {"measure", "FILE", "with check, on all hosts at once: measure all links, as a table"},
+           {"without", "IDS", "with --measure: do not wait for these nodes, as 3,5"},
            {"id", "I", "the id of this node (default: from srun, mpirun, ...)"},
            {"meet", "DIR", "shared folder in which the nodes find each other"},
            {"sites", "FILE", "the lines that `starling keygen --id` printed at all sites"},
@@ -156,6 +157,7 @@ int body(const Arguments& arguments) {
   if (!config.local.web.empty())
     const WebPage checked(config.local.web, config.local.web_token_file);
   const auto table = arguments.value("measure");
+  if (arguments.has("without") && !table) throw ConfigError("--without: only with --measure");
   if ((arguments.has("check") || table) && is_open(config))
     throw ConfigError(
         "--check needs an address book; a host that joins says at once what is wrong");
@@ -163,7 +165,7 @@ int body(const Arguments& arguments) {
   const std::string meet = arguments.value("meet").value_or("");
   check_meeting(config, meet);
   if (table) {
-    measure_links(config, id.number, meet, *table);
+    measure_links(config, id.number, meet, *table, arguments.value("without").value_or(""));
     return exit_code(ExitCode::done);
   }
 

@@ -9,7 +9,7 @@ add_library(starling_topology STATIC
   weights/surrogate.cc design.cc
   # These do not.
   diameter.cc digraph.cc generators.cc gossip_time.cc graph.cc mixing_matrix.cc random.cc
-  design_schedule.cc link_table.cc node_names.cc schedule.cc text.cc utf8.cc
+  design_schedule.cc link_table.cc links.cc node_names.cc schedule.cc text.cc utf8.cc
   drawing/draw.cc drawing/layout.cc drawing/regions.cc drawing/svg.cc
   files/adjacency_list.cc files/adjacency_table.cc files/dense_matrix.cc files/framed_table.cc
   files/matrix_entries.cc

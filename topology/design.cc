@@ -29,11 +29,16 @@ namespace starling::topology {
 namespace {
 
 // A graph that grows while the period of its gossip steps stays within a limit. It follows
-// gossip_time(), for one node per machine.
+// gossip_time(), for one node per machine, except that a link on a shared line does not slow down
+// the earlier ones there.
 class GrowingGraph {
  public:
   GrowingGraph(const DesignProblem& problem, double limit_s, std::size_t most_degree)
-      : p_(problem), limit_s_(limit_s), most_degree_(most_degree), nodes_(problem.links.nodes) {}
+      : p_(problem),
+        limit_s_(limit_s),
+        most_degree_(most_degree),
+        nodes_(problem.links.nodes),
+        wires_(problem.links, problem.machines, problem.load) {}
 
   // Returns whether the link fits.
   bool add(Edge link) {
@@ -42,25 +47,24 @@ class GrowingGraph {
     bool fits = true;
     for (const auto [i, j] : {link, Edge{link.v, link.u}}) {
       nodes_[i].neighbors.push_back(j);
-      nodes_[i].wire_s += wire_time(p_.links, p_.machines, p_.load, i, j);
+      nodes_[i].wire_s = wire_s_with({i, j});
       nodes_[i].busy_s = busy_s(nodes_[i].neighbors.size(), nodes_[i].wire_s);
     }
     for (const NodeId i : {link.u, link.v})
       for (const NodeId j : nodes_[i].neighbors)
         fits = fits && link_period(p_.links, p_.load, {i, j},
                                    nodes_[i].busy_s + nodes_[j].busy_s) <= limit_s_;
-    if (fits) links_.push_back(link);
+    if (fits) links_.push_back(link), wires_.add(link);
     if (!fits) nodes_[link.u] = before[0], nodes_[link.v] = before[1];
     return fits;
   }
 
   // False if one of its ends would have too many links, or be busy for too long.
-  bool has_room(Edge link) const {
+  bool has_room(Edge link) {
     return std::ranges::all_of(std::array{link, Edge{link.v, link.u}}, [&](Edge way) {
       const Node& node = nodes_[way.u];
-      const double wire_s = wire_time(p_.links, p_.machines, p_.load, way.u, way.v);
       return node.neighbors.size() < most_degree_ &&
-             busy_s(node.neighbors.size() + 1, node.wire_s + wire_s) <= limit_s_;
+             busy_s(node.neighbors.size() + 1, wire_s_with(way)) <= limit_s_;
     });
   }
 
@@ -71,6 +75,9 @@ class GrowingGraph {
     std::vector<NodeId> neighbors;
     double wire_s = 0, busy_s = 0;
   };
+  double wire_s_with(Edge way) {
+    return std::max(nodes_[way.u].wire_s, wires_.seconds(way.u, way.v, false));
+  }
   double busy_s(std::size_t degree, double wire_s) const {
     return busy_time(p_.load, node_work(p_.machines, p_.load, degree), wire_s);
   }
@@ -79,6 +86,7 @@ class GrowingGraph {
   const double limit_s_;
   const std::size_t most_degree_;
   std::vector<Node> nodes_;
+  WireLoads wires_;
   std::vector<Edge> links_;
 };
 

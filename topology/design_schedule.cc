@@ -25,9 +25,11 @@ PlacementCost placement_cost(const DesignProblem& p, const std::vector<std::vect
   std::vector<double> wire_s;
   for (const std::vector<Edge>& links : rounds) {
     wire_s.assign(node_at.size(), 0);
+    WireLoads wires(p.links, p.machines, p.load);
+    for (const auto [u, v] : links) wires.add({node_at[u], node_at[v]});
     for (const auto [u, v] : links) {
-      wire_s[u] += wire_time(p.links, p.machines, p.load, node_at[u], node_at[v]);
-      wire_s[v] += wire_time(p.links, p.machines, p.load, node_at[v], node_at[u]);
+      wire_s[u] = std::max(wire_s[u], wires.seconds(node_at[u], node_at[v]));
+      wire_s[v] = std::max(wire_s[v], wires.seconds(node_at[v], node_at[u]));
     }
     double longest_s = 0, squares = 0;
     for (const auto [u, v] : links) {

@@ -22,12 +22,14 @@ std::vector<Busy> busy_machines(const Graph& graph, const Links& links, const Ma
                                 const GossipLoad& load) {
   const NodeId n = graph.nodes();
   std::vector<Busy> busy((n + machines.processes - 1) / machines.processes);
+  WireLoads wires(links, machines, load);
+  for (const Edge link : graph.edge_list()) wires.add(link);
   for (NodeId i = 0; i < n; ++i) {
     Busy& own = busy[i / machines.processes];
     const double work = node_work(machines, load, graph.degree(i));
     own.work += work;
     own.largest = std::max(own.largest, work);
-    for (const NodeId j : graph.neighbors(i)) own.wire += wire_time(links, machines, load, i, j);
+    for (const NodeId j : graph.neighbors(i)) own.wire = std::max(own.wire, wires.seconds(i, j));
   }
   return busy;
 }
@@ -60,25 +62,32 @@ std::optional<double> prefix_factor(std::string_view prefix) {
 
 }  // namespace
 
-Graph usable_links(const Links& links) {
-  std::vector<Edge> edges;
-  for (NodeId i = 0; i < links.nodes; ++i)
-    for (NodeId j = i + 1; j < links.nodes; ++j)
-      if (links.connects(i, j)) edges.push_back({i, j});
-  return Graph::from_edges(links.nodes, std::move(edges));
-}
-
 double node_work(const Machines& machines, const GossipLoad& load, std::size_t degree) {
   const double per_link = load.messages * machines.message_s + load.bytes * machines.byte_s;
   return machines.gossip_s + static_cast<double>(degree) * per_link;
 }
 
-double wire_time(const Links& links, const Machines& machines, const GossipLoad& load, NodeId from,
-                 NodeId to) {
-  if (!links.connects(from, to)) return HUGE_VAL;
-  if (from / machines.processes == to / machines.processes) return 0;
-  return load.bytes / links.bandwidth_of(from, to) +
-         (machines.full_duplex ? 0 : load.bytes / links.bandwidth_of(to, from));
+double WireLoads::alone(NodeId from, NodeId to) const {
+  if (!links_.connects(from, to)) return HUGE_VAL;
+  if (from / machines_.processes == to / machines_.processes) return 0;
+  return load_.bytes / links_.bandwidth_of(from, to) +
+         (machines_.full_duplex ? 0 : load_.bytes / links_.bandwidth_of(to, from));
+}
+
+void WireLoads::add(Edge link) {
+  for (const auto [from, to] : {link, Edge{link.v, link.u}}) {
+    if (!lines_.has_own_line(from)) cards_[from / machines_.processes] += alone(from, to);
+    lines_.on_way(from, to, [&](double& busy_s, double rate) { busy_s += load_.bytes / rate; });
+  }
+}
+
+double WireLoads::seconds(NodeId from, NodeId to, bool is_added) {
+  const double own_s = alone(from, to);
+  double longest_s = std::max(own_s, cards_[from / machines_.processes] + (is_added ? 0 : own_s));
+  lines_.on_way(from, to, [&](double busy_s, double rate) {
+    longest_s = std::max(longest_s, busy_s + (is_added ? 0 : load_.bytes / rate));
+  });
+  return longest_s;
 }
 
 double busy_time(const GossipLoad& load, double cores_s, double wire_s) {

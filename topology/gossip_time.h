@@ -4,31 +4,9 @@
 #include <string_view>
 #include <vector>
 
-#include "topology/graph.h"
+#include "topology/links.h"
 
 namespace starling::topology {
-
-// The network between the nodes: seconds until the first byte arrives, and bytes per second.
-//
-// Shapes    latency_s, bandwidth: one value for all pairs, or n x n row by row: [i, j] from i to j.
-//           A bandwidth of 0 means that the two cannot connect.
-struct Links {
-  NodeId nodes = 0;
-  std::vector<double> latency_s{0}, bandwidth{1e9};
-
-  double latency_of(NodeId i, NodeId j) const { return at(latency_s, i, j); }
-  double bandwidth_of(NodeId i, NodeId j) const { return at(bandwidth, i, j); }
-  bool connects(NodeId i, NodeId j) const {
-    return bandwidth_of(i, j) > 0 && bandwidth_of(j, i) > 0;
-  }
-
- private:
-  double at(const std::vector<double>& values, NodeId i, NodeId j) const {
-    return values.size() == 1 ? values[0] : values[std::size_t{i} * nodes + j];
-  }
-};
-
-Graph usable_links(const Links& links);  // all pairs that can connect
 
 // The machines that the nodes run on, all alike: node i runs on machine i / processes.
 struct Machines {
@@ -60,7 +38,7 @@ struct GossipTime {
 //
 //   cpu_i  = gossip + degree_i (messages m + bytes b)
 //   cores  = sum of cpu_i on the machine / cores, at least its largest cpu_i
-//   wire   = sum over the machine's links to others of bytes / bandwidth: all links share the card
+//   wire   = the longest time of a connection or line that the machine sends over (WireLoads)
 //   busy   = cores + wire for whole vectors, max(cores, wire) for a vector in pieces
 //   period = max(busy, latency_ij + (busy_i + busy_j) / (2 pieces), 2 latency_ij bytes / window)
 //
@@ -73,11 +51,31 @@ struct GossipTime {
 GossipTime gossip_time(const Graph& graph, const Links& links, const Machines& machines,
                        const GossipLoad& load);
 
-// The terms of that formula: cpu_i, the part of `wire` for one link, `busy`, and the least period
-// of a link whose ends are busy for `both_busy_s` together.
+// For how long the links of a gossip step keep the connections and lines busy.
+class WireLoads {
+ public:
+  WireLoads(const Links& links, const Machines& machines, const GossipLoad& load)
+      : links_(links), machines_(machines), load_(load), lines_(links), cards_(links.nodes) {}
+
+  void add(Edge link);
+  // The longest of these times on the way from one node to another.
+  //
+  // is_added  false: as it would be with this link
+  double seconds(NodeId from, NodeId to, bool is_added = true);
+
+ private:
+  double alone(NodeId from, NodeId to) const;
+
+  const Links& links_;
+  const Machines& machines_;
+  const GossipLoad& load_;
+  LineTimes lines_;
+  std::vector<double> cards_;  // of the machines that send over their links in turn
+};
+
+// The other terms of that formula: cpu_i, `busy`, and the least period of a link whose ends are busy
+// for `both_busy_s` together.
 double node_work(const Machines& machines, const GossipLoad& load, std::size_t degree);
-double wire_time(const Links& links, const Machines& machines, const GossipLoad& load, NodeId from,
-                 NodeId to);
 double busy_time(const GossipLoad& load, double cores_s, double wire_s);
 double link_period(const Links& links, const GossipLoad& load, Edge link, double both_busy_s);
 

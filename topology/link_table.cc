@@ -11,7 +11,10 @@
 namespace starling::topology {
 namespace {
 
-constexpr std::string_view kLinkFormat = "# starling links ", kNoLink = "none";
+constexpr std::string_view kLinkFormat = "# starling links ", kNoLink = "none", kOthers = "others";
+constexpr double kLeastJump = 3;    // between the links of a group and those that leave it
+constexpr double kNear_s = 0.3e-3;  // shorter delays are mostly noise
+constexpr double kLeastMbit = 0.001, kMostMbit = 1e7;
 constexpr std::array<std::string_view, 4> kLinkColumns{"from", "to", "delay_ms", "mbit_per_s"};
 enum LinkColumn : std::size_t { kSender, kReceiver, kDelay, kRate };
 
@@ -41,8 +44,21 @@ class LinkRows {
   NodeId node(LinkColumn column) const {
     const double id = number(column);
     if (!(id >= 0 && id < kMostTableNodes && id == std::floor(id)))
-      refuse(column, "the id of a node, 0 .. " + std::to_string(kMostTableNodes - 1));
+      refuse(column,
+             "the id of a node, 0 .. " + std::to_string(kMostTableNodes - 1) +
+                 "; for a line, ids with blanks between them, and 'others' in the other column");
     return static_cast<NodeId>(id);
+  }
+
+  bool names_others(LinkColumn column) const { return lower_ascii(cell(column)) == kOthers; }
+  NodeSet group(LinkColumn column) const {
+    NodeSet members;
+    for (const std::string_view word : split_words(cell(column))) {
+      const auto id = number_in<NodeId>(word);
+      if (!id || *id >= kMostTableNodes) return NodeSet().set(node(column));
+      members.set(*id);
+    }
+    return members.any() ? members : members.set(node(column));
   }
 
   // Nothing: the nodes cannot connect.
@@ -92,8 +108,8 @@ class LinkRows {
       if (!text.empty() && !text.starts_with('#') && !text.starts_with("sep=")) return row;
       if (!text.starts_with(kLinkFormat)) continue;
       text.remove_prefix(kLinkFormat.size());
-      if (const auto version = next_word(text, "\",; \t\r"); version != "1")
-        throw GraphError("this table has the format " + excerpt(version) + "; allowed: 1");
+      if (const auto version = next_word(text, "\",; \t\r"); version != "1" && version != "2")
+        throw GraphError("this table has the format " + excerpt(version) + "; allowed: 1, 2");
     }
     return {};
   }
@@ -130,19 +146,63 @@ class LinkRows {
   std::vector<std::string_view> cells_;
 };
 
+// Collects the rows of lines.
+class LineRows {
+ public:
+  void add(const LinkRows& rows) {
+    const bool inward = rows.names_others(kSender);
+    const NodeSet members = rows.group(inward ? kReceiver : kSender);
+    auto line = std::ranges::find(lines_, members, &Line::members);
+    if (line == lines_.end()) {
+      line = lines_.insert(line, {members, 0, 0});
+      cells_.push_back(rows.name_of(inward ? kReceiver : kSender));
+    }
+    double& rate = inward ? line->in : line->out;
+    if (rate > 0) throw GraphError(rows.name_of(kSender) + ": an earlier row has the same line");
+    rate = rows.value(kRate, kLeastMbit, kMostMbit).value_or(0) * kBytesPerMbit;
+    if (rate == 0) throw GraphError(rows.name_of(kRate) + ": a line needs a rate");
+  }
+
+  // A line may still name a host whose links are gone, but not only such hosts.
+  std::vector<Line> finish(const NodeSet& present) {
+    std::vector<Line> lines;
+    for (std::size_t k = 0; k < lines_.size(); ++k) {
+      const auto& [members, out, in] = lines_[k];
+      if ((members & present).any())
+        lines.push_back({members & present, out > 0 ? out : in, in > 0 ? in : out});
+      else if (members.count() > 1)
+        throw GraphError(cells_[k] + ": none of these nodes has a link");
+    }
+    return lines;
+  }
+
+ private:
+  std::vector<Line> lines_;
+  std::vector<std::string> cells_;
+};
+
 }  // namespace
 
 std::string write_link_table(const Links& links) {
-  std::string text = std::string(kLinkFormat) + "1\nfrom,to,delay_ms,mbit_per_s\n";
+  const bool is_plain = links.lines.empty() && links.absent.empty();
+  std::string text =
+      std::string(kLinkFormat) + (is_plain ? "1" : "2") + "\nfrom,to,delay_ms,mbit_per_s\n";
+  const auto is_absent = [&](NodeId i) { return std::ranges::binary_search(links.absent, i); };
   for (NodeId i = 0; i < links.nodes; ++i)
     for (NodeId j = i + 1; j < links.nodes; ++j)
       for (const auto [from, to] : {Edge{i, j}, Edge{j, i}}) {
+        if (is_absent(i) || is_absent(j)) continue;
         text += std::to_string(from) + "," + std::to_string(to) + ",";
         text += links.connects(i, j) ? measured(1e3 * links.latency_of(from, to)) + "," +
                                            measured(links.bandwidth_of(from, to) / kBytesPerMbit)
                                      : "none,none";
         text += '\n';
       }
+  for (const auto& [members, out, in] : links.lines) {
+    const std::string group = listed(members_of(members));
+    text += group + ",others,," + measured(out / kBytesPerMbit) + "\n";
+    text += "others," + group + ",," + measured(in / kBytesPerMbit) + "\n";
+  }
   return text;
 }
 
@@ -152,30 +212,42 @@ Links read_link_table(std::string_view bytes) {
     double delay_s = 0, bandwidth = 0;
   };
   std::map<Edge, Row> found;
+  LineRows lines;
+  NodeSet present;
   NodeId n = 0;
   std::string storage, highest;
   for (LinkRows rows(plain_text(bytes, storage)); rows.next();) {
+    if (rows.names_others(kSender) || rows.names_others(kReceiver)) {
+      lines.add(rows);
+      continue;
+    }
     const NodeId from = rows.node(kSender), to = rows.node(kReceiver);
     if (from == to) continue;
-    const auto delay = rows.value(kDelay, 0, 60'000), rate = rows.value(kRate, 0.001, 1e7);
+    const auto delay = rows.value(kDelay, 0, 60'000),
+               rate = rows.value(kRate, kLeastMbit, kMostMbit);
     const Row row{rows.line(), delay.value_or(0) / 1e3, delay && rate ? *rate * kBytesPerMbit : 0};
     if (const auto [first, is_new] = found.try_emplace({from, to}, row); !is_new)
       throw GraphError(rows.name_of(kSender) + ": row " + std::to_string(first->second.line) +
                        " is also from " + std::to_string(from) + " to " + std::to_string(to));
+    present.set(from).set(to);
     if (std::max(from, to) < n) continue;
     n = std::max(from, to) + 1;
     highest = rows.name_of(from > to ? kSender : kReceiver);
   }
   if (n == 0) throw GraphError("the table has no links below its header");
   Links links{n, std::vector<double>(std::size_t{n} * n), std::vector<double>(std::size_t{n} * n)};
+  links.lines = lines.finish(present);
+  for (NodeId i = 0; i < n; ++i)
+    if (!present[i]) links.absent.push_back(i);
   for (NodeId i = 0; i < n; ++i)
     for (NodeId j = 0; j < n; ++j) {
-      if (i == j) continue;
+      if (i == j || !present[i] || !present[j]) continue;
       const auto row = found.find(found.contains({i, j}) ? Edge{i, j} : Edge{j, i});
       if (row == found.end())
         throw GraphError("the nodes " + std::to_string(i) + " and " + std::to_string(j) +
-                         " have no row; each pair from node 0 to node " + std::to_string(n - 1) +
-                         " (" + highest + ") needs one, with none if they cannot connect");
+                         " have no row; each pair of nodes with rows, up to node " +
+                         std::to_string(n - 1) + " (" + highest +
+                         ") needs one, with none if they cannot connect");
       links.latency_s[i * n + j] = row->second.delay_s;
       links.bandwidth[i * n + j] = row->second.bandwidth;
     }
@@ -184,7 +256,6 @@ Links read_link_table(std::string_view bytes) {
 
 // Joins the nearest groups, as Kruskal's algorithm does, and cuts at the largest jump of the delay.
 std::vector<std::vector<NodeId>> regions_of(const Links& links) {
-  constexpr double kLeastJump = 3, kNear_s = 0.3e-3;  // shorter delays are mostly noise
   std::multimap<double, Edge> by_delay;
   for (const Edge edge : usable_links(links).edge_list())
     by_delay.emplace(std::max(kNear_s, links.latency_of(edge.u, edge.v)), edge);
@@ -203,6 +274,41 @@ std::vector<std::vector<NodeId>> regions_of(const Links& links) {
   for (NodeId i = 0; i < links.nodes; ++i) regions[cut[i]].push_back(i);
   std::erase(regions, std::vector<NodeId>());
   return regions;
+}
+
+// Joins the nearest groups, too. One stands out if its next link is much longer than its last one.
+std::vector<NodeSet> near_groups(const Links& links) {
+  std::vector<NodeSet> found;
+  for (const bool by_rate : {false, true}) {
+    std::multimap<double, Edge> by_length;
+    for (const auto [u, v] : usable_links(links).edge_list())
+      by_length.emplace(by_rate ? 1 / std::max(links.bandwidth_of(u, v), links.bandwidth_of(v, u))
+                                : std::max(kNear_s, links.latency_of(u, v)),
+                        Edge{u, v});
+    std::vector<NodeSet> group(links.nodes);
+    for (NodeId i = 0; i < links.nodes; ++i) group[i].set(i);
+    std::vector<double> last(links.nodes, HUGE_VAL);
+    for (const auto& [length, edge] : by_length) {
+      if (group[edge.u][edge.v]) continue;
+      for (const NodeId end : {edge.u, edge.v})
+        if (length >= kLeastJump * last[end] && std::ranges::count(found, group[end]) == 0)
+          found.push_back(group[end]);
+      const NodeSet both = group[edge.u] | group[edge.v];
+      for (const NodeId i : members_of(both)) group[i] = both, last[i] = length;
+    }
+  }
+  return found;
+}
+
+std::string listed(const std::vector<NodeId>& nodes) {
+  std::string text;
+  for (const NodeId node : nodes) text += (text.empty() ? "" : " ") + std::to_string(node);
+  return text;
+}
+
+std::string describe_line(const Line& line) {
+  return measured(line.out / kBytesPerMbit) + " Mbit/s out, " + measured(line.in / kBytesPerMbit) +
+         " Mbit/s in";
 }
 
 std::string describe_link(double delay_s, double bytes_per_second) {

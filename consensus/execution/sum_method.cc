@@ -37,6 +37,11 @@ std::uint64_t rough_work(double products) {
   return std::bit_ceil(static_cast<std::uint64_t>(std::min(products, 0x1p60)));
 }
 
+double values_of_pairs(const ProblemSize& size) {
+  return 2 * static_cast<double>(size.dimension) *
+         static_cast<double>(CurvaturePairs::capacity(size, false));
+}
+
 struct BothCosts {
   BothCosts(const ProblemSize& size, const std::vector<MixPlan>& plans, const AssumedLink& link)
       : newton(predict_sums(*find_algorithm("newton"), size, plans, link)),
@@ -118,26 +123,30 @@ ProblemSize size_of(const Objective& objective) {
           objective.has_hessian() ? rough_work(hessian) : ProblemSize::kNoHessian, sparse};
 }
 
+SumWork sum_work(const AlgorithmEntry& method, const ProblemSize& size) {
+  const bool newton = method.sums == AlgorithmEntry::Sums::hessians;
+  const auto d = static_cast<double>(size.dimension);
+  const auto values =
+      static_cast<std::uint64_t>(std::min(2 + d + (newton ? d * (d + 1) / 2 : 0), 0x1p56));
+  return {
+      words_of_sum(values, newton ? 3 : 2), newton ? kNewtonSums : kLbfgsSums,
+      static_cast<double>(size.gradient_work) / kGradientRate,
+      newton ? static_cast<double>(size.hessian_work) / kHessianRate + d * d * d / 6 / kCholeskyRate
+             : 2 * values_of_pairs(size) / kGradientRate};
+}
+
 SumCosts predict_sums(const AlgorithmEntry& method, const ProblemSize& size,
                       const std::vector<MixPlan>& plans, const AssumedLink& link) {
   const bool newton = method.sums == AlgorithmEntry::Sums::hessians;
   const auto d = static_cast<double>(size.dimension);
-  const double pairs = 2 * d * static_cast<double>(CurvaturePairs::capacity(size, false));
-  const auto values =
-      static_cast<std::uint64_t>(std::min(2 + d + (newton ? d * (d + 1) / 2 : 0), 0x1p56));
-  SumCosts costs;
-  costs.words = words_of_sum(values, newton ? 3 : 2);
-  costs.plan = fastest_sum(plans, costs.words);
+  const SumWork work = sum_work(method, size);
+  SumCosts costs{fastest_sum(plans, work.words), work.words, work.sums};
   const SumRoute& route = *costs.plan.sum;
-  const double step =
-      newton ? static_cast<double>(size.hessian_work) / kHessianRate + d * d * d / 6 / kCholeskyRate
-             : 2 * pairs / kGradientRate;
-  costs.sums = newton ? kNewtonSums : kLbfgsSums;
-  costs.seconds = costs.sums * (static_cast<double>(size.gradient_work) / kGradientRate + step +
-                                sum_seconds(route, costs.words, link));
+  costs.seconds =
+      work.sums * (work.gradient_s + work.step_s + sum_seconds(route, work.words, link));
   // The buffers of two sums exist at the same time. A schedule has one for each round.
   const int buffers = 2 * (route.kind == SumRoute::Kind::schedule ? route.steps + 1 : 2);
-  costs.memory_bytes = sizeof(double) * (newton ? 3 * d * d : pairs) +
+  costs.memory_bytes = sizeof(double) * (newton ? 3 * d * d : values_of_pairs(size)) +
                        buffers * static_cast<double>(route.bytes(costs.words));
   return costs;
 }

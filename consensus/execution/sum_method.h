@@ -17,6 +17,14 @@ void require_hessian(const Settings& settings, const Objective& objective);
 
 ProblemSize size_of(const Objective& objective);
 
+// What an algorithm is expected to do besides its messages.
+struct SumWork {
+  std::uint64_t words = 0;            // of one sum
+  double sums = 0;                    // of a typical fit
+  double gradient_s = 0, step_s = 0;  // for each of them, on one core
+};
+SumWork sum_work(const AlgorithmEntry& method, const ProblemSize& size);
+
 // What one of the two methods is expected to cost on the slowest node, with such links.
 struct SumCosts {
   MixPlan plan;             // of the route that a run takes

@@ -17,15 +17,18 @@ void complete_topology(Config& config) {
   TopologySettings& t = config.shared.topology;
   const std::string section = "shared.topology.";
   if (!t.file.empty()) {
-    for (const char* name :
-         {"kind", "degree", "rows", "columns", "probability", "radius", "graphs"}) {
+    const bool overrides = config.values.at(section + "file").origin == "--set";
+    for (const char* name : kKeysOfKinds) {
       const auto given = config.values.find(section + name);
-      if (given != config.values.end() && given->second.origin != "default")
+      if (given == config.values.end() || given->second.origin == "default") continue;
+      if (!overrides || given->second.origin == "--set")
         throw ConfigError(printable(given->second.origin) + ": " + shown(config, section + name) +
                           "cannot be used together with " + section +
                           "file = " + toml_quoted(printable(t.file)) + "; remove one of them");
+      config.values.erase(given);
     }
     t.kind.clear();
+    t.graphs.clear();
     config.values.erase(section + "kind");
   }
   // A ring spreads pairwise transfers too slowly, and two slow neighbors would isolate a node.

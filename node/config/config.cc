@@ -27,37 +27,12 @@ constexpr std::uint64_t kMaxConfigBytes = 1 << 20;
 constexpr const char* kPatienceOfSites = "2592000";  // 30 days
 constexpr const char* kObjectiveKind = "shared.objective.kind";
 
-// --set section.key=value; the last one of a key wins.
-std::vector<RawEntry> command_line_entries(const std::vector<std::string>& set) {
-  std::map<std::string, RawEntry> entries;
-  for (const std::string& item : set) {
-    const auto equals = item.find('=');
-    if (equals == std::string::npos || equals == 0)
-      throw ConfigError("--set " + printable(item) +
-                        ": expected KEY=VALUE, such as shared.stop.steps=500");
-    const std::string key = item.substr(0, equals);
-    entries[key] = {key, {RawValue::Type::untyped, item.substr(equals + 1)}, "--set", ""};
-  }
-  std::vector<RawEntry> result;
-  for (auto& [key, entry] : entries) result.push_back(std::move(entry));
-  return result;
-}
-
 std::vector<RawEntry> entries_from(const std::map<std::string, std::string>& values,
                                    const char* place) {
   std::vector<RawEntry> entries;
   for (const auto& [key, value] : values)
     entries.push_back({key, {RawValue::Type::untyped, value}, place, ""});
   return entries;
-}
-
-FlatToml read_file(ConfigSources& sources) {
-  if (sources.file.empty() && !sources.text) return {};
-  const std::string name = sources.file.empty() ? "configuration" : sources.file;
-  if (!sources.text)
-    sources.text = read_text_file(sources.file, "the configuration", kMaxConfigBytes);
-  return parse_toml(*sources.text, name,
-                    std::filesystem::path(sources.file).parent_path().string());
 }
 
 // The places of the lines that print_config() has marked as defaults. Launchers give such a file to
@@ -122,6 +97,30 @@ bool opens_job(TextOf text_of) {
 }
 
 }  // namespace
+
+std::vector<RawEntry> command_line_entries(const std::vector<std::string>& set) {
+  std::map<std::string, RawEntry> entries;
+  for (const std::string& item : set) {
+    const auto equals = item.find('=');
+    if (equals == std::string::npos || equals == 0)
+      throw ConfigError("--set " + printable(item) +
+                        ": expected KEY=VALUE, such as shared.stop.steps=500");
+    const std::string key = item.substr(0, equals);
+    entries[key] = {key, {RawValue::Type::untyped, item.substr(equals + 1)}, "--set", ""};
+  }
+  std::vector<RawEntry> result;
+  for (auto& [key, entry] : entries) result.push_back(std::move(entry));
+  return result;
+}
+
+FlatToml read_file(ConfigSources& sources) {
+  if (sources.file.empty() && !sources.text) return {};
+  const std::string name = sources.file.empty() ? "configuration" : sources.file;
+  if (!sources.text)
+    sources.text = read_text_file(sources.file, "the configuration", kMaxConfigBytes);
+  return parse_toml(*sources.text, name,
+                    std::filesystem::path(sources.file).parent_path().string());
+}
 
 GivenValues given_values(ConfigSources sources) {
   Config defaults;
@@ -297,54 +296,9 @@ const NodeAddress& node_address(const Config& config, std::uint32_t id) {
                     std::to_string(config.nodes.size()) + " [[node]] tables");
 }
 
-namespace {
-
-void print_line(std::string& text, const std::string& name, const std::string& value,
-                const std::string& origin) {
-  std::string line = name + " = " + value;
-  constexpr std::size_t kCommentColumn = 40;
-  line.append(line.size() < kCommentColumn ? kCommentColumn - line.size() : 1, ' ');
-  text += line + "# " + printable(origin) + "\n";
-}
-
-std::string public_keys(const NodeAddress& node) {
-  if (node.public_key.size() == 1) return toml_quoted(node.public_key[0]);
-  std::string list;
-  for (const std::string& key : node.public_key)
-    list += (list.empty() ? "[" : ", ") + toml_quoted(key);
-  return list + "]";
-}
-
-// Every key that may have a value in this configuration, in the order of the documentation.
 std::vector<Option> options_of(const Config& config) {
   static Config defaults;
   return option_table(defaults, config.shared.objective.kind);
-}
-
-}  // namespace
-
-std::string print_config(const Config& config) {
-  std::string text, section;
-  for (const Option& option : options_of(config)) {
-    const auto value = config.values.find(option.key);
-    if (value == config.values.end()) continue;
-    const auto dot = option.key.rfind('.');
-    if (option.key.substr(0, dot) != section) {
-      text += section.empty() ? "[" : "\n[";
-      section = option.key.substr(0, dot);
-      text += section + "]\n";
-    }
-    print_line(text, option.key.substr(dot + 1), value->second.toml, value->second.origin);
-  }
-  for (const NodeAddress& node : config.nodes) {
-    text += "\n[[node]]\n";
-    print_line(text, "id", std::to_string(node.id), node.origin);
-    if (node.removed) print_line(text, "removed", "true", node.origin);
-    if (!node.name.empty()) print_line(text, "name", toml_quoted(node.name), node.origin);
-    if (!node.listen.empty()) print_line(text, "listen", toml_quoted(node.listen), node.origin);
-    if (!node.public_key.empty()) print_line(text, "public_key", public_keys(node), node.origin);
-  }
-  return text;
 }
 
 std::map<std::string, std::string> shared_values(const Config& config) {

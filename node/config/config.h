@@ -184,6 +184,12 @@ Config load_config(const std::string& file, const std::vector<std::string>& set 
 // the same values.
 std::string print_config(const Config& config);
 
+// The keys that the file and --set have given, as a file for another folder.
+//
+// changes  by full key; an empty text removes the key
+std::string changed_config(const Config& config, const std::map<std::string, std::string>& changes,
+                           const std::string& folder);
+
 // Linear models have an intercept, unless the settings refuse it.
 bool has_intercept(const ObjectiveSettings& settings);
 // Whether the settings ask for the mean or deviation of a column.

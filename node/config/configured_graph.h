@@ -13,6 +13,10 @@ class UndecidedWeights : public ConfigError {
   using ConfigError::ConfigError;
 };
 
+// The keys of [shared.topology] that a graph file replaces.
+inline constexpr const char* kKeysOfKinds[] = {"kind",        "degree", "rows",  "columns",
+                                               "probability", "radius", "graphs"};
+
 struct ConfiguredTopology {
   Graph graph;                               // all links that the run uses
   std::shared_ptr<const Schedule> schedule;  // W of each round; null: a static, undirected graph

@@ -93,6 +93,14 @@ void bind_member(Option& option, std::optional<double>& member);
 // objective_kind  [shared.objective] gets the keys that this kind reads; empty: the listed keys
 std::vector<Option> option_table(Config& config, std::string_view objective_kind);
 
+// Every key that may have a value in this configuration.
+std::vector<Option> options_of(const Config& config);
+
+// --set section.key=value; the last one of a key wins.
+std::vector<RawEntry> command_line_entries(const std::vector<std::string>& set);
+// Also keeps the text of the file in the sources.
+FlatToml read_file(ConfigSources& sources);
+
 const Option* find_option(const std::vector<Option>& table, std::string_view key);
 // Errors  ConfigError for an unknown key, with the nearest name.
 const Option& require_option(const std::vector<Option>& table, const RawEntry& entry);

@@ -12,6 +12,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <random>
 #include <tuple>
 #include <vector>
 
@@ -179,10 +180,15 @@ void write_all(int descriptor, std::span<const std::byte> bytes, const std::stri
   }
 }
 
+std::string temporary_name(const std::string& path) {
+  std::random_device draw;
+  return path + "." + std::to_string((std::uint64_t{draw()} << 32 | draw()) >> 1) + ".tmp";
+}
+
 void write_file_atomically(const std::string& path,
                            std::span<const std::span<const std::byte>> parts) {
   TemporaryFile file;
-  std::string name = path + "." + std::to_string(getpid()) + ".tmp";
+  std::string name = temporary_name(path);
   file.descriptor = open(name.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
   if (file.descriptor < 0) throw_write_error(path, errno);
   file.name = name;

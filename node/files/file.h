@@ -41,4 +41,8 @@ void write_all(int descriptor, std::span<const std::byte> bytes, const std::stri
 // Throws RunError "cannot write PATH: REASON" for this errno.
 [[noreturn]] void throw_write_error(const std::string& path, int error_number);
 
+// PATH.NUMBER.tmp, with a random number: the processes of containers that share a folder often have
+// the same id.
+std::string temporary_name(const std::string& path);
+
 }  // namespace starling::files

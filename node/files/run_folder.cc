@@ -73,13 +73,13 @@ std::string topology_text(const Graph& graph, const Schedule* schedule) {
   return write_schedule(*schedule, *period);
 }
 
-// What write_file_atomically() leaves behind when its process is killed: NAME.PID.tmp.
+// What write_file_atomically() leaves behind when its process is killed: NAME.NUMBER.tmp.
 void remove_unfinished_files(const std::string& folder) {
   std::error_code ignored;  // such a file only wastes space
   for (const auto& entry : std::filesystem::directory_iterator(folder, ignored)) {
     const std::string process = entry.path().stem().extension().string();
     if (entry.path().extension() == ".tmp" && !process.empty() &&
-        number_in<pid_t>(process.substr(1)))
+        number_in<std::uint64_t>(process.substr(1)))
       std::filesystem::remove(entry.path(), ignored);
   }
 }
@@ -227,7 +227,7 @@ void NodeFolder::append_metrics(std::string_view json) {
 
 // Line by line, so that the memory of a node does not grow with the file.
 void NodeFolder::thin_metrics() {
-  const std::string thinned = metrics_path_ + "." + std::to_string(getpid()) + ".tmp";
+  const std::string thinned = temporary_name(metrics_path_);
   std::ifstream all(metrics_path_);
   std::ofstream half(thinned);
   for (std::string line; std::getline(all, line); std::getline(all, line)) half << line << '\n';

@@ -38,12 +38,9 @@ constexpr std::size_t kPacketBytes = 1500;  // such a frame does not wait for ot
 
 SimNetwork::SimNetwork(EventQueue& events, const LinkModel& model, std::uint64_t seed, NodeId nodes,
                        Trace& trace, FrameCounter& counter)
-    : events_(events),
-      model_(model),
-      seed_(seed),
-      trace_(trace),
-      counter_(counter),
-      hosts_(nodes) {}
+    : events_(events), model_(model), seed_(seed), trace_(trace), counter_(counter), hosts_(nodes) {
+  if (model.table) lines_.emplace(*model.table);
+}
 
 std::string SimNetwork::endpoint(NodeId node) {
   return std::string(kScheme) + std::to_string(node);
@@ -169,10 +166,11 @@ void SimNetwork::put(const Shared& c, int from, Item item) {
                                    : model_.bandwidth;
   const Instant sending = bytes > 0 ? seconds_of(bytes / rate) : Instant(0);
   pipe.free = item.leaves + sending;
-  if (model_.table) {
-    Instant& card_free = hosts_[c->host[from]].card_free;
-    card_free = std::max(card_free, events_.now()) + sending;
-    if (item.bytes() > kPacketBytes) pipe.free = std::max(pipe.free, card_free);
+  if (lines_ && bytes > 0) {
+    const double now_s = std::chrono::duration<double>(events_.now()).count();
+    const Instant carried =
+        seconds_of(lines_->carry(c->host[from], c->host[1 - from], bytes, now_s));
+    if (item.bytes() > kPacketBytes) pipe.free = std::max(pipe.free, carried);
   }
   item.arrives = std::max(pipe.last, pipe.free + draw_delay(*c, from));
   pipe.last = item.arrives;

@@ -17,7 +17,7 @@
 #include "node/simulation/trace.h"
 #include "node/transport/curve.h"
 #include "node/transport/transport.h"
-#include "topology/gossip_time.h"
+#include "topology/links.h"
 #include "topology/random.h"
 
 namespace starling::simulation {
@@ -75,8 +75,7 @@ struct LinkModel {
   double retransmit_max_s = 0.6;  // limit for the sum of all timeouts of a frame
   // Between these two nodes (the lower id first), all delays are this many times as long.
   std::map<std::pair<NodeId, NodeId>, double> slow = {};
-  // Replaces delay_s and bandwidth, which then hold its worst values. As in gossip_time(), the
-  // connections of a host share its card.
+  // Replaces delay_s and bandwidth, which then hold its worst values. Its connections share its lines.
   std::optional<Links> table = {};
 
   // Draws the delay of one frame after it has left the sender. lost: whether the previous frame
@@ -161,7 +160,7 @@ class SimNetwork {
   struct Host {
     SimTransport* transport = nullptr;
     bool unreachable = false, firewalled = false;
-    Instant refuses_until{0}, card_free{0};
+    Instant refuses_until{0};
     int key = 0;
   };
 
@@ -187,6 +186,7 @@ class SimNetwork {
   Trace& trace_;
   FrameCounter& counter_;
   std::vector<Host> hosts_;
+  std::optional<LineQueues> lines_;                        // with a table
   std::unordered_map<std::uint64_t, Shared> connections_;  // by number
   std::map<std::pair<NodeId, NodeId>, Instant> blocked_;
   std::map<std::pair<NodeId, NodeId>, Damage> damage_;

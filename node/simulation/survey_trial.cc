@@ -11,6 +11,31 @@
 namespace starling::simulation {
 namespace {
 
+// The rate of one connection, also within the lines on its way.
+double alone(const Links& links, NodeId from, NodeId to) {
+  double rate = links.bandwidth_of(from, to);
+  LineTimes(links).on_way(from, to,
+                          [&](double, double of_line) { rate = std::min(rate, of_line); });
+  return rate;
+}
+
+// The rate at which all connections together leave or enter these nodes, if each gets what it can.
+double most_across(Links links, const NodeSet& members, bool inward) {
+  constexpr int kRounds = 1000;
+  LineTimes used(links);
+  double total = 0;
+  for (int round = 0; round < kRounds; ++round)
+    for (NodeId from = 0; from < links.nodes; ++from)
+      for (NodeId to = 0; to < links.nodes; ++to) {
+        if (members[from] == inward || members[to] != inward) continue;
+        double more = links.bandwidth_of(from, to) / kRounds;
+        used.on_way(from, to, [&](double sum, double rate) { more = std::min(more, rate - sum); });
+        used.on_way(from, to, [&](double& sum, double) { sum += more; });
+        total += more;
+      }
+  return total;
+}
+
 class SurveyTrial {
  public:
   explicit SurveyTrial(std::uint64_t seed)
@@ -21,10 +46,13 @@ class SurveyTrial {
         network_(events_, model_, seed, n_, trace_, counter_),
         running_(n_) {
     for (NodeId i = 0; i < n_; ++i)
-      after(kLatestStart_s * draw_.uniform(), [this, i] { start(i); });
+      if (std::ranges::count(model_.table->absent, i) == 0)
+        after(kLatestStart_s * draw_.uniform(), [this, i] { start(i); });
     if (draw_.below(4) == 0) network_.add_firewall(any_node());
-    for (auto faults = draw_.below(8); faults > 0; --faults)
-      after(kLatestStart_s + 4 * n_ * draw_.uniform(), [this] { disturb(); });
+    const auto faults = draw_.below(4) == 0 ? 0 : draw_.below(8);
+    is_calm_ = faults == 0;
+    for (auto k = faults; k > 0; --k)  // most of them while the pairs measure
+      after(kLatestStart_s + (k % 3 == 0 ? 30 : 12) * n_ * draw_.uniform(), [this] { disturb(); });
   }
 
   std::vector<std::string> judge() {
@@ -47,17 +75,31 @@ class SurveyTrial {
         expect(i == j || found.connects(i, j) == real.connects(i, j), "a wrong mark " + pair);
         if (i == j || !found.connects(i, j)) continue;
         const double delay_s = found.latency_of(i, j), rate = found.bandwidth_of(i, j);
+        // What the pairs get of a shared line is only right if a later test finds that line.
+        if (has_site_ && !is_calm_) continue;
+        const double real_rate = alone(real, i, j);
         expect(std::abs(delay_s / real.latency_of(i, j) - 1) < kTolerance &&
-                   std::abs(rate / real.bandwidth_of(i, j) - 1) < kTolerance,
+                   std::abs(rate / real_rate - 1) < kTolerance,
                pair + ", " + describe_link(delay_s, rate) + " instead of " +
-                   describe_link(real.latency_of(i, j), real.bandwidth_of(i, j)));
+                   describe_link(real.latency_of(i, j), real_rate));
       }
+    if (is_calm_ && !tables_.empty()) {
+      const Links &real = *model_.table, &found = tables_[0];
+      for (const Line& line : real.lines)
+        for (const bool inward : {false, true}) {
+          const double rate = most_across(found, line.members, inward);
+          const double real_rate = most_across(real, line.members, inward);
+          expect(std::abs(rate - real_rate) <= kLineTolerance * real_rate,
+                 "the line of " + listed(members_of(line.members)) + " carries " +
+                     std::to_string(rate) + " instead of " + std::to_string(real_rate));
+        }
+    }
     return broken;
   }
 
  private:
-  static constexpr double kLatestStart_s = 5, kTolerance = 0.2;
-  static constexpr Instant kEnd = std::chrono::minutes(10);
+  static constexpr double kLatestStart_s = 5, kTolerance = 0.2, kLineTolerance = 0.35;
+  static constexpr Instant kEnd = std::chrono::minutes(30);
 
   struct Process {
     Process(SurveyTrial& trial, NodeId id)
@@ -74,16 +116,34 @@ class SurveyTrial {
     events_.at(events_.now() + seconds_of(seconds), std::move(action));
   }
 
-  // Neighbors by id can always connect.
+  // Neighbors by id can always connect. The first hosts may be a site with a shared line, and the
+  // last one may be gone.
   Links drawn_links() {
+    constexpr double kSlowest = 5e4, kFastest = 5e5;
     Links links{n_, std::vector<double>(std::size_t{n_} * n_),
                 std::vector<double>(std::size_t{n_} * n_)};
-    for (NodeId i = 0; i < n_; ++i)
-      for (NodeId j = i + 1; j < n_; ++j) {
-        if (j > i + 1 && draw_.below(5) == 0) continue;
-        links.latency_s[i * n_ + j] = links.latency_s[j * n_ + i] = magnitude(0.01, 0.2);
-        for (const NodeId at : {i * n_ + j, j * n_ + i}) links.bandwidth[at] = magnitude(1e5, 2e6);
+    const NodeId left = n_ - (n_ > 2 && draw_.below(5) == 0);
+    if (left < n_) links.absent = {left};
+    has_site_ = left >= 4 && draw_.below(2) == 0;
+    const NodeId site = has_site_ ? 2 + static_cast<NodeId>(draw_.below(left - 3)) : 0;
+    const double far_s = magnitude(0.02, 0.1), window = magnitude(2 * kSlowest, kFastest);
+    for (NodeId i = 0; i < left; ++i)
+      for (NodeId j = i + 1; j < left; ++j) {
+        if (!has_site_ && j > i + 1 && draw_.below(5) == 0) continue;
+        links.latency_s[i * n_ + j] = links.latency_s[j * n_ + i] = !has_site_
+                                                                        ? magnitude(0.01, 0.2)
+                                                                    : j < site ? 0.005
+                                                                               : far_s;
+        for (const NodeId at : {i * n_ + j, j * n_ + i})
+          links.bandwidth[at] = !has_site_ ? magnitude(kSlowest, kFastest)
+                                : j < site ? kFastest
+                                           : window;
       }
+    const auto rate = [&] { return magnitude(has_site_ ? kFastest : kSlowest, 4 * kFastest); };
+    for (NodeId i = 0; i < left; ++i) links.lines.push_back({NodeSet().set(i), rate(), rate()});
+    if (has_site_)
+      links.lines.push_back({NodeSet((1u << site) - 1), magnitude(kSlowest, kFastest),
+                             magnitude(kSlowest, kFastest)});
     return links;
   }
 
@@ -98,6 +158,7 @@ class SurveyTrial {
     SurveyOptions options;
     options.self = id;
     options.nodes = n_;
+    options.absent = model_.table->absent;
     options.instance = processes_.size();
     options.endpoints = [&] { return endpoints; };
     options.on_progress = [](const std::string&) {};
@@ -140,6 +201,7 @@ class SurveyTrial {
 
   RandomStream draw_;
   const NodeId n_;
+  bool has_site_ = false, is_calm_ = false;
   const LinkModel model_;
   EventQueue events_;
   Trace trace_;

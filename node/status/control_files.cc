@@ -55,7 +55,7 @@ bool ControlFiles::ask_to_switch(const std::string& text) const {
   const std::string path = path_of(kSwitchFile);
   if (::access(path.c_str(), F_OK) == 0) return false;
   // Unlike a rename, a link cannot replace the request of a command that runs at the same time.
-  const std::string own = path + "." + std::to_string(::getpid());
+  const std::string own = temporary_name(path);
   write_file_atomically(own, text);
   const int error = ::link(own.c_str(), path.c_str()) == 0 ? 0 : errno;
   ::unlink(own.c_str());

@@ -30,6 +30,8 @@ class Measuring(unittest.TestCase):
         self.measure(cluster, range(4)).finish()
         (text,) = {(cluster.folder / f"{i}.csv").read_text("utf-8") for i in range(4)}
         rows = list(csv.reader(text.splitlines()))[2:]
+        self.assertLessEqual(set("0123"), {row[0] for row in rows if row[1] == "others"})
+        rows = [row for row in rows if "others" not in row]
         self.assertEqual([row[:2] for row in rows if "none" in row], [["0", "1"], ["1", "0"]])
         self.assertEqual(sum(float(row[3]) > 1 for row in rows[2:]), 10)
         self.assertIn("round 2 of 3, from node 0: delay ", cluster.nodes[2].errors())
@@ -54,6 +56,18 @@ class Measuring(unittest.TestCase):
         done = run("starling", "check", "--config", cluster.config_file, "--id", 0,
                    "--measure", cluster.config_file)
         self.assertIn("is no table of links", done.stderr)
+
+    def test_the_others_measure_without_a_dead_host(self):
+        cluster = Cluster(self, heart(3))
+        table = cluster.folder / "links.csv"
+        cluster.start((0, 2), {i: ("--check", "--measure", table, "--without", 1) for i in (0, 2)})
+        cluster.finish()
+        self.assertEqual([row[:4] for row in table.read_text("utf-8").splitlines()[2:]],
+                         ["0,2,", "2,0,"])
+        for ids in "0", "3", "1,x", "1,2":
+            done = run("starling", "check", "--config", cluster.config_file, "--id", 0,
+                       "--measure", table, "--without", ids)
+            self.assertEqual(done.returncode, 2, done.stderr)
 
     def test_a_node_in_a_run_is_named_and_goes_on(self):
         cluster = Cluster(self, heart(2)).start([0])

@@ -13,6 +13,11 @@ const std::string kTable = "# starling links 1\n" + kHead +
                            "0,1,20.5,94.1\n1,0,20.5,12.5\n0,2,none,none\n2,0,none,none\n"
                            "1,2,0.125,9410\n2,1,0.125,9410\n";
 
+// Node 1 is absent.
+const std::string kWithLines = "# starling links 2\n" + kHead +
+                               "0,2,0.5,900\n2,0,0.5,900\n0,3,20,9\n3,0,20,9\n2,3,20,9\n3,2,20,9\n"
+                               "3,others,,12.5\nothers,3,,50\n0 2,others,,20\nothers,0 2,,20\n";
+
 std::string replaced(std::string text, const std::string& from, const std::string& to) {
   for (std::size_t at = 0; (at = text.find(from, at)) != std::string::npos; at += to.size())
     text.replace(at, from.size(), to);
@@ -27,6 +32,54 @@ TEST(LinkTable, HasTheValuesOfItsText) {
   EXPECT_DOUBLE_EQ(links.bandwidth_of(1, 0), 12.5e6 / 8);
   EXPECT_EQ(usable_links(links).edge_list(), (std::vector<Edge>{{0, 1}, {1, 2}}));
   EXPECT_EQ(write_link_table(links), kTable);
+}
+
+TEST(LinkTable, HasLinesAndAbsentNodes) {
+  const Links links = read_link_table(kWithLines);
+  EXPECT_EQ(links.absent, std::vector<NodeId>{1});
+  ASSERT_EQ(links.lines.size(), 2u);
+  EXPECT_DOUBLE_EQ(links.lines[0].out, 12.5e6 / 8);
+  EXPECT_DOUBLE_EQ(links.lines[0].in, 50e6 / 8);
+  EXPECT_EQ(members_of(links.lines[1].members), (std::vector<NodeId>{0, 2}));
+  for (const std::string& text : {
+           kWithLines,
+           replaced(kWithLines, "others,0 2,,20\n", ""),
+           replaced(replaced(kWithLines, "0 2,o", "\"2  0 1\",O"), "s,0 2", "s,0 1 2") +
+               "1,others,,5\n",
+           replaced(replaced(kWithLines, ",", ";"), ".", ","),
+           replaced(kWithLines, "links 2", "links 1"),
+       })
+    EXPECT_EQ(write_link_table(read_link_table(text)), kWithLines) << text;
+  EXPECT_EQ(members_of(links_among(links, {2, 3}).lines.at(1).members), std::vector<NodeId>{0});
+}
+
+TEST(Lines, CarryMessagesOneAfterTheOtherWhileConnectionsRunSideBySide) {
+  Links links{4, {0}, {10}};
+  EXPECT_DOUBLE_EQ(
+      [&] {
+        LineQueues in_turn(links);
+        in_turn.carry(0, 1, 10, 0);
+        return in_turn.carry(0, 2, 10, 0);
+      }(),
+      2);
+  for (NodeId i = 0; i < 4; ++i) links.lines.push_back({NodeSet().set(i), 100, 50});
+  links.lines.push_back({NodeSet(0b0011), 5, 2});
+  LineQueues queues(links);
+  EXPECT_DOUBLE_EQ(queues.carry(0, 1, 10, 0), 0.2);  // into host 1
+  EXPECT_DOUBLE_EQ(queues.carry(0, 2, 10, 0), 2);    // out of the group
+  EXPECT_DOUBLE_EQ(queues.carry(1, 3, 10, 0), 4);
+  EXPECT_DOUBLE_EQ(queues.carry(2, 1, 10, 1), 6);  // into the group
+  EXPECT_DOUBLE_EQ(queues.carry(2, 3, 10, 1), 1.2);
+}
+
+TEST(NearGroups, AreFoundAtEveryScale) {
+  Links links{7, {}, {}};
+  for (NodeId i = 0; i < 7; ++i)
+    for (NodeId j = 0; j < 7; ++j) {
+      links.latency_s.push_back(i / 2 == j / 2 && i < 4 ? 1e-4 : i < 4 && j < 4 ? 0.002 : 0.1);
+      links.bandwidth.push_back(i > 4 && j > 4 ? 1e7 : 1e6);
+    }
+  EXPECT_EQ(near_groups(links), (std::vector<NodeSet>{0b11, 0b1100, 0b1111, 0b1100000}));
 }
 
 TEST(LinkTable, OpensAsASpreadsheetSavesIt) {
@@ -62,10 +115,17 @@ TEST(LinkTable, NamesTheWrongCell) {
       {kHead + "256,1,1,1", "cell A2 (from)"},
       {kHead + "0,1,1,1\n0,1,2,2", "cell A3: row 2 is also from 0 to 1"},
       {kHead + "0,1,1,1\n0,12,2,2",
-       "0 and 2 have no row; each pair from node 0 to node 12 (cell B3)"},
+       "1 and 12 have no row; each pair of nodes with rows, up to node 12 (cell B3)"},
       {kHead + "0,1,\"1,1", "row 2: a quote"},
       {"from,to,delay,mbit_per_s\n0,1,1,1", "row 1 names no column 'delay_ms'"},
-      {replaced(kTable, "links 1", "links 2"), "format '2'"},
+      {replaced(kTable, "links 1", "links 3"), "format '3'"},
+      {kTable + "0 1,2,,5", "cell A9 (from) is '0 1'"},
+      {kTable + "0 x,others,,5", "cell A9 (from)"},
+      {kTable + "others,others,,5", "cell B9 (to)"},
+      {kTable + "0 1,others,5,", "cell D9 (mbit_per_s) is empty"},
+      {kTable + "0 1,others,,none", "cell D9: a line needs a rate"},
+      {kTable + "0 1,others,,5\n1 0,others,,6", "cell A10: an earlier row"},
+      {kTable + "4 5,others,,5", "cell A9: none of these nodes"},
       {kHead, "no links"},
       {"", "names no column 'from'"}};
   for (const auto& [text, message] : cases) {

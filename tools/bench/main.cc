@@ -26,6 +26,7 @@ constexpr const char* kUsage =
   neighbors   hops and processor time of a neighbor call; needs root
   codec       the codec of slow_links=True: time per million values
   links       vectors over slow and distant links, beside raw TCP; needs root
+  planned     a fit as `graph plan` says, beside standard graphs, on four networks; needs root
   design      a graph for measured links beside the standard graphs; needs root
   rounds      newton over slow links, beside mudag and Newton's method around a server
   fit         a fit on two processes beside scikit-learn       [--sparse FILE]
@@ -54,7 +55,7 @@ example: starling-bench kernel --benchmark_filter=float/1e6
 // The Python of the system has the NumPy and scikit-learn of tools/install-deps.
 const char* python_of(const std::string& command) {
   for (const char* name :
-       {"rounds", "fit", "large", "cores", "neighbors", "headline", "study", "survival"})
+       {"rounds", "fit", "large", "cores", "neighbors", "headline", "study", "survival", "planned"})
     if (command == name) return "/usr/bin/python3";
   return "python3";
 }

@@ -9,8 +9,10 @@ The kernel's own TCP runs on these lines. Unlike netem, they need no module of t
 import contextlib
 import ctypes
 import fcntl
+import functools
 import heapq
 import itertools
+import math
 import multiprocessing
 import os
 import pathlib
@@ -27,6 +29,13 @@ _DEVICE, _NEAR_DEVICE = "line", "near"
 _CLONE_NEWNET, _TUNSETIFF, _TUN_WITHOUT_HEADER = 0x40000000, 0x400454CA, 0x1001
 _LAST_BYTE_OF_TARGET = 19  # in an IPv4 header
 _libc = ctypes.CDLL(None, use_errno=True)
+
+
+class SharedLine(NamedTuple):
+    """Carries all that leaves these hosts, and all that enters them."""
+
+    members: set[int]
+    rate: float
 
 
 class Host(NamedTuple):
@@ -68,7 +77,7 @@ def loopback(count: int) -> list[Host]:
 
 @contextlib.contextmanager
 def emulated(rates: Sequence[float], delay: float | Delay = 0, packet: int = 4000,
-             queue: float = 0.5) -> Iterator[list[Host]]:
+             queue: float = 0.5, shared: Sequence[SharedLine] = ()) -> Iterator[list[Host]]:
     """Yields one host for each rate, in bytes per second. It needs root or a user namespace.
 
     With a delay, a child process carries the packets. Each waits for the uplink of its sender,
@@ -78,14 +87,16 @@ def emulated(rates: Sequence[float], delay: float | Delay = 0, packet: int = 400
     delay   in seconds, one way; or a function of the ids of sender and receiver
     packet  with a delay, the most bytes of one. Fast lines need large ones, so that Python keeps up
     queue   with a delay, a line drops what would wait longer than these seconds
+    shared  with a delay, further lines on the way
     """
     with contextlib.ExitStack() as stack:
         hosts = [_new_host(id, stack) for id in range(len(rates))]
         if delay:
             devices = [_tun_device(host, packet, stack) for host in hosts]
             delay_of = delay if callable(delay) else lambda *_: delay
+            lines = [*(SharedLine({id}, rate) for id, rate in enumerate(rates)), *shared]
             carrier = multiprocessing.get_context("fork").Process(
-                target=_carry, args=(devices, rates, delay_of, packet, queue, os.getpid()))
+                target=_carry, args=(devices, lines, delay_of, packet, queue, os.getpid()))
             carrier.start()
             stack.callback(carrier.join)
             stack.callback(carrier.kill)
@@ -157,11 +168,27 @@ def _tun_device(host: Host, packet: int, stack: contextlib.ExitStack) -> int:
     return device
 
 
-def _carry(devices: list[int], rates: Sequence[float], delay_of: Delay, largest: int, queue: float,
-           parent: int) -> None:
-    up, down = [0.0] * len(devices), [0.0] * len(devices)  # when each line is free again
-    due: list[tuple[float, int, int, bytes, bool]] = []  # time, order, receiver, packet, is whole
+def _carry(devices: list[int], lines: Sequence[SharedLine], delay_of: Delay, largest: int,
+           queue: float, parent: int) -> None:
+    free = [0.0] * 2 * len(lines)  # when each line is free again, outward and inward
+    due: list[tuple[float, int, int, bytes, tuple[int, ...]]] = []  # with the receiver, and the way
     order = itertools.count()
+
+    @functools.cache
+    def way(sender: int, receiver: int, inward: bool) -> tuple[int, ...]:
+        near, far = (receiver, sender) if inward else (sender, receiver)
+        crossed = [2 * k + inward for k, line in enumerate(lines)
+                   if near in line.members and far not in line.members]
+        return tuple(reversed(crossed) if inward else crossed)
+
+    def after(places: tuple[int, ...], at: float, size: int) -> float:
+        """Infinite if a line drops the packet."""
+        for place in places:
+            if free[place] - at >= queue:
+                return math.inf
+            at = free[place] = max(free[place], at) + size / lines[place // 2].rate
+        return at
+
     while os.getppid() == parent:
         patience = max(due[0][0] - time.monotonic(), 0) if due else 1
         readable = select.select(devices, [], [], patience)[0]
@@ -169,14 +196,14 @@ def _carry(devices: list[int], rates: Sequence[float], delay_of: Delay, largest:
         for device in readable:
             sender, packet = devices.index(device), os.read(device, largest)
             receiver = packet[_LAST_BYTE_OF_TARGET] - 1
-            if packet[0] >> 4 == 4 and 0 <= receiver < len(devices) and up[sender] - now < queue:
-                up[sender] = max(up[sender], now) + len(packet) / rates[sender]
-                arrival = up[sender] + delay_of(sender, receiver)
-                heapq.heappush(due, (arrival, next(order), receiver, packet, False))
+            if packet[0] >> 4 != 4 or not 0 <= receiver < len(devices):
+                continue
+            if (left := after(way(sender, receiver, False), now, len(packet))) < math.inf:
+                heapq.heappush(due, (left + delay_of(sender, receiver), next(order), receiver, packet,
+                                     way(sender, receiver, True)))
         while due and due[0][0] <= now:
-            at, _, receiver, packet, is_whole = heapq.heappop(due)
-            if is_whole:
+            at, _, receiver, packet, places = heapq.heappop(due)
+            if not places:
                 os.write(devices[receiver], packet)
-            elif down[receiver] - at < queue:
-                down[receiver] = max(down[receiver], at) + len(packet) / rates[receiver]
-                heapq.heappush(due, (down[receiver], next(order), receiver, packet, True))
+            elif (whole := after(places, at, len(packet))) < math.inf:
+                heapq.heappush(due, (whole, next(order), receiver, packet, ()))

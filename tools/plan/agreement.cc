@@ -23,15 +23,28 @@ Agreement timed(const PlanQuestion& question, PlanGraph graph,
   return {std::move(graph), std::move(weights), steps, seconds};
 }
 
-std::string listed(const std::vector<NodeId>& nodes) {
-  std::string text;
-  for (const NodeId node : nodes) text += (text.empty() ? "" : " ") + std::to_string(node);
-  return text;
+std::vector<NodeId> ids_of(const PlanQuestion& question, std::vector<NodeId> ranks) {
+  for (NodeId& node : ranks) node = question.ids[node];
+  return ranks;
+}
+
+std::vector<NodeId> missing_ids(const PlanQuestion& question) {
+  std::vector<NodeId> missing;
+  for (NodeId id = 0; id < question.all_ids; ++id)
+    if (!std::ranges::binary_search(question.ids, id)) missing.push_back(id);
+  return missing;
+}
+
+std::vector<std::vector<NodeId>> regions_by_id(const PlanQuestion& question) {
+  auto regions = regions_of(question.links);
+  for (auto& region : regions) region = ids_of(question, region);
+  return regions;
 }
 
 std::string about_deaths(const PlanQuestion& question, const GraphChoice& choice) {
   const std::vector<NodeId> cuts = cut_nodes(choice.best_first[0].graph.graph);
-  const std::string splits = "It falls apart if one of these nodes dies: " + listed(cuts) + ". ";
+  const std::string splits =
+      "It falls apart if one of these nodes dies: " + listed(ids_of(question, cuts)) + ". ";
   const std::string cost = times(choice.sturdy_s / choice.fastest_s);
   if (!cuts.empty() && cuts != cut_nodes(usable_links(question.links)))
     return splits + "With --survive 1, it would take " + cost + " times as long.\n";
@@ -76,13 +89,16 @@ GraphChoice choose_graph(const PlanQuestion& question, const Objection& objectio
   const Graph usable = usable_links(question.links);
   const std::vector<NodeId> parts = components(usable);
   if (const auto apart = std::ranges::find(parts, 1); apart != parts.end())
-    throw GraphError("no graph exists: no chain of links connects node 0 to node " +
-                     std::to_string(apart - parts.begin()));
+    throw GraphError("no graph exists: no chain of links connects node " +
+                     std::to_string(question.ids[0]) + " to node " +
+                     std::to_string(question.ids[static_cast<std::size_t>(apart - parts.begin())]) +
+                     "; if a host is gone, delete its rows");
   GraphChoice choice{{}, HUGE_VAL, HUGE_VAL};
   const std::vector<NodeId> unavoidable = cut_nodes(usable);
   std::set<std::string> objections, names;
   for (Agreement& one : all_graphs(question)) {
-    if (!std::isfinite(one.seconds) ||
+    const bool needs_all_nodes = one.graph.schedule || one.needs_its_weights;
+    if (!std::isfinite(one.seconds) || (needs_all_nodes && question.all_ids > question.nodes) ||
         (names.contains(one.graph.name) && choice.sturdy_s < HUGE_VAL))
       continue;
     if (const std::string why = objection(one); !why.empty()) {
@@ -102,6 +118,21 @@ GraphChoice choose_graph(const PlanQuestion& question, const Objection& objectio
   return choice;
 }
 
+std::string network_text(const PlanQuestion& question) {
+  std::string text;
+  if (const auto regions = regions_by_id(question); regions.size() > 1)
+    for (const std::vector<NodeId>& region : regions) text += "region: " + listed(region) + "\n";
+  for (const Line& line : question.links.lines)
+    if (line.members.count() > 1)
+      text += "shared line: " + listed(ids_of(question, members_of(line.members))) + ", " +
+              describe_line(line) + "\n";
+  if (const auto missing = missing_ids(question); !missing.empty())
+    text +=
+        "planned without these nodes, which are removed or not in the table: " + listed(missing) +
+        "\n";
+  return text;
+}
+
 std::string choice_text(const PlanQuestion& question, const GraphChoice& choice) {
   std::vector<std::vector<std::string>> rows{
       {"#", "topology", "degree", "links", "gossip steps", "time to agree", "ratio"}};
@@ -111,10 +142,10 @@ std::string choice_text(const PlanQuestion& question, const GraphChoice& choice)
                     std::to_string(one.graph.degree_max), std::to_string(one.graph.graph.edges()),
                     std::to_string(one.steps), duration(one.seconds),
                     times(one.seconds / best.seconds)});
-  std::string text = table_text(rows, {1}) + "\n";
-  if (const auto regions = regions_of(question.links); regions.size() > 1)
-    for (const std::vector<NodeId>& region : regions) text += "region: " + listed(region) + "\n";
-  for (const std::string& one : choice.left_out) text += "Faster, but left out: " + one + "\n";
+  std::string text = table_text(rows, {1}) + "\n" + network_text(question);
+  for (const std::string& one : choice.left_out)  // the JSON has the whole reason
+    text += "Faster, but your configuration refuses it: " +
+            one.substr(0, one.find(": ", one.find(": ") + 1)) + "\n";
   return text + "The choice is " + best.graph.name +
          (best.weights ? ": with Chebyshev steps, it" : ": it") + " shrinks the disagreement on " +
          amount(static_cast<double>(question.parameters * question.value_bytes())) + " to 5 % in " +
@@ -125,11 +156,13 @@ std::string choice_text(const PlanQuestion& question, const GraphChoice& choice)
 }
 
 nlohmann::ordered_json choice_json(const PlanQuestion& question, const GraphChoice& choice) {
-  nlohmann::ordered_json report{{"regions", regions_of(question.links)},
-                                {"cut_nodes", cut_nodes(choice.best_first[0].graph.graph)},
-                                {"left_out", choice.left_out},
-                                {"seconds_survive_1", choice.sturdy_s},
-                                {"seconds_survive_0", choice.fastest_s}};
+  nlohmann::ordered_json report{
+      {"regions", regions_by_id(question)},
+      {"missing_nodes", missing_ids(question)},
+      {"cut_nodes", ids_of(question, cut_nodes(choice.best_first[0].graph.graph))},
+      {"left_out", choice.left_out},
+      {"seconds_survive_1", choice.sturdy_s},
+      {"seconds_survive_0", choice.fastest_s}};
   for (const Agreement& one : choice.best_first)
     report["graphs"].push_back({{"topology", one.graph.name},
                                 {"is_schedule", !one.weights},
@@ -141,10 +174,18 @@ nlohmann::ordered_json choice_json(const PlanQuestion& question, const GraphChoi
   return report;
 }
 
-std::string graph_file_of(const Agreement& winner) {
+std::string graph_file_of(const PlanQuestion& question, const Agreement& winner) {
   const PlanGraph& graph = winner.graph;
   const std::string comment = "plan " + graph.name;
   if (graph.schedule) return write_schedule(*graph.schedule, graph.rounds.size(), comment);
+  if (question.all_ids > question.nodes) {
+    std::vector<Edge> edges;
+    for (const auto [u, v] : graph.graph.edge_list())
+      edges.push_back({question.ids[u], question.ids[v]});
+    for (std::size_t next = 0; const NodeId id : missing_ids(question))
+      for (int k = 0; k < 2; ++k) edges.push_back({id, question.ids[next++ % question.nodes]});
+    return write_edge_list(Graph::from_edges(question.all_ids, std::move(edges)), nullptr, comment);
+  }
   if (!winner.needs_its_weights) return write_edge_list(graph.graph, nullptr, comment);
   std::vector<double> weights;
   for (NodeId i = 0; i < graph.graph.nodes(); ++i)
@@ -154,9 +195,12 @@ std::string graph_file_of(const Agreement& winner) {
 }
 
 std::string picture_of(const PlanQuestion& question, const Agreement& winner) {
+  std::vector<std::string> names;
+  for (const NodeId id : question.ids) names.push_back(std::to_string(id));
   const Retouch retouch = [&](Picture& picture) {
+    if (question.all_ids > question.nodes) picture.names = names;
     show_links(picture, question.links, gossip_load(question, 1).bytes);
-    picture.title += ": the nodes agree in " + duration(winner.seconds);
+    if (winner.seconds > 0) picture.title += ": the nodes agree in " + duration(winner.seconds);
   };
   return winner.weights ? draw(*winner.weights, "circle", winner.graph.name,
                                winner.needs_its_weights ? "file" : "auto", {}, retouch)

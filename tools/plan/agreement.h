@@ -33,10 +33,13 @@ using Objection = std::function<std::string(const Agreement&)>;
 //         plan_graphs().
 GraphChoice choose_graph(const PlanQuestion& question, const Objection& objection);
 
+// Lines about the regions, the shared lines and the missing nodes.
+std::string network_text(const PlanQuestion& question);
 std::string choice_text(const PlanQuestion& question, const GraphChoice& choice);
 nlohmann::ordered_json choice_json(const PlanQuestion& question, const GraphChoice& choice);
-// The file has weights only if it needs them: those of a rule also fit after a death.
-std::string graph_file_of(const Agreement& winner);
+// The file has weights only if it needs them: those of a rule also fit after a death. A node
+// that is not in the table gets two links, for its return.
+std::string graph_file_of(const PlanQuestion& question, const Agreement& winner);
 std::string picture_of(const PlanQuestion& question, const Agreement& winner);  // SVG
 
 }  // namespace starling::tools

@@ -29,6 +29,9 @@ struct PlanQuestion {
   double accuracy = 1e-6;   // |x - x*| relative to the start
   std::uint64_t steps = 0;  // plan a run of that many steps, without a target; 0: to the accuracy
   Links links;
+  // With a table of links: the id of each of its nodes, and all ids of the run.
+  std::vector<NodeId> ids;
+  NodeId all_ids = 0;
   Machines machines;
   double step_s = 30e-6;  // a node's own work per step besides mixes and gradient
   std::uint64_t chunk_bytes = 256 * 1024, link_window = 128 << 20;

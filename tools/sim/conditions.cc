@@ -4,6 +4,7 @@
 
 #include "node/cli/error.h"
 #include "node/files/file.h"
+#include "topology/gossip_time.h"
 #include "topology/link_table.h"
 
 namespace starling::tools {
@@ -36,6 +37,8 @@ void use_table(const Links& table, FaultPlan& plan) {
   plan.link.delay_s = std::ranges::max(table.latency_s);
   for (const double rate : table.bandwidth)
     if (rate > 0) plan.link.bandwidth = std::min(plan.link.bandwidth, rate);
+  for (const Line& line : table.lines)
+    plan.link.bandwidth = std::min({plan.link.bandwidth, line.out, line.in});
   if (plan.link.delay_s > kMostLatency_s || plan.link.bandwidth < kLeastBandwidth)
     throw ConfigError("--links: allowed are delays up to 1500 ms, and rates from 0.008 Mbit/s");
 }

@@ -117,8 +117,33 @@ struct Pen {
   }
 };
 
+// The control point of the least bend with which an edge passes no other node, or else the fewest.
+Point way_around(const Page& page, const Edge& edge) {
+  constexpr int kSamples = 64, kMostBend = 8;
+  const Point &a = page.places[edge.u], &b = page.places[edge.v];
+  Point best;
+  std::size_t fewest = SIZE_MAX;
+  for (int k = 0; k <= 2 * kMostBend && fewest > 0; ++k) {
+    const double bend = 0.06 * (k % 2 == 1 ? (k + 1) / 2 : -k / 2);
+    const Point middle{(a.x + b.x) / 2 - bend * (b.y - a.y), (a.y + b.y) / 2 + bend * (b.x - a.x)};
+    std::size_t touched = 0;
+    for (int sample = 1; sample < kSamples; ++sample) {
+      const double t = 1.0 * sample / kSamples, s = 1 - t;
+      const Point at{s * s * a.x + 2 * s * t * middle.x + t * t * b.x,
+                     s * s * a.y + 2 * s * t * middle.y + t * t * b.y};
+      for (const Point& node : page.places) {
+        const double x = node.x - at.x, y = node.y - at.y;
+        touched += &node != &a && &node != &b && x * x + y * y < 2 * page.radius * page.radius;
+      }
+    }
+    if (touched < fewest) fewest = touched, best = middle;
+  }
+  return best;
+}
+
 // Edges that span several rows or columns of a grid are bent: a straight line would cross nodes.
 std::string path(const Picture& picture, const Page& page, const Edge& edge) {
+  constexpr std::size_t kMostAvoidedNodes = 64;
   const Point &a = page.places[edge.u], &b = page.places[edge.v];
   const Point &from = picture.places[edge.u], &to = picture.places[edge.v];
   std::string text = "M" + fixed(a.x) + " " + fixed(a.y);
@@ -128,6 +153,9 @@ std::string path(const Picture& picture, const Page& page, const Edge& edge) {
     const double length = std::hypot(a.x - b.x, a.y - b.y);
     const double bend = std::min(0.16 * length, 64.0);
     const Point middle{(a.x + b.x) / 2 - (across ? bend : 0), (a.y + b.y) / 2 - (along ? bend : 0)};
+    text += "Q" + fixed(middle.x) + " " + fixed(middle.y) + " ";
+  } else if (!picture.regions.empty() && page.places.size() <= kMostAvoidedNodes) {
+    const Point middle = way_around(page, edge);
     text += "Q" + fixed(middle.x) + " " + fixed(middle.y) + " ";
   } else {
     text += "L";

@@ -5,8 +5,6 @@
 #include <cmath>
 #include <cstdint>
 #include <deque>
-#include <optional>
-#include <utility>
 #include <vector>
 
 #include "node/transport/transport.h"
@@ -17,22 +15,33 @@ namespace starling::participant {
 //
 // The bytes that are asked for and have not arrived are as many as arrived in the last two round
 // trips. So they double in each round trip until the line is full, and no long queue remains at the
-// end. TCP needs time to gather speed, and a pause of either host disturbs a span of time. So the
-// result comes from the best two spans in a row that agree, or else from the median of all.
+// end.
+//
+// TCP overshoots at its start, and on a link that loses packets it needs many round trips to settle.
+// So only the second half of the time counts, and the meter goes on for longer once the rate has
+// fallen. A pause of either host disturbs one span of that time, but losses disturb most. So the
+// result is the median of the spans if most agree, and else their mean.
 class LinkMeter {
  public:
   static constexpr std::uint32_t kLargestBlock = 256 << 10;
 
-  explicit LinkMeter(Instant round_trip)
+  // flows  that fill a line together. Their rates rise and fall anyway
+  explicit LinkMeter(Instant round_trip, std::size_t flows = 1)
       : memory_(2 * round_trip + std::chrono::milliseconds(50)),
-        span_(std::max<Instant>(2 * round_trip, std::chrono::milliseconds(300))) {}
+        span_(std::max<Instant>(2 * round_trip, std::chrono::milliseconds(300))),
+        least_(std::min<Instant>(kLeastTrips * round_trip, std::chrono::seconds(8))),
+        longest_(flows > 1 ? least_
+                           : std::clamp<Instant>(kMostTrips * round_trip, std::chrono::seconds(4),
+                                                 std::chrono::seconds(15))),
+        least_window_(kLeastWindow / std::min<std::size_t>(flows, kMostSharers)) {}
 
   // The size of the next block to ask for; 0: none now.
   std::uint32_t next_block() {
     const std::uint64_t recent = arrivals_.empty() ? 0 : received_ - arrivals_.front().bytes;
-    const std::uint64_t window = std::clamp(recent, kLeastWindow, kLargestWindow);
-    if (rate_ > 0 || asked_ >= received_ + window) return 0;
-    const std::uint64_t block = std::min<std::uint64_t>(window / kBlocksInWindow, kLargestBlock);
+    const std::uint64_t window = std::clamp(recent, least_window_, kLargestWindow);
+    if (is_stopped_ || asked_ >= received_ + window) return 0;
+    const std::uint64_t block =
+        std::clamp<std::uint64_t>(window / kBlocksInWindow, kSmallestBlock, kLargestBlock);
     asked_ += block;
     return static_cast<std::uint32_t>(block);
   }
@@ -41,41 +50,67 @@ class LinkMeter {
     arrivals_.push_back({now, received_});
     while (arrivals_.front().at < now - memory_) arrivals_.pop_front();
     received_ += bytes;
-    if (!span_start_) span_start_ = Mark{now, received_};
-    const std::uint64_t in_span = received_ - span_start_->bytes;
-    if (rate_ > 0 || now < span_start_->at + span_ || in_span < kLeastWindow / 2) return;
-    const std::chrono::duration<double> length = now - span_start_->at;
-    span_start_ = Mark{now, received_};
-    rates_.push_back(static_cast<double>(in_span) / length.count());
-    const double last = rates_.back(), before = rates_.size() > 1 ? rates_.end()[-2] : 0;
-    if (std::abs(last - before) <= kAgreement * last)
-      steady_ = std::max(steady_, (last + before) / 2);
-    if (rates_.size() >= kLeastSpans && std::abs(last - steady_) <= kAgreement * last)
-      rate_ = steady_;
-    if (rate_ > 0 || rates_.size() < kMostSpans) return;
-    std::ranges::sort(rates_);
-    rate_ = rates_[kMostSpans / 2];
+    if (is_stopped_) return;
+    if (marks_.empty() ||
+        (now >= marks_.back().at + span_ && received_ - marks_.back().bytes >= least_window_ / 2))
+      marks_.push_back({now, received_});
   }
 
-  // Bytes per second, when the line is free again; until then 0.
-  double result() const { return received_ >= asked_ ? rate_ : 0; }
+  bool has_enough() const {
+    if (marks_.size() <= kLeastSpans) return false;
+    const Instant length = marks_.back().at - marks_[0].at;
+    return length >= longest_ || (length >= least_ && is_steady());
+  }
+  void stop() { is_stopped_ = true; }
+  bool has_ended() const { return is_stopped_ && received_ >= asked_; }  // the line is free again
+
+  // Bytes per second.
+  //
+  // Requires  has_enough(), now or earlier.
+  double rate() const {
+    const std::size_t first = marks_.size() / 2, last = marks_.size() - 1;
+    std::vector<double> rates;
+    for (std::size_t k = first; k < last; ++k) rates.push_back(between(k, k + 1));
+    std::ranges::sort(rates);
+    const double median = rates[rates.size() / 2];
+    const auto agreeing = std::ranges::count_if(rates, [&](double r) { return agree(r, median); });
+    return 2 * agreeing > std::ssize(rates) ? median : between(first, last);
+  }
 
  private:
   static constexpr std::uint64_t kLeastWindow = 32 << 10, kLargestWindow = 64 << 20;
-  static constexpr std::uint64_t kBlocksInWindow = 32;
-  static constexpr std::size_t kLeastSpans = 5, kMostSpans = 13;
-  static constexpr double kAgreement = 0.1;
+  static constexpr std::uint64_t kBlocksInWindow = 32, kSmallestBlock = 2048, kMostSharers = 8;
+  static constexpr std::size_t kLeastSpans = 6;
+  static constexpr int kLeastTrips = 40, kMostTrips = 150;
+  static constexpr double kAgreement = 0.1, kFall = 0.75;
+
+  static bool agree(double a, double b) { return std::abs(a - b) <= kAgreement * b; }
+  double between(std::size_t first, std::size_t last) const {
+    return static_cast<double>(marks_[last].bytes - marks_[first].bytes) /
+           std::chrono::duration<double>(marks_[last].at - marks_[first].at).count();
+  }
+  // The last three spans agree, and none was clearly slower than two earlier ones.
+  bool is_steady() const {
+    const std::size_t last = marks_.size() - 1;
+    double best = 0;
+    for (std::size_t k = 2; k < last; ++k) {
+      best = std::max(best, between(k - 2, k));
+      if (between(k, k + 1) < kFall * best) return false;
+    }
+    return agree(between(last - 3, last - 2), between(last - 1, last)) &&
+           agree(between(last - 2, last - 1), between(last - 1, last));
+  }
 
   struct Mark {
     Instant at;
     std::uint64_t bytes;  // received so far
   };
-  const Instant memory_, span_;
+  Instant memory_, span_, least_, longest_;
+  std::uint64_t least_window_;
   std::uint64_t asked_ = 0, received_ = 0;
+  bool is_stopped_ = false;
   std::deque<Mark> arrivals_;  // within the memory, each with the bytes before it
-  std::optional<Mark> span_start_;
-  std::vector<double> rates_;  // of the spans
-  double steady_ = 0, rate_ = 0;
+  std::vector<Mark> marks_;    // the ends of the spans
 };
 
 }  // namespace starling::participant

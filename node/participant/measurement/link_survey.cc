@@ -6,6 +6,9 @@
 //            one order, and never in a circle. A pair without a connection is left out.
 //   Table    After its last turn, a node has its row: what it has received from each. A row never
 //            changes, and any node passes it on. So all complete tables are equal.
+//   Lines    The table gives all nodes the same tests (line_tests.h), which have two turns each. A
+//            node draws its flows when all peers are at the first, and goes to the second when it
+//            has seen enough. It stops when all are there. The rates then extend its row.
 //   Failure  A node gives up if a peer falls silent or starts again, and tells the others.
 //
 // States only grow, and are repeated like all requests. So a new connection needs no recovery.
@@ -17,6 +20,7 @@
 
 #include "node/cli/error.h"
 #include "node/cluster/messages.h"
+#include "node/participant/measurement/line_tests.h"
 #include "node/participant/measurement/link_meter.h"
 #include "topology/link_table.h"
 #include "topology/random.h"
@@ -36,7 +40,7 @@ class LinkSurvey final : public TransportEvents {
         rows_(n_),
         known_(n_, kAbsent) {
     known_[self_] = kPresent;
-    for (const NodeId node : options.removed) store_row(node, Row(n_));
+    for (const NodeId node : options.absent) store_row(node, Row(n_ + 1));
     RandomStream draw(1, Purpose::inputs);  // a tunnel would compress zeros
     for (std::byte& byte : *noise_) byte = static_cast<std::byte>(draw.bits());
   }
@@ -46,6 +50,7 @@ class LinkSurvey final : public TransportEvents {
       dial();
       if (turn_ == 0) await_all();
       take_turns();
+      take_tests();
       if (transport_.now() >= next_beat_) beat();
       transport_.poll(kPoll, *this);
     }
@@ -55,13 +60,16 @@ class LinkSurvey final : public TransportEvents {
       transport_.poll(kPoll, *this);
     if (is_misconfigured_) throw ConfigError(failure_);
     if (!failure_.empty()) throw LostError(failure_);
-    Links links{n_, {}, {}};
-    for (NodeId from = 0; from < n_; ++from)
-      for (NodeId to = 0; to < n_; ++to) {
-        links.latency_s.push_back(std::min(rows_[to][from].delay_s, rows_[from][to].delay_s));
-        links.bandwidth.push_back(rows_[to][from].rate);
+    std::vector<std::vector<double>> rates;
+    std::vector<std::size_t> read(n_, n_ + 1);
+    for (const LineTests::Test& test : tests_->tests()) {
+      rates.emplace_back();
+      for (const auto [from, to] : test) {
+        if (read[to] == rows_[to].size()) throw LostError(name(to) + " has sent too few rates");
+        rates.back().push_back(rows_[to][read[to]++].rate);
       }
-    return links;
+    }
+    return tests_->conclude(rates);
   }
 
   void opened(ConnectionId connection) override {
@@ -99,7 +107,7 @@ class LinkSurvey final : public TransportEvents {
   static constexpr Instant kPatience = std::chrono::seconds(10);  // for a first connection
   static constexpr Instant kSilence = std::chrono::seconds(20), kStale = kSilence / 3;
   static constexpr int kQuietPings = 3;  // before the blocks; those of the beats wait in queues
-  static constexpr char kAbsent = '0', kPresent = '1', kHasRow = '2';
+  static constexpr char kAbsent = '0', kPresent = '1', kHasRow = '2', kHasRates = '3';
 
   // All frames have the type PROBE, and this in `stream`. `view` and `position` hold two numbers.
   enum class Kind : std::uint32_t {
@@ -114,7 +122,8 @@ class LinkSurvey final : public TransportEvents {
   struct Reading {
     double delay_s = 0, rate = 0;
   };
-  using Row = std::vector<Reading>;  // by sender
+  using Row =
+      std::vector<Reading>;  // by sender; with the rates, an empty one and those of the flows
   struct Link {
     NodeId peer = 0;
     bool is_greeted = false, has_state = false;
@@ -127,10 +136,12 @@ class LinkSurvey final : public TransportEvents {
     std::uint32_t turn = 0;
     std::string known, why_not = "it has no address here, and has not called";
     double rate = 0;
+    std::optional<LinkMeter> meter;  // of this turn
+    ConnectionId metered = 0;
   };
 
-  static bool is_complete(const std::string& known) {
-    return !known.empty() && known.find_first_not_of(kHasRow) == std::string::npos;
+  static bool is_complete(const std::string& known, char level = kHasRates) {
+    return !known.empty() && std::ranges::min(known) >= level;
   }
   static std::string name(NodeId node) { return "node " + std::to_string(node); }
   bool is_silent(const Peer& peer) const {
@@ -198,7 +209,9 @@ class LinkSurvey final : public TransportEvents {
     const std::vector<std::string> endpoints = options_.endpoints();
     for (NodeId i = 0; i < n_; ++i) {
       Peer& peer = peers_[i];
-      if (i == self_ || peer.connection || peer.dialed || endpoints[i].empty()) continue;
+      if (i == self_ || peer.connection || peer.dialed || endpoints[i].empty() ||
+          std::ranges::binary_search(options_.absent, i))
+        continue;
       peer.dialed = transport_.dial(endpoints[i]);
       links_[peer.dialed].peer = i;
     }
@@ -215,14 +228,16 @@ class LinkSurvey final : public TransportEvents {
                             (others > 0 ? " and " + std::to_string(others) + " more" : "");
     const double waited_s = Seconds(transport_.now() - began_at_).count();
     if (waited_s > options_.start_limit_s)
-      fail("waited in vain for " + who + "; all hosts need --measure within local.start_limit");
+      fail("waited in vain for " + who +
+           "; all hosts need --measure within local.start_limit, or --without for those that are "
+           "gone");
     if (waited_s < next_notice_s_) return;
     next_notice_s_ *= 2;
     options_.on_progress("waiting for " + who);
   }
 
   void next_turn() {
-    meter_.reset();
+    for (Peer& peer : peers_) peer.meter.reset();
     pings_ = 0;
     awaits_ping_ = false;
     send_state(partner(turn_++));
@@ -232,6 +247,10 @@ class LinkSurvey final : public TransportEvents {
     for (const Peer& peer : peers_)
       row.push_back(peer.rate > 0 ? Reading{Seconds(peer.round_trip).count() / 2, peer.rate}
                                   : Reading{});
+    publish(std::move(row));
+  }
+
+  void publish(Row row) {
     store_row(self_, std::move(row));
     options_.on_progress("waiting for the results of the other nodes");
     next_beat_ = transport_.now();
@@ -240,7 +259,7 @@ class LinkSurvey final : public TransportEvents {
   void take_turns() {
     while (turn_ > 0 && turn_ <= last_turn_) {
       const NodeId other = partner(turn_);
-      if (other < n_ && std::ranges::count(options_.removed, other) == 0) {
+      if (other < n_ && std::ranges::count(options_.absent, other) == 0) {
         Peer& peer = peers_[other];
         const bool receives = (self_ < other) == (turn_ % 2 == 1);
         if (!is_turn_over(peer, receives)) return;
@@ -264,11 +283,84 @@ class LinkSurvey final : public TransportEvents {
       if (!std::exchange(awaits_ping_, true)) ask_block(peer, 0);
       return false;
     }
-    if (!meter_ || metered_ != peer.connection) meter_.emplace(peer.round_trip);
-    metered_ = peer.connection;
-    while (const std::uint32_t bytes = meter_->next_block()) ask_block(peer, bytes);
-    peer.rate = meter_->result();
-    return peer.rate > 0;
+    if (draw_from(peer, 1)) peer.meter->stop();
+    if (!peer.meter->has_ended()) return false;
+    peer.rate = peer.meter->rate();
+    return true;
+  }
+
+  // Keeps a flow going. Returns whether it has lasted long enough.
+  bool draw_from(Peer& peer, std::size_t flows) {
+    if (!peer.connection) return false;
+    if (!peer.meter || peer.metered != peer.connection) peer.meter.emplace(peer.round_trip, flows);
+    peer.metered = peer.connection;
+    while (const std::uint32_t bytes = peer.meter->next_block()) ask_block(peer, bytes);
+    return peer.meter->has_enough();
+  }
+
+  Links table_of_pairs() const {
+    Links links{n_, {}, {}, {}, options_.absent};
+    for (NodeId from = 0; from < n_; ++from)
+      for (NodeId to = 0; to < n_; ++to) {
+        links.latency_s.push_back(std::min(rows_[to][from].delay_s, rows_[from][to].delay_s));
+        links.bandwidth.push_back(rows_[to][from].rate);
+      }
+    return links;
+  }
+
+  void take_tests() {
+    if (!tests_ && is_complete(known_, kHasRow)) {
+      tests_.emplace(table_of_pairs());
+      with_rates_ = rows_[self_];
+      with_rates_.emplace_back();
+      next_test_turn();
+    }
+    while (tests_ && known_[self_] != kHasRates) {
+      const std::size_t count = tests_->tests().size(), done = turn_ - last_turn_ - 2;
+      if (done / 2 == count) return publish(with_rates_);
+      const LineTests::Test& test = tests_->tests()[done / 2];
+      if (!(done % 2 == 0 ? has_drawn_enough(test) : has_ended(test))) return;
+      if (done % 2 == 1)
+        options_.on_progress("lines: test " + std::to_string(done / 2 + 1) + " of " +
+                             std::to_string(count));
+      next_test_turn();
+    }
+  }
+
+  void next_test_turn() {
+    ++turn_;
+    for (NodeId i = 0; i < n_; ++i) send_state(i);
+  }
+
+  bool have_all_come() const {
+    return std::ranges::all_of(
+        peers_, [&](const Peer& peer) { return peer.instance == 0 || peer.turn >= turn_; });
+  }
+
+  bool has_drawn_enough(const LineTests::Test& test) {
+    if (!have_all_come()) return false;
+    const std::size_t flows = tests_->fills_a_line(test) ? test.size() : 1;
+    bool enough = true;
+    for (const auto [from, to] : test)
+      if (to == self_) enough = draw_from(peers_[from], flows) && enough;
+    return enough;
+  }
+
+  // A flow that has lost its connection keeps the rate that it had.
+  bool has_ended(const LineTests::Test& test) {
+    bool ended = have_all_come();
+    for (const auto [from, to] : test) {
+      Peer& peer = peers_[from];
+      if (to != self_ || peer.metered != peer.connection) continue;
+      if (have_all_come()) peer.meter->stop();
+      draw_from(peer, test.size());
+      ended = ended && peer.meter->has_ended();
+    }
+    if (!ended) return false;
+    for (const auto [from, to] : test)
+      if (to == self_)
+        with_rates_.push_back({0, std::exchange(peers_[from].meter, std::nullopt)->rate()});
+    return true;
   }
 
   void beat() {
@@ -282,9 +374,10 @@ class LinkSurvey final : public TransportEvents {
       if (turn_ <= last_turn_) ask_block(peers_[i], 0);
       if (turn_ > 0 && peers_[i].instance != 0 && is_silent(peers_[i]))
         fail(name(self_) + " hears nothing more from " + name(i) + "; measure again on all hosts");
-      if (turn_ <= last_turn_ || known_[i] == kHasRow) continue;
+      if (known_[self_] < kHasRow || known_[i] >= known_[self_]) continue;
       for (NodeId k = 0; k < n_; ++k)  // its owner first
-        if (const Peer& peer = peers_[(i + k) % n_]; peer.connection && peer.known[i] == kHasRow) {
+        if (const Peer& peer = peers_[(i + k) % n_];
+            peer.connection && peer.known[i] >= known_[self_]) {
           send(peer.connection, Kind::ask_row, 0, i);
           break;
         }
@@ -292,7 +385,10 @@ class LinkSurvey final : public TransportEvents {
   }
 
   void store_row(NodeId node, Row row) {
-    if (std::exchange(known_[node], kHasRow) != kHasRow) rows_[node] = std::move(row);
+    const char level = row.size() > n_ ? kHasRates : kHasRow;
+    if (level <= known_[node]) return;
+    known_[node] = level;
+    rows_[node] = std::move(row);
   }
 
   bool understands(ConnectionId connection, const DecodedFrame& frame) {
@@ -313,12 +409,15 @@ class LinkSurvey final : public TransportEvents {
     } else if (kind == Kind::block && first <= static_cast<std::uint64_t>(now.count())) {
       peer.round_trip = std::min(peer.round_trip, now - Instant(first));
       if (link->second.peer == partner(turn_) && std::exchange(awaits_ping_, false)) ++pings_;
-      if (meter_ && connection == metered_ && !body.empty()) meter_->on_block(now, body.size());
-    } else if (kind == Kind::ask_row && second < n_ && known_[second] == kHasRow) {
+      if (peer.meter && connection == peer.metered && !body.empty())
+        peer.meter->on_block(now, body.size());
+    } else if (kind == Kind::ask_row && second < n_ && known_[second] >= kHasRow) {
       send(connection, Kind::row, 0, second,
-           {reinterpret_cast<const char*>(rows_[second].data()), n_ * sizeof(Reading)});
-    } else if (kind == Kind::row && second < n_ && body.size() == n_ * sizeof(Reading)) {
-      Row row(n_);
+           {reinterpret_cast<const char*>(rows_[second].data()),
+            rows_[second].size() * sizeof(Reading)});
+    } else if (kind == Kind::row && second < n_ && second != self_ &&
+               body.size() >= n_ * sizeof(Reading) && body.size() % sizeof(Reading) == 0) {
+      Row row(body.size() / sizeof(Reading));
       std::memcpy(row.data(), body.data(), body.size());
       for (const auto [delay_s, rate] : row)
         if (!(delay_s >= 0 && rate >= 0 && std::isfinite(delay_s + rate))) return false;
@@ -362,11 +461,11 @@ class LinkSurvey final : public TransportEvents {
       fail(name(node) + " has started again while the others measured; measure again on all hosts");
     };
     if (is_new && turn_ > 0 && !peer.known.empty()) return started_again(link.peer);
-    if (known[self_] == kHasRow && known_[self_] != kHasRow) return started_again(self_);
+    if (known[self_] > known_[self_]) return started_again(self_);
     if (is_new) peer.turn = 0, peer.known.assign(n_, kAbsent);
     peer.turn = std::max(peer.turn, turn);
     for (NodeId i = 0; i < n_; ++i) {
-      peer.known[i] = std::max(peer.known[i], std::min(known[i], kHasRow));
+      peer.known[i] = std::max(peer.known[i], std::min(known[i], kHasRates));
       if (known[i] != kAbsent) known_[i] = std::max(known_[i], kPresent);
     }
     if (std::exchange(link.has_state, true) && peer.connection) return;
@@ -383,12 +482,12 @@ class LinkSurvey final : public TransportEvents {
   std::vector<Peer> peers_;
   std::map<ConnectionId, Link> links_;
   std::vector<Row> rows_;
-  std::string known_;       // by node: kAbsent, kPresent or kHasRow
+  std::string known_;       // by node: kAbsent, kPresent, kHasRow or kHasRates
   std::uint32_t turn_ = 0;  // 0: not all nodes have come
   int pings_ = 0;           // answered in this turn
   bool awaits_ping_ = false;
-  std::optional<LinkMeter> meter_;
-  ConnectionId metered_ = 0;
+  std::optional<LineTests> tests_;
+  Row with_rates_;                       // our own, so far
   Instant began_at_ = transport_.now();  // the wait for all nodes, and then the first turn
   Instant dialed_at_ = began_at_ - kRedial, next_beat_{0};
   double next_notice_s_ = 3;

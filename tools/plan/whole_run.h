@@ -1,0 +1,38 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "node/config/config.h"
+#include "tools/plan/agreement.h"
+
+namespace starling::tools {
+
+// The user's configuration with another graph, route or algorithm.
+struct PlannedRun {
+  std::optional<Agreement> graph;           // none: that of the configuration
+  std::map<std::string, std::string> keys;  // as for changed_config()
+  std::string algorithm = {}, route = {};
+  double step_s = 0;
+  double seconds = 0;  // of a typical fit by exact sums; of one step for gossip
+};
+
+struct RunChoice {
+  PlannedRun given;
+  std::vector<PlannedRun> best_first;  // the first is `given` unless it is clearly faster
+  bool knows_compute = false;          // the times include the gradients
+};
+
+inline constexpr const char* kRunGraphFile = "run.edges";
+
+// size    of the objective, if its data are on this host
+// Errors  ConfigError or SettingsError if the configuration itself cannot run.
+RunChoice choose_run(const PlanQuestion& question, const Config& config,
+                     const std::optional<ProblemSize>& size, const GraphChoice& graphs);
+
+std::string run_text(const PlanQuestion& question, const RunChoice& choice);
+nlohmann::ordered_json run_json(const RunChoice& choice);
+
+}  // namespace starling::tools
