@@ -36,7 +36,8 @@ namespace discovery { using namespace config; }
 namespace experiment { using namespace config; using namespace data; }
 namespace cluster { using namespace experiment; using namespace discovery; }
 namespace participant { using namespace cluster; using namespace status; }
-namespace embedding { using namespace participant; }
+namespace contacts { using namespace participant; }
+namespace embedding { using namespace contacts; }
 namespace simulation { using namespace embedding; }
 
 // cuda/: gradients on a GPU, loaded at run time

@@ -17,7 +17,9 @@ starling_module(cluster USES experiment discovery
   LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
 starling_module(participant USES cluster status
   LIBRARIES spdlog::spdlog nlohmann_json::nlohmann_json starling::xxhash)
-starling_module(embedding USES participant LIBRARIES starling::xxhash)
+starling_module(contacts USES participant
+  LIBRARIES spdlog::spdlog nlohmann_json::nlohmann_json starling::xxhash)
+starling_module(embedding USES contacts LIBRARIES starling::xxhash)
 # g++ 12 vectorizes the loops over values only with -O3, and without the precompiled header.
 set_source_files_properties(embedding/values/value_type.cc embedding/values/fine_values.cc
   embedding/ways/pair/lattice_codec.cc embedding/ways/exact/change_coder.cc
@@ -25,7 +27,7 @@ set_source_files_properties(embedding/values/value_type.cc embedding/values/fine
 starling_module(simulation USES embedding LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
 # These run for every frame: optimized for size, they slow down rounds with small vectors. -O3 only
 # takes longer to compile.
-foreach(module transport cluster participant embedding simulation)
+foreach(module transport cluster participant contacts embedding simulation)
   target_compile_options(starling_${module} PRIVATE $<$<CONFIG:Release>:-O2>)
 endforeach()
 

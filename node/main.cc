@@ -13,6 +13,8 @@
 #include "node/config/identity.h"
 #include "node/config/open_job.h"
 #include "node/config/token_text.h"
+#include "node/contacts/contact_process.h"
+#include "node/contacts/own_loss.h"
 #include "node/discovery/keys.h"
 #include "node/discovery/meeting_folder.h"
 #include "node/discovery/token.h"
@@ -161,6 +163,8 @@ int body(const Arguments& arguments) {
   if ((arguments.has("check") || table) && is_open(config))
     throw ConfigError(
         "--check needs an address book; a host that joins says at once what is wrong");
+  if (arguments.has("check") && !table && config.shared.synchrony.contacts)
+    const OwnLoss checked(config, id.number);
   if (arguments.has("check") && !table) return check_node(config, id.number);
   const std::string meet = arguments.value("meet").value_or("");
   check_meeting(config, meet);
@@ -193,13 +197,15 @@ int body(const Arguments& arguments) {
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);  // a file at its size limit is a write error
   std::signal(SIGTTOU, SIG_IGN);  // a terminal could stop a node in the background that prints
-  const NodeEnd end = run_live_node(config, options);
+  const bool has_contacts = config.shared.synchrony.contacts;
+  const NodeEnd end =
+      has_contacts ? run_contact_process(config, options) : run_live_node(config, options);
   const int code = end.exit_code;
   flush_console();
   const bool has_estimates = !config.local.data.empty() &&
                              find_objective(config.shared.objective.kind)->loss_curvature > 0;
   // A launcher that reads the progress lines writes one report for all nodes.
-  if (has_estimates && !options.progress_lines &&
+  if (has_estimates && !has_contacts && !options.progress_lines &&
       (code == 0 || code == exit_code(ExitCode::budget)))
     write_site_report(end.folder);
   return code;

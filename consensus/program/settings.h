@@ -384,6 +384,7 @@ struct SynchronySettings {
   std::string correction = "auto";
   double trigger = 0;
   std::string balance = "none";
+  bool contacts = false;  // no key: load_config() sets it in the place of that mode
 
   bool late_gradients() const { return (mode == "ssp" || parcels()) && bound > 0; }
   bool parcels() const { return mode == "async"; }
@@ -395,8 +396,10 @@ struct SynchronySettings {
     key("mode", mode,
         "bsp: wait for all gradients and neighbors; ssp: not for late gradients; async: nor for "
         "late neighbors; auto: ssp with patience 2 where the algorithm allows it, else bsp; "
-        "pairwise: a program or dgd_atc averages with one neighbor at a time, and waits for nobody")
-        .one_of("bsp ssp async pairwise auto");
+        "pairwise: a program or dgd_atc averages with one neighbor at a time, and waits for "
+        "nobody; "
+        "contacts: for nodes that meet only now and then")
+        .one_of("bsp ssp async pairwise contacts auto");
     key("patience", patience,
         "longest wait for a gradient, as a multiple of the time in which half of the nodes finish "
         "one")

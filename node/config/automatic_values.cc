@@ -5,6 +5,7 @@
 #include "consensus/execution/automatic_algorithm.h"
 #include "consensus/execution/requirements.h"
 #include "node/config/configured_graph.h"
+#include "node/config/contacts.h"
 #include "node/config/in_place.h"
 #include "node/config/options.h"
 
@@ -184,6 +185,7 @@ void complete_silence_limit(Config& config) {
 }  // namespace
 
 void resolve_automatic_values(Config& config) {
+  complete_contacts(config);
   complete_topology(config);
   leave_codec_to_pairs(config);
   check_pairwise(config);

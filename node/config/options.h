@@ -96,6 +96,8 @@ std::vector<Option> option_table(Config& config, std::string_view objective_kind
 // Every key that may have a value in this configuration.
 std::vector<Option> options_of(const Config& config);
 
+struct ConfigSources;
+
 // --set section.key=value; the last one of a key wins.
 std::vector<RawEntry> command_line_entries(const std::vector<std::string>& set);
 // Also keeps the text of the file in the sources.

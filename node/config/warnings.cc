@@ -224,7 +224,9 @@ void warn_once(const std::string& warning) {
 }
 
 std::vector<std::string> unread_keys(const Config& config) {
-  if (!config.sources.program.empty() || config.shared.objective.kind == "program") return {};
+  if (!config.sources.program.empty() || config.shared.objective.kind == "program" ||
+      config.shared.synchrony.contacts)
+    return {};
   return UnreadKeys(config).lines();
 }
 

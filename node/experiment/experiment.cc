@@ -206,6 +206,7 @@ void read_own_files(const Config& config, Experiment& experiment,
 
 void read_common_rows(const Config& config, Experiment& experiment) {
   const Dataset& data = experiment.data = read_whole_file(config, experiment);
+  if (config.shared.synchrony.contacts && !experiment.simulated) return;  // it scales its own
   const Statistics statistics =
       needs_statistics(config.shared.objective) ? statistics_of(data) : Statistics();
   if (has_portrait(config.shared, data)) experiment.study.all = portrait_of(data, statistics);

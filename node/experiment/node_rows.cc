@@ -111,7 +111,7 @@ Dataset read_own_rows(const Config& config, const Experiment& experiment, std::u
   if (is_private) {
     require_rows(rows, files.name, local.min_rows, local.min_level_rows);
     rows.guards_cells = local.min_level_rows != 1;
-    if (!config.shared.privacy.on())
+    if (!config.shared.privacy.on() && !config.shared.synchrony.contacts)
       note_small_cells(rows, files.name, local.min_rows == 0, local.min_level_rows == 0);
   }
   data::scale_rows(rows, config.shared.objective.scale);

@@ -123,7 +123,7 @@ void write_trained_model(const std::string& path, const Config& config,
                          const Experiment& experiment, const LocalObjective& local,
                          std::span<const Real> x, const Progress& progress,
                          std::span<const std::uint32_t> members, std::string_view ending,
-                         const std::string& failure) {
+                         const std::string& failure, const std::string& records) {
   const bool predicts = experiment.objective->data == DataUse::rows;
   std::vector<double> wide;  // only if it is needed, because x may need most of the memory
   if (predicts) wide.assign(x.begin(), x.end());
@@ -132,6 +132,7 @@ void write_trained_model(const std::string& path, const Config& config,
       config.shared.membership.on_death == "adopt" || members.size() == experiment.nodes();
   model.unfinished = failure;
   model.ending = ending;
+  model.records = records;
   for (std::uint32_t node = 0; node < experiment.nodes(); ++node)
     if (!uses_all && std::find(members.begin(), members.end(), node) == members.end()) {
       if (misses_data_of(config, node)) model.missing_nodes.push_back(node);
@@ -153,11 +154,11 @@ void write_trained_model(const std::string& path, const Config& config,
 template void write_trained_model<float>(const std::string&, const Config&, const Experiment&,
                                          const LocalObjective&, std::span<const float>,
                                          const Progress&, std::span<const std::uint32_t>,
-                                         std::string_view, const std::string&);
+                                         std::string_view, const std::string&, const std::string&);
 template void write_trained_model<double>(const std::string&, const Config&, const Experiment&,
                                           const LocalObjective&, std::span<const double>,
                                           const Progress&, std::span<const std::uint32_t>,
-                                          std::string_view, const std::string&);
+                                          std::string_view, const std::string&, const std::string&);
 
 Model load_model(const std::string& path) {
   Model model = read_model(path);

@@ -24,13 +24,14 @@ Model trained_model(const Config& config, const Experiment& experiment, const Lo
 //
 // members  the nodes of the last view
 // ending   from node/files/ending.h
+// records  Model::records
 // Errors   RunError with path and reason; errors of the objective.
 template <class Real>
 void write_trained_model(const std::string& path, const Config& config,
                          const Experiment& experiment, const LocalObjective& local,
                          std::span<const Real> x, const Progress& progress,
                          std::span<const std::uint32_t> members, std::string_view ending,
-                         const std::string& failure = {});
+                         const std::string& failure = {}, const std::string& records = {});
 
 // Reads a model and checks that its tensors fit its objective, its settings, columns and classes.
 //

@@ -117,6 +117,7 @@ void write_model(const std::string& path, const Model& model, TensorView x) {
   if (!model.missing_nodes.empty()) metadata["missing_nodes"] = Json(model.missing_nodes).dump();
   if (!model.unfinished.empty()) metadata["unfinished"] = model.unfinished;
   if (!model.ending.empty()) metadata["ending"] = model.ending;
+  if (!model.records.empty()) metadata["records"] = model.records;
   if (std::isfinite(model.objective_value))
     metadata["objective_value"] = Json(model.objective_value).dump();
   if (model.gradient_bound >= 0) metadata["gradient_bound"] = Json(model.gradient_bound).dump();
@@ -149,6 +150,7 @@ Model read_model(const std::string& path) {
   model.missing_nodes = description.ids("missing_nodes");
   model.unfinished = description.text("unfinished");
   model.ending = description.text("ending");
+  model.records = description.text("records");
   model.rows = description.number<std::uint64_t>("rows", 0);
   model.steps = description.number<std::uint64_t>("steps", 0);
   model.objective_value = description.number("objective_value", model.objective_value);

@@ -35,6 +35,7 @@ struct Model {
   std::uint64_t rows = 0, steps = 0;
   std::vector<std::uint32_t> missing_nodes;  // whose data the last steps did not use
   std::string unfinished;                    // why its run was lost or has failed; empty: neither
+  std::string records;                       // a JSON array, in the mode "contacts"; else empty
   std::string ending;                        // ending.h; empty: an earlier release wrote it
   double objective_value = std::numeric_limits<double>::quiet_NaN();  // NaN: not measured
   double gradient_bound = -1;                                         // -1: not measured

@@ -68,6 +68,13 @@ Json status_json(const NodeStatus& status) {
                              {"report", report},
                              {"report_age", report.empty() ? Json() : Json(host.report_age_s)}});
   }
+  if (status.records)
+    for (const RecordStatus& record : *status.records)
+      json["records"].push_back({{"id", record.id},
+                                 {"version", record.version},
+                                 {"rows", record.rows},
+                                 {"distance", number_json(record.distance)},
+                                 {"age", record.age_s}});
   for (const LinkStatus& link : status.links)
     json["links"].push_back({{"peer", link.peer},
                              {"connected", link.connected},

@@ -47,6 +47,14 @@ struct HostStatus {
   double report_age_s = 0;
 };
 
+// A record in the table of a node, in the mode "contacts".
+struct RecordStatus {
+  NodeId id = 0;
+  std::uint64_t version = 0, rows = 0;
+  double distance = 0;  // of its point from the model, as a share of the objective
+  double age_s = 0;     // since it has come to this process
+};
+
 // What one node knows about its run. It owns all values, so any thread may keep a copy.
 struct NodeStatus {
   enum class Phase { starting, running, waiting };
@@ -79,7 +87,8 @@ struct NodeStatus {
   RunFigures figures;
   std::optional<std::uint64_t> progress;  // of a job of programs: the steps of all of them
   std::vector<HostStatus> hosts;          // of such a job, ascending
-  double steps_per_pass = 0;              // of pairwise gossip; 0: unknown
+  std::optional<std::vector<RecordStatus>> records;  // in the mode "contacts", ascending
+  double steps_per_pass = 0;                         // of pairwise gossip; 0: unknown
   std::string pass_limited_by;
   std::vector<SwitchReport> switches;  // the latest requests
   std::vector<RunFigures> history;

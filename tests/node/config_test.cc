@@ -308,8 +308,12 @@ TEST(Config, RefusesLbfgsWhereTheDeviceComputesTheSteps) {
 }
 
 TEST(Config, AGraphComesFromAKindOrAFile) {
-  EXPECT_TRUE(holds(complaint(with("") + "[local]\n", {"shared.topology.file=graph.edges"}),
+  EXPECT_TRUE(holds(complaint("[shared.topology]\nkind = \"ring\"\nfile = \"graph.edges\"\n",
+                              {"shared.objective.kind=reference_quadratic"}),
                     {"test.toml:2", "shared.topology.kind", "together with shared.topology.file"}));
+  EXPECT_TRUE(holds(complaint(with("") + "[local]\n",
+                              {"shared.topology.file=graph.edges", "shared.topology.kind=ring"}),
+                    {"--set", "shared.topology.kind", "together with shared.topology.file"}));
   EXPECT_TRUE(holds(complaint("", {"shared.topology.file=/nowhere/graph.edges",
                                    "shared.objective.kind=reference_quadratic"}),
                     {"shared.topology.file", "/nowhere/graph.edges", "No such file"}));

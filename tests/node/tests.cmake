@@ -20,8 +20,8 @@ starling_tests(cluster_tests MODULE cluster FOLDER node LABELS unit
   LIBRARIES starling::cluster)
 starling_tests(membership_tests MODULE cluster FOLDER node LABELS simulation
   SOURCES membership_test network_driver_test network_edge_test real_links_test soak_case_test
-    state_entries_test survey_test column_pooling_test
-  SWEEPS RealLinks Survey
+    state_entries_test survey_test column_pooling_test contacts_test
+  SWEEPS RealLinks Survey Contacts
   LIBRARIES starling::network_tool ZLIB::ZLIB)
 starling_tests(participant_tests MODULE participant FOLDER node LABELS unit
   SOURCES balance_test hostile_cluster_test parcel_cluster_test patience_test relay_test

@@ -142,6 +142,22 @@ class Examples(unittest.TestCase):
         self.assertIn(0, power)
         self.assertTrue(set(power) & set(capacity), "no upper bound holds")
 
+    def test_admm_finds_the_meeting_point_of_scipy(self):
+        require("scipy", "python3-scipy")
+        command, = re.findall(r"^\| \[admm\].*`(.*)` \|$", EXAMPLES, re.MULTILINE)
+        lines = {line.split()[0]: line.split()[1:] for line in self.run_shell(command)}
+        for robot in "012345":
+            for found, central in zip(lines[robot], lines["SciPy"]):
+                self.assertAlmostEqual(float(found), float(central), delta=2e-4)
+        self.assertEqual(min(float(lines[robot][2]) for robot in "012345"), 0)
+
+    def test_sensors_converge_and_draw_their_errors(self):
+        require("matplotlib", "python3-matplotlib")
+        command, = re.findall(r"^\| \[sensors\].*`(.*)` \|$", EXAMPLES, re.MULTILINE)
+        line, = self.run_shell(command + " && grep -q optimum sensors/errors.svg")
+        self.assertRegex(line, r"^converged after \d+ meetings")
+        self.assertLess(float(line.split()[-1]), 1e-7)
+
 
 if __name__ == "__main__":
     unittest.main()

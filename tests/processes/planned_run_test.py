@@ -89,7 +89,8 @@ class PlannedRun(unittest.TestCase):
         answer = self.check_answer()
         self.assertEqual(answer["route"], "relay")
         crossing = 30_000 * 64 / 20e6
-        self.assertLess(answer["step_seconds"], 1.6 * 2 * crossing)  # once up, and once down
+        # Once up and once down. A second crossing in each direction would take four.
+        self.assertLess(answer["step_seconds"], 4 * crossing)
         text = self.plan()
         self.assertRegex(text, r"shared line: 0 2 3 6, [\d.]+ Mbit/s out")
         self.assertIn(f"{answer['gain']:.1f} times as fast as yours", text)
@@ -140,12 +141,14 @@ class PlannedRun(unittest.TestCase):
             for k in range(400)), "utf-8")
         keys = {"shared.objective.kind": "logistic", "shared.objective.data": "rows.csv",
                 "shared.topology.nodes": 8}
-        for l2, cells, algorithm in (0.1, "1,1", "lbfgs"), (0, "1,1", "newton"), (0.1, "50,1000", "newton"):
+        for l2, cells, algorithm in ((0.1, "1,1", "lbfgs"), (0, "1,1", "newton"),
+                                     (0.1, "50,1000", "newton")):
             self.config.write_text(toml(keys | {"shared.objective.l2": l2}), "utf-8")
             self.table.write_text("from,to,delay_ms,mbit_per_s\n" + "".join(
                 f"{i},{j},{cells}\n" for i, j in itertools.combinations(range(8), 2)), "utf-8")
             answer = self.plan("--json")
-            self.assertEqual((answer["given"]["algorithm"], answer["algorithm"]), ("newton", algorithm))
+            self.assertEqual((answer["given"]["algorithm"], answer["algorithm"]),
+                             ("newton", algorithm))
 
     def test_the_data_may_be_on_other_hosts(self):
         self.config.write_text(toml({"shared.objective.kind": "logistic"}), "utf-8")
@@ -154,7 +157,7 @@ class PlannedRun(unittest.TestCase):
 
     def test_real_nodes_run_the_plan_for_the_hosts_that_are_left(self):
         cluster = Cluster(self, heart(8, **{"shared.stop.steps": 5, "local.start_limit": 3,
-                                            "shared.membership.min_nodes": 5}), keys=True)
+                                            "shared.membership.on_death": "drop"}), keys=True)
         dead = {"2", "7"}
         self.table.write_text("".join(
             row for row in MEASURED.read_text("utf-8").splitlines(keepends=True)

@@ -100,6 +100,8 @@ def measure(programs: pathlib.Path, count: int, values: int, weak: bool) -> dict
         run("--check", "--measure", folder / "links.csv")
         seconds, delays, bandwidths = time.monotonic() - began, [], []
         for row in csv.DictReader((folder / "links.csv").read_text("utf-8").splitlines()[1:]):
+            if "others" in (row["from"], row["to"]):
+                continue
             i, j = int(row["from"]), int(row["to"])
             is_near = home[i] == home[j] and WEAK not in (rates[i], rates[j])
             delays += [] if is_near else [float(row["delay_ms"]) / 1000 / DELAYS[home[i]][home[j]]]

@@ -25,6 +25,7 @@ from typing import NamedTuple
 
 MBIT = 125e3  # bytes
 Delay = Callable[[int, int], float]  # seconds from one host to another
+Filter = Callable[[int, int], bool]  # whether a packet from one host to another arrives
 _DEVICE, _NEAR_DEVICE = "line", "near"
 _CLONE_NEWNET, _TUNSETIFF, _TUN_WITHOUT_HEADER = 0x40000000, 0x400454CA, 0x1001
 _LAST_BYTE_OF_TARGET = 19  # in an IPv4 header
@@ -77,7 +78,8 @@ def loopback(count: int) -> list[Host]:
 
 @contextlib.contextmanager
 def emulated(rates: Sequence[float], delay: float | Delay = 0, packet: int = 4000,
-             queue: float = 0.5, shared: Sequence[SharedLine] = ()) -> Iterator[list[Host]]:
+             queue: float = 0.5, shared: Sequence[SharedLine] = (),
+             passes: Filter = lambda *_: True) -> Iterator[list[Host]]:
     """Yields one host for each rate, in bytes per second. It needs root or a user namespace.
 
     With a delay, a child process carries the packets. Each waits for the uplink of its sender,
@@ -88,6 +90,7 @@ def emulated(rates: Sequence[float], delay: float | Delay = 0, packet: int = 400
     packet  with a delay, the most bytes of one. Fast lines need large ones, so that Python keeps up
     queue   with a delay, a line drops what would wait longer than these seconds
     shared  with a delay, further lines on the way
+    passes  with a delay, it is asked for each packet
     """
     with contextlib.ExitStack() as stack:
         hosts = [_new_host(id, stack) for id in range(len(rates))]
@@ -96,7 +99,7 @@ def emulated(rates: Sequence[float], delay: float | Delay = 0, packet: int = 400
             delay_of = delay if callable(delay) else lambda *_: delay
             lines = [*(SharedLine({id}, rate) for id, rate in enumerate(rates)), *shared]
             carrier = multiprocessing.get_context("fork").Process(
-                target=_carry, args=(devices, lines, delay_of, packet, queue, os.getpid()))
+                target=_carry, args=(devices, lines, delay_of, passes, packet, queue, os.getpid()))
             carrier.start()
             stack.callback(carrier.join)
             stack.callback(carrier.kill)
@@ -168,8 +171,8 @@ def _tun_device(host: Host, packet: int, stack: contextlib.ExitStack) -> int:
     return device
 
 
-def _carry(devices: list[int], lines: Sequence[SharedLine], delay_of: Delay, largest: int,
-           queue: float, parent: int) -> None:
+def _carry(devices: list[int], lines: Sequence[SharedLine], delay_of: Delay, passes: Filter,
+           largest: int, queue: float, parent: int) -> None:
     free = [0.0] * 2 * len(lines)  # when each line is free again, outward and inward
     due: list[tuple[float, int, int, bytes, tuple[int, ...]]] = []  # with the receiver, and the way
     order = itertools.count()
@@ -196,11 +199,11 @@ def _carry(devices: list[int], lines: Sequence[SharedLine], delay_of: Delay, lar
         for device in readable:
             sender, packet = devices.index(device), os.read(device, largest)
             receiver = packet[_LAST_BYTE_OF_TARGET] - 1
-            if packet[0] >> 4 != 4 or not 0 <= receiver < len(devices):
+            if packet[0] >> 4 != 4 or not (0 <= receiver < len(devices) and passes(sender, receiver)):
                 continue
             if (left := after(way(sender, receiver, False), now, len(packet))) < math.inf:
-                heapq.heappush(due, (left + delay_of(sender, receiver), next(order), receiver, packet,
-                                     way(sender, receiver, True)))
+                heapq.heappush(due, (left + delay_of(sender, receiver), next(order), receiver,
+                                     packet, way(sender, receiver, True)))
         while due and due[0][0] <= now:
             at, _, receiver, packet, places = heapq.heappop(due)
             if not places:

@@ -22,6 +22,7 @@ namespace {
 
 constexpr const char* kAlgorithmKey = "shared.algorithm.kind";
 constexpr const char* kRouteKey = "shared.mixing.acceleration";
+constexpr const char* kLeastNodesKey = "shared.membership.min_nodes";
 constexpr double kLeastGain = 1.1;      // less is within the error of a prediction
 constexpr double kCostOfChange = 0.02;  // of the time, for each key: among equals, fewer win
 constexpr double kDoubtOfCounts = 3;    // by which the sums of newton and lbfgs may be off
@@ -63,9 +64,14 @@ class RunPlanner {
 
   RunChoice choose(const GraphChoice& graphs) {
     RunChoice choice{{}, {}, has_data_ || question_.compute_s > 0};
-    predict(choice.given, config_);
+    try {
+      predict(choice.given, config_);
+    } catch (const SettingsError&) {  // its settings may need another graph
+      choice.given = {{}, {}, config_.shared.algorithm.kind, "-", HUGE_VAL, HUGE_VAL};
+    }
     const std::string own = choice.given.algorithm;
     std::vector<PlannedRun> runs = runs_of(own, graphs);
+    if (runs.empty()) predict(choice.given, config_), runs = {choice.given};
     if (const std::string other = own == "newton" ? "lbfgs" : "newton"; may_take(other)) {
       const double least_s = std::ranges::min(runs, {}, &PlannedRun::seconds).seconds;
       for (PlannedRun& run : runs_of(other, graphs))
@@ -82,6 +88,11 @@ class RunPlanner {
     for (PlannedRun& run : runs)
       if (seen.emplace(run.algorithm, run.graph ? run.graph->graph.name : "").second)
         choice.best_first.push_back(std::move(run));
+    const MembershipSettings& membership = config_.shared.membership;
+    if (const std::size_t listed = book_of(config_).listed().size();
+        question_.nodes < listed && membership.min_nodes == 0 && membership.on_death != "wait")
+      choice.best_first[0].keys[kLeastNodesKey] =
+          std::to_string(std::min<std::size_t>(question_.nodes, listed / 2 + 1));
     return choice;
   }
 
@@ -216,13 +227,15 @@ std::string run_text(const PlanQuestion& question, const RunChoice& choice) {
       add(std::to_string(rows.size()), run);
   add("now", given);
   std::string text = table_text(rows, {0, 1, 2, 3}) + "\n" + network_text(question);
-  if (best.keys.empty())
+  if (best.keys.contains(kLeastNodesKey))
+    text += "The run starts without the missing nodes, after local.start_limit.\n";
+  if (best.keys.size() == best.keys.count(kLeastNodesKey))
     return text + "The choice is your configuration: no other graph or route is clearly faster.\n";
   text += "The choice is " + best.algorithm + " by the route " + best.route + " on " +
           (best.graph ? topology_of(best) : "your graph") + ". " +
           (std::isfinite(given.seconds)
                ? "Its run is " + times(given.seconds / best.seconds) + " times as fast as yours.\n"
-               : "Your graph needs a link that cannot connect.\n");
+               : "Your graph needs a link that cannot connect, or your settings refuse it.\n");
   if (best.algorithm != given.algorithm)
     text += "This gain is rough: it takes the typical numbers of steps of both algorithms.\n";
   if (!choice.knows_compute)

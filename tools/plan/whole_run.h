@@ -28,7 +28,7 @@ struct RunChoice {
 inline constexpr const char* kRunGraphFile = "run.edges";
 
 // size    of the objective, if its data are on this host
-// Errors  ConfigError or SettingsError if the configuration itself cannot run.
+// Errors  ConfigError or SettingsError if the configuration runs on no graph.
 RunChoice choose_run(const PlanQuestion& question, const Config& config,
                      const std::optional<ProblemSize>& size, const GraphChoice& graphs);
 

@@ -5,8 +5,8 @@ starling_compile(starling_sim_tool SMALL)
 target_link_libraries(starling_sim_tool PUBLIC starling::experiment nlohmann_json::nlohmann_json)
 
 add_library(starling_network_tool STATIC
-  conditions.cc exemptions.cc network.cc open_jobs.cc seed_guard.cc seeds.cc simulated_run.cc soak.cc
-  soak_case.cc soak_data.cc tally.cc timed_curve.cc)
+  conditions.cc contacts.cc exemptions.cc network.cc open_jobs.cc seed_guard.cc seeds.cc
+  simulated_run.cc soak.cc soak_case.cc soak_data.cc tally.cc timed_curve.cc)
 add_library(starling::network_tool ALIAS starling_network_tool)
 starling_compile(starling_network_tool SMALL)
 target_link_libraries(starling_network_tool PUBLIC starling::sim_tool starling::simulation)

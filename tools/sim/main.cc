@@ -38,6 +38,7 @@ CliProgram describe() {
       {"curve", "", "add objective and costs during the run to the JSON"},
       {"executor", "NAME", "lockstep (default), or network: the code of real nodes"},
       {"faults", "PRESET|FILE", std::string(kFaultPresets) + "; or a file"},
+      {"contacts", "FILE", "in the mode contacts: who meets, as lines of a time and two ids"},
       {"seeds", "A..B", "network: one run with random faults per seed (default: 1..1)"},
       {"soak", "MINUTES", "run random configurations and faults; shrink those that fail"},
       {"open-jobs", "", "run random open jobs with faults, for --seeds or --soak"},
@@ -88,10 +89,13 @@ int run(const Arguments& arguments) {
   if (given && given != "lockstep" && given != "network")
     throw ConfigError("--executor = \"" + *given + "\": allowed are lockstep, network");
   if (given != "network") {
-    const bool is_pairwise = runs && configuration(arguments).shared.synchrony.pairwise();
+    const SynchronySettings synchrony =
+        runs ? configuration(arguments).shared.synchrony : SynchronySettings();
+    const bool is_pairwise = synchrony.pairwise();
     if (is_pairwise && given)
       throw ConfigError("--executor lockstep: pairwise gossip depends on time; use network");
-    if (is_pairwise) return run_network(arguments);
+    if (is_pairwise || synchrony.contacts || (runs && arguments.has("contacts")))
+      return run_network(arguments);
     std::vector<std::string> names{"faults",        "seeds",    "trace",
                                    "first-failure", "programs", "vary-timings"};
     for (const CliOption& option : Conditions::options()) names.emplace_back(option.name);

@@ -5,6 +5,7 @@
 
 #include "node/cli/error.h"
 #include "tools/sim/command_line.h"
+#include "tools/sim/contacts.h"
 #include "tools/sim/open_jobs.h"
 #include "tools/sim/seeds.h"
 
@@ -67,7 +68,7 @@ int run_without_config(const Arguments& arguments, SeedsOptions options) {
   std::vector<std::string> others{
       "config", "set",          "faults",  "nodes",        "seed",   "speeds",
       "slow",   "compute-time", "latency", "bandwidth",    "deaths", "programs",
-      "curve",  "out",          "trace",   "vary-timings", "links"};
+      "curve",  "out",          "trace",   "vary-timings", "links",  "contacts"};
   if (scenario) others.insert(others.end(), {"soak", "open-jobs", "seeds"});
   for (const std::string& name : others)
     if (arguments.has(name)) throw ConfigError("--" + name + why + "; remove one of the two");
@@ -107,6 +108,10 @@ int run_network(const Arguments& arguments) {
     options.nodes = range("--nodes", *nodes, 1, 1000);
   else
     options.nodes.first = options.nodes.second = configuration(arguments).shared.topology.nodes;
+  if (options.configure(static_cast<NodeId>(options.nodes.first)).shared.synchrony.contacts)
+    return run_contacts(arguments, configuration(arguments));
+  if (arguments.has("contacts"))
+    throw ConfigError("--contacts: only with shared.synchrony.mode = \"contacts\"");
   options.trace = arguments.value("trace");
   options.conditions = Conditions::read(arguments);
   options.varies_timings = arguments.has("vary-timings");

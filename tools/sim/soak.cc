@@ -5,6 +5,7 @@
 
 #include "node/cluster/rare_branch.h"
 #include "node/simulation/survey_trial.h"
+#include "tools/sim/contacts.h"
 #include "tools/sim/exemptions.h"
 #include "tools/sim/seed_guard.h"
 #include "tools/sim/soak_case.h"
@@ -12,7 +13,8 @@
 namespace starling::tools {
 namespace {
 
-constexpr std::uint64_t kSeedsPerSurvey = 10;  // these seeds also measure links
+constexpr std::uint64_t kSeedsPerSurvey = 10;   // these seeds also measure links
+constexpr std::uint64_t kSeedsPerContacts = 2;  // the odd ones also run the mode "contacts"
 
 // Removes faults and settings, one at a time, while the same rule stays broken.
 void shrink(SoakCase& c, JudgedSeed& judged, const volatile std::sig_atomic_t* signal) {
@@ -65,6 +67,8 @@ int soak(const SeedsOptions& options, double minutes) {
       data.keep_for(replay = c.command());
     } else if (seed % kSeedsPerSurvey == 0) {
       violations = judge_survey(seed);
+    } else if (seed % kSeedsPerContacts == 1) {
+      violations = judge_contacts(seed, data);
     }
     if (violations.empty()) continue;
     failures.push_back({{"seed", seed}, {"violations", violations}, {"replay", replay}});

@@ -15,6 +15,7 @@
 #include "consensus/monitoring/divergence_watch.h"
 #include "consensus/program/vector.h"
 #include "node/cli/error.h"
+#include "node/experiment/trained_model.h"
 #include "node/files/ending.h"
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
@@ -78,12 +79,30 @@ std::vector<NodeResult> read_results(const std::string& folder, std::uint32_t no
   return results;
 }
 
+// In the mode "contacts", x is scaled by the rows of the nodes that its own has heard of.
+void rescale_partial_models(const Cluster& cluster, const std::string& folder,
+                            std::vector<NodeResult>& nodes) {
+  for (std::size_t i = 0; i < nodes.size() && cluster.experiment.data.intercept; ++i) {
+    if (!nodes[i].model) continue;
+    const Model model = load_model(folder + "/node-" + std::to_string(i) + "/model.safetensors");
+    if (model.missing_nodes.empty()) continue;
+    Values x = *nodes[i].model;
+    start_from(model, cluster.config, cluster.experiment.data, x);
+    nodes[i].model = std::make_shared<Values>(std::move(x));
+  }
+}
+
 // What a fit adds to f at x: l1. With l1 or bounds, a gradient becomes a subgradient.
 double penalty_at(const Cluster& cluster, Evaluator& rows, const Values& x,
                   Values* gradient = nullptr) {
   if (!cluster.parameters.nonsmooth.any() || !ends_by_itself(cluster.config.shared)) return 0;
   const Problem problem(cluster.parameters, rows.columns(), std::ssize(x), cluster.ran_in);
-  const Column at = Eigen::Map<const Column>(x.data(), std::ssize(x));
+  Column at = Eigen::Map<const Column>(x.data(), std::ssize(x));
+  // In the mode "contacts", the scaling and thus the bounds have other rounding errors than here.
+  constexpr double kRounding = 1e-13;
+  for (Index k = 0; k < at.size() && cluster.config.shared.synchrony.contacts; ++k)
+    for (const double bound : {problem.lower[k], problem.upper[k]})
+      if (std::abs(at[k] - bound) <= kRounding * std::abs(at[k])) at[k] = bound;
   if (gradient) {
     Eigen::Map<Column> slope(gradient->data(), at.size());
     slope = problem.subgradient(at, slope);
@@ -526,12 +545,13 @@ Json summarize_folder(const std::string& folder) {
   ConfigSources sources;
   sources.file = file;  // without the environment, which may have changed since the run
   const Config config = load_config(sources);
-  const std::vector<NodeResult> nodes = read_results(folder, config.shared.topology.nodes);
+  std::vector<NodeResult> nodes = read_results(folder, config.shared.topology.nodes);
   auto [cluster, rows] = cluster_of_sums(config, folder, nodes, last_members(nodes));
   if (!cluster) {
     cluster = exact_cluster(config);
     rows = evaluator_of_rows(*cluster);
   }
+  if (config.shared.synchrony.contacts) rescale_partial_models(*cluster, folder, nodes);
   const Json summary = summary_from(*cluster, *rows, nodes);
   const TopologySettings& topology = cluster->config.shared.topology;
   if (!cluster->parameters.schedule && cluster->nodes() <= kMostDrawnNodes)

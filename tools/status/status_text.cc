@@ -65,6 +65,16 @@ void print_hosts(std::ostream& out, const Json& state) {
   }
 }
 
+void print_records(std::ostream& out, const Json& state) {
+  for (const Json& record : state.value("records", Json::array())) {
+    const Json& distance = record.at("distance");
+    out << "\n  record of node " << record.at("id") << ": version " << record.at("version") << ", "
+        << record.at("rows") << " rows, distance "
+        << (distance.is_string() ? text_of(distance) : with_digits(distance, 2)) << " ("
+        << record.at("age").get<long>() << " s ago)";
+  }
+}
+
 // The status of an earlier version names no cipher.
 std::string cipher_text(const Json& link) {
   const std::string cipher = text_of(link.value("cipher", Json("none")));
@@ -78,6 +88,8 @@ void print_details(std::ostream& out, const Json& state) {
     const std::string error = text_of(link.at("last_error"));
     if (link.value("suspect", Json(false)) == true)
       out << "suspect (it is silent, but not dead yet)";
+    else if (state.contains("records"))
+      out << "in contact" << cipher_text(link);
     else if (link.at("connected") == true)
       out << "sending " << speed_text(link.at("sent_bytes_per_s")) << ", receiving "
           << speed_text(link.at("received_bytes_per_s")) << cipher_text(link);
@@ -142,6 +154,7 @@ std::string status_text(const NodeClient& node, bool details, bool with_hosts) {
   } else {
     print_progress(out, state);
     if (with_hosts) print_hosts(out, state);
+    if (with_hosts || details) print_records(out, state);
     if (details) print_details(out, state);
   }
   return out.str() + "\n";

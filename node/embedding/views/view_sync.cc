@@ -257,6 +257,12 @@ void set_clock(ProgramContext& context, const Standings& standings, const Histor
     else
       context.cluster.options.warn(text);
   }
+  if (!leader.is_file && takes_model && own.has_model && context.program.opened &&
+      context.program.way->has_own_pace())
+    context.notify(
+        "this node was apart from node " + std::to_string(view.members[standings.leader_rank()]) +
+        ", and continues with its model, of progress " + std::to_string(leader.progress) +
+        "; it drops its own, of progress " + std::to_string(clock.of_model()));
   if (leader.is_file)
     clock.news()->raise_earlier(leader.progress - std::min(leader.progress, standings.most_made()));
   clock.begin_view({view.members, leader.progress, standings.most_mixes(),

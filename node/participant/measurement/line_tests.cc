@@ -64,11 +64,11 @@ LineTests::Test LineTests::fill(const NodeSet& members, bool inward) const {
   return test;
 }
 
-// By the numbers of their tests.
+// By the numbers of their sets. Both directions count, because requests go the other way.
 std::vector<std::size_t> LineTests::lines_on_way(Flow flow) const {
   std::vector<std::size_t> lines;
   for (std::size_t k = 0; k < sets_.size(); ++k)
-    if (sets_[k][flow.from] != sets_[k][flow.to]) lines.push_back(2 * k + sets_[k][flow.to]);
+    if (sets_[k][flow.from] != sets_[k][flow.to]) lines.push_back(k);
   return lines;
 }
 

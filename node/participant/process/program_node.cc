@@ -229,7 +229,7 @@ void ProgramNode::run() {
     live.reload = [this] { return load_for_run(); };
     live.reload_requested = [this] { return reload_.exchange(false); };
     live.program = &program;
-    end = run_live_node(config, live);
+    end = run_node(config, live);
   } catch (const std::exception& error) {
     end = {cli::exit_code(exit_code_of(error)), error.what()};
   }

@@ -74,6 +74,9 @@ class ProgramNode {
 
   // On the thread of the node.
   virtual HostProgram host(const Config& config, std::uint32_t id) = 0;
+  virtual NodeEnd run_node(const Config& config, const LiveNodeOptions& options) {
+    return run_live_node(config, options);
+  }
   virtual void on_thread_end(const NodeEnd& end) = 0;
   // A host that keeps the figures. counts_steps: the reports tell the step of the program.
   HostProgram figures_host(bool counts_steps = true);

@@ -116,6 +116,17 @@ void StatusBoard::set_web(const std::string& url) {
   status_.web = url;
 }
 
+void StatusBoard::set_contacts(std::vector<RecordStatus> records, std::vector<LinkStatus> links) {
+  const std::lock_guard lock(mutex_);
+  status_.phase = NodeStatus::Phase::running;
+  status_.algorithm = "records";
+  status_.membership = "contacts";
+  status_.members.clear();
+  for (const RecordStatus& record : records) status_.members.push_back(record.id);
+  status_.records = std::move(records);
+  status_.links = std::move(links);
+}
+
 void StatusBoard::observe(const ClusterState& state, const Network& network) {
   const std::lock_guard lock(mutex_);
   // A repair edge is only an attempt, and two nodes that only dial have no edge.

@@ -25,6 +25,8 @@ class StatusBoard {
   void set_checkpoint(std::uint64_t step, bool is_new);
   void set_membership(const char* state);
   void set_web(const std::string& url);
+  // For a node without views.
+  void set_contacts(std::vector<RecordStatus> records, std::vector<LinkStatus> links);
   // Requires  the lock of the network driver.
   void observe(const ClusterState& state, const Network& network);
 

@@ -65,6 +65,7 @@ std::string why_no_errors(const Settings& settings, const Findings* found) {
   if (settings.algorithm.batch > 0)
     return "mini-batches leave noise in the estimates; use all rows and \"newton\"";
   if (!found && uses_sums(settings)) return "the fit has not converged";
+  if (settings.synchrony.contacts) return "the mode \"contacts\" computes none; use \"bsp\"";
   if (found && found->escape.size() > 0 && found->rank == 0) return kNoFiniteEstimate;
   if (!found || found->rank == 0)
     return "they need the Hessian at the optimum; use shared.algorithm.kind = \"newton\" without a "

@@ -1,0 +1,223 @@
+// Nodes that never are all connected cannot vote on an end. They write notes instead, which spread
+// like records, and name the digest of a complete table:
+//
+//   confirms   My record in it is my newest, and accurate at its minimum.
+//   knows      I have that note of all. So nobody will write another record, and the fit has
+//              converged, with the same bits on all nodes. A quadratic loss needs no confirmation.
+//   all_know   I have that note of all.
+//
+// No node can be sure that its last note has arrived, so each also leaves after a time. A note for
+// another digest counts for nothing, so one that starts again with new rows only reopens the fit.
+#include "node/contacts/contact_node.h"
+
+#include <xxhash.h>
+
+#include <nlohmann/json.hpp>
+
+#include "node/cluster/messages.h"
+#include "node/contacts/local_step.h"
+#include "node/experiment/trained_model.h"
+#include "node/files/ending.h"
+#include "topology/link_table.h"
+
+namespace starling::contacts {
+namespace {
+
+using Level = Note::Level;
+using Seconds = std::chrono::duration<double>;
+
+constexpr Instant kLongestPoll = std::chrono::milliseconds(250);
+constexpr Instant kPatience = std::chrono::seconds(5);  // for transfers, before a step or an error
+constexpr Instant kFirstNotice = std::chrono::seconds(60);
+
+// Nodes may have budgets of their own.
+TableExchange::Options meeting_of(const OwnLoss& own, const ContactNode::Options& options) {
+  const auto neighbors = own.experiment().graph.neighbors(own.self());
+  TableExchange::Options meeting{own.self(),        {neighbors.begin(), neighbors.end()},
+                                 own.description(), shared_values(own.config()),
+                                 options.secret,    options.endpoints,
+                                 options.warn};
+  for (const auto& [key, value] : meeting.shared)
+    if (!key.starts_with("shared.stop.")) meeting.values[key] = value;
+  return meeting;
+}
+
+// Records stay valid when keys, the graph or the list of nodes change.
+std::uint64_t run_of(const std::map<std::string, std::string>& values) {
+  std::string text;
+  for (const auto& [key, value] : values)
+    if (key == "shared.name" || key == "shared.seed" || key.starts_with("shared.objective.") ||
+        !(key.starts_with("shared.") || key.starts_with("node.")))
+      text += key + '=' + value + '\n';
+  if (values.contains("shared.objective.data")) text += values.at("shared.topology.nodes");
+  return XXH3_64bits(text.data(), text.size());
+}
+
+}  // namespace
+
+ContactNode::ContactNode(const OwnLoss& own, Options options, Transport& transport)
+    : own_(own),
+      options_(std::move(options)),
+      transport_(transport),
+      meeting_(meeting_of(own, options_)),
+      table_({own.members(), run_of(meeting_.values), own.shape(), options_.secret_key,
+              options_.owns_key}),
+      exchange_(meeting_, table_, transport),
+      began_at_(transport.now()),
+      stepped_at_(began_at_),
+      next_notice_(began_at_ + kFirstNotice),
+      level_since_(began_at_) {
+  table_.publish(record_slot(own.self()), own.first_record());
+}
+
+bool ContactNode::advance() {
+  const auto is_due = [this] {
+    return !sum_ || (table_.digest() != summed_ &&
+                     (!exchange_.is_fetching() || transport_.now() > stepped_at_ + kPatience));
+  };
+  if (table_.digest() == summed_) stepped_at_ = transport_.now();
+  exchange_.poll(is_due() ? Instant(0) : kLongestPoll);
+  if (is_due()) step();
+  const Note note{summed_, level()}, old = table_.note(own_.self());
+  if (note.level > (old.records == note.records ? old.level : Level::none))
+    table_.publish(note_slot(own_.self()), {reinterpret_cast<const char*>(&note), sizeof note});
+  const Instant now = transport_.now();
+  if (now >= next_notice_ && !has_converged()) {
+    next_notice_ = now + (now - began_at_);
+    if (const std::string missing = what_is_missing(); !missing.empty())
+      options_.warn(missing + "; only shared.stop.seconds limits this wait");
+  }
+  const StopSettings& stop = own_.config().shared.stop;
+  return !may_leave() && (has_converged() || steps_ < stop.steps) &&
+         !(stop.seconds > 0 && Seconds(now - began_at_).count() >= stop.seconds);
+}
+
+void ContactNode::step() {
+  const TableSlot slot = record_slot(own_.self());
+  const auto origin_of = [&](std::string_view bytes) {
+    return LossRecord(own_.shape(), bytes).origin;
+  };
+  // An earlier process of this node has written it, for other rows.
+  if (origin_of(table_.at(slot)->payload) != origin_of(own_.first_record())) {
+    table_.publish(slot, own_.first_record());
+    ++steps_;
+  }
+  const std::uint64_t digest = table_.digest();
+  const std::vector<SharedEntry> records = table_.records();
+  std::shared_ptr<const RecordSum> sum;
+  std::optional<std::string> better;
+  try {
+    const auto work = [&] {
+      sum = std::make_shared<const RecordSum>(own_, records);
+      better = better_record(own_, *sum);
+    };
+    options_.compute(work, exchange_);
+  } catch (const ConfigError&) {  // the neighbors need our record to find the same mistake
+    const Instant end = transport_.now() + kPatience;
+    while (!exchange_.has_told_all() && transport_.now() < end) exchange_.poll(kLongestPoll);
+    throw;
+  }
+  sum_ = std::move(sum);
+  summed_ = digest;
+  is_accurate_ = !better;
+  stepped_at_ = transport_.now();
+  if (!better || table_.at(slot) != records[own_.self()]) return;
+  if (*better != table_.at(slot)->payload) {
+    table_.publish(slot, *better);
+    ++steps_;
+  } else if (sum_->is_complete()) {
+    throw RunError(
+        "no step lowers the objective, but this is no optimum: the function must be "
+        "smooth and free of noise, and the gradient must belong to its value");
+  }
+}
+
+std::vector<NodeId> ContactNode::others_below(Level level) const {
+  std::vector<NodeId> below;
+  for (const NodeId node : own_.members())
+    if (const Note note = table_.note(node);
+        node != own_.self() && (note.records != summed_ || note.level < level))
+      below.push_back(node);
+  return below;
+}
+
+Level ContactNode::level() const {
+  if (!is_accurate_ || !sum_->is_complete() || table_.digest() != summed_) return Level::none;
+  if (!own_.is_quadratic() && !others_below(Level::confirms).empty()) return Level::confirms;
+  return others_below(Level::knows).empty() ? Level::all_know : Level::knows;
+}
+
+// News takes about as long to reach everybody as the fit has taken. The only node that knows stays.
+bool ContactNode::may_leave() {
+  const Instant now = transport_.now();
+  const Level known = level();
+  const bool is_only_one =
+      known < Level::all_know && others_below(Level::knows).size() + 1 == own_.members().size();
+  if (std::exchange(timed_, {summed_, known}) != timed_ || is_only_one) level_since_ = now;
+  if (known < Level::knows || is_only_one) return false;
+  if (others_below(Level::all_know).empty() && exchange_.has_told_all()) return true;
+  const double fit_s = known == Level::knows ? Seconds(level_since_ - began_at_).count() : 0;
+  return Seconds(now - level_since_).count() > std::max(own_.config().local.hold_limit, fit_s);
+}
+
+std::string ContactNode::what_is_missing() const {
+  std::vector<NodeId> unheard;
+  std::string refusal;
+  for (const NodeId node : own_.members()) {
+    if (table_.at(record_slot(node))) continue;
+    unheard.push_back(node);
+    if (const std::string why = exchange_.refusal_of(node); !why.empty())
+      refusal = " (node " + std::to_string(node) + ": " + why + ")";
+  }
+  if (!unheard.empty()) return "no record has come from node " + listed(unheard) + refusal;
+  if (level() != Level::confirms) return {};
+  return "node " + listed(others_below(Level::confirms)) + " has not confirmed the model";
+}
+
+ParticipantResult ContactNode::result(RunStatus otherwise) const {
+  ParticipantResult result;
+  result.status = has_converged() ? RunStatus::converged : otherwise;
+  result.steps = result.progress.step = steps_;
+  result.wall_seconds = Seconds(transport_.now() - began_at_).count();
+  result.bytes_sent.algorithm = exchange_.bytes_sent();
+  result.algorithm = {"records", "the mode is contacts"};
+  if (!sum_) return result;
+  result.progress.objective = sum_->objective();
+  result.views.emplace_back();
+  for (const RecordSum::Member& member : sum_->members())
+    result.views[0].members.push_back(member.id);
+  result.warning = has_converged() ? sum_->doubt() : what_is_missing();
+  return result;
+}
+
+// The file has nothing of this node alone, so that all converged nodes write the same bytes.
+void ContactNode::write_model(const std::string& path, RunStatus otherwise) const {
+  const Config& config = own_.config();
+  ParticipantResult now = result(otherwise);
+  Experiment pooled = own_.experiment();
+  pooled.data = sum_->frame();
+  if (pooled.has_own_files) pooled.data.remarks.clear(), pooled.data.dropped = 0;
+  auto records = nlohmann::ordered_json::array();
+  now.progress.step = 0;
+  for (const RecordSum::Member& member : sum_->members()) {
+    pooled.samples[member.id] = member.record.rows;
+    now.progress.step = std::max(now.progress.step, member.version);
+    records.push_back({{"id", member.id},
+                       {"version", member.version},
+                       {"rows", std::llround(member.record.rows)},
+                       {"distance", sum_->distance_of(member)}});
+  }
+  Findings found;
+  found.value = sum_->model().value;
+  if (has_converged()) {
+    found.doubt = now.warning;
+    now.progress.findings = std::make_shared<const Findings>(std::move(found));
+  }
+  const Column& x = sum_->model().x;
+  write_trained_model<double>(path, config, pooled, own_.local(),
+                              {x.data(), static_cast<std::size_t>(x.size())}, now.progress,
+                              now.views[0].members, ending_of(now.status, false, config.shared), "",
+                              records.dump());
+}
+
+}  // namespace starling::contacts

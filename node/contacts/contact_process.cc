@@ -1,0 +1,252 @@
+#include "node/contacts/contact_process.h"
+
+#include <spdlog/spdlog.h>
+
+#include <filesystem>
+#include <future>
+
+#include "node/config/address_book.h"
+#include "node/contacts/contact_node.h"
+#include "node/discovery/host_addresses.h"
+#include "node/discovery/keys.h"
+#include "node/discovery/meeting_folder.h"
+#include "node/experiment/cpu_affinity.h"
+#include "node/files/earlier_model.h"
+#include "node/participant/process/node_options.h"
+#include "node/participant/process/process.h"
+#include "node/participant/reports/node_report.h"
+#include "topology/text.h"
+
+namespace starling::contacts {
+namespace {
+
+using Seconds = std::chrono::duration<double>;
+
+// The sockets of a node, by an address book or a meeting folder.
+class Sockets {
+ public:
+  Sockets(const Config& config, const LiveNodeOptions& options) : config_(config) {
+    if (!options.meet.empty())
+      meeting_.emplace(options.meet, options.id, config.shared.topology.nodes,
+                       config.shared.security != "none");
+    keys_ = meeting_ ? meeting_->keys({}) : key_book(config, options.id);
+    ZmqOptions zmq = zmq_options(config, keys_);
+    zmq.connect_timeout = TableExchange::kRedial;
+    const std::string& bind = config.local.bind;
+    transport_.emplace(!meeting_      ? listen_address(config, options.id)
+                       : bind.empty() ? any_address()
+                                      : bind,
+                       zmq);
+    if (meeting_) meeting_->publish(transport_->bound_endpoint());
+  }
+
+  ZmqTransport& transport() { return *transport_; }
+  std::string secret_key() const { return keys_ ? keys_->own.secret_key : ""; }
+
+  std::vector<std::string> endpoints() {
+    read_folder();
+    if (std::exchange(has_new_keys_, false)) transport_->use_keys(*meeting_->keys(config_.nodes));
+    return endpoints_of(config_);
+  }
+
+  bool owns_key(NodeId node, const std::string& key) {
+    read_folder();
+    const KeyBook::Entry* const owner = keys_->owner_of(key);
+    return owner && owner->node == node;
+  }
+
+ private:
+  void read_folder() {
+    auto nodes = meeting_ ? meeting_->changes() : std::nullopt;
+    if (!nodes) return;
+    config_.nodes = std::move(*nodes);
+    keys_ = meeting_->signers();
+    has_new_keys_ = keys_.has_value();
+  }
+
+  Config config_;
+  bool has_new_keys_ = false;  // for the transport, which must not hear of them while it polls
+  std::optional<MeetingFolder> meeting_;
+  std::optional<KeyBook> keys_;
+  std::optional<ZmqTransport> transport_;
+};
+
+// The objective stays on the thread of the node, which is all that a plugin may expect.
+void compute_beside(const std::function<void()>& work, TableExchange& exchange,
+                    Transport& transport) {
+  std::atomic<bool> is_done = false;
+  std::future<void> meeting = std::async(std::launch::async, [&] {
+    while (!is_done) exchange.poll(std::chrono::seconds(1));
+  });
+  std::exception_ptr error;
+  try {
+    work();
+  } catch (...) {
+    error = std::current_exception();
+  }
+  is_done = true;
+  transport.wake();
+  meeting.get();
+  if (error) std::rethrow_exception(error);
+}
+
+// What the world sees of a node: its model, its records, its metrics and its status.
+class Outputs {
+ public:
+  Outputs(Process& process, ContactNode& node, Transport& transport)
+      : process_(process),
+        node_(node),
+        transport_(transport),
+        report_(*process.folder, process.options.id,
+                process.options.progress_lines ? NodeReport::Output::json
+                : !process.options.program && NodeReport::on_terminal()
+                    ? NodeReport::Output::terminal
+                    : NodeReport::Output::none,
+                process.config.shared) {
+    if (!std::filesystem::exists(records_)) return;
+    resumes_ = true;
+    if (const std::string fault = node.table().load(records_); !fault.empty())
+      process.warn(records_ + ": " + fault + "; the neighbors will bring what is missing");
+  }
+
+  // A large table takes long to write, so the files get a tenth of the time at most.
+  void update() {
+    constexpr Instant kLeastPause = std::chrono::seconds(1), kStatusPause = kLeastPause / 5;
+    constexpr int kPausePerWrite = 10;
+    const Instant now = transport_.now();
+    if (now >= next_status_) show(), next_status_ = now + kStatusPause;
+    if (now < next_save_ || saved_ == std::pair(node_.sum(), node_.has_converged())) return;
+    process_.folder->try_to([this] { save(RunStatus::stopped); });
+    next_save_ = now + std::max(kLeastPause, kPausePerWrite * (transport_.now() - now));
+  }
+
+  // The records of a finished fit would only mislead the next run in this folder.
+  void finish(const ParticipantResult& result, int code) {
+    if (node_.sum()) show(), save(result.status);
+    if (result.status == RunStatus::converged) std::filesystem::remove(records_);
+    SampleCount samples;
+    for (const NodeId id : node_.table().rules().members)
+      if (!node_.table().at(record_slot(id))) samples.missing_nodes.push_back(id);
+    for (const RecordStatus& record : shown_) samples.used += record.rows;
+    if (samples.missing_nodes.empty()) samples.configured = samples.used;
+    report_.finish(result, transport_.drops(), code, result.reason, samples);
+  }
+
+ private:
+  void save(RunStatus status) {
+    const NodeFolder& folder = *process_.folder;
+    saved_ = {node_.sum(), node_.has_converged()};
+    node_.table().save(records_);
+    const std::string fresh = folder.file("next-model.safetensors");
+    node_.write_model(fresh, status);
+    if (std::exchange(resumes_, true))
+      return std::filesystem::rename(fresh, folder.file("model.safetensors"));
+    if (const auto kept = replace_model(folder.path(), fresh, false, EarlierModels::all))
+      process_.log->warn("the model of an earlier run is now {}", *kept);
+  }
+
+  void show() {
+    const Instant now = transport_.now();
+    if (const auto& sum = node_.sum(); std::exchange(of_sum_, sum) != sum) {
+      shown_.clear();
+      for (const RecordSum::Member& member : sum->members()) {
+        auto& [version, at] = arrivals_[member.id];
+        if (version == 0) process_.log->info("the table has the record of node {}", member.id);
+        if (std::exchange(version, member.version) != member.version) at = now;
+        shown_.push_back({member.id, version, static_cast<std::uint64_t>(member.record.rows),
+                          sum->distance_of(member)});
+      }
+    }
+    for (RecordStatus& one : shown_) one.age_s = Seconds(now - arrivals_[one.id].second).count();
+    std::vector<LinkStatus> links;
+    for (const auto& [peer, connection] : node_.exchange().contacts())
+      links.push_back({.peer = peer,
+                       .connected = true,
+                       .last_error = {},
+                       .cipher = std::string(transport_.protection(connection).cipher)});
+    const ParticipantResult result = node_.result(RunStatus::stopped);
+    ParticipantReport report;
+    report.progress = result.progress;
+    report.elapsed_s = result.wall_seconds;
+    report.bytes_sent = result.bytes_sent;
+    report_.update(report);
+    process_.control->board().set_contacts(shown_, std::move(links));
+    process_.control->board().report(report);
+    if (process_.options.program) process_.options.program->on_report(report);
+    if (!std::exchange(was_converged_, node_.has_converged()) && was_converged_)
+      process_.log->info("converged; this node stays until the others know");
+  }
+
+  Process& process_;
+  ContactNode& node_;
+  Transport& transport_;
+  NodeReport report_;
+  const std::string records_ = process_.folder->file("records");
+  bool resumes_ = false, was_converged_ = false;
+  Instant next_status_{0}, next_save_{0};
+  std::pair<std::shared_ptr<const RecordSum>, bool> saved_;
+  std::shared_ptr<const RecordSum> of_sum_;
+  std::vector<RecordStatus> shown_;
+  std::map<NodeId, std::pair<std::uint64_t, Instant>> arrivals_;  // of the newest versions
+};
+
+}  // namespace
+
+NodeEnd run_contact_process(const Config& config, const LiveNodeOptions& options) {
+  const HostProgram* const program = options.program;
+  pin_to_cpus(config.local.cpus);
+  Process process(config, options);
+  const OwnLoss own(config, options.id, program ? program->objective : ProgramObjective());
+  Sockets sockets(config, options);
+  Transport& transport = sockets.transport();
+  process.begin_log("node " + std::to_string(options.id), !program, nullptr, {});
+  NodeFolder& folder = *process.folder;
+  spdlog::logger& log = *process.log;
+  folder.continue_at(0);
+  process.write_config();
+  folder.write_samples(own.experiment().rows[options.id]);
+  process.control->board().begin_cluster(config, options.id);
+  log.info("listening on {}, samples={}, for contacts with any of {} neighbors",
+           sockets.transport().bound_endpoint(), own.experiment().samples[options.id],
+           own.experiment().graph.neighbors(options.id).size());
+  for (const std::string& text : own.experiment().data.notes) log.warn("{}", text);
+
+  const char* const secret = std::getenv("STARLING_SECRET");
+  ContactNode node(
+      own,
+      {sockets.secret_key(), secret ? secret : "",
+       [&](NodeId id, const std::string& key) { return sockets.owns_key(id, key); },
+       [&] { return sockets.endpoints(); }, [&](const std::string& text) { process.warn(text); },
+       [&](const auto& work, TableExchange& exchange) {
+         compute_beside(work, exchange, transport);
+       }},
+      transport);
+  Outputs outputs(process, node, transport);
+  ParticipantResult result;
+  int code = 0;
+  try {
+    EndRequest request = EndRequest::none;
+    while (node.advance() && (request = process.control->end_request()) == EndRequest::none)
+      outputs.update();
+    result = node.result(request == EndRequest::none   ? RunStatus::budget
+                         : request == EndRequest::stop ? RunStatus::stopped
+                                                       : RunStatus::left);
+    code = exit_code(exit_code_of_status(to_string(result.status)));
+  } catch (const std::exception& error) {
+    result = node.result(RunStatus::failed);
+    result.reason = error.what();
+    code = exit_code(exit_code_of(error));
+    log.error("{}", result.reason);
+  }
+  outputs.finish(result, code);
+  if (result.status == RunStatus::failed) return {code, result.reason};
+  if (!result.warning.empty()) log.warn("warning: {}", result.warning);
+  log.info("{} (step {}, {:.1f} s); results: {}", ending_of_node(result, config.shared),
+           result.steps, result.wall_seconds, folder.path());
+  const Column& x = node.sum()->model().x;
+  if (program)
+    program->on_end(std::as_bytes(std::span(x.data(), static_cast<std::size_t>(x.size()))), result);
+  return {code, {}, folder.path()};
+}
+
+}  // namespace starling::contacts

@@ -1,0 +1,92 @@
+// Only its owner can tell whether a record is accurate: it compares its true gradient at the model
+// with that of the record. The true gradient of the whole objective is the mean of n gradients, each
+// of which has n times the error of one node. The decrement is convex in the gradient. So if every
+// node finds that decrement negligible, the model is the optimum.
+//
+// Otherwise the node minimizes its true loss plus the records of the others, by Newton's method.
+// The true loss keeps the step from overshooting, as one to the model would from afar.
+#include "node/contacts/local_step.h"
+
+namespace starling::contacts {
+namespace {
+
+// A part of the nodes may have no finite optimum, for example if they have only one class. Records
+// from far out on that way have no curvature, and teach the others nothing.
+constexpr double kToleranceOfPart = 1e-8;
+// The error of a record is about the square of the decrement at its point.
+constexpr double kNear = 1e-10;
+constexpr int kMostSteps = 30, kMostHalvings = 60;
+constexpr double kLeastGain = 1e-4, kNoise = 1e-12;
+
+class LocalProblem {
+ public:
+  LocalProblem(const OwnLoss& own, const RecordSum& sum)
+      : own_(own),
+        sum_(sum),
+        self_(sum.member(own.self())),
+        others_(sum.sum_at(sum.model().x, own.self())) {}
+
+  struct Point {
+    Iterate own, whole;  // the value of the whole includes l1
+  };
+  Point at(const Column& x, bool with_hessian) const {
+    Point point{own_.at(self_.rescaling.forward(x), with_hessian), sum_.moved(others_, x)};
+    Iterate& whole = point.whole;
+    whole.value += self_.share * point.own.value + sum_.problem().penalty(x);
+    whole.size += self_.share * std::abs(point.own.value);
+    whole.gradient += self_.share * self_.rescaling.pull(point.own.gradient);
+    self_.rescaling.pull(self_.share, point.own.hessian, whole.hessian);
+    return point;
+  }
+
+  // Nothing: no point along this direction is lower.
+  std::optional<Point> descend(const Iterate& here, const Direction& direction) const {
+    double length = 1;
+    for (int halvings = 0; halvings < kMostHalvings; ++halvings, length /= 2) {
+      const Column x = sum_.problem().feasible(here.x + length * direction.step);
+      if (!(at(x, false).whole.value <=
+            here.value - kLeastGain * length * direction.decrement + kNoise * here.size))
+        continue;
+      if (Point point = at(x, true); std::isfinite(point.own.value)) return point;
+    }
+    return std::nullopt;
+  }
+
+ private:
+  const OwnLoss& own_;
+  const RecordSum& sum_;
+  const RecordSum::Member& self_;
+  const Iterate others_;
+};
+
+}  // namespace
+
+std::optional<std::string> better_record(const OwnLoss& own, const RecordSum& sum) {
+  if (own.is_quadratic() || (sum.members().size() == 1 && !sum.is_complete())) return std::nullopt;
+  const LocalProblem problem(own, sum);
+  const Iterate at_model = problem.at(sum.model().x, false).whole;
+  Iterate worst = sum.model();
+  worst.gradient += std::ssize(sum.members()) * (at_model.gradient - worst.gradient);
+  const double tolerance = sum.is_complete() ? kTolerance : kToleranceOfPart;
+  if (std::isfinite(at_model.value) && sum.is_negligible(worst, sum.direction(worst), tolerance))
+    return std::nullopt;
+
+  const Column last = sum.problem().feasible(sum.member(own.self()).point);
+  const Iterate at_last = problem.at(last, false).whole;
+  const bool from_model = at_model.value <= at_last.value + kNear * at_last.size;
+  LocalProblem::Point point = problem.at(from_model ? at_model.x : last, true);
+  if (!std::isfinite(point.own.value))
+    throw RunError(
+        "diverged: the objective or a derivative is no longer finite at the model; "
+        "check the function, or use smaller units");
+  for (int step = 0; step < kMostSteps; ++step) {
+    const Direction direction = sum.direction(point.whole);
+    if (step > 0 && sum.is_negligible(point.whole, direction, std::max(kNear, tolerance))) break;
+    auto next = problem.descend(point.whole, direction);
+    if (!next) break;
+    point = std::move(*next);
+  }
+  return own.record_of(point.own);
+}
+
+}  // namespace starling::contacts

@@ -1,0 +1,93 @@
+#pragma once
+
+#include <map>
+
+#include "node/contacts/table.h"
+#include "node/transport/transport.h"
+
+namespace starling::contacts {
+
+// Keeps dialing the neighbors, and merges the table with that of each one that it reaches.
+//
+// Threads   one at a time, like the transport.
+class TableExchange final : private TransportEvents {
+ public:
+  // A call that takes longer to get an answer has missed the contact.
+  static constexpr auto kRedial = std::chrono::milliseconds(1500);
+  // After this, a connection is closed. It is also the pause after a refusal.
+  static constexpr auto kSilence = std::chrono::seconds(10);
+
+  struct Options {
+    NodeId self = 0;
+    std::vector<NodeId> neighbors;                        // ascending
+    std::map<std::string, std::string> values;            // a neighbor with other ones is refused
+    std::map<std::string, std::string> shared;            // for `starling check`
+    std::string secret;                                   // of a cluster without keys; empty: none
+    std::function<std::vector<std::string>()> endpoints;  // by id, as they are now; empty: unknown
+    std::function<void(const std::string&)> warn;
+  };
+  // The arguments must outlive this object.
+  TableExchange(const Options& options, Table& table, Transport& transport);
+
+  void poll(Instant longest_wait);
+
+  bool is_fetching() const;
+  bool has_told_all() const;  // no neighbor in contact lacks an entry
+  std::map<NodeId, ConnectionId> contacts() const;
+  std::string refusal_of(NodeId node) const;  // the latest, at either end; empty: none
+  std::uint64_t bytes_sent() const { return bytes_sent_; }
+
+ private:
+  enum class Kind : std::uint32_t;
+  struct Offer {
+    Stamp stamp;
+    std::uint32_t slot = 0, bytes = 0;
+  };
+  struct Contact {
+    NodeId peer = 0;
+    bool is_dialed = false;
+    Instant heard_at{0}, served_at{0};
+    std::uint64_t bytes_received = 0;
+    std::vector<Offer> offers = {};  // by slot; empty before the greeting
+    std::vector<Stamp> told = {};
+  };
+  struct Download {
+    Offer offer;
+    std::string bytes = {};
+    std::size_t asked = 0;
+    ConnectionId source = 0;  // 0: its contact has ended; any other may bring the rest
+  };
+  struct Peer {
+    Instant next_call{0};
+    std::string refusal;
+  };
+
+  void opened(ConnectionId connection) override;
+  void closed(ConnectionId connection, const Closure& closure) override;
+  void received(ConnectionId connection, ReceivedBytes head, ReceivedBytes payload) override;
+
+  bool send(ConnectionId connection, Kind kind, std::string_view body, const Offer& about);
+  void greet(ConnectionId connection, NodeId peer, bool is_answer);
+  bool on_greeting(ConnectionId connection, std::span<const std::byte> body);
+  bool on_check(ConnectionId connection, std::span<const std::byte> body);
+  bool on_offers(Contact& contact, std::string_view body);
+  bool on_piece(ConnectionId connection, const Offer& about, std::string_view body);
+  void refuse(NodeId peer, const std::string& why);
+  void hang_up(ConnectionId connection);
+  bool is_live(const Contact& contact) const;
+  void beat();
+  void dial();
+  void tell(ConnectionId connection, Contact& contact, bool even_nothing);
+  void fetch(ConnectionId connection, Contact& contact);
+
+  const Options& options_;
+  Table& table_;
+  Transport& transport_;
+  std::map<ConnectionId, Contact> contacts_;
+  std::map<TableSlot, Download> downloads_;
+  std::map<NodeId, Peer> peers_;
+  Instant next_beat_{0};
+  std::uint64_t bytes_sent_ = 0;
+};
+
+}  // namespace starling::contacts

@@ -1,0 +1,28 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "topology/graph.h"
+
+namespace starling::simulation {
+
+// Two nodes can reach each other from one second to another.
+struct Meeting {
+  double begin_s = 0, end_s = 0;
+  NodeId a = 0, b = 0;
+};
+
+struct ContactTrace {
+  std::vector<Meeting> meetings;   // by their beginnings; the first is at 0
+  std::vector<std::string> names;  // by node: its id in the file
+};
+
+// Reads lines of a time in seconds and two ids. Each stands for one step of the file's clock, or
+// for a second if that is shorter, and those that follow each other are one meeting. Ids other than
+// 0 .. nodes-1 are names, of which those with the most lines become the nodes.
+//
+// Errors  ConfigError with the line.
+ContactTrace read_contact_trace(const std::string& path, NodeId nodes);
+
+}  // namespace starling::simulation

@@ -1,0 +1,221 @@
+#!/usr/bin/env python3
+"""Real nodes in the mode "contacts": starts, deaths, refusals, stored records and `minimize`."""
+
+import concurrent.futures
+import importlib
+import json
+import shutil
+import signal
+import sys
+import unittest
+
+import numpy as np
+from scipy import optimize
+
+from convex_problems import Drawn, optimum
+from harness import DATA, ROOT, Cluster, programs, run, scratch, toml, until
+
+sys.path.insert(0, str(programs().parent / "python"))
+starling = importlib.import_module("starling")
+
+MODE = {"shared.synchrony.mode": "contacts"}
+STORED = ROOT / "tests/releases/records-1"
+
+
+def tables(folder, nodes, seed=0):
+    """Node 0 has only one class, and each has other scales. Returns the optimum."""
+    draw, parts = np.random.default_rng(seed), []
+    for id in range(nodes):
+        rows = draw.normal(size=(50 + 20 * id, 3)) * [1, 1000 * (1 + id), 0.01] + [id, 0, 5]
+        labels = (rows[:, 0] - 1 + draw.logistic(size=len(rows)) > 0) * (id > 0)
+        np.savetxt(folder / f"{id}.csv", np.c_[rows, labels], "%.17g", ",", header="a,b,c,y",
+                   comments="")
+        parts.append(np.c_[rows, labels])
+    both = np.concatenate(parts)
+    return optimum(Drawn("logistic", both[:, :3], both[:, 3], 1e-3, 0, np.inf, True, {}))
+
+
+def metadata(path):
+    data = path.read_bytes()
+    return json.loads(data[8:8 + int.from_bytes(data[:8], "little")])["__metadata__"]
+
+
+class Nodes(unittest.TestCase):
+    def cluster(self, nodes, **more):
+        self.folder = scratch(self)
+        self.best = tables(self.folder, nodes)
+        return Cluster(self, {**MODE, "shared.topology.nodes": nodes, "shared.objective.l2": 1e-3,
+                              "shared.objective.classes": "0,1",
+                              "local.data": str(self.folder / "{id}.csv"), **more}, keys=True)
+
+    def await_records(self, cluster, node, ids):
+        path = cluster.node_folder(node) / "model.safetensors"
+        until(lambda: path.exists() and ids == [
+            record["id"] for record in json.loads(metadata(path)["records"])], 60,
+              f"the records {ids} on node {node}", cluster.messages)
+
+    def expect_optimum(self, cluster):
+        cluster.finish()
+        self.assertEqual(len({cluster.model_bytes(id) for id in range(cluster.size)}), 1)
+        summary = cluster.summarize()
+        self.assertEqual(summary["ending"], "converged")
+        self.assertAlmostEqual(summary["objective"], self.best, delta=1e-13)
+        self.assertFalse(list(cluster.out.glob("node-*/records")))
+
+    def test_a_node_returns_without_its_disk_and_with_other_rows(self):
+        cluster = self.cluster(4, **{"shared.topology.kind": "path"}).start([0, 1, 2])
+        self.await_records(cluster, 0, [0, 1, 2])
+        status = run("starling", "status", cluster.out, "--id", 0)
+        self.assertRegex(status.stdout, r"3 of 4 nodes.*without node 3")
+        self.assertRegex(status.stdout, r"record of node 2: version \d+, 90 rows, distance .* s ago")
+        cluster.nodes[1].signal(signal.SIGKILL)
+        cluster.wait(60, [cluster.nodes[1]])
+        shutil.rmtree(cluster.node_folder(1))
+        other = scratch(self)
+        tables(other, 2, seed=1)
+        shutil.copy(other / "1.csv", self.folder)
+        both = np.concatenate([np.loadtxt(self.folder / f"{id}.csv", delimiter=",", skiprows=1)
+                               for id in range(4)])
+        self.best = optimum(Drawn("logistic", both[:, :3], both[:, 3], 1e-3, 0, np.inf, True, {}))
+        cluster.restart(1)
+        self.expect_optimum(cluster.start([3]))
+
+    def test_a_missing_node_is_named_and_the_next_run_keeps_the_records(self):
+        cluster = self.cluster(3).start([0, 1])
+        self.await_records(cluster, 0, [0, 1])
+        for id in (0, 1):
+            cluster.nodes[id].signal(signal.SIGTERM)
+        cluster.finish()
+        self.assertEqual(cluster.summary(0)["ending"], "interrupted")
+        cluster.restart(0, options=["--set", "shared.stop.seconds=1"])
+        self.assertEqual(cluster.wait(60)[0], 3)
+        summary = cluster.summary(0)
+        self.assertEqual((summary["ending"], summary["missing_nodes"], summary["samples_used"]),
+                         ("target missed", [2], 120))
+        self.assertIn("no record has come from node 2", cluster.nodes[0].errors())
+        said = run("starling", "predict", cluster.node_folder(0) / "model.safetensors",
+                   self.folder / "2.csv")
+        self.assertEqual(said.returncode, 0, said.stderr)
+        self.assertIn("lacks the data of node 2", said.stderr)
+        records = cluster.node_folder(1) / "records"
+        records.write_bytes(records.read_bytes()[:-9] + b"different")
+        self.expect_optimum(cluster.start())
+        self.assertIn("records: it is damaged", cluster.log(1))
+
+    def test_a_neighbor_with_other_columns_is_refused_by_name(self):
+        cluster = self.cluster(2)
+        file = self.folder / "1.csv"
+        file.write_text(file.read_text("ascii").replace("a,b,c", "a,c,b"), "ascii")
+        cluster.start().until_logged(r'is refused: .*column 002 is "[bc]" on node \d and "[bc]"')
+        self.assertEqual(len(json.loads(
+            metadata(cluster.node_folder(0) / "model.safetensors")["records"])), 1)
+
+    def test_a_node_of_another_mode_is_refused_by_name(self):
+        cluster = self.cluster(2)
+        cluster.start(options={1: ["--set", "shared.synchrony.mode=bsp"]})
+        cluster.until_logged("node 1 is refused: .*shared.synchrony.mode", [0])
+
+    def test_one_class_needs_the_list_of_all(self):
+        cluster = self.cluster(2).start([0], {0: ["--set", "shared.objective.classes=", "--check"]})
+        self.assertEqual(cluster.wait(60), {0: 2})
+        self.assertIn("list all in shared.objective.classes", cluster.nodes[0].errors())
+
+    def test_starling_run_finds_a_mean(self):
+        folder = scratch(self)
+        (folder / "v.csv").write_text("".join(f"{10 * k},{k * k}\n" for k in range(6)), "ascii")
+        (folder / "run.toml").write_text(toml({
+            **MODE, "shared.objective.kind": "vectors", "shared.objective.data": "v.csv",
+            "shared.topology.nodes": 6}), "utf-8")
+        done = run("starling", "run", folder / "run.toml", "--out", folder / "run")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        data = (folder / "run/node-5/model.safetensors").read_bytes()
+        np.testing.assert_allclose(np.frombuffer(data[-16:]), [25, 55 / 6], rtol=1e-15)
+
+    def test_records_of_format_1_open(self):
+        config = {**MODE, "shared.topology.nodes": 2, "shared.objective.kind": "least_squares",
+                  "shared.objective.data": str(DATA / "heart_scale.libsvm"),
+                  "shared.stop.seconds": 1}
+        cluster = Cluster(self, config)
+        cluster.node_folder(0).mkdir(parents=True)
+        shutil.copy(STORED / "records", cluster.node_folder(0))
+        summary = cluster.start([0]).finish().summary(0)
+        self.assertEqual((summary["ending"], summary["samples_used"]), ("converged", 270))
+        self.assertLess(cluster.summarize()["gradient_norm"], 1e-12)
+
+
+class Minimize(unittest.TestCase):
+    """Each node is a thread of this process."""
+
+    def on_nodes(self, functions, bounds, start):
+        folder = scratch(self)
+        keys = {**MODE, "shared.topology.nodes": len(functions), "shared.stop.seconds": 300}
+
+        def node(id):
+            try:
+                return starling.minimize(functions[id], start + id, set=keys, id=id,
+                                         bounds=bounds[id], meet=folder / "meet", out=folder / "run")
+            except starling.Refused as error:
+                return error
+
+        with concurrent.futures.ThreadPoolExecutor(len(functions)) as pool:
+            return list(pool.map(node, range(len(functions))))
+
+    def expect_minimum(self, functions, bounds, common, start):
+        def mean(x):
+            values, gradients = zip(*(function(x) for function in functions))
+            return np.mean(values), np.mean(gradients, 0)
+
+        found = self.on_nodes(functions, bounds, start)
+        peer = optimize.minimize(mean, found[0].x + 0.1, jac=True, bounds=common, tol=1e-15,
+                                 method="L-BFGS-B")
+        for one in found:
+            self.assertTrue(one.success)
+            np.testing.assert_array_equal(one.x, found[0].x)
+        np.testing.assert_allclose(found[0].x, peer.x, atol=1e-6, rtol=0)
+        self.assertAlmostEqual(found[0].fun, peer.fun, delta=1e-9)
+
+    def test_obeys_the_bounds_of_all_nodes(self):
+        for seed in range(4):
+            draw = np.random.default_rng(seed)
+
+            def function(a, b):
+                return lambda x: (np.logaddexp(a @ x - b, b - a @ x).sum(), np.tanh(a @ x - b) @ a)
+
+            functions = [function(draw.normal(size=(3, 5)), 3 * draw.normal(size=3))
+                         for _ in range(4)]
+            low, high = -3 * draw.random((4, 5)), 3 * draw.random((4, 5))
+            low[0], high[0] = -np.inf, np.inf
+            self.expect_minimum(functions, [None, *map(optimize.Bounds, low[1:], high[1:])],
+                                optimize.Bounds(low.max(0), high.min(0)), np.zeros(5))
+
+    def test_finds_a_place_from_ranges_which_are_not_convex(self):
+        def function(anchor, measured):
+            def squared_error(x):
+                way = x - anchor
+                error = np.linalg.norm(way) - measured
+                return error**2, 2 * error * way / np.linalg.norm(way)
+            return squared_error
+
+        offset, anchors = np.array([4e5, 5e6]), np.array([[0, 0], [100, 0], [0, 90], [110, 120]])
+        functions = [function(offset + anchor, np.linalg.norm(anchor - [40, 30]) + k)
+                     for k, anchor in enumerate(anchors)]
+        found = self.on_nodes(functions, [None] * 4, offset + 50)
+        self.assertTrue(all(one.success for one in found))
+        self.assertLess(np.abs(sum(one(found[0].x)[1] for one in functions)).max(), 1e-2)
+
+    def test_bounds_that_exclude_each_other_name_two_nodes(self):
+        found = self.on_nodes([lambda x: (x @ x, 2 * x)] * 2, [(1, 2), (-5, 0.5)], np.zeros(2))
+        for error in found:
+            self.assertIn("at least 1 on node 0, and at most 0.5 on node 1", str(error))
+
+    def test_other_calls_are_refused_with_what_to_use(self):
+        keys = {**MODE, "shared.topology.nodes": 2}
+        place = {"set": keys, "id": 0, "meet": scratch(self), "out": scratch(self)}
+        with self.assertRaisesRegex(starling.Refused, 'use minimize, or the mode "pairwise"'):
+            starling.Node(None, np.zeros(2), **place)
+        with self.assertRaisesRegex(starling.Refused, "remove smoothness"):
+            starling.minimize(lambda x: (x @ x, 2 * x), np.zeros(2), smoothness=2, **place)
+
+
+if __name__ == "__main__":
+    unittest.main()
