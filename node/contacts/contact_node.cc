@@ -28,7 +28,15 @@ using Seconds = std::chrono::duration<double>;
 
 constexpr Instant kLongestPoll = std::chrono::milliseconds(250);
 constexpr Instant kPatience = std::chrono::seconds(5);  // for transfers, before a step or an error
-constexpr Instant kFirstNotice = std::chrono::seconds(60);
+constexpr Instant kFirstNotice = std::chrono::seconds(30);
+// Of a node, with a complete table. Hard problems need a hundred.
+constexpr std::uint64_t kMostRecords = 5000;
+constexpr const char* kUnresolved =
+    "the problem is too ill-conditioned for records: columns are almost collinear, or one has an "
+    "extreme value; leave them out, raise shared.objective.l2, or use the mode \"bsp\"";
+constexpr const char* kNotSmooth =
+    "no step lowers the objective, but this is no optimum: the function must be smooth, bounded "
+    "below and free of noise, and the gradient must belong to its value";
 
 // Nodes may have budgets of their own.
 TableExchange::Options meeting_of(const OwnLoss& own, const ContactNode::Options& options) {
@@ -66,7 +74,8 @@ ContactNode::ContactNode(const OwnLoss& own, Options options, Transport& transpo
       began_at_(transport.now()),
       stepped_at_(began_at_),
       next_notice_(began_at_ + kFirstNotice),
-      level_since_(began_at_) {
+      knows_since_(began_at_),
+      all_know_since_(began_at_) {
   table_.publish(record_slot(own.self()), own.first_record());
 }
 
@@ -82,10 +91,11 @@ bool ContactNode::advance() {
   if (note.level > (old.records == note.records ? old.level : Level::none))
     table_.publish(note_slot(own_.self()), {reinterpret_cast<const char*>(&note), sizeof note});
   const Instant now = transport_.now();
-  if (now >= next_notice_ && !has_converged()) {
+  if (now >= next_notice_) {
     next_notice_ = now + (now - began_at_);
     if (const std::string missing = what_is_missing(); !missing.empty())
-      options_.warn(missing + "; only shared.stop.seconds limits this wait");
+      options_.warn(missing + (has_converged() ? "; local.hold_limit limits this wait"
+                                               : "; only shared.stop.seconds limits this wait"));
   }
   const StopSettings& stop = own_.config().shared.stop;
   return !may_leave() && (has_converged() || steps_ < stop.steps) &&
@@ -122,14 +132,12 @@ void ContactNode::step() {
   is_accurate_ = !better;
   stepped_at_ = transport_.now();
   if (!better || table_.at(slot) != records[own_.self()]) return;
-  if (*better != table_.at(slot)->payload) {
-    table_.publish(slot, *better);
-    ++steps_;
-  } else if (sum_->is_complete()) {
-    throw RunError(
-        "no step lowers the objective, but this is no optimum: the function must be "
-        "smooth and free of noise, and the gradient must belong to its value");
-  }
+  const bool is_new = *better != table_.at(slot)->payload;
+  if (sum_->is_complete() && (!is_new || ++complete_steps_ > kMostRecords))
+    throw RunError(sum_->problem().linear ? kUnresolved : kNotSmooth);
+  if (!is_new) return;
+  table_.publish(slot, *better);
+  ++steps_;
 }
 
 std::vector<NodeId> ContactNode::others_below(Level level) const {
@@ -147,17 +155,27 @@ Level ContactNode::level() const {
   return others_below(Level::knows).empty() ? Level::all_know : Level::knows;
 }
 
-// News takes about as long to reach everybody as the fit has taken. The only node that knows stays.
+// A node that leaves before all know may take their only way to a record with it, so it is patient.
+// After that, it only spares them this wait. The only node that knows never leaves.
 bool ContactNode::may_leave() {
+  constexpr double kLongWait_s = 3600, kShortWait_s = 60, kWaitPerFit = 3;
   const Instant now = transport_.now();
   const Level known = level();
-  const bool is_only_one =
-      known < Level::all_know && others_below(Level::knows).size() + 1 == own_.members().size();
-  if (std::exchange(timed_, {summed_, known}) != timed_ || is_only_one) level_since_ = now;
-  if (known < Level::knows || is_only_one) return false;
+  if (known < Level::knows ||
+      (known < Level::all_know && others_below(Level::knows).size() + 1 == own_.members().size())) {
+    knows_since_ = all_know_since_ = now;
+    return false;
+  }
+  if (known == Level::knows) all_know_since_ = now;
   if (others_below(Level::all_know).empty() && exchange_.has_told_all()) return true;
-  const double fit_s = known == Level::knows ? Seconds(level_since_ - began_at_).count() : 0;
-  return Seconds(now - level_since_).count() > std::max(own_.config().local.hold_limit, fit_s);
+  const Config& config = own_.config();
+  const double limit_s =
+      config.values.at("local.hold_limit").origin != "default"
+          ? config.local.hold_limit
+          : std::max(kLongWait_s, kWaitPerFit * Seconds(knows_since_ - began_at_).count());
+  return Seconds(now - knows_since_).count() > limit_s ||
+         Seconds(now - all_know_since_).count() >
+             std::max(kShortWait_s, Seconds(all_know_since_ - knows_since_).count());
 }
 
 std::string ContactNode::what_is_missing() const {
@@ -170,6 +188,8 @@ std::string ContactNode::what_is_missing() const {
       refusal = " (node " + std::to_string(node) + ": " + why + ")";
   }
   if (!unheard.empty()) return "no record has come from node " + listed(unheard) + refusal;
+  if (level() == Level::knows)
+    return "node " + listed(others_below(Level::knows)) + " may not have the final model";
   if (level() != Level::confirms) return {};
   return "node " + listed(others_below(Level::confirms)) + " has not confirmed the model";
 }
@@ -183,10 +203,16 @@ ParticipantResult ContactNode::result(RunStatus otherwise) const {
   result.algorithm = {"records", "the mode is contacts"};
   if (!sum_) return result;
   result.progress.objective = sum_->objective();
+  if (has_converged() && !sum_->is_resolved()) {
+    result.status = RunStatus::failed;
+    result.reason = kUnresolved;
+  }
   result.views.emplace_back();
   for (const RecordSum::Member& member : sum_->members())
     result.views[0].members.push_back(member.id);
-  result.warning = has_converged() ? sum_->doubt() : what_is_missing();
+  result.warning = result.status == RunStatus::converged ? sum_->doubt() : "";
+  if (const std::string missing = what_is_missing(); !missing.empty())
+    result.warning += (result.warning.empty() ? "" : "; ") + missing;
   return result;
 }
 
@@ -209,15 +235,15 @@ void ContactNode::write_model(const std::string& path, RunStatus otherwise) cons
   }
   Findings found;
   found.value = sum_->model().value;
-  if (has_converged()) {
-    found.doubt = now.warning;
+  if (now.status == RunStatus::converged) {
+    found.doubt = sum_->doubt();
     now.progress.findings = std::make_shared<const Findings>(std::move(found));
   }
   const Column& x = sum_->model().x;
   write_trained_model<double>(path, config, pooled, own_.local(),
                               {x.data(), static_cast<std::size_t>(x.size())}, now.progress,
-                              now.views[0].members, ending_of(now.status, false, config.shared), "",
-                              records.dump());
+                              now.views[0].members, ending_of(now.status, false, config.shared),
+                              now.reason, records.dump());
 }
 
 }  // namespace starling::contacts

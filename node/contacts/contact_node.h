@@ -49,10 +49,9 @@ class ContactNode {
   std::shared_ptr<const RecordSum> sum_;
   std::uint64_t summed_ = 0;  // the digest of its records
   bool is_accurate_ = false;  // our record, at its model
-  std::uint64_t steps_ = 0;
+  std::uint64_t steps_ = 0, complete_steps_ = 0;
   const Instant began_at_;
-  Instant stepped_at_, next_notice_, level_since_;
-  std::pair<std::uint64_t, Note::Level> timed_{};  // what has held since then
+  Instant stepped_at_, next_notice_, knows_since_, all_know_since_;
 };
 
 }  // namespace starling::contacts

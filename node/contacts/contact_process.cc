@@ -12,6 +12,7 @@
 #include "node/discovery/meeting_folder.h"
 #include "node/experiment/cpu_affinity.h"
 #include "node/files/earlier_model.h"
+#include "node/files/ending.h"
 #include "node/participant/process/node_options.h"
 #include "node/participant/process/process.h"
 #include "node/participant/reports/node_report.h"
@@ -90,6 +91,12 @@ void compute_beside(const std::function<void()>& work, TableExchange& exchange,
   if (error) std::rethrow_exception(error);
 }
 
+bool has_converged_before(const NodeFolder& folder) try {
+  return read_model(folder.file("model.safetensors")).ending == ending::kConverged;
+} catch (const RunError&) {
+  return false;
+}
+
 // What the world sees of a node: its model, its records, its metrics and its status.
 class Outputs {
  public:
@@ -104,8 +111,10 @@ class Outputs {
                     : NodeReport::Output::none,
                 process.config.shared) {
     if (!std::filesystem::exists(records_)) return;
-    resumes_ = true;
-    if (const std::string fault = node.table().load(records_); !fault.empty())
+    const std::string fault = node.table().load(records_);
+    if (has_converged_before(*process.folder)) finished_ = node.table().digest();
+    resumes_ = fault.empty() && !finished_;
+    if (!fault.empty() && !finished_)
       process.warn(records_ + ": " + fault + "; the neighbors will bring what is missing");
   }
 
@@ -120,10 +129,8 @@ class Outputs {
     next_save_ = now + std::max(kLeastPause, kPausePerWrite * (transport_.now() - now));
   }
 
-  // The records of a finished fit would only mislead the next run in this folder.
   void finish(const ParticipantResult& result, int code) {
     if (node_.sum()) show(), save(result.status);
-    if (result.status == RunStatus::converged) std::filesystem::remove(records_);
     SampleCount samples;
     for (const NodeId id : node_.table().rules().members)
       if (!node_.table().at(record_slot(id))) samples.missing_nodes.push_back(id);
@@ -133,9 +140,16 @@ class Outputs {
   }
 
  private:
+  // A node that starts again after the end finds nobody to confirm its model anew.
+  bool keeps_result() const {
+    return finished_ == node_.table().digest() && node_.sum() && node_.sum()->is_complete() &&
+           !node_.has_converged();
+  }
+
   void save(RunStatus status) {
     const NodeFolder& folder = *process_.folder;
     saved_ = {node_.sum(), node_.has_converged()};
+    if (keeps_result()) return;
     node_.table().save(records_);
     const std::string fresh = folder.file("next-model.safetensors");
     node_.write_model(fresh, status);
@@ -183,6 +197,7 @@ class Outputs {
   NodeReport report_;
   const std::string records_ = process_.folder->file("records");
   bool resumes_ = false, was_converged_ = false;
+  std::optional<std::uint64_t> finished_;  // the digest of the table of an earlier, converged run
   Instant next_status_{0}, next_save_{0};
   std::pair<std::shared_ptr<const RecordSum>, bool> saved_;
   std::shared_ptr<const RecordSum> of_sum_;
@@ -226,8 +241,13 @@ NodeEnd run_contact_process(const Config& config, const LiveNodeOptions& options
   int code = 0;
   try {
     EndRequest request = EndRequest::none;
-    while (node.advance() && (request = process.control->end_request()) == EndRequest::none)
+    while (node.advance() && (request = process.control->end_request()) == EndRequest::none) {
       outputs.update();
+      // Under `starling run`, nobody will start the other node again with a better file.
+      if (const std::string& why = node.exchange().latest_refusal();
+          options.leaves_sums && !why.empty())
+        throw ConfigError(why);
+    }
     result = node.result(request == EndRequest::none   ? RunStatus::budget
                          : request == EndRequest::stop ? RunStatus::stopped
                                                        : RunStatus::left);
@@ -236,8 +256,8 @@ NodeEnd run_contact_process(const Config& config, const LiveNodeOptions& options
     result = node.result(RunStatus::failed);
     result.reason = error.what();
     code = exit_code(exit_code_of(error));
-    log.error("{}", result.reason);
   }
+  if (result.status == RunStatus::failed) log.error("{}", result.reason);
   outputs.finish(result, code);
   if (result.status == RunStatus::failed) return {code, result.reason};
   if (!result.warning.empty()) log.warn("warning: {}", result.warning);

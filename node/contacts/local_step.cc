@@ -15,6 +15,7 @@ namespace {
 constexpr double kToleranceOfPart = 1e-8;
 // The error of a record is about the square of the decrement at its point.
 constexpr double kNear = 1e-10;
+constexpr double kOfValue = 1e-9, kNearby = 1e-2;
 constexpr int kMostSteps = 30, kMostHalvings = 60;
 constexpr double kLeastGain = 1e-4, kNoise = 1e-12;
 
@@ -68,7 +69,14 @@ std::optional<std::string> better_record(const OwnLoss& own, const RecordSum& su
   Iterate worst = sum.model();
   worst.gradient += std::ssize(sum.members()) * (at_model.gradient - worst.gradient);
   const double tolerance = sum.is_complete() ? kTolerance : kToleranceOfPart;
-  if (std::isfinite(at_model.value) && sum.is_negligible(worst, sum.direction(worst), tolerance))
+  // A record from afar may have the right gradient, but few digits of the value.
+  Direction back;
+  back.decrement = 2 * sum.rise_at(sum.member(own.self()));
+  const bool has_value =
+      std::abs(at_model.value - sum.objective()) <= kOfValue * std::abs(at_model.value) ||
+      sum.is_negligible(worst, back, kNearby);
+  if (std::isfinite(at_model.value) && has_value &&
+      sum.is_negligible(worst, sum.direction(worst), tolerance))
     return std::nullopt;
 
   const Column last = sum.problem().feasible(sum.member(own.self()).point);

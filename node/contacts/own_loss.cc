@@ -133,7 +133,8 @@ void OwnLoss::write_first_record(const Statistics& statistics) {
     append(constant_part_, box ? box->lower : free(-HUGE_VAL));
     append(constant_part_, box ? box->upper : free(HUGE_VAL));
   }
-  Column start(d);
+  Column& start = start_;
+  start.resize(d);
   local_->objective->initial(start.data());
   // Far from its minimum, a large value would leave few digits for that at the model.
   if (!shape_.has_hessian) start -= at(start, false).gradient;
@@ -204,7 +205,8 @@ void OwnLoss::differentiate(const Iterate& here, DenseMatrix& square) const {
   const Nonsmooth bounds{.box = config_.shared.objective.box};
   for (Index k = 0; k < here.x.size(); ++k) {
     const auto index = static_cast<std::size_t>(k);
-    const double x = here.x[k], step = kRelativeStep * std::max(std::abs(x), 1.0);
+    const double unit = start_[k] == 0 ? 1 : std::min(std::abs(start_[k]), 1.0);
+    const double x = here.x[k], step = kRelativeStep * std::max(std::abs(x), unit);
     const double up = std::min(x + step, bounds.most(index)),
                  down = std::max(x - step, bounds.least(index));
     Column moved = here.x;

@@ -47,6 +47,7 @@ class OwnLoss {
   Dataset sample_;
   std::unique_ptr<LocalObjective> local_;
   RecordShape shape_;
+  Column start_;
   std::string constant_part_, first_record_;
 };
 

@@ -143,7 +143,8 @@ void RecordSum::find_model() {
     undetermined_ = next.undetermined;
     if (!std::isfinite(model_.value + next.decrement))
       throw RunError("diverged: the sum of the records is no longer finite; use smaller units");
-    if (step > 0 && is_negligible(model_, next, kTolerance / 100)) break;
+    is_resolved_ = step > 0 && is_negligible(model_, next, kTolerance / 100) && is_flat(next);
+    if (is_resolved_) break;
     Column x = problem_->feasible(model_.x + next.step);
     for (Index k = 0; k < problem_->l1.size(); ++k)  // rounding must not leave x beside its bound
       for (const double bound : {problem_->lower[k], problem_->upper[k]})
@@ -152,6 +153,19 @@ void RecordSum::find_model() {
           x[k] = bound;
     model_ = moved(std::move(model_), x);
   }
+  model_.value = sum_at(model_.x).value;  // the middle may have been far away
+}
+
+// A Hessian loses a direction in which the columns differ by less than a millionth. If they are
+// equal there, the gradient is only rounding. Otherwise, the objective may still fall by any amount.
+bool RecordSum::is_flat(Direction next) const {
+  constexpr double kOfRounding = 1e-22;
+  if (next.undetermined == 0) return true;
+  next.decrement = 0;
+  for (Index k = 0; k < model_.x.size(); ++k)
+    if (const double curvature = model_.hessian[packed_at(k, k)]; curvature > 0)
+      next.decrement += model_.gradient[k] * model_.gradient[k] / curvature;
+  return is_negligible(model_, next, kOfRounding);
 }
 
 Iterate RecordSum::sum_at(const Column& x, std::optional<NodeId> without) const {
@@ -212,25 +226,27 @@ bool RecordSum::is_negligible(const Iterate& here, const Direction& direction, d
   return direction.decrement <= share * scale + kRoundings * direction.rounding;
 }
 
-double RecordSum::distance_of(const Member& member) const {
+double RecordSum::rise_at(const Member& member) const {
   const Column way = member.point - model_.x;
-  if (own_.is_quadratic() || model_.size == 0) return 0;
-  return inner(way, product(model_.hessian, way)) / 2 / model_.size;
+  return inner(way, product(model_.hessian, way)) / 2;
+}
+
+double RecordSum::distance_of(const Member& member) const {
+  return own_.is_quadratic() || model_.size == 0 ? 0 : rise_at(member) / model_.size;
 }
 
 std::string RecordSum::doubt() const {
   constexpr double kEscaped = 12;  // the change of a score with one deviation of a column
-  if (problem_->linear && !own_.is_quadratic() && !problem_->penalized() &&
-      largest_entry(model_.x.head(model_.x.size() - problem_->intercept * problem_->outputs)) >
-          kEscaped &&
-      (problem_->intercept || model_.value <= kSeparatedLoss))
-    return "a coefficient is so large that there may be no finite optimum; set "
-           "shared.objective.l2 > 0";
+  const Index terms = model_.x.size() - problem_->intercept * problem_->outputs;
+  if (problem_->linear && !own_.is_quadratic() &&
+      (model_.value <= kSeparatedLoss || (!problem_->penalized() && problem_->intercept &&
+                                          largest_entry(model_.x.head(terms)) > kEscaped)))
+    return "there may be no finite optimum: all labels are equal, or some columns separate them; "
+           "for the latter, set shared.objective.l2 > 0";
   if (undetermined_ == 0) return {};
   return "the data do not determine x in " + std::to_string(undetermined_) +
          (undetermined_ > 1 ? " directions" : " direction") +
-         ": columns are collinear, or the problem is too ill-conditioned; leave columns out, or "
-         "add a penalty";
+         "; leave collinear columns out, or add a penalty";
 }
 
 }  // namespace starling::contacts

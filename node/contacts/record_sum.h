@@ -48,8 +48,11 @@ class RecordSum {
   const Problem& problem() const { return *problem_; }
 
   const Iterate& model() const { return model_; }
+  // False: the digits of the Hessian do not suffice to find its minimum.
+  bool is_resolved() const { return is_resolved_; }
   double objective() const { return model_.value + problem_->penalty(model_.x); }
-  // How far a record was made from the model, as a share of the objective.
+  // How far a record was made from the model: in the units of the objective, and as a share of it.
+  double rise_at(const Member& member) const;
   double distance_of(const Member& member) const;
   // What a user must know about the model; empty: nothing.
   std::string doubt() const;
@@ -64,6 +67,7 @@ class RecordSum {
 
  private:
   void find_model();
+  bool is_flat(Direction next) const;
 
   const OwnLoss& own_;
   const std::vector<SharedEntry> entries_;
@@ -73,6 +77,7 @@ class RecordSum {
   Column ridge_;  // l2 for each variable
   Iterate model_;
   Index undetermined_ = 0;
+  bool is_resolved_ = false;
 };
 
 // The share of the objective that a converged model may be above the optimum.

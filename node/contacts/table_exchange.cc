@@ -122,7 +122,7 @@ void TableExchange::refuse(NodeId id, const std::string& why) {
   Peer& peer = peers_.at(id);
   peer.next_call = transport_.now() + kSilence;
   if (std::exchange(peer.refusal, why) != why)
-    options_.warn("node " + std::to_string(id) + " is refused: " + why);
+    options_.warn(latest_refusal_ = "node " + std::to_string(id) + " is refused: " + why);
 }
 
 bool TableExchange::send(ConnectionId connection, Kind kind, std::string_view body,
@@ -173,7 +173,8 @@ bool TableExchange::on_greeting(ConnectionId connection, std::span<const std::by
   if (const auto refusal = compare_answer(options_.self, options_.values, *body)) {
     const bool names_key = refusal->text.find("shared.") != std::string::npos ||
                            refusal->text.find("public_key") != std::string::npos;
-    refuse(body->id, refusal->text + (names_key ? "" : kOfFiles));
+    refuse(body->id,
+           refusal->text + (names_key || table_.rules().shape.has_bounds ? "" : kOfFiles));
     return !contact.is_dialed;
   }
   contact.offers.resize(table_.slots());

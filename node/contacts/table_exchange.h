@@ -35,6 +35,7 @@ class TableExchange final : private TransportEvents {
   bool has_told_all() const;  // no neighbor in contact lacks an entry
   std::map<NodeId, ConnectionId> contacts() const;
   std::string refusal_of(NodeId node) const;  // the latest, at either end; empty: none
+  const std::string& latest_refusal() const { return latest_refusal_; }  // of any neighbor, by us
   std::uint64_t bytes_sent() const { return bytes_sent_; }
 
  private:
@@ -86,6 +87,7 @@ class TableExchange final : private TransportEvents {
   std::map<ConnectionId, Contact> contacts_;
   std::map<TableSlot, Download> downloads_;
   std::map<NodeId, Peer> peers_;
+  std::string latest_refusal_;
   Instant next_beat_{0};
   std::uint64_t bytes_sent_ = 0;
 };

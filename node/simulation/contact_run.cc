@@ -88,7 +88,7 @@ class ContactRun {
   void begin_period() {
     constexpr double kLeastQuiet_s = 600;
     if (std::exchange(has_news_, false) || pending_ > 0) quiet_since_s_ = seconds();
-    is_exhausted_ |= seconds() >= quiet_since_s_ + kLeastQuiet_s;
+    outcome_.is_exhausted |= seconds() >= quiet_since_s_ + kLeastQuiet_s;
     std::map<std::pair<NodeId, NodeId>, Instant> free_from;
     const Instant now = events_.now(), end = now + seconds_of(period_s_);
     const auto block = [&](NodeId a, NodeId b, Instant until) {
@@ -151,7 +151,7 @@ class ContactRun {
       if (entry) node.table().offer(entry->bytes);
     const auto is_stopped = [this] { return plan_.signal && *plan_.signal; };
     try {
-      for (bool goes_on = true; goes_on && !is_exhausted_ && !is_stopped();) {
+      for (bool goes_on = true; goes_on && !outcome_.is_exhausted && !is_stopped();) {
         goes_on = node.advance();
         look_at(node, id);
       }
@@ -217,7 +217,7 @@ class ContactRun {
   std::map<NodeId, std::uint64_t> notes_;
   double period_s_ = 1, quiet_since_s_ = 0;
   std::size_t pending_ = 0;  // starts and faults
-  bool has_news_ = true, is_exhausted_ = false;
+  bool has_news_ = true;
   ContactOutcome outcome_;
 };
 

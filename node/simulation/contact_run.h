@@ -44,6 +44,7 @@ struct ContactOutcome {
   };
   std::vector<Node> nodes;
   std::uint64_t meetings = 0;
+  bool is_exhausted = false;  // they have brought no more news
 };
 
 // Runs the code of real nodes on a simulated network.

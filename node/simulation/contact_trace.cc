@@ -1,6 +1,7 @@
 #include "node/simulation/contact_trace.h"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <map>
 
@@ -11,7 +12,7 @@
 namespace starling::simulation {
 namespace {
 
-constexpr double kLongestTrace_s = 1e8;
+constexpr double kLongestTrace_s = 1e8, kLongestTick_s = 60;
 constexpr std::size_t kMostLines = 10'000'000;
 
 struct TraceLine {
@@ -19,22 +20,42 @@ struct TraceLine {
   std::string a, b;
 };
 
+// The first three, without quotes.
+std::array<std::string_view, 3> fields_of(std::string_view line) {
+  const char* const between = line.find(';') != line.npos    ? ";\r"
+                              : line.find('\t') != line.npos ? " \t\r"
+                              : line.find(',') != line.npos  ? ",\r"
+                                                             : " \r";
+  std::array<std::string_view, 3> fields;
+  for (std::string_view& field : fields) {
+    field = next_word(line, between);
+    field.remove_prefix(std::min(field.find_first_not_of(' '), field.size()));
+    field = field.substr(0, field.find_last_not_of(' ') + 1);
+    if (field.size() > 1 && field.starts_with('"') && field.ends_with('"'))
+      field = field.substr(1, field.size() - 2);
+  }
+  return fields;
+}
+
 std::vector<TraceLine> lines_of(const std::string& path) {
   const auto source = Source::open(path);
   std::vector<TraceLine> lines;
   bool may_be_heading = true;
+  std::size_t place = 0;  // of the time
   for (std::string_view line; source->line(line);) {
-    const std::size_t bytes = line.size();
-    const auto field = [&] { return next_word(line, " \t\r,;\""); };
-    const std::string_view time = field(), a = field(), b = field();
+    const auto fields = fields_of(line);
+    const std::string_view a = fields[place == 0], b = fields[place == 2 ? 1 : 2];
     double seconds = 0;
-    const bool is_comment = time.empty() || time[0] == '#' || time[0] == '%';
-    const bool is_number = !is_comment && parse_number(time, seconds);
+    const bool is_comment = fields[0].empty() || fields[0][0] == '#' || fields[0][0] == '%';
+    const bool is_number = parse_number(fields[place], seconds);
     if (is_comment || (std::exchange(may_be_heading, false) && !is_number)) {
-      source->skip_line(bytes);
+      for (std::size_t k = 1; k < fields.size() && !is_comment; ++k)
+        if (fields[k] == "t" || fields[k].starts_with("time") || fields[k].starts_with("Time"))
+          place = k;
+      source->skip_line(line.size());
       continue;
     }
-    if (!is_number || b.empty() || a == b)
+    if (!is_number || fields[2].empty() || a == b)
       source->fail_line("expected a time in seconds and two different ids, as 140 3 5");
     if (lines.size() == kMostLines) source->fail_line("a trace may have ten million lines");
     lines.push_back({seconds, std::string(a), std::string(b)});
@@ -72,9 +93,12 @@ ContactTrace read_contact_trace(const std::string& path, NodeId nodes) {
   double tick = HUGE_VAL;
   for (std::size_t k = 1; k < lines.size(); ++k)
     if (const double gap = lines[k].time - lines[k - 1].time; gap > 0) tick = std::min(tick, gap);
-  tick = std::isfinite(tick) ? std::max(tick, 1.0) : 1;
+  tick = std::isfinite(tick) ? std::clamp(tick, 1.0, kLongestTick_s) : 1;
   std::map<std::string, NodeId> ids;
-  for (NodeId id = 0; id < nodes; ++id) ids[trace.names[id]] = id;
+  for (NodeId id = 0; id < nodes; ++id) {
+    ids[trace.names[id]] = id;
+    trace.is_renamed |= trace.names[id] != std::to_string(id);
+  }
   std::map<std::pair<NodeId, NodeId>, std::size_t> latest;
   for (const TraceLine& line : lines) {
     if (!ids.contains(line.a) || !ids.contains(line.b)) continue;

@@ -16,10 +16,11 @@ struct Meeting {
 struct ContactTrace {
   std::vector<Meeting> meetings;   // by their beginnings; the first is at 0
   std::vector<std::string> names;  // by node: its id in the file
+  bool is_renamed = false;
 };
 
-// Reads lines of a time in seconds and two ids. Each stands for one step of the file's clock, or
-// for a second if that is shorter, and those that follow each other are one meeting. Ids other than
+// Reads lines of a time in seconds and two ids. Each stands for one step of the file's clock, but
+// for 1 to 60 seconds, and those that follow each other are one meeting. Ids other than
 // 0 .. nodes-1 are names, of which those with the most lines become the nodes.
 //
 // Errors  ConfigError with the line.

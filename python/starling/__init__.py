@@ -861,8 +861,8 @@ def minimize(fun, x0, config=None, *, jac=True, bounds=None, smoothness=None, co
     x0          the start value, equal on all nodes
     jac         True, or jac(x) -> gradient; then fun returns only f(x)
     bounds      as in SciPy: a pair (min, max) for each value, with None for no bound; one pair for
-                all values; or scipy.optimize.Bounds. Equal on all nodes, except in the mode
-                "contacts".
+                all values; or scipy.optimize.Bounds. Equal on all nodes. In the mode "contacts",
+                the bounds and x0 may differ.
     smoothness  None: L-BFGS. A number: gradient steps of a fixed size, for a function with
                 |grad f(x) - grad f(y)| <= smoothness |x - y|. Their target is
                 shared.stop.gradient_norm, by default 1e-8 (float32: 1e-4).

@@ -162,6 +162,31 @@ class DrawnProblems(unittest.TestCase):
                 self.assertAlmostEqual(met["nodes_detail"][0]["objective"], exact["objective"],
                                        delta=1e-11)
 
+    def test_converged_is_the_optimum_however_alike_two_columns_are(self):
+        file, draw = scratch(self) / "rows.csv", np.random.default_rng(0)
+        a, b = draw.normal(size=(2, 600))
+        for kind, labels in (("least_squares", a + b + 0.1 * draw.normal(size=600)),
+                             ("logistic", 1.0 * (a + b + draw.logistic(size=600) > 0))):
+            for apart in (0, 1e-8, 1e-7, 1e-6, 1e-5, 1e-4):
+                np.savetxt(file, np.c_[a, a + apart * b, labels], "%.17g", ",")
+                summary = simulate({**MODE, "objective.kind": kind, "objective.data": file,
+                                    "topology.nodes": 3})
+                best = optimum(Drawn(kind, np.c_[a, b][:, :1 + (apart > 0)], labels, 0, 0, np.inf,
+                                     True, {}))
+                with self.subTest(kind=kind, apart=apart):
+                    if summary["code"] == 0 or apart in (0, 1e-4):
+                        self.assertAlmostEqual(summary["objective"] / best, 1, delta=1e-6)
+                    else:
+                        self.assertIn("too ill-conditioned", summary["said"])
+
+    def test_nodes_with_one_row_have_the_right_summary(self):
+        folder = scratch(self)
+        for id in range(6):
+            (folder / f"{id}.csv").write_text(f"a,y\n{id * id},{id % 2}\n", "ascii")
+        summary = simulate({**MODE, "topology.nodes": 6, "objective.classes": "0,1"}, "--set",
+                           f"local.data={folder}/{{id}}.csv")
+        self.assertLess(summary["gradient_norm"], 1e-8)
+
     def test_separated_classes_get_a_warning(self):
         file = scratch(self) / "rows.csv"
         file.write_text("".join(f"{k},{int(k >= 20)}\n" for k in range(40)), "ascii")
@@ -184,6 +209,16 @@ class Traces(unittest.TestCase):
             self.assertEqual([node["id_in_trace"] for node in summary["nodes_detail"]],
                              ["al", "bo", "cy", "di"])
 
+    def test_nodes_that_know_early_wait_for_the_others(self):
+        text = b"a,b,time\n0,1,0\n1,2,20\n2,3,40\n3,0,3000\n0,1,3020\n"
+        mean = {"objective.kind": "least_squares"}
+        self.assertEqual(self.replay(text, **mean)["ending"], "converged")
+        file = scratch(self) / "trace"
+        file.write_bytes(text)
+        hasty = simulate({**HEART, **mean}, "--contacts", file, "--set", "local.hold_limit=100")
+        self.assertEqual(hasty["ending"], "target missed")
+        self.assertIn("node 0 1 may not have the final model", hasty["nodes_detail"][3]["warning"])
+
     def test_a_node_that_meets_nobody_is_named(self):
         summary = self.replay(b"0 0 1\n5 1 3\n")
         self.assertEqual((summary["ending"], summary["code"]), ("target missed", 3))
@@ -192,7 +227,8 @@ class Traces(unittest.TestCase):
     def test_a_mistake_is_named_with_its_line(self):
         for text, message in ((b"0 0 1\n5 1\n", "2: expected a time"), (b"# none\n", "no contact"),
                               (b"0 1 1\n", "two different ids"), (b"0 a b\n", "has 2 ids"),
-                              (b"0 0 1\n1e12 0 1\n", "more than three years")):
+                              (b"0 0 1\n1e12 0 1\n", "more than three years"),
+                              (b'0,0,1\n"1,060",2,3\n', "2: expected a time")):
             with self.subTest(text), self.assertRaisesRegex(AssertionError, message):
                 self.replay(text)
 

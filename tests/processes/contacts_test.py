@@ -60,7 +60,6 @@ class Nodes(unittest.TestCase):
         summary = cluster.summarize()
         self.assertEqual(summary["ending"], "converged")
         self.assertAlmostEqual(summary["objective"], self.best, delta=1e-13)
-        self.assertFalse(list(cluster.out.glob("node-*/records")))
 
     def test_a_node_returns_without_its_disk_and_with_other_rows(self):
         cluster = self.cluster(4, **{"shared.topology.kind": "path"}).start([0, 1, 2])
@@ -79,6 +78,19 @@ class Nodes(unittest.TestCase):
         self.best = optimum(Drawn("logistic", both[:, :3], both[:, 3], 1e-3, 0, np.inf, True, {}))
         cluster.restart(1)
         self.expect_optimum(cluster.start([3]))
+        model = cluster.model_bytes(0)
+        cluster.wait(60, [cluster.restart(0, options=["--set", "shared.stop.seconds=1"])])
+        self.assertEqual(cluster.model_bytes(0), model)
+
+    def test_starling_run_ends_if_the_files_differ(self):
+        folder = scratch(self)
+        for id in (0, 1):
+            (folder / f"{id}.svm").write_text(f"0 1:1\n1 {2 + id}:1\n", "ascii")
+        (folder / "run.toml").write_text(toml({**MODE, "shared.topology.nodes": 2,
+                                               "local.data": "{id}.svm"}), "utf-8")
+        done = run("starling", "run", folder / "run.toml", "--out", folder / "run")
+        self.assertEqual(done.returncode, 2, done.stderr)
+        self.assertIn("classes and features", done.stdout + done.stderr)
 
     def test_a_missing_node_is_named_and_the_next_run_keeps_the_records(self):
         cluster = self.cluster(3).start([0, 1])
@@ -202,6 +214,15 @@ class Minimize(unittest.TestCase):
         found = self.on_nodes(functions, [None] * 4, offset + 50)
         self.assertTrue(all(one.success for one in found))
         self.assertLess(np.abs(sum(one(found[0].x)[1] for one in functions)).max(), 1e-2)
+
+    def test_a_tiny_value_takes_its_size_from_the_start(self):
+        functions = [lambda x, c=c: (1e9 * x[0] - c * np.log(x[0]), 1e9 - c / x) for c in (1, 3)]
+        folder, keys = scratch(self), {**MODE, "shared.topology.nodes": 2}
+        with concurrent.futures.ThreadPoolExecutor(2) as pool:
+            for found in pool.map(lambda id: starling.minimize(
+                    functions[id], [1e-8], set=keys, id=id, bounds=(1e-12, 1), meet=folder / "meet",
+                    out=folder / "run"), range(2)):
+                self.assertAlmostEqual(found.x[0] / 2e-9, 1, delta=1e-8)
 
     def test_bounds_that_exclude_each_other_name_two_nodes(self):
         found = self.on_nodes([lambda x: (x @ x, 2 * x)] * 2, [(1, 2), (-5, 0.5)], np.zeros(2))

@@ -3,6 +3,7 @@
 #include <cstdio>
 #include <filesystem>
 
+#include "node/data/loaders/loaders.h"
 #include "node/files/run_folder.h"
 #include "node/participant/reports/node_report.h"
 #include "node/simulation/contact_run.h"
@@ -56,7 +57,7 @@ class ContactDraws {
     std::vector<std::string>& set = sources.set;
     const auto add = [&](const std::string& one) { set.push_back("shared.objective." + one); };
     set = {"shared.synchrony.mode=contacts", "shared.topology.nodes=" + std::to_string(n_),
-           "local.hold_limit=1000000", "local.threads=1"};
+           "local.threads=1"};
     if (n_ > 2 && below(3) == 0) set.emplace_back("shared.topology.kind=ring");
     const std::string kind =
         one_of({"logistic", "logistic", "softmax", "least_squares", "vectors"});
@@ -137,6 +138,9 @@ int run_contacts(const Arguments& arguments, const Config& config) {
   ContactTrace trace;
   if (const auto path = arguments.value("contacts")) {
     trace = read_contact_trace(*path, n);
+    if (trace.is_renamed)
+      std::fprintf(stderr, "starling-sim: the nodes 0 .. %u are these ids of the trace: %s\n",
+                   n - 1, double_quoted(trace.names).c_str());
   } else {
     constexpr double kHour_s = 3600;
     for (NodeId a = 0; a < n; ++a)
@@ -172,7 +176,10 @@ int run_contacts(const Arguments& arguments, const Config& config) {
       own.write_summary(summary_of_node(id, config, result).dump(2));
     };
   }
-  Json summary = summary_of(*cluster, whole, simulate_contacts(losses, plan));
+  const ContactOutcome outcome = simulate_contacts(losses, plan);
+  Json summary = summary_of(*cluster, whole, outcome);
+  if (outcome.is_exhausted && summary.at("status") == "budget")
+    summary["outcome"] = "the trace brings no more news";
   for (NodeId id = 0; id < trace.names.size(); ++id)
     summary["nodes_detail"][id]["id_in_trace"] = trace.names[id];
   if (arguments.has("curve")) summary["curve"] = std::move(curve);

@@ -86,7 +86,9 @@ void rescale_partial_models(const Cluster& cluster, const std::string& folder,
     if (!nodes[i].model) continue;
     const Model model = load_model(folder + "/node-" + std::to_string(i) + "/model.safetensors");
     if (model.missing_nodes.empty()) continue;
-    Values x = *nodes[i].model;
+    Values x = *std::exchange(nodes[i].model, nullptr);
+    if (model.inputs + 1 != cluster.experiment.data.columns)
+      continue;  // the others have refused it
     start_from(model, cluster.config, cluster.experiment.data, x);
     nodes[i].model = std::make_shared<Values>(std::move(x));
   }
@@ -317,10 +319,12 @@ const Json& views_of(const NodeResult& node) {
 // been lost before this view.
 Members last_members(std::span<const NodeResult> nodes) {
   const Json* last = nullptr;
+  const auto rank_of = [](const Json& view) {
+    return std::pair(view.at("step").get<std::uint64_t>(), view.at("members").size());
+  };
   for (const NodeResult& node : nodes) {
     const Json& views = views_of(node);
-    if (!views.empty() && (!last || views.back().at("step") >= last->at("step")))
-      last = &views.back();
+    if (!views.empty() && (!last || rank_of(views.back()) >= rank_of(*last))) last = &views.back();
   }
   if (last) return last->at("members").get<Members>();
   Members all(nodes.size());
