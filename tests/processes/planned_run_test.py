@@ -123,6 +123,21 @@ class PlannedRun(unittest.TestCase):
         self.assertEqual(self.config.read_text("utf-8"), before)
         self.assertLess(self.step(self.planned), self.step(self.config))
 
+    def test_a_graph_in_the_folder_of_the_plan_stays(self):
+        own = self.folder / "plan/run.edges"
+        own.parent.mkdir()
+        own.write_text(text := "".join(f"{i} {(i + 1) % 8}\n" for i in range(8)), "utf-8")
+        self.plan("--set", f"shared.topology.file={own}")
+        self.assertEqual(own.with_name("run.edges.1").read_text("utf-8"), text)
+
+    def test_a_mix_of_a_fixed_length_gets_no_slower_steps(self):
+        for keys in ({"shared.synchrony.mode": "async"}, {"shared.compression.codec": "bfloat16"},
+                     {"shared.algorithm.kind": "exact_diffusion", "shared.mixing.steps": 1}):
+            self.configure(**{"shared.algorithm.kind": "gossip", **keys})
+            answer = self.plan("--json")
+            self.assertAlmostEqual(answer["gain"] * self.step(self.planned) / self.step(self.config),
+                                   1, delta=0.3, msg=(keys, answer))
+
     def test_a_file_on_the_command_line_replaces_the_kind_of_the_configuration(self):
         self.configure(**{"shared.topology.kind": "regular", "shared.topology.degree": 3})
         self.plan()

@@ -1,6 +1,7 @@
 // A fit takes so many steps, and a step takes its gradient and its messages. Exact sums need the
 // same steps on any graph and route, and gossip about the same with any mix that leaves 5 %. So the
-// ratio of two steps is that of the whole runs, although nobody knows the number of steps.
+// ratio of two steps is that of the whole runs, although nobody knows the number of steps. A
+// mix of a fixed length may leave more. Then no candidate may mix worse than the given run.
 //
 // Each candidate is the text of a configuration, and is prepared as a node prepares its start. So
 // the route that is timed is the one that would run.
@@ -71,6 +72,8 @@ class RunPlanner {
     }
     const std::string own = choice.given.algorithm;
     std::vector<PlannedRun> runs = runs_of(own, graphs);
+    std::erase_if(runs,
+                  [&](const auto& run) { return run.contraction > choice.given.contraction; });
     if (runs.empty()) predict(choice.given, config_), runs = {choice.given};
     if (const std::string other = own == "newton" ? "lbfgs" : "newton"; may_take(other)) {
       const double least_s = std::ranges::min(runs, {}, &PlannedRun::seconds).seconds;
@@ -89,8 +92,10 @@ class RunPlanner {
       if (seen.emplace(run.algorithm, run.graph ? run.graph->graph.name : "").second)
         choice.best_first.push_back(std::move(run));
     const MembershipSettings& membership = config_.shared.membership;
-    if (const std::size_t listed = book_of(config_).listed().size();
-        question_.nodes < listed && membership.min_nodes == 0 && membership.on_death != "wait")
+    const std::size_t listed = book_of(config_).listed().size();
+    choice.can_start = question_.nodes == listed ||
+                       (membership.on_death != "wait" && membership.min_nodes <= question_.nodes);
+    if (question_.nodes < listed && membership.min_nodes == 0 && choice.can_start)
       choice.best_first[0].keys[kLeastNodesKey] =
           std::to_string(std::min<std::size_t>(question_.nodes, listed / 2 + 1));
     return choice;
@@ -179,17 +184,14 @@ class RunPlanner {
         agree(settings, std::move(mixing), std::vector(question_.nodes, record));
     const AlgorithmEntry& algorithm = *find_algorithm(run.algorithm = parameters.algorithm.kind);
     const MixPlan& mix = parameters.mix;
-    const StepLoad load = load_of(algorithm, settings, mix.sum ? *mix.sum : SumRoute{});
+    StepLoad load = load_of(algorithm, settings, mix.sum ? *mix.sum : SumRoute{});
+    if (const Codec& codec = parameters.codec; codec)
+      load.bytes *= static_cast<double>(codec.entry->bytes(codec, question_.parameters)) /
+                    static_cast<double>(question_.parameters * question_.value_bytes());
     run.route = mix.sum ? mix.sum->name() : mixer_of(settings, nature_of(parameters)).name;
     run.step_s = step_seconds(question_.links, parameters, mix, load);
-    if (algorithm.uses_sums()) {
-      run.seconds = run.step_s * sum_work(algorithm, size_).sums;
-      return;
-    }
-    // A fixed number of gossip steps may mix less, and counts as often as it takes to reach 5 %.
-    const double mixes =
-        std::log(kAutoContraction) / std::log(std::clamp(mix.contraction, 0.0, 1 - 1e-9));
-    run.seconds = load.compute_s + (run.step_s - load.compute_s) * std::max(mixes, 1.0);
+    run.seconds = run.step_s * (algorithm.uses_sums() ? sum_work(algorithm, size_).sums : 1);
+    run.contraction = algorithm.uses_sums() ? 0 : std::max(mix.contraction, kAutoContraction);
   }
 
   static constexpr double kNewtonMatrices = 5;  // of d x d, with the buffers of its sums
@@ -227,6 +229,8 @@ std::string run_text(const PlanQuestion& question, const RunChoice& choice) {
       add(std::to_string(rows.size()), run);
   add("now", given);
   std::string text = table_text(rows, {0, 1, 2, 3}) + "\n" + network_text(question);
+  if (!choice.can_start)
+    text += "Your shared.membership waits for the missing nodes; change it, or remove them.\n";
   if (best.keys.contains(kLeastNodesKey))
     text += "The run starts without the missing nodes, after local.start_limit.\n";
   if (best.keys.size() == best.keys.count(kLeastNodesKey))

@@ -16,13 +16,15 @@ struct PlannedRun {
   std::map<std::string, std::string> keys;  // as for changed_config()
   std::string algorithm = {}, route = {};
   double step_s = 0;
-  double seconds = 0;  // of a typical fit by exact sums; of one step for gossip
+  double seconds = 0;      // of a typical fit by exact sums; of one step for gossip
+  double contraction = 1;  // of a mix; all up to 5 % count as equal
 };
 
 struct RunChoice {
   PlannedRun given;
   std::vector<PlannedRun> best_first;  // the first is `given` unless it is clearly faster
   bool knows_compute = false;          // the times include the gradients
+  bool can_start = true;               // without the nodes that the table lacks
 };
 
 inline constexpr const char* kRunGraphFile = "run.edges";

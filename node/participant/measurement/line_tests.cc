@@ -127,6 +127,7 @@ Links LineTests::conclude(const std::vector<std::vector<double>>& rates) const {
     line_of[members_of(sets_[k])[0]] =
         links.lines.emplace_back(Line{sets_[k], rate_of(2 * k), rate_of(2 * k + 1)});
 
+  const Links measured = links;
   Links alone = links;  // if every group shares a line
   for (std::size_t test = 2 * sets_.size(); test < tests_.size(); ++test)
     for (std::size_t f = 0; f < tests_[test].size(); ++f)
@@ -137,7 +138,7 @@ Links LineTests::conclude(const std::vector<std::vector<double>>& rates) const {
 
   for (std::size_t k = hosts_; k < sets_.size(); ++k) {
     const auto is_limit = [&](std::size_t test) {
-      return rate_of(test) < kClearlySlower * most_without_line(alone, tests_[test]);
+      return rate_of(test) < kClearlySlower * most_without_line(measured, tests_[test]);
     };
     if (!is_limit(2 * k) && !is_limit(2 * k + 1)) continue;
     links.lines.push_back({sets_[k], rate_of(2 * k), rate_of(2 * k + 1)});

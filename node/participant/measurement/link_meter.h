@@ -30,9 +30,9 @@ class LinkMeter {
       : memory_(2 * round_trip + std::chrono::milliseconds(50)),
         span_(std::max<Instant>(2 * round_trip, std::chrono::milliseconds(300))),
         least_(std::min<Instant>(kLeastTrips * round_trip, std::chrono::seconds(8))),
-        longest_(flows > 1 ? least_
-                           : std::clamp<Instant>(kMostTrips * round_trip, std::chrono::seconds(4),
-                                                 std::chrono::seconds(15))),
+        longest_(std::clamp<Instant>(kMostTrips * round_trip, std::chrono::seconds(4),
+                                     std::chrono::seconds(15))),
+        is_shared_(flows > 1),
         least_window_(kLeastWindow / std::min<std::size_t>(flows, kMostSharers)) {}
 
   // The size of the next block to ask for; 0: none now.
@@ -59,7 +59,9 @@ class LinkMeter {
   bool has_enough() const {
     if (marks_.size() <= kLeastSpans) return false;
     const Instant length = marks_.back().at - marks_[0].at;
-    return length >= longest_ || (length >= least_ && is_steady());
+    if (is_shared_) return length >= least_;
+    return (length >= longest_ && marks_.size() > 2 * kLeastSpans) ||
+           (length >= least_ && is_steady());
   }
   void stop() { is_stopped_ = true; }
   bool has_ended() const { return is_stopped_ && received_ >= asked_; }  // the line is free again
@@ -68,6 +70,7 @@ class LinkMeter {
   //
   // Requires  has_enough(), now or earlier.
   double rate() const {
+    if (is_shared_) return share_of_line();
     const std::size_t first = marks_.size() / 2, last = marks_.size() - 1;
     std::vector<double> rates;
     for (std::size_t k = first; k < last; ++k) rates.push_back(between(k, k + 1));
@@ -89,6 +92,26 @@ class LinkMeter {
     return static_cast<double>(marks_[last].bytes - marks_[first].bytes) /
            std::chrono::duration<double>(marks_[last].at - marks_[first].at).count();
   }
+  // Flows take the line from each other, so their rates add up only as means over the same time.
+  // A pause does not count, and neither does the burst after it.
+  double share_of_line() const {
+    constexpr int kPause = 3;  // usual spans
+    std::vector<Instant> lengths;
+    for (std::size_t k = 1; k < marks_.size(); ++k)
+      lengths.push_back(marks_[k].at - marks_[k - 1].at);
+    std::vector<Instant> sorted = lengths;
+    std::ranges::sort(sorted);
+    const Instant longest = kPause * sorted[sorted.size() / 2];
+    const Instant half = (marks_.back().at - marks_[0].at) / 2;
+    Instant time{0};
+    std::uint64_t bytes = 0;
+    for (std::size_t k = lengths.size(); k-- > 0 && time < half;) {
+      if (lengths[k] > longest || (k > 0 && lengths[k - 1] > longest)) continue;
+      time += lengths[k];
+      bytes += marks_[k + 1].bytes - marks_[k].bytes;
+    }
+    return static_cast<double>(bytes) / std::chrono::duration<double>(time).count();
+  }
   // The last three spans agree, and none was clearly slower than two earlier ones.
   bool is_steady() const {
     const std::size_t last = marks_.size() - 1;
@@ -106,6 +129,7 @@ class LinkMeter {
     std::uint64_t bytes;  // received so far
   };
   Instant memory_, span_, least_, longest_;
+  bool is_shared_;
   std::uint64_t least_window_;
   std::uint64_t asked_ = 0, received_ = 0;
   bool is_stopped_ = false;

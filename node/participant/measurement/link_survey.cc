@@ -341,8 +341,11 @@ class LinkSurvey final : public TransportEvents {
     if (!have_all_come()) return false;
     const std::size_t flows = tests_->fills_a_line(test) ? test.size() : 1;
     bool enough = true;
-    for (const auto [from, to] : test)
+    for (const auto [from, to] : test) {
       if (to == self_) enough = draw_from(peers_[from], flows) && enough;
+      // Its receivers may not hear each other, but none must stop before the last.
+      if (from == self_) enough = enough && peers_[to].turn > turn_;
+    }
     return enough;
   }
 
