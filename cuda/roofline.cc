@@ -79,7 +79,7 @@ class Bench {
     u.gradient = vectors[1]->data();
     u.scale = 1;
     u.bound = std::numeric_limits<Real>::infinity();
-    for (int s = 0; s < 3; ++s) u.states[s] = vectors[static_cast<std::size_t>(2 + s)]->data();
+    for (std::size_t s = 0; s < 3; ++s) u.states[s] = vectors[2 + s]->data();
     u.factors = {Real(0.1), Real(0.9), Real(0.9), Real(0.99), Real(1e-8), Real(0.1), Real(0.1)};
     u.size = kSize;
     const std::pair<const char*, int> kinds[] = {

@@ -72,8 +72,8 @@ void column_products(Stream stream, const RowsView<Real>& a, std::size_t classes
 }
 
 // The rows add their terms to the columns in any order. Floating-point sums would then differ from
-// run to run, so these sums are integers. No sum of column j exceeds largest_j * total, which counts
-// as 2^61. That rounds a term more finely than a double rounds such a sum.
+// run to run, so these sums are integers. No sum of column j exceeds largest_j * total, which
+// counts as 2^61. That rounds a term more finely than a double rounds such a sum.
 //
 // If `total` is not finite, the sums stay 0, and the gradient becomes NaN.
 template <class Real>

@@ -73,8 +73,8 @@ class WireLoads {
   std::vector<double> cards_;  // of the machines that send over their links in turn
 };
 
-// The other terms of that formula: cpu_i, `busy`, and the least period of a link whose ends are busy
-// for `both_busy_s` together.
+// The other terms of that formula: cpu_i, `busy`, and the least period of a link whose ends are
+// busy for `both_busy_s` together.
 double node_work(const Machines& machines, const GossipLoad& load, std::size_t degree);
 double busy_time(const GossipLoad& load, double cores_s, double wire_s);
 double link_period(const Links& links, const GossipLoad& load, Edge link, double both_busy_s);

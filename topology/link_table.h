@@ -24,8 +24,8 @@ inline constexpr double kBytesPerMbit = 125e3;
 std::string write_link_table(const Links& links);
 
 // Also reads what a spreadsheet makes of it: any order of rows and columns, more columns, quotes,
-// semicolons or tabs, decimal commas, UTF-16. One row of a pair or a line holds for both directions.
-// A node without any row is absent.
+// semicolons or tabs, decimal commas, UTF-16. One row of a pair or a line holds for both
+// directions. A node without any row is absent.
 // Errors    GraphError "cell C7: ...", or with the pair that has no row.
 Links read_link_table(std::string_view bytes);
 

@@ -24,8 +24,8 @@ void complete_topology(Config& config) {
       if (given == config.values.end() || given->second.origin == "default") continue;
       if (!overrides || given->second.origin == "--set")
         throw ConfigError(printable(given->second.origin) + ": " + shown(config, section + name) +
-                          "cannot be used together with " + section +
-                          "file = " + toml_quoted(printable(t.file)) + "; remove one of them");
+                          "cannot be used together with shared.topology.file = " +
+                          toml_quoted(printable(t.file)) + "; remove one of them");
       config.values.erase(given);
     }
     t.kind.clear();

@@ -63,7 +63,7 @@ std::string print_book(const Config& config, bool with_origins) {
 // The canonical value, in which a path that was relative now begins at `folder`.
 std::string seen_from(const std::string& folder, const Option& option, const RawEntry& entry) {
   namespace fs = std::filesystem;
-  const std::string text = canonical_value(option, entry);
+  std::string text = canonical_value(option, entry);
   const std::size_t prefix = option.path                    ? 0
                              : text.starts_with("groups:/") ? text.find('/')
                                                             : text.size();

@@ -56,7 +56,7 @@ std::uint64_t run_of(const std::map<std::string, std::string>& values) {
   for (const auto& [key, value] : values)
     if (key == "shared.name" || key == "shared.seed" || key.starts_with("shared.objective.") ||
         !(key.starts_with("shared.") || key.starts_with("node.")))
-      text += key + '=' + value + '\n';
+      text.append(key).append("=").append(value).append("\n");
   if (values.contains("shared.objective.data")) text += values.at("shared.topology.nodes");
   return XXH3_64bits(text.data(), text.size());
 }

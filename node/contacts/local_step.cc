@@ -1,7 +1,7 @@
 // Only its owner can tell whether a record is accurate: it compares its true gradient at the model
-// with that of the record. The true gradient of the whole objective is the mean of n gradients, each
-// of which has n times the error of one node. The decrement is convex in the gradient. So if every
-// node finds that decrement negligible, the model is the optimum.
+// with that of the record. The true gradient of the whole objective is the mean of n gradients,
+// each of which has n times the error of one node. The decrement is convex in the gradient. So if
+// every node finds that decrement negligible, the model is the optimum.
 //
 // Otherwise the node minimizes its true loss plus the records of the others, by Newton's method.
 // The true loss keeps the step from overshooting, as one to the model would from afar.

@@ -164,7 +164,7 @@ std::map<std::string, std::string> OwnLoss::description() const {
       joined += names[j] + '\n';
       const std::string number = std::to_string(j + 1);
       if (j < kMostNamed)
-        all[one + " " + std::string(3 - number.size(), '0') + number] = double_quoted(names[j]);
+        all[(one + " ").append(3 - number.size(), '0').append(number)] = double_quoted(names[j]);
     }
     all["the digest of each " + one] = std::to_string(XXH3_64bits(joined.data(), joined.size()));
   };

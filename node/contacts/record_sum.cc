@@ -157,7 +157,8 @@ void RecordSum::find_model() {
 }
 
 // A Hessian loses a direction in which the columns differ by less than a millionth. If they are
-// equal there, the gradient is only rounding. Otherwise, the objective may still fall by any amount.
+// equal there, the gradient is only rounding. Otherwise, the objective may still fall by any
+// amount.
 bool RecordSum::is_flat(Direction next) const {
   constexpr double kOfRounding = 1e-22;
   if (next.undetermined == 0) return true;

@@ -13,6 +13,7 @@
 #include <cstring>
 
 #include "node/cluster/messages.h"
+#include "node/transport/curve.h"
 #include "topology/link_table.h"
 
 namespace starling::contacts {

@@ -58,8 +58,8 @@ Limbs squares_in(const std::uint64_t* words) {
   return limbs_of(low, (words[4] >> (128 - 2 * kLimbBits)) + (low < lower));
 }
 
-// Calls visit(column, value) for the entries in some columns, and ahead(column) some entries earlier.
-// The columns of a wide set lie far apart in memory.
+// Calls visit(column, value) for the entries in some columns, and ahead(column) some entries
+// earlier. The columns of a wide set lie far apart in memory.
 template <class Ahead, class Visit>
 void visit_entries(const Dataset& data, std::size_t begin, std::size_t end, Ahead ahead,
                    Visit visit) {
@@ -205,8 +205,9 @@ Statistics statistics_of(std::span<const std::uint64_t> sums,
     const Word128 size = sum < 0 ? -static_cast<Word128>(sum) : static_cast<Word128>(sum);
     const Limbs spread = difference(times(squares_in(&sums[kSumWords * j]), present), square(size));
     // If all values are equal, so is their mean, without a rounding error.
+    const Word128 each = spread == Limbs{} ? size / present : 0;
     const double mean =
-        spread == Limbs{} ? static_cast<double>(size / present) : to_double(limbs_of(size)) / m;
+        spread == Limbs{} ? static_cast<double>(each) : to_double(limbs_of(size)) / m;
     const int unit = exponents[j] - kBits;
     result.mean[j] = std::ldexp(sum < 0 ? -mean : mean, unit);
     // Missing values count as the mean, which takes their place.

@@ -75,7 +75,8 @@ struct LinkModel {
   double retransmit_max_s = 0.6;  // limit for the sum of all timeouts of a frame
   // Between these two nodes (the lower id first), all delays are this many times as long.
   std::map<std::pair<NodeId, NodeId>, double> slow = {};
-  // Replaces delay_s and bandwidth, which then hold its worst values. Its connections share its lines.
+  // Replaces delay_s and bandwidth, which then hold its worst values. Its connections share its
+  // lines.
   std::optional<Links> table = {};
 
   // Draws the delay of one frame after it has left the sender. lost: whether the previous frame

@@ -20,7 +20,7 @@ double alone(const Links& links, NodeId from, NodeId to) {
 }
 
 // The rate at which all connections together leave or enter these nodes, if each gets what it can.
-double most_across(Links links, const NodeSet& members, bool inward) {
+double most_across(const Links& links, const NodeSet& members, bool inward) {
   constexpr int kRounds = 1000;
   LineTimes used(links);
   double total = 0;

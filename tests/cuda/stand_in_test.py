@@ -166,10 +166,12 @@ class LocalSteps(ProgramsCase):
         (counters,) = self.reports()
         next(self.report_folder.iterdir()).unlink()
         of_losses = sum(n for name, n in launches(counters).items() if "6Values" in name)
-        return counters | {"launches": sum(launches(counters).values()) + counters.get("products", 0),
+        kernels = sum(launches(counters).values())
+        return counters | {"launches": kernels + counters.get("products", 0),
                            "waits": counters["sleeping waits"], "sums of losses": of_losses}
 
-    def of_mix(self, name: str, rows: int = ROWS, steps: int = STEPS, kind: str = "adam") -> Counters:
+    def of_mix(self, name: str, rows: int = ROWS, steps: int = STEPS,
+               kind: str = "adam") -> Counters:
         """The counts of the second mix of a run, with its local steps."""
         case = steps_on_gpu.CASES[name]
         keys = case.keys | steps_on_gpu.write_rows(scratch(self), case.sparse, rows,

@@ -184,8 +184,9 @@ double step_by_step(Objective& f, const starling_local_steps& steps, std::vector
   return value;
 }
 
-// Makes seven steps with a shift, twice, on mini-batches or, if `full`, on all rows. With `clipped`,
-// the second call brings the vectors of the optimizer again; otherwise the twin keeps them.
+// Makes seven steps with a shift, twice, on mini-batches or, if `full`, on all rows. With
+// `clipped`, the second call brings the vectors of the optimizer again; otherwise the twin keeps
+// them.
 template <class Real>
 void local_steps_are_equal(Pair<Real>& pair, const OptimizerEntry& optimizer, bool clipped,
                            bool full = false) {

@@ -83,7 +83,8 @@ def fit(problem, seed, meetings, *more):
         keys = {**keys_of(problem, seed, pathlib.Path(name)), **MODE}
         for key in ("algorithm.kind", "topology.kind", "precision", "mixing.steps"):
             keys.pop(key, None)
-        return simulate(keys, "--contacts", write_trace(pathlib.Path(name, "trace"), meetings), *more)
+        trace = write_trace(pathlib.Path(name, "trace"), meetings)
+        return simulate(keys, "--contacts", trace, *more)
 
 
 def fit_drawn(seed):

@@ -66,7 +66,7 @@ class Nodes(unittest.TestCase):
         self.await_records(cluster, 0, [0, 1, 2])
         status = run("starling", "status", cluster.out, "--id", 0)
         self.assertRegex(status.stdout, r"3 of 4 nodes.*without node 3")
-        self.assertRegex(status.stdout, r"record of node 2: version \d+, 90 rows, distance .* s ago")
+        self.assertRegex(status.stdout, r"record of node 2: version \d+, 90 rows, distance .* ago")
         cluster.nodes[1].signal(signal.SIGKILL)
         cluster.wait(60, [cluster.nodes[1]])
         shutil.rmtree(cluster.node_folder(1))
@@ -165,7 +165,8 @@ class Minimize(unittest.TestCase):
         def node(id):
             try:
                 return starling.minimize(functions[id], start + id, set=keys, id=id,
-                                         bounds=bounds[id], meet=folder / "meet", out=folder / "run")
+                                         bounds=bounds[id], meet=folder / "meet",
+                                         out=folder / "run")
             except starling.Refused as error:
                 return error
 

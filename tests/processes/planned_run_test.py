@@ -135,8 +135,8 @@ class PlannedRun(unittest.TestCase):
                      {"shared.algorithm.kind": "exact_diffusion", "shared.mixing.steps": 1}):
             self.configure(**{"shared.algorithm.kind": "gossip", **keys})
             answer = self.plan("--json")
-            self.assertAlmostEqual(answer["gain"] * self.step(self.planned) / self.step(self.config),
-                                   1, delta=0.3, msg=(keys, answer))
+            gain = self.step(self.config) / self.step(self.planned)
+            self.assertAlmostEqual(answer["gain"] / gain, 1, delta=0.3, msg=(keys, answer))
 
     def test_a_file_on_the_command_line_replaces_the_kind_of_the_configuration(self):
         self.configure(**{"shared.topology.kind": "regular", "shared.topology.degree": 3})

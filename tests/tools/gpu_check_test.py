@@ -128,7 +128,8 @@ class GpuCheck(unittest.TestCase):
         self.assertEqual(report["slices"], [{"model": "8 values in bfloat16", "step_s": 0.1,
                                              "share_of_time": 0.095, "steps_per_pass": 16.5}])
         self.assertIn("| 8 values in bfloat16 | 0.100 s | 9.5 % | 16.5 |", table)
-        self.assertEqual(report["steps"][1], {"case": "mlp", "starling_us": 200, "pytorch_us": None})
+        self.assertEqual(report["steps"][1],
+                         {"case": "mlp", "starling_us": 200, "pytorch_us": None})
         self.assertIn("| cnn | 300 | 600 | 0.50 |\n| mlp | 200 | not installed | |\n", table)
         self.assertEqual(report["not_run"], ["attach"])
         self.assertIn("- attach, not run: no torch\n- cluster, FAILED: a value: differs\n", table)

@@ -39,7 +39,8 @@ def write_tables(folder: pathlib.Path) -> float:
     """Sorted by class, so most hosts see only one. Returns the optimum of scikit-learn."""
     rows, labels = load_breast_cancer(return_X_y=True)
     for id, part in enumerate(np.array_split(np.argsort(labels, kind="stable"), HOSTS)):
-        np.savetxt(folder / f"{id}.csv", np.c_[rows[part], labels[part]], "%.17g", ",")
+        np.savetxt(folder / f"{id}.csv", np.c_[rows[part], labels[part]], "%.17g", ",",
+                   header=",".join(f"c{j}" for j in range(rows.shape[1] + 1)), comments="")
     fit = LogisticRegression(C=1 / (L2 * len(rows)), solver="newton-cholesky", tol=1e-12)
     fit.fit(rows, labels)
     return float(log_loss(labels, fit.predict_proba(rows)) + L2 / 2 * np.sum(fit.coef_**2))
@@ -69,13 +70,14 @@ def run(words: list[str]) -> int:
         (folder / "run.toml").write_text(
             f'[shared]\nobjective = {{ kind = "logistic", l2 = {L2}, classes = [0, 1] }}\n'
             f'topology.nodes = {HOSTS}\nsynchrony.mode = "contacts"\n[local]\ndata = "{{id}}.csv"\n'
-            + address_book([f"tcp://{host.address}:{PORT}" for host in hosts], keys.public), "utf-8")
+            + address_book([f"tcp://{host.address}:{PORT}" for host in hosts], keys.public),
+            "utf-8")
 
         def start(id: int) -> subprocess.Popen[bytes]:
             with hosts[id].visit():
                 node = stack.enter_context(subprocess.Popen(
-                    [os.fspath(given.bin / "starling-node"), "--config", "run.toml", "--id", str(id),
-                     "--out", "run", *map(str, keys.options(id))], cwd=folder))
+                    [os.fspath(given.bin / "starling-node"), "--config", "run.toml",
+                     "--id", str(id), "--out", "run", *map(str, keys.options(id))], cwd=folder))
             stack.callback(node.kill)
             return node
 
@@ -105,5 +107,5 @@ def run(words: list[str]) -> int:
           f"| {seconds:.0f} | {max(summary['steps'] for summary in summaries)} | {gap:.0e} |"
           f" {100 * idle:.2f} % |")
     if any(codes) or len(models) != 1 or gap > 1e-9:
-        raise RunError(f"exit codes {codes}, {len(models)} different models, {gap} from the optimum")
+        raise RunError(f"exit codes {codes}, {len(models)} models, {gap} from the optimum")
     return 0

@@ -199,7 +199,8 @@ def _carry(devices: list[int], lines: Sequence[SharedLine], delay_of: Delay, pas
         for device in readable:
             sender, packet = devices.index(device), os.read(device, largest)
             receiver = packet[_LAST_BYTE_OF_TARGET] - 1
-            if packet[0] >> 4 != 4 or not (0 <= receiver < len(devices) and passes(sender, receiver)):
+            is_ours = packet[0] >> 4 == 4 and 0 <= receiver < len(devices)
+            if not (is_ours and passes(sender, receiver)):
                 continue
             if (left := after(way(sender, receiver, False), now, len(packet))) < math.inf:
                 heapq.heappush(due, (left + delay_of(sender, receiver), next(order), receiver,

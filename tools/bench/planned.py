@@ -39,10 +39,12 @@ class Network(NamedTuple):
 
 
 NETWORKS = {
-    "labs": Network((100,) * HOSTS, lambda i, j: 2e-4 if (i in LABS[0]) == (j in LABS[0]) else 0.015,
+    "labs": Network((100,) * HOSTS,
+                    lambda i, j: 2e-4 if (i in LABS[0]) == (j in LABS[0]) else 0.015,
                     tuple(SharedLine(lab, 20 * MBIT) for lab in LABS)),
     "windows": Network((100,) * HOSTS,
-                       lambda i, j: 1e-3 if REGION[i] == REGION[j] else 0.01 * (1 + REGION[i] + REGION[j]),
+                       lambda i, j: (1e-3 if REGION[i] == REGION[j]
+                                     else 0.01 * (1 + REGION[i] + REGION[j])),
                        window=96 << 10),
     "weak": Network((50, 50, 50, 5, 50, 50, 50, 50), lambda *_: 0.005),
     "equal": Network((50,) * HOSTS, lambda *_: 0.01)}
@@ -70,8 +72,9 @@ def compare(programs: pathlib.Path, network: Network, columns: int) -> str:
         given.write_text(
             f'[shared]\nobjective = {{ kind = "logistic", l2 = 1e-4, features = {columns} }}\n'
             f'topology.nodes = {HOSTS}\n[local]\ndata = "{{id}}.svm"\n'
-            + address_book([f"tcp://{host.address}:{PORT}" for host in hosts], keys.public), "utf-8")
-        objectives = []
+            + address_book([f"tcp://{host.address}:{PORT}" for host in hosts], keys.public),
+            "utf-8")
+        objectives: list[float] = []
 
         def run(config: pathlib.Path, *options: object) -> None:
             node = [programs / "starling-node", "--config", config, *options]

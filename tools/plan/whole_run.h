@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "consensus/program/node_record.h"
 #include "node/config/config.h"
 #include "tools/plan/agreement.h"
 

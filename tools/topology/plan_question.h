@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "consensus/program/node_record.h"
 #include "node/config/config.h"
 #include "tools/plan/plan.h"
 
@@ -17,7 +18,8 @@ struct PlanRequest {
 // Errors  ConfigError with the option.
 PlanRequest plan_request(const Arguments& given);
 
-// Without a table, `plan` ranks algorithms by their rates. With one, it does so if it gets their costs.
+// Without a table, `plan` ranks algorithms by their rates. With one, it does so if it gets their
+// costs.
 bool ranks_runs(const Arguments& given);
 
 }  // namespace starling::tools

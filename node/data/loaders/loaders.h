@@ -48,7 +48,8 @@ class Source {
   void skip(std::uint64_t size, std::string_view what) { go_to(offset_ + size, what); }
   void go_to(std::uint64_t offset, std::string_view what);  // back only with a seekable_size()
   bool line(std::string_view& line);  // the next line without its end; false at the end
-  // What the next calls of line() will return without reading more, and valid until one of them does.
+  // What the next calls of line() will return without reading more, and valid until one of them
+  // does.
   void append_buffered_lines(std::vector<std::string_view>& lines) const;
   void expect_end();
   // Counts a line without a row. A small gzip file could otherwise keep a reader busy for days.

@@ -1,6 +1,7 @@
 // One connection cannot tell a line from TCP's window, nor show who else uses that line. So a test
 // fills the way out of a host or a group with many flows, and another one the way in. If these
-// flows together are clearly slower than their connections and hosts allow, the group shares a line.
+// flows together are clearly slower than their connections and hosts allow, the group shares a
+// line.
 //
 // Nobody can try all groups. But hosts behind one line are near each other, so the candidates are
 // those that stand out by their delays or rates.

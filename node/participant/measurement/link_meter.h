@@ -17,10 +17,10 @@ namespace starling::participant {
 // trips. So they double in each round trip until the line is full, and no long queue remains at the
 // end.
 //
-// TCP overshoots at its start, and on a link that loses packets it needs many round trips to settle.
-// So only the second half of the time counts, and the meter goes on for longer once the rate has
-// fallen. A pause of either host disturbs one span of that time, but losses disturb most. So the
-// result is the median of the spans if most agree, and else their mean.
+// TCP overshoots at its start, and on a link that loses packets it needs many round trips to
+// settle. So only the second half of the time counts, and the meter goes on for longer once the
+// rate has fallen. A pause of either host disturbs one span of that time, but losses disturb most.
+// So the result is the median of the spans if most agree, and else their mean.
 class LinkMeter {
  public:
   static constexpr std::uint32_t kLargestBlock = 256 << 10;

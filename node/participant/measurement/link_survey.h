@@ -20,8 +20,8 @@ struct SurveyOptions {
   std::function<void(const std::string&)> on_progress;  // one line
 };
 
-// Measures delay and bandwidth between all pairs of nodes, and then their lines. All nodes call this
-// function, and those that return have the same result.
+// Measures delay and bandwidth between all pairs of nodes, and then their lines. All nodes call
+// this function, and those that return have the same result.
 //
 // Errors  LostError if a node does not come in time, dies, or starts again; ConfigError if a node
 //         has another configuration, or is in a run.
