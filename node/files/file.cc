@@ -185,10 +185,11 @@ std::string temporary_name(const std::string& path) {
   return path + "." + std::to_string((std::uint64_t{draw()} << 32 | draw()) >> 1) + ".tmp";
 }
 
-void write_file_atomically(const std::string& path,
-                           std::span<const std::span<const std::byte>> parts) {
+namespace {
+
+void write_by_way_of(const std::string& name, const std::string& path,
+                     std::span<const std::span<const std::byte>> parts) {
   TemporaryFile file;
-  std::string name = temporary_name(path);
   file.descriptor = open(name.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0640);
   if (file.descriptor < 0) throw_write_error(path, errno);
   file.name = name;
@@ -202,9 +203,17 @@ void write_file_atomically(const std::string& path,
   sync_folder(path);
 }
 
+}  // namespace
+
+void write_file_atomically(const std::string& path,
+                           std::span<const std::span<const std::byte>> parts) {
+  write_by_way_of(path + "." + std::to_string(getpid()) + ".tmp", path, parts);
+}
+
+// Several nodes may write one text at once. Files in parts lie in a folder that has one owner.
 void write_file_atomically(const std::string& path, std::string_view text) {
   const auto bytes = std::as_bytes(std::span(text));
-  write_file_atomically(path, std::span(&bytes, 1));
+  write_by_way_of(temporary_name(path), path, std::span(&bytes, 1));
 }
 
 }  // namespace starling::files

@@ -49,6 +49,7 @@ class Examples(unittest.TestCase):
     def run_shell(self, command: str) -> list[str]:
         """The lines that a command prints, sorted. It must leave stderr empty."""
         variables = {"PYTHONPATH": str(programs().parent / "python"),
+                     "PATH": f"{programs()}:{os.environ['PATH']}",
                      "PYTHONUNBUFFERED": ""}  # each process writes one whole line
         words = ["timeout", "300", "bash", "-c", command.replace("python3", self.python)]
         done = subprocess.run(words, cwd=self.folder, env=os.environ | variables, text=True,

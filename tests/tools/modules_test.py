@@ -40,7 +40,6 @@ EDGES_TO_STUDIES = {
     "consensus/algorithms/newton.cc": "descent/conclusion.h",
     "consensus/descent/confirmation.cc": "descent/conclusion.h descent/fit_totals.h",
     "consensus/objectives/objective.h": "objectives/cell_limits.h",
-    "consensus/program/operation.h": "objectives/cell_limits.h",
     "node/cluster/messages.cc": "config/site_lines.h",
     "node/config/config.cc": "config/site_lines.h",
     "node/data/data.cc": "data/disclosure.h",
