@@ -144,7 +144,8 @@ void RecordSum::find_model() {
     if (!std::isfinite(model_.value + next.decrement))
       throw RunError("diverged: the sum of the records is no longer finite; use smaller units");
     is_resolved_ = step > 0 && is_negligible(model_, next, kTolerance / 100) && is_flat(next);
-    if (is_resolved_) break;
+    // Each node has its own measure for a general function, and all need the same steps.
+    if (is_resolved_ && (problem_->linear || model_.hessian.size() == 0)) break;
     Column x = problem_->feasible(model_.x + next.step);
     for (Index k = 0; k < problem_->l1.size(); ++k)  // rounding must not leave x beside its bound
       for (const double bound : {problem_->lower[k], problem_->upper[k]})

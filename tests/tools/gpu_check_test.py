@@ -152,7 +152,8 @@ class GpuCheck(unittest.TestCase):
         self.assertIn("6 checks passed, 1 failed", done.stdout)
         self.assertIn("- attach, FAILED: attach ended with code 3", done.stdout)
         for part in ("slices", "cluster", "steps", "roofline"):
-            self.assertRegex((out / f"{part}.tsv").read_text("utf-8"), r"(\s|cuda:)5\n$")
+            device = r"cuda:5\n$" if part == "steps" else r"\s5\n$"
+            self.assertRegex((out / f"{part}.tsv").read_text("utf-8"), device)
 
     @label("slow")
     def test_the_whole_script_builds_and_reports_or_says_that_there_is_no_gpu(self):
