@@ -9,11 +9,16 @@ and a *position* converts the samples of the others into steps of this host:
     position = 20 + 300 / 10 = 50, of 100 steps per epoch
 
 For a host that is alone, this is its count of steps, so it trains as it would without Starling.
+
+With others, its share of an epoch ends anywhere inside a batch. A model may fail on a size that it
+never sees alone, as batch normalization does on one sample. So that batch waits for the next
+epoch. After the last one, repeated samples fill it.
 """
 
 import collections
 import itertools
 import math
+import random
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -73,13 +78,20 @@ class SharedEpochs:
 
     def __iter__(self) -> Iterator[int]:
         self._given = 0
-        if self._rest is None:  # any indices that are left have not filled a batch
+        if self._rest is None:
             self._rest = self.sampler.one_epoch()
-            self._ahead.clear()
-        while self._given < self._length and self._has(self._given + 1):
-            self._given += 1
-            yield self._ahead.popleft()
-        self._has(self._given + 1)  # to notice the end of the epoch
+            if self._owner.drop_last:
+                self._ahead.clear()
+        while size := self._size_at(self._given):
+            for _ in range(size):
+                self._given += 1
+                yield self._ahead.popleft()
+
+    def _size_at(self, begin: int) -> int:
+        """Of the batch that begins after so many indices of this iteration; 0: there is none."""
+        self._has(begin + self._batch)  # to notice the end of the epoch
+        size = min(self._batch, self._length - begin)
+        return size if size >= self._least_batch and self._has(begin + size) else 0
 
     def _has(self, count: int) -> bool:
         """Whether this iteration can have so many indices."""
@@ -87,13 +99,21 @@ class SharedEpochs:
             before = len(self._ahead)
             self._ahead.extend(itertools.islice(self._rest, 1))
             if len(self._ahead) == before:
-                goes_on = self.is_endless and not self.sampler.is_over()
-                self._rest = self.sampler.one_epoch() if goes_on else None
+                is_over = self.sampler.is_over()
+                self._rest = self.sampler.one_epoch() if self.is_endless and not is_over else None
+                if is_over and not self._owner.drop_last:
+                    self._fill_last_batch()
         return self._given + len(self._ahead) >= count
+
+    def _fill_last_batch(self) -> None:
+        count, taken = self._given + len(self._ahead), set(self._ahead)
+        drawn = random.Random(sum(taken)).sample(range(self.size), min(self._batch, self.size))
+        others = [index for index in drawn if index not in taken]
+        self._ahead.extend(others[:max(min(-count % self._batch, self._length - count), 0)])
 
     def ends_after(self, batches: int) -> bool:
         """Whether this iteration has no further batch."""
-        return not self._has(batches * self._batch + self._least_batch)
+        return not self._size_at(batches * self._batch)
 
 
 def share_epochs(node: Any, loaders: Sequence[Any], ranks: int, epochs: float = math.inf,
