@@ -31,7 +31,7 @@ from typing import Any, Callable, Iterable, Iterator, Mapping, NamedTuple, Optio
 from . import _job, _library, _signals
 from ._library import Vector, library
 from ._notes import Notes
-from ._speeds import SPEED, Measured, Speed, UnequalSpeeds
+from ._speeds import SPEED, Measured, Speed, UnequalSpeeds, without_gain
 
 __all__ = ["Ended", "Fit", "Graph", "LocalNode", "Lost", "Minimum", "Mixing", "Node", "NodeFailed",
            "Refused", "Site", "minimize", "run", "settings"]
@@ -290,7 +290,7 @@ class Node:
     def _finish(self, x: Any, weight: Any) -> None:
         self._require_x()
         vector = _vector(x, self._kind)
-        weight = self._use_weight(self._speed.weight if _is_speed(weight) else weight)
+        weight = self._use_weight(without_gain(self._speed.weight) if _is_speed(weight) else weight)
         self._tell_gap()
         self._start(library.starling_start_finish, vector, vector.address, weight)
         self._wait(vector)

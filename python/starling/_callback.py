@@ -2,7 +2,7 @@
 
 import contextlib
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
 import torch
@@ -21,6 +21,17 @@ from .torch import attach
 def checked_total(total: Any) -> float | None:
     """Errors: Refused."""
     return None if total is None else float(_checked(_job.checked_total, total))
+
+
+@contextlib.contextmanager
+def _as_trained(frozen: Sequence[Any]) -> Iterator[None]:
+    for parameter in frozen:
+        parameter.requires_grad_(True)
+    try:
+        yield
+    finally:
+        for parameter in frozen:
+            parameter.requires_grad_(False)
 
 
 class Plan(NamedTuple):
@@ -45,6 +56,7 @@ class CallbackRun:
     epochs     with share_epochs, after change_order()
     reseed, shares_epochs  as given to the callback
     ended      what the checkpoint has instead of a state, if it is from the end of a job
+    frozen     parameters that the framework may unfreeze later
     has_moved  the process does not continue its checkpoint, but at node.optimizer_steps
     order      of the data; a process that continues its checkpoint has the same seed again
     """
@@ -52,7 +64,8 @@ class CallbackRun:
     def __init__(self, framework: str, ranks: int, model: Any, optimizer: Any, config: Any,
                  options: Mapping[str, Any], *, steps: int, saved: Callable[[int | None], Any],
                  total: float | None, plan: Plan, reseed: bool | None,
-                 shares_epochs: bool, ended: SavedJob | None = None) -> None:
+                 shares_epochs: bool, ended: SavedJob | None = None,
+                 frozen: Sequence[Any] = ()) -> None:
         self._given_total, self._shares_epochs = total, shares_epochs
         self._use(plan)
         has_total = total is not None or shares_epochs
@@ -67,15 +80,22 @@ class CallbackRun:
                    "_saved": ended or SavedJob(token_in(found)), **options}
         # Another host may have planned other numbers of steps, so its schedulers would not fit.
         restore_schedules = own_schedules(optimizer) if self._planned_epochs else None
-        node: Any = attach(model, optimizer, config, **options, steps=steps)
+        frozen = frozen if setup.mode != "bsp" else ()  # there, they travel once they change
+        with _as_trained(frozen):
+            node: Any = attach(model, optimizer, config, **options, steps=steps)
         self.node, (self._host, rpc) = node, find_host(setup)  # no host on a rank without the node
-        self._training: Any = rpc.replicas[-1].training if rpc \
-            else self._host and self._host.latest_training()
+        self._attached: Any = self._host and self._host.latest_model()
+        self._training = rpc.replicas[-1].training if rpc else self._attached.training
         self._ranks, self._joins, self._model = ranks, setup.joins, model
         self.epochs: SharedEpochs | None = None
-        self._steps_at_sharing = 0
+        self._steps_at_sharing, self._has_company = 0, False
         self._has_seen_batch = shares_epochs
-        state = self._fitting((found if setup.is_open else saved(node.id)) or None, steps)
+        state = (found if setup.is_open else saved(node.id)) or None
+        if frozen and self.as_first_rank(state and self._host and self._host.misfit(state)):
+            # Up to version 0.6, a state has left them out. The framework has loaded the model.
+            state = node.state_dict() | {key: value for key, value in (state or {}).items()
+                                         if key in ("progress", "claims", "token", "seed")}
+        state = self._fitting(state, steps)
         # The framework may count more steps than the optimizer, if GradScaler has skipped some.
         node.load_state_dict(state and {**state, "steps": steps})
         self.has_moved = node.joined_state is not None or node.optimizer_steps > steps
@@ -93,6 +113,7 @@ class CallbackRun:
         self._has_one_node = len(set(ids)) == 1
         if self.total is not None:
             self._name_early_end(framework, self.total)
+        self.note_model()
 
     def _use(self, plan: Plan) -> None:
         """With shared epochs, a plan in epochs holds for the job, whatever the batch of a host."""
@@ -203,6 +224,24 @@ class CallbackRun:
     def report(self, loss: Any) -> None:
         with contextlib.suppress(Ended, Lost):  # the next step raises them
             self.node.report(loss=loss)
+
+    def note_model(self) -> None:
+        """After an epoch. If it was the last one, any further change replaces the model."""
+        self._sample = self._attached and self._attached.sample()
+
+    def close(self, score: float | None = None) -> None:
+        """score: of a checkpoint that the framework has loaded; the highest one wins."""
+        if self._attached and (score is not None or self._sample != self._attached.sample()):
+            self._attached.final_score = score or 0.0
+        self._has_company = self.node.size > 1
+        self.node.close()
+        self.note_model()
+
+    def name_late_change(self) -> None:
+        """After all that the framework does at its end."""
+        if self._attached and self._has_company and self._sample != self._attached.sample():
+            say("the model has changed after StarlingCallback had made it equal on all hosts, so "
+                "they may now differ; list StarlingCallback after the callback that changes it")
 
     def state(self) -> dict[str, Any]:
         """The state for a checkpoint. It is empty on all ranks but the first, and after the end of

@@ -14,6 +14,7 @@ import torch
 
 from ._callback import CallbackRun, Plan, checked_total
 from ._job import seed_of
+from ._torch import lightning_callbacks as others
 from ._torch.launchers.node_setup import SavedJob
 from ._torch.log import say
 from ._torch.loop.data_order import reseed
@@ -24,10 +25,8 @@ from ._torch.ranks.parameter_check import checksum_of
 # Lightning has two packages, and each accepts only its own callbacks.
 if not TYPE_CHECKING and "pytorch_lightning" in sys.modules and "lightning" not in sys.modules:
     from pytorch_lightning import Callback
-    from pytorch_lightning.callbacks import ModelCheckpoint
 else:
     from lightning.pytorch import Callback
-    from lightning.pytorch.callbacks import ModelCheckpoint
 
 _NEVER = sys.maxsize  # as the frequency of a scheduler that Lightning must not move
 
@@ -69,6 +68,13 @@ def _skip_epochs(trainer: Any, epochs: int) -> None:
         vars(tracker).update({name: count + epochs for name, count in vars(tracker).items()})
 
 
+def _begin_epochs(trainer: Any, skipped: range) -> None:
+    for ahead in [epoch - trainer.current_epoch for epoch in skipped]:
+        _skip_epochs(trainer, ahead)
+        others.begin_epoch(trainer)
+        _skip_epochs(trainer, -ahead)
+
+
 def _move_loops(trainer: Any, steps: int) -> int:
     """Makes Lightning count as if it had made these steps. Returns the batches that this epoch
     has had: Lightning forgets that number when the epoch begins."""
@@ -91,13 +97,18 @@ def _move_loops(trainer: Any, steps: int) -> int:
     return int(inside * per_step)
 
 
+def _length_of_epoch(trainer: Any) -> Any:
+    """For its last epoch, which only updates statistics, SWA adds a batch that never comes."""
+    return trainer.num_training_batches - trainer.fit_loop._skip_backward
+
+
 def _shorten_epoch(trainer: Any, batches: int) -> None:
     """Makes Lightning count as if this epoch had had so many more batches. During a batch."""
     progress, fetcher = trainer.fit_loop.epoch_loop.batch_progress, trainer.fit_loop._data_fetcher
     for name, count in vars(progress.current).items():
         setattr(progress.current, name, count + batches)
     fetcher.fetched += batches
-    progress.is_last_batch = fetcher.done = progress.current.ready >= trainer.num_training_batches
+    progress.is_last_batch = fetcher.done = progress.current.ready >= _length_of_epoch(trainer)
 
 
 def _can_fetch_again(trainer: Any) -> bool:
@@ -151,6 +162,7 @@ class StarlingCallback(Callback):
         self._options: dict[str, Any] = {"start": 0, **options}
         self._saved: dict[str, Any] | None = None
         self._run: CallbackRun | None = None  # during the training
+        self._ended_run: CallbackRun | None = None  # until fit() returns
         self._schedules: list[tuple[Any, int]] = []  # with their true frequencies
         self._last_state: dict[str, Any] = {}  # for a checkpoint after the end of the training
         self._loaders: Any = None
@@ -186,12 +198,16 @@ class StarlingCallback(Callback):
             run = CallbackRun("Lightning", trainer.world_size, module, trainer.optimizers,
                               self._config, self._options, steps=_steps_of(trainer),
                               saved=lambda _: saved, total=self._total, plan=_plan_of(trainer),
-                              reseed=self._reseed, shares_epochs=self._shares_epochs, ended=ended)
+                              reseed=self._reseed, shares_epochs=self._shares_epochs, ended=ended,
+                              frozen=others.may_unfreeze(trainer))
         self._run, self.node = run, run.node
         self._missed_batches, self._last_state = 0, {}
         self._change_order(trainer, run)
+        others.begin_averages(trainer)
         if run.has_moved:
+            first = trainer.current_epoch
             missed = _move_loops(trainer, self.node.optimizer_steps)
+            _begin_epochs(trainer, range(first, trainer.current_epoch))
             self._missed_batches = 0 if run.epochs and not run.epochs.is_endless else missed
             self._advance_by_epoch(trainer)
         self._reorder(trainer, run, saved or {})
@@ -238,16 +254,18 @@ class StarlingCallback(Callback):
 
     def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
         assert self._run
+        self._run.note_model()
         trainer.should_stop |= self._run.has_read_all()
 
     def _follow_epoch(self, trainer: Any, epochs: SharedEpochs) -> None:
         """Lightning validates, and moves its schedulers, only after certain batches of an epoch. So
         when the job has reached such a batch, the present one gets its number."""
         if self._batches == 1 and epochs.sampler.epoch != trainer.current_epoch:
+            _begin_epochs(trainer, range(trainer.current_epoch + 1, epochs.sampler.epoch + 1))
             _skip_epochs(trainer, epochs.sampler.epoch - trainer.current_epoch)
             self._advance_by_epoch(trainer)
         made = trainer.fit_loop.epoch_loop.batch_progress.current.ready
-        length, interval = trainer.num_training_batches, trainer.val_check_batch or math.inf
+        length, interval = _length_of_epoch(trainer), trainer.val_check_batch or math.inf
         of_job = self._batches + epochs.sampler.share_of_others() * length
         if epochs.ends_after(self._batches):
             _shorten_epoch(trainer, length - made)
@@ -258,6 +276,8 @@ class StarlingCallback(Callback):
         assert self._run
         self._run.look_at(batch)
         self._batches += 1
+        self._schedules = [(one, frequency) for one, frequency in self._schedules  # SWA swaps one
+                           if any(one is used for used in trainer.lr_scheduler_configs)]
         if self._run.epochs and not self._run.epochs.is_endless:
             self._follow_epoch(trainer, self._run.epochs)
         if self._missed_batches:
@@ -283,12 +303,15 @@ class StarlingCallback(Callback):
 
     def on_train_end(self, trainer: Any, module: Any) -> None:
         assert self._run
-        keepers = [keeper for keeper in trainer.checkpoint_callbacks
-                   if isinstance(keeper, ModelCheckpoint) and not trainer.fast_dev_run]
+        keepers = [] if trainer.fast_dev_run \
+            else others.of_kinds(trainer.checkpoint_callbacks, "ModelCheckpoint")
         state = self.state_dict() if keepers else {}  # on all ranks
         token, is_exact = self.node.stats().get("token_fingerprint"), self._run.is_exact_to_resume()
+        self._ended_run = self._run
+        others.end_early(trainer, self)
         self._stop()
-        self.node.close()
+        self._ended_run.close()
+        others.end_averages(trainer)
         ended = {"ended": [token, self.node.progress]}
         self._keep(state if is_exact else {}, module)
         self._last_state = self._last_state or ended
@@ -297,6 +320,11 @@ class StarlingCallback(Callback):
                 _save_again(trainer, keeper)
         finally:
             self._last_state = ended  # without the memory for a second model
+
+    def teardown(self, trainer: Any, module: Any, stage: str) -> None:
+        run, self._ended_run = self._ended_run, None
+        if run:
+            run.name_late_change()
 
     def _keep(self, state: dict[str, Any], module: Any) -> None:
         """The state has the model from before close(), which would hide an edit of the weights."""

@@ -16,6 +16,7 @@ from . import Refused
 from ._callback import CallbackRun, Plan, checked_total
 from ._torch.log import say
 from ._torch.loop.data_order import reseed
+from ._torch.optimizers.lr_schedulers import replaced
 
 
 def _checkpoint_of(args: Any, state: Any) -> pathlib.Path:
@@ -92,6 +93,7 @@ class StarlingCallback(TrainerCallback):
         self._config, self._total, self._reseed = config, checked_total(total), reseed
         self._options: dict[str, Any] = {"start": 0, **options}
         self._shares_folder = False
+        self._scheduler: Any = None  # of the latest training
         self._run: CallbackRun | None = None  # during the training
         self._losses: _Losses | None = None  # if global_step has moved
         self._undo = contextlib.ExitStack()  # what this callback has changed for the training
@@ -106,6 +108,10 @@ class StarlingCallback(TrainerCallback):
         if self._shares_epochs and state.global_step and not args.ignore_data_skip:
             raise Refused("share_epochs needs ignore_data_skip=True in TrainingArguments to resume")
         self._undo.close()
+        scheduler = getattr(parts["lr_scheduler"], "scheduler", parts["lr_scheduler"])
+        if self._scheduler not in (None, scheduler):
+            replaced.add(self._scheduler)
+        self._scheduler = scheduler
         plan = Plan(state.max_steps, None if args.max_steps > 0 else args.num_train_epochs)
         # Trainer tells no callback of an exception, so an earlier training may still be open.
         run, model, self._epochs = self._run, parts["model"], int(state.epoch or 0)
@@ -127,6 +133,7 @@ class StarlingCallback(TrainerCallback):
         run.order.begin_epoch(state.global_step)
         self._watch_first_batch(run)
         self._watch_checkpoints(args)
+        self._watch_end(run)
 
     def _watch_first_batch(self, run: CallbackRun) -> None:
         """No callback sees a batch, so this takes it from the calling Trainer."""
@@ -145,13 +152,22 @@ class StarlingCallback(TrainerCallback):
 
         trainer, plain = _calling_trainer(), self._wrap("_save_checkpoint", save_checkpoint)
 
-    def _wrap(self, name: str, method: Any) -> Any:
+    def _watch_end(self, run: CallbackRun) -> None:
+        def on_train_end(*given: Any, **named: Any) -> Any:
+            control = plain(*given, **named)
+            run.name_late_change()
+            return control
+
+        plain = self._wrap("on_train_end", on_train_end, "callback_handler")
+
+    def _wrap(self, name: str, method: Any, part: str = "") -> Any:
         """Replaces a method of the calling Trainer until the training ends. Returns the old one."""
         if (trainer := _calling_trainer()) is None:
             return None
-        plain = getattr(trainer, name)
-        self._undo.callback(setattr, trainer, name, plain)
-        setattr(trainer, name, method)
+        owner = getattr(trainer, part, trainer)
+        plain = getattr(owner, name)
+        self._undo.callback(setattr, owner, name, plain)
+        setattr(owner, name, method)
         return plain
 
     def on_epoch_begin(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
@@ -179,6 +195,8 @@ class StarlingCallback(TrainerCallback):
             and args.eval_delay <= state.global_step
 
     def on_epoch_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
+        if self._run:
+            self._run.note_model()
         if self._run and self._run.epochs:
             self._end_shared_epoch(self._run, args, state, control)
         if self._losses:  # this is the last call before Trainer computes train_loss
@@ -216,5 +234,8 @@ class StarlingCallback(TrainerCallback):
 
     def on_train_end(self, args: Any, state: Any, control: Any, **parts: Any) -> None:
         self._undo.close()
-        self._run = self._losses = self._saved_at = None
-        self.node.close()
+        run, self._run, self._losses, self._saved_at = self._run, None, None, None
+        has_best = args.load_best_model_at_end and state.best_model_checkpoint is not None
+        if run:
+            run.close(state.best_metric * (1 if args.greater_is_better else -1)
+                      if has_best else None)

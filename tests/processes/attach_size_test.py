@@ -267,10 +267,9 @@ class Learning(Hosts):
             self.pair(work, waits, model=on_gpu)
 
     def test_a_large_factor_for_speeds_cannot_make_the_model_swing(self):
-        """Each step reaches the optimum 1. With the factor 3, each pass would double the error."""
+        """Each step reaches the optimum 1. A factor of 3 would double the error per pass."""
         def work(me, model, node):
             node._api.weight_by_speed = lambda: measured(9, [9] + [1] * 45)
-            self.assertEqual(node._api.weight_by_speed().gain, 9 * 54 / 126)
             for _ in range(500):
                 model[0].data.fill_(1)
                 node.after_step()

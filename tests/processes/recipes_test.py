@@ -26,14 +26,15 @@ from frameworks_test import LIGHTNING, require  # noqa: E402
 from harness import label, until  # noqa: E402
 from starling._torch.loop.shared_epochs import share_epochs  # noqa: E402
 from torch.utils import data  # noqa: E402
-from torch_jobs import Job, place, refusal  # noqa: E402
+from torch_jobs import Job, place, refusal, values  # noqa: E402
 
 ROWS, EPOCHS, RATE = 240, 4, 0.01
+OF_LIGHTNING = ("ema", "swa", "pruning", "finetuning", "timer")  # its own callbacks
 PAUSE = 0.004  # seconds per batch, in which the hosts hear of each other's claims
 
 
 def drawn(seed):
-    pick = random.Random(seed).choice
+    pick = (draw := random.Random(seed)).choice
     recipe = types.SimpleNamespace(
         batches=pick([[6], [6, 6], [6, 6], [6, 15], [15, 4]]), accumulation=pick([1, 1, 2, 3]),
         data=pick(["shuffled"] * 4 + ["in order"] * 2 + ["weighted", "stream"]),
@@ -45,13 +46,17 @@ def drawn(seed):
         recipe.batches = recipe.batches[:1] * len(recipe.batches)
     recipe.checks = 1.0 if recipe.event else pick([1.0, 0.5, 0.7])  # Lightning's val_check_interval
     recipe.duties = "epoch" if recipe.event == "early stop" else recipe.duties
+    recipe.has_norm = pick([False, True])
+    recipe.order = ["job", "keeper", *draw.sample(OF_LIGHTNING, pick([0, 1, 2, 3]))]
+    draw.shuffle(recipe.order)
     return recipe
 
 
 def plain_recipe(**changes):
     return types.SimpleNamespace(**dict(
         batches=[6, 6], accumulation=1, data="shuffled", plan="epochs", schedule="step", checks=1.0,
-        duties="epoch", drops_last=False, event=None, mode="pairwise") | changes)
+        duties="epoch", drops_last=False, event=None, mode="pairwise", has_norm=False,
+        order=["job", "keeper"]) | changes)
 
 
 class Stream(data.IterableDataset):
@@ -64,14 +69,16 @@ class Model(torch.nn.Linear):
 
     def __init__(self, host):
         super().__init__(1, 1)
-        self.host = host
+        self.host, self.backbone = host, torch.nn.Linear(1, 1)
+        self.norm = torch.nn.BatchNorm1d(1) if host.recipe.has_norm else torch.nn.Identity()
 
     def forward(self, row, return_loss=True):
         if self.training:
             self.host.note_batch(row.tolist())
         else:
             self.host.validations += 1
-        return {"loss": super().forward(torch.ones(1)).square().sum() * self.training + 1}
+        output = super().forward(self.backbone(self.norm(row[:, None] / ROWS)))
+        return {"loss": (output - 1).square().mean() * self.training + 1}
 
 
 class Host:
@@ -85,9 +92,11 @@ class Host:
         self.steps = EPOCHS * self.per_epoch if recipe.plan == "steps" or recipe.data == "stream" \
             else -1
         self.callbacks, self.optimizer, self.pace = [], None, lambda rows: None
+        self.sizes, self.model = set(), None
 
     def note_batch(self, rows):
         self.rows += rows
+        self.sizes.add(len(rows))
         self.rates.append(self.optimizer().param_groups[0]["lr"])
         if self.options is not None:
             self.progress.append(self.callbacks[0].node.progress)
@@ -102,7 +111,8 @@ class Host:
 
     def result(self):
         return types.SimpleNamespace(rows=self.rows, rates=self.rates, progress=self.progress,
-                                     validations=self.validations, saves=len(self.saves))
+                                     validations=self.validations, saves=len(self.saves),
+                                     sizes=self.sizes, model=values(self.model))
 
 
 def with_trainer(host):
@@ -137,7 +147,7 @@ def with_trainer(host):
         if manager := getattr(callback, "jit_manager", None):
             manager.kill_wait = 0
     trainer.remove_callback(transformers.PrinterCallback)
-    host.optimizer = lambda: trainer.optimizer
+    host.optimizer, host.model = lambda: trainer.optimizer, trainer.model
     trainer.train(resume_from_checkpoint=host.resumes or None)
 
 
@@ -148,6 +158,7 @@ def with_lightning(host):
         def __init__(self):
             super().__init__()
             self.model = Model(host)
+            self.backbone = self.model.backbone
 
         def training_step(self, batch, _):
             return self.model(**batch)
@@ -160,7 +171,7 @@ def with_lightning(host):
                 host.saves.add(self.global_step)  # but not the last model, after close()
 
         def configure_optimizers(self):
-            optimizer = torch.optim.SGD(self.parameters(), RATE)
+            optimizer = torch.optim.SGD([one for one in self.parameters() if one.requires_grad], RATE)
             length = {"step": self.trainer.estimated_stepping_batches, "epoch": EPOCHS}[
                 recipe.schedule]
             scheduler = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, length)
@@ -176,16 +187,23 @@ def with_lightning(host):
         every_n_train_steps=10 if recipe.duties == "steps" else None)
     stops = recipe.event == "early stop"
     stoppers = [lightning.callbacks.EarlyStopping("loss", patience=1)] * stops
+    own, host.model = lightning.callbacks, Module()
+    named = {"job": host.callbacks, "keeper": [keeper], "timer": [own.Timer(verbose=False)],
+             "ema": [own.EMAWeightAveraging(decay=0.9)], "finetuning": [own.BackboneFinetuning(1)],
+             "swa": [own.StochasticWeightAveraging(RATE / 2, 3, annealing_epochs=1)],
+             "pruning": [own.ModelPruning("l1_unstructured", [(host.model.model, "bias")], amount=0,
+                                          use_lottery_ticket_hypothesis=False)]}
     trainer = lightning.Trainer(
         max_epochs=EPOCHS if host.steps < 0 else -1, max_steps=host.steps, accelerator="cpu",
-        accumulate_grad_batches=recipe.accumulation, callbacks=[*host.callbacks, keeper, *stoppers],
+        accumulate_grad_batches=recipe.accumulation,
+        callbacks=[one for name in recipe.order for one in named[name]] + stoppers,
         logger=False, enable_progress_bar=False, enable_model_summary=False, num_sanity_val_steps=0,
         val_check_interval=1.0 if recipe.data == "stream" else recipe.checks)
     host.optimizer = lambda: trainer.optimizers[0]
     loader = data.DataLoader(batch_size=host.batch, drop_last=recipe.drops_last,
                              **host.loader_options())
     with contextlib.suppress(SystemExit):  # after SIGTERM
-        trainer.fit(Module(), loader, data.DataLoader([{"row": 0}]),
+        trainer.fit(host.model, loader, data.DataLoader([{"row": 0}]),
                     ckpt_path=f"{host.folder}/last.ckpt" if host.resumes else None)
     assert sum(len(batch["row"]) for batch in loader) >= ROWS - host.batch, "it serves again"
 
@@ -233,6 +251,9 @@ class Recipes:
                 life.append(later)
                 self.assertAlmostEqual(later.progress[0], max(one.progress[-1] for one in hosts),
                                        delta=2 + 2 * len(hosts))
+        self.assert_one_model([life[-1].model for life in lives])
+        for life, batch in zip(lives, recipe.batches):  # each of them divides the rows
+            self.assertLessEqual({size for part in life for size in part.sizes}, {batch})
         rows = collections.Counter(row for life in lives for part in life for row in part.rows)
         # At the end of an epoch, each host may have a short step. A restart loses what is loaded.
         step = max(recipe.batches) * recipe.accumulation

@@ -2,6 +2,7 @@
 """weight="speed", and the warning about unequal speeds. Each program has a clock of the test."""
 
 import os
+import random
 import types
 import unittest
 
@@ -36,7 +37,18 @@ class Measuring(unittest.TestCase):
     def test_a_program_that_runs_ahead_of_its_gpu_has_its_mean_speed(self):
         self.assertEqual(self.speeds_after(20 * (9 * [0.001] + [0.991]))[-1], 10)
 
-    def test_only_a_host_that_stays_over_three_times_slower_is_named_and_only_once(self):
+    def test_any_speeds_keep_the_pace_of_the_fastest_with_a_small_gain(self):
+        for seed in range(300):
+            draw = random.Random(seed)
+            spread = draw.choice([0.01, 0.3, 3])
+            speeds = sorted(draw.lognormvariate(0, spread) for _ in range(draw.randint(1, 64)))
+            weights = [_speeds.measured(own, speeds) for own in speeds]
+            (gain,) = {weight.gain for weight in weights}
+            self.assertTrue(1 <= gain <= 1.1 and 0 < weights[0] and weights == sorted(weights))
+            pace = gain * np.average(speeds, weights=weights)
+            self.assertAlmostEqual(pace / speeds[-1], 1, delta=1e-4)
+
+    def test_only_hosts_that_keep_costing_more_than_they_bring_are_named_and_only_once(self):
         def said(steps_at):
             watch = _speeds.UnequalSpeeds()
             return list(filter(None, (watch.advice(now, dict(enumerate(steps_at(now))))
@@ -44,7 +56,10 @@ class Measuring(unittest.TestCase):
 
         text, = said(lambda now: (20 * now, 2 * now, 20 * now))
         self.assertRegex(text, 'node 0 makes 10 times as many steps as node 1.*"speed".*time per')
-        self.assertEqual(said(lambda now: (20 * now, 7 * now, 0)), [])  # with an evaluator
+        self.assertEqual(said(lambda now: (20 * now, 17 * now, 0)), [])  # with an evaluator
+        self.assertEqual(said(lambda now: (20 * now, 20 * now, 20 * now, 10 * now)), [])
+        self.assertIn("1.4 times", *said(lambda now: (21 * now, 15 * now)))
+        self.assertIn("1.5 times", *said(lambda now: [30 * now] + [20 * now] * 50))
         self.assertEqual(said(lambda now: (20 * now, 20 * (now - min(max(now - 14, 0), 15)))), [])
         self.assertEqual(len(said(lambda now: (20 * now, now // 30))), 1)
 

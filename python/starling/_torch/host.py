@@ -34,7 +34,6 @@ from .mixing.step import Step
 from .mixing.user_metrics import Metrics
 from .mixing.vector_layout import carries_all, vector_of
 from .node_api import NodeApi
-from .optimizers.training_state import Training
 from .ranks.replica import Replica
 from .ranks.rpc import RankRpc
 from .tensors.flat import Flat, Role, Slot
@@ -139,7 +138,8 @@ class Host:
                 raise Refused("a second attach() at the place of an open node needs the same "
                               "settings, without overlap, fragments, codec or outer optimizer; "
                               "attach both at once: attach([first, second], [first_optimizer, "
-                              "second_optimizer], ...)")
+                              "second_optimizer], ...). If that node is of an interrupted "
+                              "training, call its close(leave=True) first")
             replica.check_parameters()
             if start not in ("equal", "mean", *range(node.size)):
                 raise Refused(f'start = {start!r}: expected "equal", "mean" or the id of a node')
@@ -200,8 +200,8 @@ class Host:
     def tell_first_batch(self, checksum: int) -> None:
         self._status.tell_first_batch(checksum)
 
-    def latest_training(self) -> Training:
-        return self._models[-1].training
+    def latest_model(self) -> AttachedModel:
+        return self._models[-1]
 
     def offer_state(self) -> None:
         self._collectives.flush_steps()

@@ -44,7 +44,8 @@ class NodeSetup:
         self.is_open, self.joins = given.is_open, bool(values.get("local.join"))
         # Otherwise the job or the secret key gives the id, and a launcher has no say.
         self._needs_id = not (self.is_open or self.options.get("sites"))
-        is_pairwise = values.get("shared.synchrony.mode") == "pairwise"
+        self.mode = values.get("shared.synchrony.mode", "bsp")
+        is_pairwise = self.mode == "pairwise"
         self.defaults = defaults_for(slow_links, is_pairwise)
         self._add_defaults(self.defaults.keys, values)
         if is_pairwise:  # no sound step of an optimizer makes a model a hundred times larger

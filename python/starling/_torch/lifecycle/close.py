@@ -3,6 +3,10 @@
 A host that has run out of batches waits in the highest channel, so the others mix on without it
 (mixing/collectives.py). Where mixes wait, its model is then out of date, and has no weight in the
 last mean. Elsewhere, its node keeps that model current.
+
+A program may have replaced its model at the end, by a checkpoint or by an average of its weights.
+The node would take that for one more step, and add the steps of the others to it. So such a model
+is *final*: the hosts that have one decide the result alone.
 """
 
 import array
@@ -10,24 +14,28 @@ import collections
 import contextlib
 import ctypes
 import dataclasses
+import math
+import struct
 import warnings
+import zlib
 from typing import Any
 
 import torch
 
 from ... import _LEAVES_EARLY, _MustLeave, Ended, Lost, Refused, _warn
 from ..._signals import has_sigterm
-from ..._speeds import with_gain_up_to
 from ..log import say
 from ..mixing.attached_model import AttachedModel
+from ..mixing.collectives import TINY
 from ..mixing.operation_base import Operation
 from ..ranks.rpc import is_told
-from ..tensors.access import reshard
+from ..tensors.access import bytes_of, reshard
 from ..tensors.serialization import fetched, map_tensors, tensors_in
 
 # Where mixes do not wait, the EMA of a slow host has had few updates, and lags behind. So the EMA
 # of each host counts with this power of its steps: half as many steps weigh 1/256.
 _STEEPNESS = 8
+_SCORE = struct.Struct("d")
 
 
 @dataclasses.dataclass
@@ -38,6 +46,7 @@ class Close(Operation):
         """The node ends with its last model, or with `leave` or `end`. Returns the exit code."""
         api, replica = self._api, model.replica
         replica.stop_mixing(leave, end)
+        model.drop_gain()  # no later step would make up for it
         if not replica.is_closed and model.has_changed_without_steps():
             warnings.warn("starling: the model has changed, but the attached optimizer has made no "
                           "step, so it has never mixed; attach the optimizer that trains it, or "
@@ -96,15 +105,11 @@ class Close(Operation):
         return self._can.is_pairwise and (self._first.schedule.since > 0
                                           or self._staging.is_in_parts)
 
-    def _last_weight(self) -> float:
-        """No later step would make up for a gain on the steps of a whole pass."""
-        return with_gain_up_to(self._first.weight, 1.0) if self._has_slices else self._first.weight
-
     def _hand_over(self) -> None:
         """Gives the node the steps that no mix has carried. It passes them on before it leaves."""
         if self._has_unmixed_steps():
             with contextlib.suppress(Refused):  # the model is not finite
-                self._api.node.start(self._staging.read(), weight=self._last_weight(), copy=False)
+                self._api.node.start(self._staging.read(), weight=self._first.weight, copy=False)
 
     def _take_model_of_stop(self, model: AttachedModel) -> bool:
         """After `starling stop`, the nodes agree on a model without their programs. This fetches
@@ -128,7 +133,7 @@ class Close(Operation):
             # gives them to the node first. Those of a whole pass would also spoil the model that
             # the others have after a long wait.
             if self._has_slices and self._staging.holds_steps:
-                self._staging.give_whole(self._last_weight())
+                self._staging.give_whole(self._first.weight)
             elif has_sigterm() and self._has_unmixed_steps():
                 self._api.node.mix(self._staging.read(), weight=self._first.weight)
                 self._staging.write()
@@ -148,19 +153,39 @@ class Close(Operation):
         mean_weight, mean_steps = self._collectives.mean(array.array("d", [weight, steps]), 1.0, 0)
         if mean_weight == 0:  # the hosts with the newest model have died
             weight = 1.0
-        model.extras.finish(weight, api.node.id)
-        _average_copies_of(model, weight if waits or not mean_steps
-                           else model.weight * (steps / mean_steps) ** _STEEPNESS)
+        of_copies = weight if waits or not mean_steps \
+            else model.weight * (steps / mean_steps) ** _STEEPNESS
+        final = self._weight_of_final_model(model, of_copies)
+        model.extras.finish(weight if final is None else final, api.node.id)
+        _average_copies_of(model, of_copies)
+        if is_settled := model is self._first and (final is not None or not is_last):
+            self._collectives.mean(self._staging.read(), weight if final is None else final or TINY,
+                                   0)
+            self._staging.write(last=True)
         if is_last:
             is_chief = self._status.current(at_once=True).is_chief
             self._status.end(model.extras.is_lowest(api.node.id, is_chief))
             # Where mixes do not wait, the node has kept gossiping while this host waited. Its
             # model is current, so it keeps its weight.
             api.finish(self._staging.read(), weight if waits else model.weight)
-        elif model is self._first:
-            self._collectives.mean(self._staging.read(), weight, 0)
-        if model is self._first:
+        if model is self._first and not is_settled:
             self._staging.write(last=True)
+
+    def _weight_of_final_model(self, model: AttachedModel, weight: float) -> float | None:
+        """None: no host has a final model. Otherwise only those with the best score count."""
+        me, gather = self._api.node.id, self._collectives.gather
+        trains = model.weight > 0 and not self._can.waits
+        rows = gather([*array.array("q", _SCORE.pack(model.final_score)), trains, model.sample()])
+        best = max(_SCORE.unpack(array.array("q", row[:1]))[0] for row in rows.values())
+        if best > -math.inf:
+            return max(weight, math.sqrt(TINY)) * (model.final_score == best)
+        # Gossip leaves no two models equal. So if they are, all programs have loaded that one.
+        trainers = [id for id, row in rows.items() if row[1]]
+        if len(trainers) < 2 or len({rows[id][2] for id in trainers}) > 1:
+            return None
+        sums = gather([zlib.crc32(bytes_of(self._staging.read()).numpy())])
+        return float(me == min(trainers)) if len({(*sums.get(id, ()),) for id in trainers}) == 1 \
+            else None
 
 
 def _return_free_memory() -> None:

@@ -5,13 +5,13 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from ... import Refused, _is_speed
-from ..._speeds import Measured
+from ..._speeds import Measured, without_gain
 from ..optimizers.master_weights import MasterWeights
 from ..ranks.replica import Replica
-from ..tensors.access import reshard
 from ..tensors.checksums import sample_of
-from ..tensors.flat import Slot
+from ..tensors.flat import Role, Slot
 from .extra_tensors import ExtraTensors
+from .jumps import Jumps
 from .schedule import MixSchedule
 
 
@@ -21,18 +21,20 @@ class AttachedModel:
     slots        its tensors, with the roles that they had in attach()
     extras       those of them that are not in the vector of the node
     is_outdated  the others have mixed while this host waited in close()
+    final_score  a framework has replaced the model at its end, and rates it so (close.py)
     """
 
     def __init__(self, replica: Replica, schedule: MixSchedule, weight: Any, slots: Sequence[Slot],
                  extras: ExtraTensors) -> None:
         self.replica, self.training, self.schedule = replica, replica.training, schedule
         self.weight, self.slots, self.extras = weight, slots, extras
-        self.is_outdated, self._first_sample = False, 0
+        self.is_outdated, self._first_sample, self.final_score = False, 0, -math.inf
+        self._trained = [slot.source() for slot in slots if slot.role is Role.TRAINED]
+        self._jumps = Jumps(self._trained)
         self._masters = MasterWeights(self.training.optimizers)
 
-    def _sample(self) -> int:
-        return sample_of([parameter for model in self.replica.models
-                          for parameter in model.parameters() if parameter.requires_grad])
+    def sample(self) -> int:
+        return sample_of(self._trained)
 
     def count_step(self) -> bool:
         """Returns whether a mix is due."""
@@ -46,14 +48,13 @@ class AttachedModel:
 
     def note_model(self) -> None:
         """After Starling has set the model. Any later change comes from the program."""
-        self._first_sample = self._sample()
+        self._first_sample = self.sample()
 
     def has_changed_without_steps(self) -> bool:
         """Whether something else than the attached optimizer has trained the model."""
         if self.training.has_stepped:
             return False
-        reshard(self.replica.models)
-        return self._sample() != self._first_sample
+        return self.sample() != self._first_sample
 
     @property
     def weight(self) -> float:
@@ -66,7 +67,16 @@ class AttachedModel:
         self._follows_speed = _is_speed(value)
         self._weight = Measured(1.0) if self._follows_speed else float(value)
 
-    def follow_speed(self, weight_by_speed: Callable[[], float]) -> None:
-        """With weight="speed", each step measures the weight anew."""
+    def follow_speed(self, weight_by_speed: Callable[[], float], delay: Callable[[], float]) -> None:
+        """With weight="speed", each step measures the weight anew. delay: as in Jumps."""
         if self._follows_speed:
             self._weight = weight_by_speed()
+            if self._jumps.is_pending(delay):
+                self.drop_gain()
+
+    def end_step(self) -> None:
+        if self._follows_speed:
+            self._jumps.mark()
+
+    def drop_gain(self) -> None:
+        self._weight = without_gain(self._weight)

@@ -157,6 +157,7 @@ class ExtraTensors:
         """Replaces mix() where no host waits for another. There, a frozen tensor must stay so."""
         if thawed := [k for k in self._resting if self._slots[k].source().requires_grad]:
             raise Refused(f"{self._names(thawed)} had no requires_grad in attach(); set it before, "
+                          "and freeze only after attach() or after StarlingCallback has begun; "
                           'or use shared.synchrony.mode = "bsp"')
 
     def finish(self, weight: float, me: int) -> None:

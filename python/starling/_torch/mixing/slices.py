@@ -12,7 +12,6 @@ from typing import Any
 
 from ... import Refused
 from ..._library_rules import Capabilities
-from ..._speeds import with_gain_up_to
 from ..log import say
 from ..node_api import NodeApi
 from ..ranks.replica import Replica
@@ -27,8 +26,6 @@ _MOST_SHARE, _BYTES_THAT_ALWAYS_FIT = 6, 1 << 25
 _SHARE, _SHARE_OF_LONG_PASS = 0.1, 0.2  # of the time; docs/internals/benchmarks.md has the reason
 _SHARE_OF_OTHER_WORK = 0.1  # of that share
 _MOST_SKIPS = 3  # steps in a row; a node that takes longer holds its program on purpose
-# A host may come near its optimum within one pass. The gain g then multiplies its error by 1 - g.
-_LARGEST_GAIN = 1.5
 
 
 def needs_slices(size: int, schedule: MixSchedule, can: Capabilities) -> bool:
@@ -79,9 +76,6 @@ class Slices:
         self._shares, self._skips = shares, 0
         self._spent = 0.0  # seconds, since the node has chosen the latest slice
         self._other_work_at = 0.0
-
-    def weight_by_speed(self) -> float:
-        return with_gain_up_to(self._api.weight_by_speed(), _LARGEST_GAIN)
 
     def tell_node(self) -> None:
         """For a program that mixes the whole model. Its node then trades that in slices, too."""

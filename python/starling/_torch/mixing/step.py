@@ -21,6 +21,7 @@ from .slices import Slices
 
 # Neighbors must send an evaluator the whole model. So it pauses nine times as long as that takes.
 _LEAST_PAUSE, _PAUSE_PER_PASS = 0.05, 9
+_LONG_PASS = 64  # steps; for a node that has not measured a pass yet
 
 
 class _Overtaken(Exception):
@@ -45,7 +46,7 @@ class Step(Operation):
         first = self._first
         with self._api.turn("a step", assemble=False):
             self._progress.align(first.training.steps)
-            first.follow_speed((self._slices or self._api).weight_by_speed)
+            first.follow_speed(self._api.weight_by_speed, self._delay)
             self._progress.count_step(first.weight)
             is_due, self.is_running = first.count_step(), True
             self._collectives.marks.begin_step()
@@ -64,7 +65,13 @@ class Step(Operation):
                 pass
             finally:
                 self.is_running = False
+            first.end_step()
             self._status.note_step()
+
+    def _delay(self) -> float:
+        """The steps after which the node has each value, even if some slices are skipped."""
+        per_pass = self._slices and (self._api.node.stats().get("steps_per_pass") or _LONG_PASS)
+        return float(self._first.schedule.every + 2 * (per_pass or 0))
 
     def _step_in_slices(self, slices: Slices, is_due: bool) -> None:
         first = self._first

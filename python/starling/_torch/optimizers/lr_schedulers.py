@@ -6,6 +6,7 @@ Starling which, so a Pace watches each scheduler during the first steps.
 
 import copy
 import warnings
+import weakref
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -19,6 +20,8 @@ SCHEDULERS = (
     getattr(lr_scheduler, "LRScheduler", lr_scheduler._LRScheduler),
     lr_scheduler.ReduceLROnPlateau,
 )
+# Those that a framework has replaced. They stay with their optimizer until Python collects them.
+replaced: "weakref.WeakSet[Any]" = weakref.WeakSet()
 
 
 def _settings_of(scheduler: Any) -> bytes:
@@ -35,7 +38,7 @@ def schedulers_of(optimizers: Sequence[Any]) -> list[Any]:
     while unseen:
         kinds.add(unseen[-1])
         unseen += unseen.pop().__subclasses__()
-    found = instances_of(kinds, optimizers)
+    found = [item for item in instances_of(kinds, optimizers) if item not in replaced]
     parts = {id(part) for item in found for part in getattr(item, "_schedulers", ())}
     result = []
     for optimizer in optimizers:

@@ -57,7 +57,11 @@ def load_optimizer(optimizer: Any, received: dict[str, Any] | None) -> None:
                       "process continues with its own", stacklevel=2)
         return
     sizes = [[len(group["params"]) for group in state["param_groups"]] for state in (own, received)]
-    if sizes[0] != sizes[1]:
+    if len(sizes[0]) < len(sizes[1]) and sizes[0] == sizes[1][:len(sizes[0])]:
+        # The others have unfrozen more layers. The groups that this process adds start afresh.
+        received = received | {"param_groups": received["param_groups"][:len(sizes[0])], "state": {
+            index: state for index, state in received["state"].items() if index < sum(sizes[0])}}
+    elif sizes[0] != sizes[1]:
         warnings.warn(f"starling: the optimizer has groups of {sizes[0]} parameters, but of "
                       f"{sizes[1]} in the other processes, so it starts without their state; "
                       "add all groups before attach()", stacklevel=2)

@@ -12,11 +12,15 @@ _WATCHED_VALUES = 1 << 14
 _SAMPLED_TENSORS, _SAMPLED_VALUES = 8, 1024
 
 
+def sampled(tensors: Sequence[torch.Tensor]) -> list[torch.Tensor]:
+    """A few values. They are enough to tell a model from the same one after training."""
+    return [local(tensor).flatten()[:_SAMPLED_VALUES]
+            for tensor in tensors[:: 1 + len(tensors) // _SAMPLED_TENSORS]]
+
+
 def sample_of(tensors: Sequence[torch.Tensor]) -> int:
-    """A checksum of a few values. It is enough to tell a model from the same one after training."""
-    chosen = tensors[:: 1 + len(tensors) // _SAMPLED_TENSORS]
-    return zlib.crc32(b"".join(bytes(bytes_of(local(tensor).flatten()[:_SAMPLED_VALUES]).numpy())
-                               for tensor in chosen))
+    """The checksum of these values."""
+    return zlib.crc32(b"".join(bytes(bytes_of(values).numpy()) for values in sampled(tensors)))
 
 
 class KnownDigest:
