@@ -1,10 +1,11 @@
 """Measures what a model in slices learns, beside one host alone and PyTorch's DDP over Gloo.
 
 Run as `starling-bench passes`. docs/internals/benchmarks.md describes the jobs. The hosts form an
-open job with default settings. The two small models pass in slices as if they were large.
+open job with default settings. The small models pass in slices as if they were large.
 
 gain    the share of DDP's advantage over one host that is kept, from the mean losses
 pass    the steps per pass that node.stats() gives, as the median over the steps of the first host
+plain   all hosts wait for an exact mean of their whole models over Gloo, once per pass
 time    the share of its time that Starling takes in its steps
 --paces The ticks that a step takes on each host. Unequal hosts have weight="speed", and no DDP.
 
@@ -40,14 +41,14 @@ def mean(runs: Runs, key: str) -> float:
 def run(words: list[str]) -> int:
     parser = parser_of("passes", __doc__.splitlines()[0])
     add = parser.add_argument
-    add("--model", choices=("transformer", "cnn", "distilgpt2"), default="transformer")
+    add("--model", choices=("transformer", "lstm", "cnn", "distilgpt2"), default="transformer")
     add("--data", metavar="PATH", type=pathlib.Path, required=True,
         help="a text; for the cnn, the folder with the files of Fashion-MNIST")
     add("--passes", metavar="N", type=int, nargs="*", default=[16, 64],
         help="steps of the fastest host per pass, one row each; "
              "0: as attach() chooses (default: 16 64)")
-    add("--beside", metavar="WAY", nargs="*", choices=("alone", "ddp"), default=["alone", "ddp"],
-        help="further rows, of alone and ddp (default: both)")
+    add("--beside", metavar="WAY", nargs="*", choices=("alone", "ddp", "plain"),
+        default=["alone", "ddp"], help="further rows, of alone, ddp and plain (default: alone ddp)")
     add("--paces", metavar="TICKS", type=int, nargs="+", default=[1] * 4, help="default: 1 1 1 1")
     add("--steps", metavar="N", type=int, default=1000, help="of the fastest host (default: 1000)")
     add("--rate", type=float, help="the highest learning rate (default: by the model)")
@@ -58,8 +59,10 @@ def run(words: list[str]) -> int:
     given.data = given.data.resolve()
     jobs.require_torch()
     rows = {kind: train(kind, 0, given) for kind in given.beside
-            if kind == "alone" or max(given.paces) == 1}
+            if kind == "alone" or kind == "ddp" and max(given.paces) == 1}
     gain = mean(rows["alone"], "loss") - mean(rows["ddp"], "loss") if len(rows) == 2 else 0
+    if "plain" in given.beside and max(given.paces) == 1:
+        rows |= {f"plain, {count}": train("plain", count, given) for count in given.passes if count}
     rows |= {f"slices, {count or 'default'}": train("slices", count, given)
              for count in given.passes}
     print(f"{header()}\n\n| way | validation loss | each seed | gain | pass | time |\n"

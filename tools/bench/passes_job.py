@@ -52,6 +52,32 @@ class Letters:
         return float(self._text.validation_loss(model, stride=2))
 
 
+class Recurrent(Letters):
+    """An LSTM on the same text, with AdamW and a clipped gradient."""
+
+    class Network(nn.Module):
+        def __init__(self, letters: int, width: int = 64) -> None:
+            super().__init__()
+            self.letters = nn.Embedding(letters, width // 4)
+            self.memory = nn.LSTM(width // 4, width, batch_first=True)
+            self.guess = nn.Linear(width, letters)
+
+        def forward(self, samples: Any) -> Any:
+            guesses = self.guess(self.memory(self.letters(samples[:, :-1]))[0])
+            return nn.functional.cross_entropy(guesses.flatten(0, 1), samples[:, 1:].flatten())
+
+    def model(self) -> Any:
+        return self.Network(self._text.letters)
+
+    def optimizer(self, model: Any, rate: float) -> Any:
+        def clip(*_: Any) -> None:
+            nn.utils.clip_grad_norm_(model.parameters(), 1.0)
+
+        optimizer = super().optimizer(model, rate)
+        optimizer.register_step_pre_hook(clip)
+        return optimizer
+
+
 class Images:
     """Three convolutions with batch normalization on Fashion-MNIST, with SGD and momentum."""
 
@@ -117,7 +143,8 @@ class Words:
                                 self._checked.split(1))
 
 
-TASKS: dict[str, Any] = {"transformer": Letters, "cnn": Images, "distilgpt2": Words}
+TASKS: dict[str, Any] = {"transformer": Letters, "lstm": Recurrent, "cnn": Images,
+                         "distilgpt2": Words}
 
 
 def fix_pass(steps: float) -> None:
@@ -140,6 +167,12 @@ def timed_steps() -> list[float]:
     plain = Step.run
     setattr(Step, "run", step)
     return seconds
+
+
+def average(model: Any, hosts: int) -> None:
+    for tensor in model.state_dict().values():
+        if tensor.is_floating_point():
+            torch.distributed.all_reduce(tensor.div_(hosts))
 
 
 class Training:
@@ -174,8 +207,9 @@ class Training:
         given, me, pace = self._given, host.id, self._paces[host.id]
         rate, rise = given.rate or self._task.rate, given.steps / 10
         trained, optimizer = self._model.train(), self._task.optimizer(self._model, rate)
-        if given.kind == "ddp":
+        if given.kind in ("ddp", "plain"):
             jobs.join_gloo(host, len(self._paces), given.folder / "store")
+        if given.kind == "ddp":
             trained = self._ddp = nn.parallel.DistributedDataParallel(trained)
         node = self._attach(me, optimizer) if given.kind == "slices" else None
         passes, spent, began = [], timed_steps(), time.perf_counter()
@@ -189,6 +223,8 @@ class Training:
                     self._changed.wait_for(lambda: tick <= min(self._due))
                 time.sleep(PAUSE)
             optimizer.step()
+            if given.kind == "plain" and (tick % given.steps_per_pass == 0 or tick == given.steps):
+                average(trained, len(self._paces))
             self._move(me, tick + pace)
             if node and me == 0:
                 passes.append(node.stats().get("steps_per_pass"))
@@ -197,7 +233,7 @@ class Training:
                  "share": sum(spent) / (time.perf_counter() - began)} if node else {}
         if node:
             node.close()
-        elif given.kind == "ddp":
+        elif given.kind != "alone":
             torch.distributed.barrier()  # nobody closes a connection that another still reads
         with torch.no_grad():
             return found | {"loss": 0 if me else self._task.validation_loss(self._model.eval())}
