@@ -49,6 +49,7 @@ void Switching::begin_view(const RunParameters& parameters, const Constants& con
   history_ = &history;
   running_ = parameters;
   constants_ = constants;
+  member_.options.events->on_graph(running_.schedule != nullptr, known_gap(false));
   const std::optional<std::uint64_t> before = std::exchange(applied_, state_.applied());
   if (before && before != applied_)
     report(state_.in_force(), step, nullptr);
@@ -182,8 +183,15 @@ Proposal Switching::make(std::uint64_t step) {
   member_.settings = std::move(made.settings);
   running_ = made.plan->parameters;
   applied_ = made.request.sequence;
+  member_.options.events->on_graph(running_.schedule != nullptr, known_gap(true));
   report(made.request, step, made.plan);
   return std::move(made.request);
+}
+
+std::optional<double> Switching::known_gap(bool has_plan) const {
+  const bool is_known = member_.settings.topology.spectrum == "edges" &&
+                        (has_plan || member_.workload.mixing_need() == MixingNeed::spectrum);
+  return is_known ? std::optional(running_.spectrum.gap()) : std::nullopt;
 }
 
 void Switching::report(const Proposal& request, std::uint64_t step,
@@ -194,9 +202,7 @@ void Switching::report(const Proposal& request, std::uint64_t step,
   made.step = step;
   made.what = describe_topology(topology);
   made.members = member_.view.size();
-  if (topology.spectrum == "edges" &&
-      (plan || member_.workload.mixing_need() == MixingNeed::spectrum))
-    made.spectral_gap = running_.spectrum.gap();
+  made.spectral_gap = known_gap(plan != nullptr);
   made.gossip_steps = running_.mix.steps();
   made.algorithm = running_.algorithm.kind;
   made.restarts = !plan;

@@ -54,6 +54,7 @@ class Switching {
   std::vector<NodeId> complete();
   std::vector<NodeId> unconnected_members() const;
   void put_in_force();
+  std::optional<double> known_gap(bool has_plan) const;
   void report(const Proposal& request, std::uint64_t step,
               std::shared_ptr<const PlannedSwitch> plan);
 

@@ -50,6 +50,8 @@ Json status_json(const NodeStatus& status) {
       {"names", status.names},
       {"checkpoint_step", status.checkpoint_step ? Json(*status.checkpoint_step) : Json()},
       {"checkpoint_seconds", status.checkpoint_seconds ? Json(*status.checkpoint_seconds) : Json()},
+      {"graph_changes", status.graph_changes},
+      {"spectral_gap", status.spectral_gap ? Json(*status.spectral_gap) : Json()},
       {"views", status.views}};
   json.update(figures_json(status.figures));
   json["progress"] = status.progress ? Json(*status.progress) : Json();

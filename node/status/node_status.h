@@ -82,6 +82,8 @@ struct NodeStatus {
   std::optional<std::uint64_t> checkpoint_step;
   std::optional<double> checkpoint_seconds;  // nothing: an earlier process has written it
   std::vector<GraphEdge> edges;
+  bool graph_changes = false;  // in each round
+  std::optional<double> spectral_gap;
   std::vector<LinkStatus> links;
   std::vector<NodeWait> waits;  // of this node and its neighbors
   RunFigures figures;

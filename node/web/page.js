@@ -144,6 +144,10 @@ function show(status) {
   const listed = status.nodes - status.removed_nodes.length;
   byId("members").replaceChildren(`${status.members.length} of ${listed} nodes`,
     html("strong", { class: "down" }, missing && ` (missing: ${missing})`));
+  byId("mixing").textContent = [
+    status.graph_changes && "The graph changes in every round; the picture has all its links.",
+    status.spectral_gap !== null && `Spectral gap: ${number(status.spectral_gap, 3)}`,
+  ].filter(Boolean).join(" ");
   byId("links").replaceChildren(...status.links.map((link) => linkRow(status, link)));
   showList("waits", status.waits.map((wait) =>
     `${nameOf(status, wait.node)} waits for ${nameOf(status, wait.for)}, ${duration(wait.seconds)}`),

@@ -234,7 +234,8 @@ class Page(unittest.TestCase):
         cluster.start([3])
         running = {"#phase": "running", "#graph .present text": r"^0\|1\|2\|3$",
                    "#links td": r"^1 <b>1\|up\|[1-9]", "#objective span": r"^0\.3",
-                   "#graph .name": r"^<b>0\|<b>1\|<b>2\|<b>3$", "#summary": "checkpoint of step"}
+                   "#graph .name": r"^<b>0\|<b>1\|<b>2\|<b>3$", "#summary": "checkpoint of step",
+                   "#mixing": r"^Spectral gap: 0\.\d{3}$"}
         self.expect("running", running)
         until(lambda: len(self.texts(".curve")) == 3, 60, "three curves")
         cluster.nodes[1].signal(signal.SIGKILL)
@@ -244,6 +245,8 @@ class Page(unittest.TestCase):
                               "#links td": r"^1 <b>1\|down"})
         cluster.restart(1)
         self.expect("return", {**running, "#events": "node 1 is present.*node 1 is missing"})
+        self.assertEqual(run("starling", "switch", cluster.out, "base_graph").returncode, 0)
+        self.expect("schedule", {"#mixing": "^The graph changes in every round"})
         self.assertEqual(self.browser.get_log("browser"), [])
         cluster.close()
         self.expect("end", {"#phase": "no answer"})

@@ -8,7 +8,7 @@ import re
 
 from launcher import charts
 from launcher.display import number
-from launcher.results import count, size, status_text
+from launcher.results import count, gossips, size, status_text
 
 FIGURES = (
     ("objective", "Global objective"),
@@ -86,7 +86,7 @@ def _charts(out: pathlib.Path, nodes: int) -> str:
 
 
 def _graph(out: pathlib.Path) -> str:
-    """The picture that starling-sim draws of a static graph."""
+    """The picture that starling-sim draws of a graph, or of the rounds of a schedule."""
     file = out / "graph.svg"
     return charts.image(file.read_text(encoding="utf-8"), "the graph") if file.is_file() else ""
 
@@ -129,10 +129,15 @@ def write_report(
         config = ""
     run = (f'<div class="beside"><table>\n{figures}</table>\n{_graph(out)}</div>\n'
            f"{'' if hides_cells else _charts(out, nodes)}\n{_details(summary, not hides_cells)}")
-    if estimates:  # its readers are not those who tune the optimizer
-        run = f"<h2>Run</h2><details><summary>How the nodes computed this</summary>{run}</details>"
+    if gossips(summary):
+        parts = f"{run}\n{estimates}"
+    elif estimates:  # its readers are not those who tune the optimizer
+        parts = (f"{estimates}\n<h2>Run</h2><details><summary>How the nodes computed this</summary>"
+                 f"{run}</details>")
+    else:
+        parts = run
     settings = charts.code("Configuration", chosen_settings(config) if estimates else config)
-    body = f"{failed}{estimates}\n{run}\n{settings}"
+    body = f"{failed}{parts}\n{settings}"
     path = out / "report.html"
     path.write_text(charts.page(title, body), encoding="utf-8")
     return path

@@ -90,6 +90,19 @@ def _schedule(schedule: dict) -> str:
     return text + f", contraction {number(schedule.get('rate'), 4)} per round"
 
 
+def gossips(summary: dict) -> bool:
+    """Whether the nodes have mixed by gossip steps, and not by exact sums or records."""
+    mixing = summary.get("mixing") or {}
+    return "interval" in mixing and "sums" not in mixing and summary.get("algorithm") != "records"
+
+
+def _spectral_gap(summary: dict) -> list[tuple[str, str]]:
+    """Of the last graph. A schedule has a rate instead, and pairwise gossip computes none."""
+    if not gossips(summary) or summary.get("schedule") or not any(summary["mixing"]["interval"]):
+        return []
+    return [("spectral gap", number(1 - max(map(abs, summary["mixing"]["interval"])), 3))]
+
+
 def _monitor(summary: dict) -> list[tuple[str, str]]:
     """What the checks of the target cost, in addition to the algorithm."""
     steps, sent = summary.get("monitor_gossip_steps"), summary.get("monitor_bytes_sent")
@@ -135,6 +148,7 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
         *((f"warning at step {one['step']}", one["what"]) for one in mismatches),
         ("algorithm", _algorithm(summary)),
         ("nodes", _nodes(summary)),
+        *_spectral_gap(summary),
         ("global objective f(mean)", number(get("objective"), 12)),
     ]
     if optimum is not None:

@@ -99,7 +99,7 @@ void write_topology(const RunFolder& folder, const Experiment& experiment);
 void add_outcome(Json& summary, const Cluster& cluster, std::span<const std::uint32_t> owners);
 
 // Reads FOLDER/config.toml and the results of the nodes, writes FOLDER/summary.json and returns it.
-// Also writes graph.svg, a picture of a static graph. Reads no data if the nodes have left sums.
+// Also writes graph.svg, a picture of a small graph. Reads no data if the nodes have left sums.
 // Errors    ConfigError; RunError naming a file that cannot be read.
 Json summarize_folder(const std::string& folder);
 

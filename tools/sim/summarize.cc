@@ -32,6 +32,7 @@ namespace fs = std::filesystem;
 
 constexpr std::size_t kFarthestModels = 16;
 constexpr std::uint32_t kMostDrawnNodes = 500;  // larger pictures take seconds
+constexpr NodeId kMostNodesInRounds = 64;       // a schedule needs a picture for each round
 
 std::optional<std::string> content(const fs::path& path) {
   if (!fs::exists(path)) return std::nullopt;
@@ -562,6 +563,10 @@ Json summarize_folder(const std::string& folder) {
     write_file_atomically((fs::path(folder) / "graph.svg").string(),
                           draw(cluster->parameters.matrix, usual_layout(topology.kind),
                                cluster->config.shared.name, cluster->parameters.matrix.note.rule));
+  if (const auto& rounds = cluster->parameters.schedule;
+      rounds && cluster->nodes() <= kMostNodesInRounds)
+    write_file_atomically((fs::path(folder) / "graph.svg").string(),
+                          draw(*rounds, "circle", cluster->config.shared.name));
   const RunFolder run_folder(folder);
   write_topology(run_folder, cluster->experiment);
   run_folder.write_summary(summary.dump(2) + "\n");

@@ -96,7 +96,11 @@ void print_details(std::ostream& out, const Json& state) {
     else
       out << "down" << (error.empty() ? "" : " (" + error + ")");
   }
-  if (state.contains("membership")) out << "\n  membership: " << text_of(state.at("membership"));
+  if (state.contains("membership")) {
+    const std::string name = text_of(state.at("membership"));
+    const bool needs_no_view = name == "outside" && state.at("phase") == "running";
+    out << "\n  membership: " << (needs_no_view ? "running without a view" : name);
+  }
   const Json& events = state.at("events");
   for (auto k = events.size() - std::min<std::size_t>(events.size(), 5); k < events.size(); ++k)
     out << "\n  " << state.at("seconds").get<long>() - events[k].at("seconds").get<long>()

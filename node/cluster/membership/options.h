@@ -81,6 +81,8 @@ class NodeEvents {
   virtual void on_view_start(const ViewStart&) {}
   virtual void on_step_start(const StepStart&) {}
   virtual void on_switch(const SwitchReport&) {}
+  // In each view, and after each switch: whether it is a schedule, and its gap if that is known.
+  virtual void on_graph(bool, std::optional<double>) {}
   // This node keeps a copy of x for guests, or has received one.
   virtual void on_transfer(std::span<const std::byte> /*model*/, bool /*received*/) {}
   virtual void take_record(std::string& /*of_timing*/) {}  // (events.h); the rest stays in memory

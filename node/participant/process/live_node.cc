@@ -80,6 +80,7 @@ struct Run final : NodeEvents {
     board.begin_waiting();
   }
   void on_switch(const SwitchReport& report) override { board.report(report); }
+  void on_graph(bool changes, std::optional<double> gap) override { board.set_graph(changes, gap); }
   void take_record(std::string& text) override {
     process.folder->append_events(std::exchange(text, {}));
   }

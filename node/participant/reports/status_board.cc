@@ -108,9 +108,13 @@ void StatusBoard::set_checkpoint(std::uint64_t step, bool is_new) {
 
 void StatusBoard::set_membership(const char* state) {
   const std::lock_guard lock(mutex_);
-  // Pairwise gossip in an open job runs without a view. Such a member is outside of nothing.
-  const bool mixes = status_.phase == NodeStatus::Phase::running;
-  status_.membership = mixes && std::string_view(state) == "outside" ? "running" : state;
+  status_.membership = state;
+}
+
+void StatusBoard::set_graph(bool changes, std::optional<double> spectral_gap) {
+  const std::lock_guard lock(mutex_);
+  status_.graph_changes = changes;
+  status_.spectral_gap = spectral_gap;
 }
 
 void StatusBoard::set_web(const std::string& url) {

@@ -21,6 +21,7 @@ class StatusBoard {
   void begin_view(const ViewStart& start);
   void report(const ParticipantReport& report);
   void report(const SwitchReport& report);
+  void set_graph(bool changes, std::optional<double> spectral_gap);
   void add_event(const std::string& text);
   void set_checkpoint(std::uint64_t step, bool is_new);
   void set_membership(const char* state);
