@@ -117,6 +117,24 @@ TEST_F(Tool, InspectSaysWhatAHugeGraphCost) {
   EXPECT_EQ(run("inspect ring --nodes 100").error, "");
 }
 
+TEST_F(Tool, InspectBeginsInPlainWordsAndKeepsItsKeys) {
+  for (const auto& [subject, words] : std::initializer_list<std::pair<std::string, std::string>>{
+           {"ring --nodes 6", "gap is 0.333, with"},
+           {"ring --nodes 6", "after 35 gossip steps, or after 14 with Chebyshev"},
+           {"ring --nodes 6", "\neffective_neighbors 3.0\n"},
+           {"ring --nodes 1", "has 1 node and 0 edges"},
+           {"star --nodes 5", "Each node has 1 to 4 neighbors"},
+           {"directed_ring --nodes 5", "5 one-way links. Each node sends to 1 neighbor."},
+           {"base_graph --nodes 8", "exact mean after 3 gossip steps"},
+           {"random_matching --nodes 8", "changes in every round"}}) {
+    const std::string text = run("inspect " + subject).out;
+    EXPECT_TRUE(text.starts_with("The graph ") && text.find(words) != std::string::npos) << text;
+    const auto report = inspect(subject);
+    for (const auto& [key, value] : report.items())
+      EXPECT_NE(text.find("\n" + key + " "), std::string::npos) << key;
+  }
+}
+
 TEST_F(Tool, GenerateWritesTheGraphOfTheLibraryAndInspectReadsIt) {
   const std::string file = path("graph.edges");
   ASSERT_EQ(run("generate regular --nodes 20 --degree 4 --seed 7 --output " + file).code, 0);

@@ -172,8 +172,10 @@ void print_report(const Arguments& arguments, const Json& report) {
     std::cout << report.dump(2, ' ', false, Json::error_handler_t::replace) << "\n";
     return;
   }
+  std::cout << in_words(report) << "\n";
   for (const auto& [key, value] : report.items())
-    std::cout << column(key, 16) << (value.is_string() ? value.get<std::string>() : value.dump())
+    std::cout << column(key, 16)
+              << (value.is_string() ? value.get<std::string>() : without_noise(value).dump())
               << "\n";
 }
 

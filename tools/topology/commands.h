@@ -28,6 +28,10 @@ inline std::optional<std::string> output_of(const Arguments& arguments) {
 nlohmann::ordered_json inspect(const MixingMatrix& matrix, const std::string& weights);
 nlohmann::ordered_json inspect(const DirectedMatrix& matrix, const std::string& weights);
 nlohmann::ordered_json inspect(const Schedule& schedule, const std::string& name);
+// What a newcomer needs of such a report, in a few lines.
+std::string in_words(const nlohmann::ordered_json& report);
+// Each number with 12 digits, so that 2.9999999999999996 becomes 3.
+nlohmann::ordered_json without_noise(nlohmann::ordered_json value);
 
 // `plan` ranks ways to run by their predicted time. With --output DIR it writes the topology.edges
 // and the config.toml of the winner there. With --links, it designs the graph first.
