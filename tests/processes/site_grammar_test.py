@@ -97,6 +97,13 @@ class Grammar(ThreeSites):
         fit = self.outcome("y ~ x:g + h:g + g + Q('x.real') + (z > 0) + (b | c) + I(x > 0)")
         self.assertEqual((len(fit.table), fit.warnings), (13, []))
 
+    def test_a_cox_model_without_a_term_that_differs_names_it(self):
+        for text, pattern in (("I(g == 'nobody')", "nobody.* has the same value"),
+                              ("n.isin(['3']) + I(x > 99)", "isin.*same value.*99.*same value"),
+                              ("1", "needs a term")):
+            self.refused_fit(f"b ~ {text}", TABLE.assign(days=TABLE.x.abs()), pattern, kind="cox",
+                             time="days")
+
     def test_no_term_vanishes_or_works_on_bits_without_a_warning(self):
         for text, pattern in (("x - z", "^- z removes no term"), ("x * x", r"I\(x\*\*2\)"),
                               ("x + n.isin(['3'])", "same value in all rows"),

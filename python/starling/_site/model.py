@@ -443,6 +443,10 @@ class Model:
         blocks = [block for block in self.blocks if block.factors]
         if self.keys["kind"] == "cox":
             self.blocks = blocks
+            if not any(block.names for block in blocks) and self.keys.get("site_effects") != "true":
+                same = [code for code, levels in self.levels.items() if len(levels) == 1]
+                raise Refused("a Cox model needs a term that differs between the rows"
+                              + "".join(f"; {code} has the same value in all" for code in same))
         has_intercept = patsy.INTERCEPT in self._terms
         if not blocks and self.keys.get("site_effects") != "true":  # a node needs a column
             blocks, has_intercept = self.blocks, False
