@@ -111,6 +111,17 @@ class Projects(NewUser):
         self.environment |= {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
         self.assertIn(r"smoker[n\u0435ver]", self.run_next(printed))
 
+    def test_the_report_of_the_gossip_project_begins_with_its_graph_gap_and_curves(self):
+        self.assertRegex(self.run_next(self.starling("init", "gossip")), r"spectral gap +0\.4\n")
+        self.starling("run", "gossip/run.toml", "--out", "rounds", "--nodes", "6",
+                      "--set", "shared.topology.kind=base_graph", "--set", "shared.topology.file=",
+                      "--set", "shared.mixing.acceleration=none")
+        for pattern, gap in ("gossip/runs/*/report.html", "spectral gap"), ("rounds/*.html", "period"):
+            page = next(self.folder.glob(pattern)).read_text("utf-8")
+            places = [page.index(text) for text in (gap, '"the graph"', "Consensus error", "odds")]
+            self.assertEqual(places, sorted(places))
+            self.assertNotIn("How the nodes computed this", page)
+
     def test_the_experiment_runs(self):
         printed = self.run_next(self.starling("init", "experiment", "--out=-my place's"))
         self.assertEqual((self.folder / "-my place's/experiment.py").read_bytes(),

@@ -52,13 +52,15 @@ class Tutorials(unittest.TestCase):
     def follow(self, name: str, variables: dict[str, str]) -> list[str]:
         """Saves the files and types the commands, in one shell. Returns what each block prints."""
         self.folder = scratch(self)
-        script, printed = "", []
+        script, printed, excerpts = "", [], []
         for before, language, text in BLOCK.findall(page(name)):
             if language == "sh":
                 script += f"{text}echo '{NEXT}'\n"
                 printed.append("")
             elif language == "text":
                 printed[-1] = text
+            elif shown := re.findall(r" in `([\w.]+)`:$", before):
+                excerpts.append((shown[0], text))
             else:
                 file, = re.findall(r"as `([\w.]+)`:$", before)
                 script += f"cat > {file} <<'END OF FILE'\n{text}END OF FILE\n"
@@ -69,6 +71,8 @@ class Tutorials(unittest.TestCase):
                               text=True, cwd=self.folder, env=variables, capture_output=True,
                               check=False)
         self.assertEqual(done.returncode, 0, done.stdout + done.stderr)
+        for file, text in excerpts:
+            self.assertIn(text, (self.folder / file).read_text("utf-8"))
         outputs = done.stdout.split(NEXT + "\n")[:-1]
         for expected, output in zip(printed, outputs, strict=True):
             self.assertTrue(shows(expected, output), f"expected\n{expected}\ngot\n{output}")

@@ -22,7 +22,8 @@ NAME = command_name("tools/init")
 EXAMPLES = ROOT / "examples"
 
 USAGE = f"""\
-{NAME} study [TABLE] [OPTION]...   sites fit one regression, and keep their rows
+{NAME} gossip [--out DIR]          six nodes fit one model by gossip, as in the tutorial
+       {NAME} study [TABLE] [OPTION]...   sites fit one regression, and keep their rows
        {NAME} pytorch [--out DIR]         hosts train one model, and may die and return
        {NAME} experiment [--out DIR]      your own algorithm on a graph, in Python"""
 DESCRIPTION = """\
@@ -125,6 +126,18 @@ def _program(programs: pathlib.Path, example: str, names: list[str], needs: list
     return Project(files, f"{python_command(programs)} {names[0]}", notes)
 
 
+def _gossip(programs: pathlib.Path) -> Project:
+    header = ROOT / "consensus/objectives/starling_objective.h"
+    if not header.exists():  # ROOT is share/starling of an installation
+        header = ROOT.parents[1] / "include/starling" / header.name
+    sources = (EXAMPLES / "gossip/run.toml", ROOT / "data/breast_cancer.libsvm.gz",
+               EXAMPLES / "gossip/svm.cc", header)
+    files = {file.name: file.read_bytes() for file in sources}
+    tool = find_program(programs, "starling-topology")
+    files["ring.edges"] = output_of([tool, "generate", "ring", "--nodes", 6]).encode()
+    return Project(files, f"{starling_command(programs)} run run.toml")
+
+
 def _write(folder: pathlib.Path, files: dict[str, bytes]) -> None:
     """Writes all files or none. The user's own .gitignore stays as it is."""
     if os.path.lexists(folder) and not folder.is_dir():
@@ -154,14 +167,14 @@ def _parse(argv: list[str]) -> argparse.Namespace:
     add("kind", nargs="?", help=argparse.SUPPRESS)
     add("table", nargs="?", type=pathlib.Path, help=argparse.SUPPRESS)
     add("--out", metavar="DIR", type=pathlib.Path,
-        help="folder of the project (default: study, pytorch or experiment)")
+        help="folder of the project (default: its kind, such as gossip)")
     add("--label", metavar="COLUMN", help="the outcome of a study")
     add("--event", metavar="VALUE", help="the value of the label that is the event")
     add("--time", metavar="COLUMN", help="the time of the event, for a Cox model")
     add("--model", metavar="KIND", choices=MODELS, help=", ".join(MODELS))
     add("--bin", type=pathlib.Path, default=PROGRAMS, help=argparse.SUPPRESS)
     given = parser.parse_intermixed_args(argv)
-    if given.kind not in ("study", "pytorch", "experiment"):
+    if given.kind not in ("gossip", "study", "pytorch", "experiment"):
         wrong = f"there is no project '{given.kind}'; " if given.kind else ""
         raise UsageError(f"{wrong}choose one of these:\n       {USAGE}")
     if given.kind != "study" and (given.table or given.label or given.event or given.time
@@ -174,7 +187,9 @@ def _parse(argv: list[str]) -> argparse.Namespace:
 
 def init(argv: list[str]) -> int:
     given = _parse(argv)
-    if given.kind == "study":
+    if given.kind == "gossip":
+        project = _gossip(given.bin)
+    elif given.kind == "study":
         project = _study(given)
     elif given.kind == "pytorch":
         project = _program(given.bin, "training", ["train.py", "run.toml"], ["torch"])

@@ -26,7 +26,8 @@ struct Subcommand {
 };
 constexpr Subcommand kSubcommands[] = {
     {"demo", STARLING_SCRIPTS "demo", "", "watch eight nodes fit one model to real data"},
-    {"init", STARLING_SCRIPTS "init", "", "write a first project: study, pytorch or experiment"},
+    {"init", STARLING_SCRIPTS "init", "",
+     "write a first project: gossip, study, pytorch or experiment"},
     {"run", STARLING_SCRIPTS "cluster", "", "run a whole cluster on this machine"},
     {"launch", STARLING_SCRIPTS "launch", "", "run a cluster on several hosts, over ssh"},
     {"compare", STARLING_SCRIPTS "compare", "", "draw the curves of several algorithms and graphs"},
