@@ -170,7 +170,8 @@ class CallbackRun:
             left = self._limit - node.optimizer_steps
             if left * (node.size if self._host.capabilities().waits else 1) < total - node.progress:
                 say(f"{framework} ends this host after {self._limit:.0f} steps of its own, perhaps "
-                    f"before the job has made total={total:.0f}; set max_steps={total:.0f}")
+                    f"before the job has made total={total:.0f}; set max_steps={total:.0f}, "
+                    "and allow enough epochs")
 
     def is_done(self) -> bool:
         is_done = self.total is not None and self.node.progress >= self.total
@@ -230,7 +231,7 @@ class CallbackRun:
         self._sample = self._attached and self._attached.sample()
 
     def close(self, score: float | None = None) -> None:
-        """score: of a checkpoint that the framework has loaded; the highest one wins."""
+        """score: of a model that the framework has put in place; the highest one wins."""
         if self._attached and (score is not None or self._sample != self._attached.sample()):
             self._attached.final_score = score or 0.0
         self._has_company = self.node.size > 1

@@ -68,10 +68,10 @@ def _skip_epochs(trainer: Any, epochs: int) -> None:
         vars(tracker).update({name: count + epochs for name, count in vars(tracker).items()})
 
 
-def _begin_epochs(trainer: Any, skipped: range) -> None:
+def _begin_epochs(trainer: Any, skipped: range, *kinds: str) -> None:
     for ahead in [epoch - trainer.current_epoch for epoch in skipped]:
         _skip_epochs(trainer, ahead)
-        others.begin_epoch(trainer)
+        others.begin_epoch(trainer, *kinds)
         _skip_epochs(trainer, -ahead)
 
 
@@ -261,7 +261,8 @@ class StarlingCallback(Callback):
         """Lightning validates, and moves its schedulers, only after certain batches of an epoch. So
         when the job has reached such a batch, the present one gets its number."""
         if self._batches == 1 and epochs.sampler.epoch != trainer.current_epoch:
-            _begin_epochs(trainer, range(trainer.current_epoch + 1, epochs.sampler.epoch + 1))
+            _begin_epochs(trainer, range(trainer.current_epoch + 1, epochs.sampler.epoch + 1),
+                          others.SWA)
             _skip_epochs(trainer, epochs.sampler.epoch - trainer.current_epoch)
             self._advance_by_epoch(trainer)
         made = trainer.fit_loop.epoch_loop.batch_progress.current.ready
@@ -310,7 +311,7 @@ class StarlingCallback(Callback):
         self._ended_run = self._run
         others.end_early(trainer, self)
         self._stop()
-        self._ended_run.close()
+        self._ended_run.close(others.score_of_model(trainer, self.node.id))
         others.end_averages(trainer)
         ended = {"ended": [token, self.node.progress]}
         self._keep(state if is_exact else {}, module)

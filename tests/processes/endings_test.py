@@ -191,6 +191,12 @@ class Lightning(Frameworks):
             self.assert_one_model([first.model, second.model, first.saved, second.saved])
             self.assertNotIn("may now differ", first.said + second.said)
 
+    def test_pruning_keeps_its_zeros(self):
+        first, second = self.run_all(2, self.fit, lambda own: [own.ModelPruning(
+            "random_unstructured", amount=2, use_lottery_ticket_hypothesis=False)])
+        self.assert_one_model([first.model, second.model])
+        self.assertEqual(sum(int((one == 0).sum()) for one in first.model.values()), 2 * 6)
+
     def test_a_later_change_by_the_program_is_named(self):
         def callbacks(own):
             return [own.LambdaCallback(on_train_end=lambda _, one: one.head.bias.data.normal_())]

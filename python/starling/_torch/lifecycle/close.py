@@ -159,8 +159,10 @@ class Close(Operation):
         model.extras.finish(weight if final is None else final, api.node.id)
         _average_copies_of(model, of_copies)
         if is_settled := model is self._first and (final is not None or not is_last):
-            self._collectives.mean(self._staging.read(), weight if final is None else final or TINY,
-                                   0)
+            try:
+                self._collectives.mean(self._staging.read(), weight if final is None else final, 0)
+            except Refused:  # no host has a weight: those with a final model have just died
+                self._collectives.mean(self._staging.read(), weight or TINY, 0)
             self._staging.write(last=True)
         if is_last:
             is_chief = self._status.current(at_once=True).is_chief
@@ -178,7 +180,7 @@ class Close(Operation):
         rows = gather([*array.array("q", _SCORE.pack(model.final_score)), trains, model.sample()])
         best = max(_SCORE.unpack(array.array("q", row[:1]))[0] for row in rows.values())
         if best > -math.inf:
-            return max(weight, math.sqrt(TINY)) * (model.final_score == best)
+            return max(weight, TINY) * (model.final_score == best)
         # Gossip leaves no two models equal. So if they are, all programs have loaded that one.
         trainers = [id for id, row in rows.items() if row[1]]
         if len(trainers) < 2 or len({rows[id][2] for id in trainers}) > 1:
