@@ -125,67 +125,46 @@ def training(seconds, periods=1000, reached=True, failed=False, pause=0.1):
     return Training([(0, 2.3), (seconds, 0.25)], reached, failed, periods, pause)
 
 
-def verdict(row):
-    """Where Starling is better, and where it is worse."""
-    return rows(row)[0][2:]
+def figures(line):
+    """Starling's cost, that of the other side, and their ratio."""
+    cells, = rows(line.text())
+    assert len(cells) == len(rows(headline_table.HEAD)[0])
+    return cells[2], *cells[4:]
 
 
 class Headline(unittest.TestCase):
-    def test_the_ratio_decides_the_column_and_a_tie_is_no_win(self):
-        row = headline_table.times("task", "other", {"a": (1, 4), "b": (6, 2), "c": (2, 2)})
-        self.assertEqual(len(rows(row)[0]), len(rows(headline_table.HEAD)[0]))
-        self.assertEqual(verdict(row),
-                         ["needs 25 % of the time a",
-                          "needs 3.0 times as much time b; needs 1.0 times as much time c"])
-
-    def test_a_designed_graph_can_beat_the_ring_and_lose_to_another_graph(self):
-        self.assertEqual(verdict(headline_table.design(12, 1000, 3, 2, 6.5)),
-                         ["is 2.2 times as fast as a ring",
-                          "takes 3.0 s, and the best standard graph 2.0 s"])
-
-    def test_bytes_and_loss_can_each_be_on_either_side(self):
-        self.assertEqual(verdict(headline_table.slow_links(4, (5, 600), (1.53, 1.5))),
-                         ["needs 1/120 of the bytes on the network",
-                          "ends with a 2.0 % higher loss"])
-        self.assertEqual(verdict(headline_table.slow_links(4, (9, 6), (1.47, 1.5))),
-                         ["ends with a 2.0 % lower loss",
-                          "needs 1.5 times as many bytes on the network"])
-
-    def test_a_lead_that_gossip_also_has_without_troubles_is_no_win(self):
-        better, worse = verdict(headline_table.troubles(
-            16, (training(10), training(30)), (training(100), training(110)),
-            (training(50), training(30))))
-        self.assertEqual(better, headline_table.NOTHING)
-        self.assertIn("from 10 s to 30 s, and that of the all-reduce from 100 s to 110 s", worse)
+    def test_a_line_has_both_costs_and_their_ratio(self):
+        for ours, theirs, expected in ((1, 4, ("1.00", "4.00", "0.25")),
+                                       (6000, 200, ("6,000", "200", "30")),
+                                       (5, 600, ("5.00", "600", "0.0083"))):
+            self.assertEqual(figures(headline_table.Line("a", "s", ours, "b", theirs)), expected)
 
     def test_an_all_reduce_at_its_limit_gives_a_bound_and_its_calm_run_gives_the_steps(self):
-        better, worse = verdict(headline_table.troubles(
+        lines = headline_table.troubles(
             16, (training(10), training(15, 1400)), (training(25), training(150, 300, False)),
-            (training(50, 6000), training(30, 1500))))
-        self.assertIn("the all-reduce from 25 s to over 150 s", better)
-        self.assertEqual(worse, "needs 1.4 times as many steps for the same loss; needs 4.0 times "
-                                "as many steps if the hosts have very different data")
+            (training(50, 6000), training(30, 1500)))
+        self.assertEqual([*map(figures, lines)], [
+            ("10.0", "25.0", "0.40"), ("15.0", "over 150", "under 0.10"),
+            ("1,400", "1,000", "1.4"), ("6,000", "1,500", "4.0")])
 
     def test_gossip_at_its_limit_wins_nothing(self):
         late = training(150, 500, reached=False)
-        better, worse = verdict(headline_table.troubles(
-            16, (training(100), late), (training(10), training(100)), (late, training(30))))
-        self.assertEqual(better, headline_table.NOTHING)
-        self.assertIn("needs over 50 % of the steps if the hosts have very different data", worse)
+        lines = headline_table.troubles(16, (training(100), late), (training(10), late),
+                                        (late, training(30)))
+        self.assertEqual([line.ratio() for line in lines[1:]], ["unknown", "over 0.50", "over 0.50"])
 
     def test_a_calm_run_at_its_limit_gives_no_row(self):
         done, late = training(10), training(150, reached=False)
         with self.assertRaises(RunError):
             headline_table.troubles(16, (done, done), (late, late), (done, done))
 
-    def test_a_death_is_a_win_only_if_starling_alone_finishes(self):
+    def test_a_death_gives_a_line_only_if_starling_alone_finishes(self):
         failed = training(4, reached=False, failed=True, pause=0.5)
-        self.assertEqual(verdict(headline_table.death(8, training(20, pause=3), failed)),
-                         ["the others finish; with Gloo, they fail",
-                          "the others pause for 3.0 s, while Gloo reports its error after 0.5 s"])
+        self.assertEqual(figures(headline_table.death(8, training(20, pause=3), failed)),
+                         ("3.00", "0.500", "6.0"))
         for both in failed, training(20):
-            better, _ = verdict(headline_table.death(8, both, both))
-            self.assertEqual(better, headline_table.NOTHING)
+            with self.assertRaises(RunError):
+                headline_table.death(8, both, both)
 
 
 if __name__ == "__main__":

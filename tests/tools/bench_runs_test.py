@@ -210,11 +210,13 @@ class WithTorch(Runs):
 
     def test_the_headline_starts_the_jobs_of_other_benchmarks(self):
         require_network()
-        death, language, mean = self.table("headline", "--quick", "--text", self.text, "--rows",
-                                           "death", "language", "mean")
-        self.assertIn("the others finish; with Gloo, they fail", death["Starling is better"])
-        self.assertIn("of the bytes", language["Starling is better"])
-        self.assertIn("for 1,000 numbers", "".join(mean.values()))
+        plain, _, death, sent, _, short, _ = self.table(
+            "headline", "--quick", "--text", self.text, "--rows", "chebyshev", "death", "language",
+            "mean")
+        self.assertEqual(plain["compared with"], "plain gossip")
+        self.assertIn("go on when one is killed", death["task"])
+        self.assertLess(float(sent["ratio"]), 1)
+        self.assertIn("1,000 numbers", short["task"])
 
     def test_the_headline_does_not_compare_with_the_reference_blas(self):
         folders = glob.glob("/usr/lib/*/blas") + glob.glob("/usr/lib/*/lapack")
@@ -224,7 +226,7 @@ class WithTorch(Runs):
                      **self.environment)
         self.assertEqual(done.returncode, 1, done.stderr)
         self.assertIn("no tuned BLAS", done.stderr)
-        self.assertNotIn("logistic regression", done.stdout)
+        self.assertNotIn("2 sites fit", done.stdout)
 
     def test_the_rows_of_passes_have_the_loss_and_the_length_of_a_pass(self):
         alone, sliced = self.table("passes", "--data", self.text, "--paces", 1, 2, "--steps", 120,

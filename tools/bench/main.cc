@@ -19,7 +19,7 @@ namespace {
 constexpr const char* kUsage =
     R"(usage: starling-bench SUBCOMMAND [OPTION]...
 
-  headline    the table of the README, in about ten minutes; needs root
+  headline    the headline figures, in about 15 minutes; needs root
   kernel      the mixing kernel beside the memory bandwidth; takes options of Google Benchmark
   exchange    a gossip step beside raw TCP, OpenMPI and Gloo
   mean        the mean of a program's vector beside the all-reduce of Gloo and OpenMPI
