@@ -3,6 +3,7 @@
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
 set(CMAKE_CXX_COMPILER aarch64-linux-gnu-g++)
+set(CMAKE_CXX_FLAGS_INIT -Wno-psabi)  # notes on a change in g++ 10, which no library here predates
 if(NOT CMAKE_SYSROOT AND NOT "$ENV{XDG_CACHE_HOME}" STREQUAL "")
   set(CMAKE_SYSROOT $ENV{XDG_CACHE_HOME}/starling/aarch64)
 elseif(NOT CMAKE_SYSROOT)
@@ -12,6 +13,7 @@ if(NOT IS_DIRECTORY ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu)
   message(FATAL_ERROR "${CMAKE_SYSROOT} has no libraries for arm64; "
     "run tools/install-deps --aarch64")
 endif()
+set(STARLING_ARM_ROOT ${CMAKE_SYSROOT} CACHE INTERNAL "For cmake/licenses.sh")
 set(CMAKE_CROSSCOMPILING_EMULATOR qemu-aarch64 -L ${CMAKE_SYSROOT})
 set(STARLING_CUDA OFF CACHE STRING "The cuBLAS of this machine is for another processor")
 

@@ -41,7 +41,7 @@ function(starling_install_common)  # the arguments name the component
     PATTERN __pycache__ EXCLUDE)
   install(DIRECTORY configs data DESTINATION share/starling ${ARGN})
   # What starling init copies. Small container images leave out share/doc.
-  install(DIRECTORY examples/experiment examples/sites examples/training
+  install(DIRECTORY examples/experiment examples/gossip examples/sites examples/training
     DESTINATION share/starling/examples ${ARGN} PATTERN __pycache__ EXCLUDE)
   install(DIRECTORY docs examples DESTINATION share/doc/starling ${ARGN}
     PATTERN __pycache__ EXCLUDE)

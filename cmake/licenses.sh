@@ -6,7 +6,15 @@ set -euo pipefail
 build=$1 out=$2
 headers=(boost/version.hpp eigen3/Eigen/Core nlohmann/json.hpp Random123/philox.h spdlog/spdlog.h
   Spectra/SymEigsSolver.h toml++/toml.h xxhash.h zmq.hpp)
-mapfile -t libraries < <(ldd "$build/bin/starling-node" "$build/lib/libstarling_web.so" |
+# For Arm, the Debian packages of this machine have the same names and licenses.
+arm_root=$(sed -n 's/^STARLING_ARM_ROOT:[A-Z]*=//p' "$build/CMakeCache.txt")
+list=(ldd)
+if [ -n "$arm_root" ]; then
+  list=(qemu-aarch64 -L "$arm_root" "$arm_root/lib/ld-linux-aarch64.so.1" --list)
+fi
+mapfile -t libraries < <(for file in bin/starling-node lib/libstarling_web.so; do
+  "${list[@]}" "$build/$file"
+done |
   awk '$2 == "=>" && $1 !~ /^lib(c|m|dl|rt|pthread|resolv)\.so/ {print $1}' | sort -u)
 
 mkdir -p "$out"

@@ -13,6 +13,7 @@ if(NOT STARLING_MANYLINUX OR NOT compiler)
     "run tools/install-deps --wheel")
 endif()
 set(CMAKE_CXX_COMPILER ${compiler})
+set(CMAKE_CUDA_HOST_COMPILER ${compiler})
 set(CMAKE_PREFIX_PATH ${STARLING_MANYLINUX})
 foreach(kind EXE SHARED MODULE)
   set(CMAKE_${kind}_LINKER_FLAGS_INIT

@@ -31,7 +31,7 @@ add_library(starling_cuda MODULE)
 set_target_properties(starling_cuda PROPERTIES
   LIBRARY_OUTPUT_DIRECTORY ${CMAKE_RUNTIME_OUTPUT_DIRECTORY})
 target_link_libraries(starling_cuda PRIVATE starling_cuda_twins starling_cuda_kernels)
-target_link_options(starling_cuda PRIVATE LINKER:--exclude-libs,ALL)
+target_link_options(starling_cuda PRIVATE LINKER:--exclude-libs,ALL,--as-needed)
 
 add_executable(starling_roofline EXCLUDE_FROM_ALL roofline.cc)  # a benchmark
 set_target_properties(starling_roofline PROPERTIES OUTPUT_NAME starling-roofline)

@@ -27,6 +27,8 @@ starling_compile(starling_topology)
 target_link_libraries(starling_topology PUBLIC starling::flags starling::random123
   PRIVATE Eigen3::Eigen EXPAT::EXPAT starling::spectra)
 set_target_properties(starling_topology PROPERTIES UNITY_BUILD_BATCH_SIZE 30)
+# The CUDA module needs only these. With their batch, it would also need the library for GraphML.
+set_source_files_properties(random.cc text.cc utf8.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 # -O3 takes a third longer to compile here.
 target_compile_options(starling_topology PRIVATE $<$<CONFIG:Release>:-O2>)
 

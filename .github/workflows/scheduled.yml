@@ -41,13 +41,13 @@ jobs:
       matrix:
         include:  # -I K,,3 chooses every third test, from number K on
           - name: slow-1
-            needs: --pytorch --servers --slow-tests --benchmarks
+            needs: --pytorch --servers --slow-tests --benchmarks --aarch64
             command: tools/test release -L 'slow|servers' -I 1,,3
           - name: slow-2
-            needs: --pytorch --servers --slow-tests --benchmarks
+            needs: --pytorch --servers --slow-tests --benchmarks --aarch64
             command: tools/test release -L 'slow|servers' -I 2,,3
           - name: slow-3
-            needs: --pytorch --servers --slow-tests --benchmarks
+            needs: --pytorch --servers --slow-tests --benchmarks --aarch64
             command: tools/test release -L 'slow|servers' -I 3,,3
           - name: newest
             needs: --newest

@@ -86,6 +86,7 @@ class Installations(unittest.TestCase):
                          folder=folder, **environment)
         self.check_quickstart(text)
         self.assertIn("converged", output_of(starling, "demo", folder=folder, **environment))
+        self.assertIn("spectral gap", run_project(starling, "gossip", folder, **environment))
         self.assertIn("smoker[never]", run_project(starling, "study", folder, **environment))
         places = output_of(starling, "help", "manual", **environment)
         self.assertIn(f"{prefix}/share/doc/starling/docs\n", places)
@@ -186,6 +187,15 @@ class Installations(unittest.TestCase):
             output_of("tar", "xzf", *self.packages.glob("starling-cuda-*.tar.gz"), "-C", prefix)
             self.check_cuda(venv / "bin/starling")
 
+    def test_the_extra_cuda_brings_a_module_that_loads_with_the_cublas_of_pypi(self):
+        venv = scratch(self) / "venv"
+        output_of(self.python, "-m", "venv", venv)
+        output_of(venv / "bin/pip", "install", "--find-links", self.packages, f"{self.wheel}[cuda]")
+        self.check_cuda(venv / "bin/starling")
+        module, = venv.glob("lib/python3*/site-packages/starling/lib/libstarling_cuda.so")
+        self.assertRegex(output_of("ldd", module), rf"libcublas\S* => {venv}/")
+        self.assertNotIn("expat", output_of("ldd", module))
+
     def test_the_deb_runs_and_finds_the_module_of_the_cuda_deb(self):
         root = scratch(self)
         output_of("dpkg-deb", "-x", self.deb, root)
@@ -215,7 +225,8 @@ class Installations(unittest.TestCase):
             inside("rm -r runs meet")
 
         self.assertEqual([*root.glob("usr/bin/cc"), *root.glob("usr/lib/*/libzmq*")], [])
-        inside("python3 -m venv /venv && /venv/bin/pip install --no-index /packages/*.whl")
+        inside("python3 -m venv /venv && /venv/bin/pip install --no-index "
+               "/packages/starling_gossip-*.whl")
         check("/venv/bin")
         inside("apt-get update && apt-get install -y --no-install-recommends /packages/*.deb")
         check("/usr/bin")

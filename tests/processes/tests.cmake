@@ -160,6 +160,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(examples examples_test.py PARTS pytorch)
   starling_process_test(package package_test.py PARTS slow)
   starling_process_test(install install_test.py SLOW)
+  starling_process_test(arm arm_test.py SLOW)
   starling_process_test(local_cluster local_cluster_test.py PARTS timing)
   starling_process_test(neighbors neighbors_test.py PARTS timing)
   starling_process_test(neighbor_returns neighbor_returns_test.py)

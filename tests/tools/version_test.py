@@ -23,8 +23,9 @@ class Version(unittest.TestCase):
         source = project["tool"]["scikit-build"]["metadata"]["version"]
         self.assertEqual(versions_in(source["input"], source["regex"]), [VERSION])
 
-    def test_the_citation_and_the_image_have_this_version(self):
-        for name, pattern in (("CITATION.cff", rf"^version: {NUMBER}"),
+    def test_the_cuda_wheel_the_citation_and_the_image_have_this_version(self):
+        for name, pattern in (("pyproject.toml", rf"starling-gossip-cuda=={NUMBER}"),
+                              ("CITATION.cff", rf"^version: {NUMBER}"),
                               ("examples/deploy/kubernetes.yaml", rf"/starling:{NUMBER}"),
                               ("examples/deploy/kubernetes-open.yaml", rf"/starling:{NUMBER}")):
             self.assertEqual(set(versions_in(name, pattern)), {VERSION}, name)
