@@ -38,7 +38,8 @@ def schedulers_of(optimizers: Sequence[Any]) -> list[Any]:
     while unseen:
         kinds.add(unseen[-1])
         unseen += unseen.pop().__subclasses__()
-    found = [item for item in instances_of(kinds, optimizers) if item not in replaced]
+    found = [item for item in instances_of(kinds, optimizers)
+             if not any(item is one for one in replaced)]
     parts = {id(part) for item in found for part in getattr(item, "_schedulers", ())}
     result = []
     for optimizer in optimizers:
