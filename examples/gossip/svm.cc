@@ -1,26 +1,27 @@
 // A support vector machine as an objective of your own (docs/tutorials/gossip.md).
+#include <starling/starling_objective.h>
+
 #include <algorithm>
 #include <cstdio>
 #include <numeric>
 
-#include "starling_objective.h"  // `starling init gossip` copies it
-
 constexpr double kPenalty = 0.1;
 
-struct starling_objective {
-  const starling_data& data;
-};
+// Starling never looks inside an objective. This one has no state, so it is just its rows.
+const starling_data& rows_of(const starling_objective* self) {
+  return *reinterpret_cast<const starling_data*>(self);
+}
 
 starling_objective* create(const starling_objective_request* request, char* error, size_t size) {
   if (request->precision == STARLING_FLOAT64 && request->data->rows > 0 && !request->data->column)
-    return new starling_objective{*request->data};
+    return reinterpret_cast<starling_objective*>(new starling_data(*request->data));
   std::snprintf(error, size, "svm needs float64 and dense rows");
   return nullptr;
 }
 
 // The mean of max(0, 1 - y a.x)^2 over the rows a with the labels y, plus kPenalty |x|^2 / 2.
 int gradient(starling_objective* self, const void* at, void* result, double* value) {
-  const starling_data& data = self->data;
+  const starling_data& data = rows_of(self);
   const auto* x = static_cast<const double*>(at);
   auto* g = static_cast<double*>(result);  // null: only the value is needed
   const size_t d = data.columns;
@@ -37,7 +38,7 @@ int gradient(starling_objective* self, const void* at, void* result, double* val
 
 // An upper and a lower bound on the curvature. Some algorithms derive their step size from them.
 int constants(starling_objective* self, double* most, double* least) {
-  const starling_data& data = self->data;
+  const starling_data& data = rows_of(self);
   const double* end = data.value + data.rows * data.columns;
   *most = kPenalty + 2 * std::inner_product(data.value, end, data.value, 0.0) / data.rows;
   *least = kPenalty;
@@ -50,8 +51,8 @@ extern "C" const starling_objective_vtable* starling_objective_plugin() {
       .struct_size = sizeof table,
       .name = "svm",
       .create = create,
-      .destroy = [](starling_objective* self) { delete self; },
-      .dimension = [](const starling_objective* self) { return self->data.columns; },
+      .destroy = [](starling_objective* self) { delete &rows_of(self); },
+      .dimension = [](const starling_objective* self) { return rows_of(self).columns; },
       .gradient = gradient,
       .constants = constants,
       .error = [](const starling_objective*) { return ""; }};

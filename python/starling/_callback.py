@@ -170,8 +170,8 @@ class CallbackRun:
             left = self._limit - node.optimizer_steps
             if left * (node.size if self._host.capabilities().waits else 1) < total - node.progress:
                 say(f"{framework} ends this host after {self._limit:.0f} steps of its own, perhaps "
-                    f"before the job has made total={total:.0f}; set max_steps={total:.0f}, "
-                    "and allow enough epochs")
+                    f"before the job has made total={total:.0f}; allow enough epochs, and set "
+                    f"max_steps={total:.0f}")
 
     def is_done(self) -> bool:
         is_done = self.total is not None and self.node.progress >= self.total

@@ -60,8 +60,9 @@ class Wheel(unittest.TestCase):
         for kind in "auto", "gossip":
             folder = scratch(self)
             nodes = [self.start(
-                folder, (programs().absolute() if id else self.bin) / "starling", "node", "--id", id,
+                folder, (programs().absolute() if id else self.bin) / "starling", "node",
                 "--config", ROOT / "configs/quickstart.toml", "--meet", "meet", "--out", "run",
+                "--id", id,
                 "--set", "shared.topology.nodes=5", "--set", f"shared.algorithm.kind={kind}",
                 "--set", "local.bind=tcp://127.0.0.1:*", "--set", "local.start_limit=180")
                 for id in range(5)]

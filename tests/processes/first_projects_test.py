@@ -116,7 +116,7 @@ class Projects(NewUser):
         self.starling("run", "gossip/run.toml", "--out", "rounds", "--nodes", "6",
                       "--set", "shared.topology.kind=base_graph", "--set", "shared.topology.file=",
                       "--set", "shared.mixing.acceleration=none")
-        for pattern, gap in ("gossip/runs/*/report.html", "spectral gap"), ("rounds/*.html", "period"):
+        for pattern, gap in ("gossip/runs/*/*.html", "spectral gap"), ("rounds/*.html", "period"):
             page = next(self.folder.glob(pattern)).read_text("utf-8")
             places = [page.index(text) for text in (gap, '"the graph"', "Consensus error", "odds")]
             self.assertEqual(places, sorted(places))

@@ -171,7 +171,8 @@ def with_lightning(host):
                 host.saves.add(self.global_step)  # but not the last model, after close()
 
         def configure_optimizers(self):
-            optimizer = torch.optim.SGD([one for one in self.parameters() if one.requires_grad], RATE)
+            trained = [one for one in self.parameters() if one.requires_grad]
+            optimizer = torch.optim.SGD(trained, RATE)
             length = {"step": self.trainer.estimated_stepping_batches, "epoch": EPOCHS}[
                 recipe.schedule]
             scheduler = torch.optim.lr_scheduler.CosineAnnealingLR(optimizer, length)

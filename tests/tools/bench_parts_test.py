@@ -151,7 +151,8 @@ class Headline(unittest.TestCase):
         late = training(150, 500, reached=False)
         lines = headline_table.troubles(16, (training(100), late), (training(10), late),
                                         (late, training(30)))
-        self.assertEqual([line.ratio() for line in lines[1:]], ["unknown", "over 0.50", "over 0.50"])
+        self.assertEqual([line.ratio() for line in lines[1:]],
+                         ["unknown", "over 0.50", "over 0.50"])
 
     def test_a_calm_run_at_its_limit_gives_no_row(self):
         done, late = training(10), training(150, reached=False)

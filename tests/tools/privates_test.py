@@ -18,6 +18,8 @@ FOREIGN |= {"_restarting", "_batches_that_stepped", "_data_fetcher", "_combined_
             "_logger_connector", "_monitor_candidates", "_last_global_step_saved",
             "_save_checkpoint", "_save_none_monitor_checkpoint", "_save_last_checkpoint",
             "_sampler"}
+# Nor for the averages of weights in its callbacks, which must be equal on all hosts.
+FOREIGN |= {"_average_model", "_init_n_averaged", "_accumulate_grad_batches", "_skip_backward"}
 # Nor has Trainer for its sums of losses, which a join would falsify.
 FOREIGN |= {"_globalstep_last_logged", "_initial_global_step", "_total_loss_scalar", "_tr_loss"}
 

@@ -78,13 +78,13 @@ def design_row(given: Namespace) -> list[Line]:
 
 def chebyshev_row(given: Namespace) -> list[Line]:
     seconds, objectives = {}, []
-    for way, keys in (("Chebyshev", []), ("plain gossip", ["mixing.acceleration=none"]),
-                      ("exact sums", ["mixing.acceleration=auto", "algorithm.kind=auto"])):
+    for way, keys in (("Chebyshev", ""), ("plain gossip", "mixing.acceleration=none"),
+                      ("exact sums", "mixing.acceleration=auto algorithm.kind=auto")):
         began = time.monotonic()
         summary = json.loads(output_of([
             find_program(given.bin, "starling"), "run", ROOT / "configs/gossip.toml", "--keys",
             "--nodes", given.size.ring, "--faults", f"all delay {DELAY}", "--json",
-            "--out", given.folder / way, *(f"--set=shared.{key}" for key in keys)]))
+            "--out", given.folder / way, *(f"--set=shared.{key}" for key in keys.split())]))
         seconds[way] = time.monotonic() - began
         objectives.append(summary["objective"])
         note(f"{way}: {summary['algorithm']}, {summary['gossip_steps']} hops, {objectives[-1]}")

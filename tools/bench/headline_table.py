@@ -33,7 +33,8 @@ class Line(NamedTuple):
         sides = isinstance(self.ours, Bound), isinstance(self.theirs, Bound)
         if all(sides):
             return "unknown"
-        return f"{'over ' * sides[0]}{'under ' * sides[1]}{self.ours / self.theirs:#.2g}".rstrip(".")
+        digits = f"{self.ours / self.theirs:#.2g}".rstrip(".")
+        return "over " * sides[0] + "under " * sides[1] + digits
 
     def text(self) -> str:
         return (f"| {self.task} | {self.cost} | {_figure(self.ours)} | {self.other} | "

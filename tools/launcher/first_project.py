@@ -130,11 +130,10 @@ def _gossip(programs: pathlib.Path) -> Project:
     header = ROOT / "consensus/objectives/starling_objective.h"
     if not header.exists():  # ROOT is share/starling of an installation
         header = ROOT.parents[1] / "include/starling" / header.name
-    sources = (EXAMPLES / "gossip/run.toml", ROOT / "data/breast_cancer.libsvm.gz",
-               EXAMPLES / "gossip/svm.cc", header)
-    files = {file.name: file.read_bytes() for file in sources}
-    tool = find_program(programs, "starling-topology")
-    files["ring.edges"] = output_of([tool, "generate", "ring", "--nodes", 6]).encode()
+    files = {name: (EXAMPLES / "gossip" / name).read_bytes()
+             for name in ("run.toml", "ring.edges", "svm.cc")}
+    files["breast_cancer.libsvm.gz"] = (ROOT / "data/breast_cancer.libsvm.gz").read_bytes()
+    files[f"include/starling/{header.name}"] = header.read_bytes()
     return Project(files, f"{starling_command(programs)} run run.toml")
 
 
@@ -152,6 +151,7 @@ def _write(folder: pathlib.Path, files: dict[str, bytes]) -> None:
     written = []
     try:
         for name, content in files.items():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
             with open(folder / name, "xb") as file:
                 written.append(folder / name)
                 file.write(content)

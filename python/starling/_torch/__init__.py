@@ -11,6 +11,7 @@
     launchers/        torchrun, srun and mpirun: ids, GPUs, and where the hosts meet
     optimizers/       the state of optimizers and schedulers, and the hooks on their steps
     tensors/          a model as one flat vector, on any device
+    lightning_callbacks.py  what StarlingCallback does about Lightning's own callbacks
     defaults.py       what attach() chooses, also for slow_links=True
     log.py            messages about long waits
 

@@ -17,7 +17,8 @@ def of_kinds(callbacks: Sequence[Any], *names: str) -> list[Any]:
 
 def may_unfreeze(trainer: Any) -> list[Any]:
     """The parameters that are frozen now, but perhaps not until the end."""
-    module, found = trainer.lightning_module, {}
+    module = trainer.lightning_module
+    found: dict[int, Any] = {}
     for tuner in of_kinds(trainer.callbacks, "BaseFinetuning"):
         part = module.backbone if type(tuner).__name__ == "BackboneFinetuning" else module
         found |= {id(one): one for one in part.parameters()

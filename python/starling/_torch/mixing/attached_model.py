@@ -67,7 +67,8 @@ class AttachedModel:
         self._follows_speed = _is_speed(value)
         self._weight = Measured(1.0) if self._follows_speed else float(value)
 
-    def follow_speed(self, weight_by_speed: Callable[[], float], delay: Callable[[], float]) -> None:
+    def follow_speed(self, weight_by_speed: Callable[[], float],
+                     delay: Callable[[], float]) -> None:
         """With weight="speed", each step measures the weight anew. delay: as in Jumps."""
         if self._follows_speed:
             self._weight = weight_by_speed()
