@@ -47,7 +47,8 @@ std::string agreement(const Json& report) {
   if (const Json exact = report.value("exact_after", Json()); !exact.is_null())
     return "The nodes have the exact mean after " + counted(exact, "gossip step") + ".\n";
   const Json& steps = report.at("steps_to_1e-6");
-  const Json plain = steps.at("plain"), fast = steps.value("chebyshev", Json());
+  const Json& plain = steps.at("plain");
+  const Json fast = steps.value("chebyshev", Json());
   const std::string accelerated =
       fast.is_null() ? "" : fast.dump() + " with Chebyshev acceleration";
   if (plain.is_null())
