@@ -148,7 +148,6 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
         *((f"warning at step {one['step']}", one["what"]) for one in mismatches),
         ("algorithm", _algorithm(summary)),
         ("nodes", _nodes(summary)),
-        *_spectral_gap(summary),
         ("global objective f(mean)", number(get("objective"), 12)),
     ]
     if optimum is not None:
@@ -159,6 +158,7 @@ def rows(summary: dict, optimum: float | None = None) -> list[tuple[str, str]]:
         ("worst node's objective", number(get("objective_worst"), 12)),
         ("gradient norm at the mean", number(get("gradient_norm"))),
         ("consensus error", number(get("consensus_error"))),
+        *_spectral_gap(summary),
     ]
     if isinstance(get("schedule"), dict):
         table.append(("graph", _schedule(get("schedule"))))
