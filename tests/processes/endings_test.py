@@ -93,13 +93,26 @@ class Mistakes(Hosts):
             first = self.attach("first", model := network(), sgd(model))
             text = refusal(self.attach, "first", model, sgd(model))
             first.close(leave=True)
-            with self.attach("first", model, optimizer := sgd(model)) as node:
+            with self.attach("first", model, optimizer := sgd(model)):
                 train(model, optimizer, 0, range(3))
-                wait_for(node, lambda: "membership: running" in run(
-                    "starling", "status", f"disk-first-{os.getpid()}").stdout)
             return text
 
         self.assertIn("close(leave=True)", self.start(work)())
+
+    def test_the_status_does_not_call_a_gossiping_member_outside(self):
+        def work(me):
+            def status():
+                train(model, optimizer, 0, [0])
+                return run("starling", "status", f"disk-{name}-{os.getpid()}").stdout
+
+            name, model = ("first", "second")[me], network()
+            with self.attach(name, model, optimizer := sgd(model)) as node:
+                meet(node, "there", me)
+                if me:
+                    wait_for(node, lambda: "membership: running without a view" in status())
+                meet(node, "seen", me)
+
+        self.run_all(2, work)
 
 
 class Batches(unittest.TestCase):
