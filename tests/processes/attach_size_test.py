@@ -270,6 +270,7 @@ class Learning(Hosts):
         """Each step reaches the optimum 1. A factor of 3 would double the error per pass."""
         def work(me, model, node):
             node._api.weight_by_speed = lambda: measured(9, [9] + [1] * 45)
+            self.assertTrue(1.05 < node._api.weight_by_speed().gain <= 1.1)
             for _ in range(500):
                 model[0].data.fill_(1)
                 node.after_step()

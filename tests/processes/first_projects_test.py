@@ -122,6 +122,14 @@ class Projects(NewUser):
             self.assertEqual(places, sorted(places))
             self.assertNotIn("How the nodes computed this", page)
 
+    def test_pairwise_gossip_computes_no_gap_and_prints_none(self):
+        self.starling("init", "gossip")
+        keys = ("synchrony.mode=pairwise", "algorithm.kind=dgd_atc", "mixing.acceleration=auto",
+                "stop.steps=50")
+        printed = self.starling("run", "gossip/run.toml", *(f"--set=shared.{key}" for key in keys))
+        self.assertIn("all 50 steps done", printed)
+        self.assertNotIn("spectral gap", printed)
+
     def test_the_experiment_runs(self):
         printed = self.run_next(self.starling("init", "experiment", "--out=-my place's"))
         self.assertEqual((self.folder / "-my place's/experiment.py").read_bytes(),

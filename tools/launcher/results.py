@@ -98,9 +98,10 @@ def gossips(summary: dict) -> bool:
 
 def _spectral_gap(summary: dict) -> list[tuple[str, str]]:
     """Of the last graph. A schedule has a rate instead, and pairwise gossip computes none."""
-    if not gossips(summary) or summary.get("schedule") or not any(summary["mixing"]["interval"]):
+    if not gossips(summary) or summary.get("schedule"):
         return []
-    return [("spectral gap", number(1 - max(map(abs, summary["mixing"]["interval"])), 3))]
+    slem = max(map(abs, summary["mixing"]["interval"]))
+    return [("spectral gap", number(1 - slem, 3))] if 0 < slem < 1 else []
 
 
 def _monitor(summary: dict) -> list[tuple[str, str]]:
