@@ -94,6 +94,8 @@ class PlannedRun(unittest.TestCase):
         text = self.plan()
         self.assertRegex(text, r"shared line: 0 2 3 6, [\d.]+ Mbit/s out")
         self.assertIn(f"{answer['gain']:.1f} times as fast as yours", text)
+        self.assertIn("It stays connected if any one node dies.", text)
+        self.assertIn("It falls apart if one of these nodes dies", self.plan("--survive", "0"))
         picture = tree.parse(self.folder / "plan/topology.svg")
         nodes = [[float(circle.get(key)) for key in ("cx", "cy", "r")]
                  for circle in picture.iterfind(".//*[@class='nodes']//{*}circle")]

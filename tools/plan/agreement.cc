@@ -42,16 +42,16 @@ std::vector<std::vector<NodeId>> regions_by_id(const PlanQuestion& question) {
 }
 
 std::string about_deaths(const PlanQuestion& question, const GraphChoice& choice) {
-  const std::vector<NodeId> cuts = cut_nodes(choice.best_first[0].graph.graph);
-  const std::string splits =
-      "It falls apart if one of these nodes dies: " + listed(ids_of(question, cuts)) + ". ";
+  const Graph& graph = choice.best_first[0].graph.graph;
+  const std::vector<NodeId> cuts = cut_nodes(graph);
+  const std::string text = cuts_text(question, graph) + " ";
   const std::string cost = times(choice.sturdy_s / choice.fastest_s);
   if (!cuts.empty() && cuts != cut_nodes(usable_links(question.links)))
-    return splits + "With --survive 1, it would take " + cost + " times as long.\n";
-  return (cuts.empty() ? "It stays connected if any one node dies. "
-                       : splits +
-                             "So does every graph on these links. It stays connected if another "
-                             "node dies. ") +
+    return text + "With --survive 1, it would take " + cost + " times as long.\n";
+  return text +
+         (cuts.empty()
+              ? ""
+              : "So does every graph on these links. It stays connected if another node dies. ") +
          (cost == "1.0" ? "This makes it no slower.\n"
                         : "For this, it takes " + cost + " times as long as with --survive 0.\n");
 }
@@ -131,6 +131,12 @@ std::string network_text(const PlanQuestion& question) {
         "planned without these nodes, which are removed or not in the table: " + listed(missing) +
         "\n";
   return text;
+}
+
+std::string cuts_text(const PlanQuestion& question, const Graph& graph) {
+  const std::vector<NodeId> cuts = cut_nodes(graph);
+  if (cuts.empty()) return "It stays connected if any one node dies.";
+  return "It falls apart if one of these nodes dies: " + listed(ids_of(question, cuts)) + ".";
 }
 
 std::string choice_text(const PlanQuestion& question, const GraphChoice& choice) {

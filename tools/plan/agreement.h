@@ -35,6 +35,8 @@ GraphChoice choose_graph(const PlanQuestion& question, const Objection& objectio
 
 // Lines about the regions, the shared lines and the missing nodes.
 std::string network_text(const PlanQuestion& question);
+// A sentence about the deaths that would split the graph.
+std::string cuts_text(const PlanQuestion& question, const Graph& graph);
 std::string choice_text(const PlanQuestion& question, const GraphChoice& choice);
 nlohmann::ordered_json choice_json(const PlanQuestion& question, const GraphChoice& choice);
 // The file has weights only if it needs them: those of a rule also fit after a death. A node

@@ -240,6 +240,7 @@ std::string run_text(const PlanQuestion& question, const RunChoice& choice) {
           (std::isfinite(given.seconds)
                ? "Its run is " + times(given.seconds / best.seconds) + " times as fast as yours.\n"
                : "Your graph needs a link that cannot connect, or your settings refuse it.\n");
+  if (best.graph) text += cuts_text(question, best.graph->graph.graph) + "\n";
   if (best.algorithm != given.algorithm)
     text += "This gain is rough: it takes the typical numbers of steps of both algorithms.\n";
   if (!choice.knows_compute)

@@ -23,7 +23,7 @@ import tomllib
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[2]
 OF_THE_RELEASE = ("tests", "examples", "configs", "data", "docs", "README.md")
-KINDS = ("corrected result", "private name", "wording")
+KINDS = ("corrected result", "faster choice", "new format", "private name", "wording")
 SKIPPED = 77
 
 
