@@ -28,6 +28,12 @@ jobs:
       - name: The tag names the version
         run: grep -F "project(starling VERSION ${GITHUB_REF_NAME#v} " CMakeLists.txt
       - run: git config --global --add safe.directory "$PWD"
+      - name: Point the links of the page on PyPI at this tag
+        run: |
+          page=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY
+          sed -E -e "s|(!\[[^]]*\]\()([^):]+\))|\1$page/raw/$GITHUB_REF_NAME/\2|g" \
+            -e "s|\]\(([^):]+\))|]($page/blob/$GITHUB_REF_NAME/\1|g" README.md >PYPI.md
+          sed -i 's/^readme = .*/readme = "PYPI.md"/' pyproject.toml
       # The .deb and the archive of the module run with older drivers than its wheel, which has
       # CUDA 13. They look for cuBLAS in this folder.
       - name: Install CUDA 12
