@@ -209,7 +209,8 @@ std::string Divergence<Real>::doubt_about_distance() const {
       !(objective.is_function() || (entry && entry->smooth)))
     return "";
   return far + "the objective has still changed by " + with_digits(100 * *change, 2) +
-         " % in its last steps; raise shared.stop.steps, or try shared.algorithm.kind = \"gossip\"";
+         " % in its last steps; raise shared.stop.steps" +
+         (settings_.algorithm.why.empty() ? ", or try shared.algorithm.kind = \"gossip\"" : "");
 }
 
 template class Divergence<float>;

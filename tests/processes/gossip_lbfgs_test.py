@@ -214,6 +214,13 @@ class AnEndWithoutATarget(unittest.TestCase):
                         seen.add(warns)
         self.assertEqual(seen, {False, True})
 
+    def test_it_suggests_the_automatic_algorithm_only_in_place_of_a_named_one(self):
+        for kind in "gradient_tracking", "gossip":
+            said = simulate({**CANCER, "algorithm.kind": kind, "compression.codec": "sign",
+                             "mixing.acceleration": "none", "stop.steps": 100})["said"]
+            self.assertIn("raise shared.stop.steps", said)
+            self.assertEqual("algorithm.kind" in said, kind != "gossip", said)
+
     def test_a_biased_algorithm_claims_nothing(self):
         self.assertEqual(simulate({**CANCER, "algorithm.kind": "dgd_atc"})["said"], "")
 
