@@ -217,7 +217,7 @@ WayEntry chebyshev_way() {
           .selected_by = [](const Settings& s) { return acceleration_is(s, "chebyshev"); },
           .mixer = "chebyshev",
           .limits = {{{Feature::changing_graphs},
-                      "a polynomial in W has no bound, because the eigenvalues of a directed W are "
+                      "it needs a fixed, undirected graph; the eigenvalues of a directed W are "
                       "complex, and the matrices of a changing graph do not commute"}}};
 }
 

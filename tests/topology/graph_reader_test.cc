@@ -99,6 +99,14 @@ TEST(GraphReader, TellsASmallMatrixFromAnEdgeListOfTheSameShape) {
   EXPECT_EQ(weights("0;1;0,1\n0;2;0,2\n1;2;0,3\n2;3;0,4\n"), (std::vector{0.1, 0.2, 0.3, 0.4}));
 }
 
+TEST(GraphReader, SaysThatRoundsInCapitalsMakeNoSchedule) {
+  for (const std::string word : {"Round", "ROUND"}) {
+    const AnyGraphFile file = read_any_graph("# " + word + " 0\n0 1\n# " + word + " 1\n1 2\n");
+    EXPECT_TRUE(file.graph && file.notes.at(0).starts_with("this is one static graph")) << word;
+  }
+  EXPECT_TRUE(read_any_graph("# Round table of three\n0 1\n1 2\n").notes.empty());
+}
+
 TEST(GraphReader, SaysThatALoopDoesNotSetWhatANodeKeeps) {
   EXPECT_EQ(read_any_graph("0 0 0.75\n0 1 0.25\n").notes, Texts{"removed 1 loop in line 1"});
   EXPECT_TRUE(read_any_graph("0 0 0.5\n0 1 0.25\n").notes.back().ends_with("the rest, 0.75"));

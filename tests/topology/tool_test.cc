@@ -135,6 +135,12 @@ TEST_F(Tool, InspectBeginsInPlainWordsAndKeepsItsKeys) {
   }
 }
 
+TEST_F(Tool, InspectSaysWhyTheNodesOfAScheduleNeverAgree) {
+  const std::string file = path("apart.edges");
+  std::ofstream(file) << "# nodes 4\n# round 0\n0 1\n# round 1\n2 3\n";
+  EXPECT_NE(run("inspect " + file).out.find("do not connect them"), std::string::npos);
+}
+
 TEST_F(Tool, GenerateWritesTheGraphOfTheLibraryAndInspectReadsIt) {
   const std::string file = path("graph.edges");
   ASSERT_EQ(run("generate regular --nodes 20 --degree 4 --seed 7 --output " + file).code, 0);

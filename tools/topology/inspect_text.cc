@@ -44,6 +44,8 @@ std::string shape(const Json& report) {
 }
 
 std::string agreement(const Json& report) {
+  if (!report.value("connected", true))
+    return "The nodes never agree: all rounds together do not connect them.\n";
   if (const Json exact = report.value("exact_after", Json()); !exact.is_null())
     return "The nodes have the exact mean after " + counted(exact, "gossip step") + ".\n";
   const Json& steps = report.at("steps_to_1e-6");

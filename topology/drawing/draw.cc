@@ -113,7 +113,9 @@ std::string draw(const Schedule& schedule, std::string_view layout, const std::s
   }
   require_drawable(layout, schedule.nodes(), links);
   Picture picture = picture_on(schedule.links(), layout, title);
-  picture.description = "The first " + std::to_string(shown) + " rounds of a schedule.";
+  picture.description = period == 1
+                            ? "A graph that is the same in every round."
+                            : "The first " + std::to_string(shown) + " rounds of a schedule.";
   picture.facts.emplace_back("period", period ? grouped(*period) : "none");
   if (shown != period) picture.facts.emplace_back("rounds shown", grouped(shown));
   picture.panels = std::move(panels);

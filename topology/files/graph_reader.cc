@@ -171,9 +171,15 @@ AnyGraphFile read_any_graph(std::string_view bytes, NodeId max_nodes) {
     return file_of_links(parse_matrix_market(text, max_nodes), text);
   if (opens_gml(opening)) return file_of_links(parse_gml(text, max_nodes));
   refuse_other_formats(text, opening);
-  if (!is_schedule_text(text)) return file_of_links(parse_rows(text, max_nodes), text);
   AnyGraphFile file;
-  file.schedule = read_schedule(text, max_nodes);
+  if (is_schedule_text(text)) {
+    file.schedule = read_schedule(text, max_nodes);
+    return file;
+  }
+  file = file_of_links(parse_rows(text, max_nodes), text);
+  if (is_schedule_text(lower_ascii(text)))
+    file.notes.emplace_back(
+        "this is one static graph; for a schedule, write '# round' in lowercase");
   return file;
 }
 
