@@ -7,6 +7,7 @@ The runs have unequal rows and the automatic algorithm, and must end at the orac
 import concurrent.futures
 import json
 import random
+import re
 import signal
 import unittest
 
@@ -116,6 +117,15 @@ class Command(unittest.TestCase):
         cluster.out = cluster.lockstep_folder(0, "--set", f"local.switch_file={file}")
         self.assertEqual(len(cluster.summary(0)["switches"]), 1)
         expect_optimum(cluster.models())
+
+    def test_the_report_lists_the_switches(self):
+        cluster = self.start(4, **{"shared.topology.weights": "metropolis"})
+        step = switch(cluster, "star")["step"]
+        cluster.nodes[0].signal(signal.SIGINT)
+        cluster.finish()
+        run("starling", "collect", cluster.out)
+        page = re.sub("<[^>]*>", " ", (cluster.out / "report.html").read_text("utf-8"))
+        self.assertRegex(page, rf"kind = star, weights = metropolis +{step:,} +0\.25 ")
 
     def test_the_weights_of_a_file_travel_with_the_request_and_survive_a_loss(self):
         cluster = self.start()

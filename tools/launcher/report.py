@@ -91,6 +91,20 @@ def _graph(out: pathlib.Path) -> str:
     return charts.image(file.read_text(encoding="utf-8"), "the graph") if file.is_file() else ""
 
 
+def _switches(summary: dict) -> str:
+    rows = [
+        [str(entry.get("to")), count(entry.get("step")), number(entry.get("spectral_gap"), 3),
+         count(entry.get("mixing_steps"))]
+        for entry in summary.get("switches") or []
+        if isinstance(entry, dict) and entry.get("state") == "made"
+    ]
+    if not rows:
+        return ""
+    return ("<h2>Switches</h2><p>The picture shows the first graph, and the figures beside it are "
+            "those of the last one.</p>"
+            + charts.table(["to", "at step", "spectral gap", "gossip steps per mix"], rows, 3))
+
+
 def _details(summary: dict, losses: bool) -> str:
     details = [entry for entry in summary.get("nodes_detail") or [] if isinstance(entry, dict)]
     if not details:
@@ -128,6 +142,7 @@ def write_report(
     except OSError:
         config = ""
     run = (f'<div class="beside"><table>\n{figures}</table>\n{_graph(out)}</div>\n'
+           f"{_switches(summary)}\n"
            f"{'' if hides_cells else _charts(out, nodes)}\n{_details(summary, not hides_cells)}")
     if gossips(summary):
         parts = f"{run}\n{estimates}"
