@@ -95,8 +95,9 @@ class Readme(unittest.TestCase):
         done = self.shell(f"""
             export STARLING_LOCAL_BIND='tcp://127.0.0.1:*' STARLING_SHARED_STOP_GRADIENT_NORM=0
             export STARLING_SHARED_STOP_STEPS=1000000000 STARLING_SHARED_ALGORITHM_KIND=acc_gt
+            starling init gossip --out . > /dev/null
             trap 'kill -9 $(jobs -p)' EXIT
-            for i in $(seq 0 7); do {node} & done
+            for i in $(seq 0 5); do {node} & done
             until starling status runs/mine > /dev/null; do sleep 0.2; done
             {switch}""")
         self.assertRegex(done.stdout, r"^switched at step \d+ to kind = base_graph")
