@@ -3,6 +3,7 @@
 import importlib
 import os
 import pathlib
+import re
 import sys
 
 from harness import programs, skip
@@ -13,6 +14,9 @@ ENVIRONMENT = {**os.environ, "PYTHONPATH": FOLDER}
 
 def load(*names: str) -> list:
     """The package and these other modules. Skips the test without one of them."""
+    cache = programs().parent / "CMakeCache.txt"
+    if cache.exists() and re.search(r"(?m)^STARLING_SANITIZE:\w+=.", cache.read_text("utf-8")):
+        skip("Python cannot load a library with sanitizers")
     if FOLDER not in sys.path:
         sys.path.insert(0, FOLDER)
     modules = [importlib.import_module("starling")]

@@ -2,21 +2,17 @@
 """Real nodes in the mode "contacts": starts, deaths, refusals, stored records and `minimize`."""
 
 import concurrent.futures
-import importlib
 import json
 import shutil
 import signal
-import sys
 import unittest
 
 import numpy as np
 from scipy import optimize
 
+import built_package
 from convex_problems import Drawn, optimum
-from harness import DATA, ROOT, Cluster, programs, run, scratch, toml, until
-
-sys.path.insert(0, str(programs().parent / "python"))
-starling = importlib.import_module("starling")
+from harness import DATA, ROOT, Cluster, run, scratch, toml, until
 
 MODE = {"shared.synchrony.mode": "contacts"}
 STORED = ROOT / "tests/releases/records-1"
@@ -158,16 +154,19 @@ class Nodes(unittest.TestCase):
 class Minimize(unittest.TestCase):
     """Each node is a thread of this process."""
 
+    def setUp(self):
+        (self.starling,) = built_package.load()
+
     def on_nodes(self, functions, bounds, start):
         folder = scratch(self)
         keys = {**MODE, "shared.topology.nodes": len(functions), "shared.stop.seconds": 300}
 
         def node(id):
             try:
-                return starling.minimize(functions[id], start + id, set=keys, id=id,
-                                         bounds=bounds[id], meet=folder / "meet",
-                                         out=folder / "run")
-            except starling.Refused as error:
+                return self.starling.minimize(functions[id], start + id, set=keys, id=id,
+                                              bounds=bounds[id], meet=folder / "meet",
+                                              out=folder / "run")
+            except self.starling.Refused as error:
                 return error
 
         with concurrent.futures.ThreadPoolExecutor(len(functions)) as pool:
@@ -220,7 +219,7 @@ class Minimize(unittest.TestCase):
         functions = [lambda x, c=c: (1e9 * x[0] - c * np.log(x[0]), 1e9 - c / x) for c in (1, 3)]
         folder, keys = scratch(self), {**MODE, "shared.topology.nodes": 2}
         with concurrent.futures.ThreadPoolExecutor(2) as pool:
-            for found in pool.map(lambda id: starling.minimize(
+            for found in pool.map(lambda id: self.starling.minimize(
                     functions[id], [1e-8], set=keys, id=id, bounds=(1e-12, 1), meet=folder / "meet",
                     out=folder / "run"), range(2)):
                 self.assertAlmostEqual(found.x[0] / 2e-9, 1, delta=1e-8)
@@ -233,10 +232,10 @@ class Minimize(unittest.TestCase):
     def test_other_calls_are_refused_with_what_to_use(self):
         keys = {**MODE, "shared.topology.nodes": 2}
         place = {"set": keys, "id": 0, "meet": scratch(self), "out": scratch(self)}
-        with self.assertRaisesRegex(starling.Refused, 'use minimize, or the mode "pairwise"'):
-            starling.Node(None, np.zeros(2), **place)
-        with self.assertRaisesRegex(starling.Refused, "remove smoothness"):
-            starling.minimize(lambda x: (x @ x, 2 * x), np.zeros(2), smoothness=2, **place)
+        with self.assertRaisesRegex(self.starling.Refused, 'use minimize, or the mode "pairwise"'):
+            self.starling.Node(None, np.zeros(2), **place)
+        with self.assertRaisesRegex(self.starling.Refused, "remove smoothness"):
+            self.starling.minimize(lambda x: (x @ x, 2 * x), np.zeros(2), smoothness=2, **place)
 
 
 if __name__ == "__main__":
