@@ -144,6 +144,10 @@ TEST(PairGossip, NoSurvivorsValuesVanishInDeathsAndReturnsOnAPath) {
   });
 }
 
+bool has_dropped_its_model(const Process& process) {
+  return process.program->log.find("it drops its own") != std::string::npos;
+}
+
 TEST(PairGossip, AfterALongAbsenceANodeOnlyReceives) {
   GossipJob job(pairwise(5), 1, links_of(0.01));
   job.continues = [&](const Process&) { return job.world.seconds() < 30; };
@@ -156,6 +160,8 @@ TEST(PairGossip, AfterALongAbsenceANodeOnlyReceives) {
     for (std::size_t mix = 1; mix < process.results.size(); ++mix)
       ASSERT_GT(process.results[mix][0], process.results[mix - 1][0] - 10) << process.id;
   EXPECT_GT(job.newest(3).results.back()[0], 280);
+  for (const Process& process : job.processes)
+    EXPECT_EQ(has_dropped_its_model(process), process.id == 3) << job.logs();
 }
 
 void cut_off(GossipJob& job, NodeId node, double at_s, double for_s) {
@@ -294,6 +300,7 @@ TEST(PairGossip, ProcessesThatReturnBetweenDeathsMixAtOnceFromACurrentModel) {
       ASSERT_FALSE(process.times.empty()) << job.logs();
       EXPECT_LT(process.times[0], kBegin + kGap * static_cast<double>(k) + 3) << job.logs();
       EXPECT_NEAR(process.results[0][0], process.times[0] / 0.05, 15) << "x counts the steps";
+      EXPECT_FALSE(has_dropped_its_model(process)) << job.logs();
     }
   });
 }
