@@ -340,9 +340,12 @@ std::optional<JoinMessage> JoinHandshake::compare(const JoinMessage& other,
   using Kind = JoinMessage::Kind;
   const JoinMessage own = own_message(Kind::answer);
   const bool is_behind = cluster::is_behind(own, other);
-  if (rare<"a host arrives after the end of the job">(is_behind && other.standing.has_ended))
-    ending_ = "the job has ended at progress " + std::to_string(other.standing.progress) +
-              " before this host could join";
+  if (rare<"a host arrives after the end of the job">(is_behind && other.standing.has_ended)) {
+    const std::string end =
+        "the job has ended at progress " + std::to_string(other.standing.progress);
+    ending_ = is_inside() && own.hosts == 1 ? "this host is alone, and " + end + " without it"
+                                            : end + " before this host could join";
+  }
   const bool may_invite = !is_behind && roster_ && !standing_.has_ended;
   const std::string delay = may_invite ? reason_to_wait(other) : "";
   if (may_invite && delay.empty()) return invitation_for(other, address);

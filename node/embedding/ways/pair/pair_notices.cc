@@ -26,8 +26,12 @@ void PairGossip::note_slice(const std::optional<Slicer::Slice>& slice, Instant n
 Slicer::Wishes PairGossip::wishes() const {
   if (!is_in_sweep_) return {};
   const Notice* const notice = most_urgent_notice();
+  // While the sweep waits for a peer, this node falls behind, and a newcomer would copy its model.
+  bool can_send = false;
+  for (std::size_t j = 0; j < pairs_.size(); ++j)
+    can_send |= is_active(j) && peers_.status(j).is_connected;
   return sweep_.wishes(notice ? std::optional(notice->positions) : std::nullopt,
-                       has_active_peer() && !pauses_);
+                       can_send && !pauses_);
 }
 
 void PairGossip::advance_sweep(Instant now) {
