@@ -257,7 +257,7 @@ void set_clock(ProgramContext& context, const Standings& standings, const Histor
     else
       context.cluster.options.warn(text);
   }
-  // A process that has just started, or has just come to a larger cluster, has been in no view here.
+  // A process that has just started, or just come to a larger cluster, has been in no view here.
   const bool returns = own.begun.number > 0 && !context.result.views.empty();
   if (!leader.is_file && takes_model && own.has_model && returns && context.program.opened &&
       context.program.way->has_own_pace())
