@@ -100,9 +100,10 @@ TEST(GraphReader, TellsASmallMatrixFromAnEdgeListOfTheSameShape) {
 }
 
 TEST(GraphReader, SaysThatRoundsInCapitalsMakeNoSchedule) {
-  for (const std::string word : {"Round", "ROUND"}) {
-    const AnyGraphFile file = read_any_graph("# " + word + " 0\n0 1\n# " + word + " 1\n1 2\n");
-    EXPECT_TRUE(file.graph && file.notes.at(0).starts_with("this is one static graph")) << word;
+  for (const char* text :
+       {"# Round 0\n0 1\n# Round 1\n1 2\n", "# ROUND 0\n0 1\n# ROUND 1\n1 2\n"}) {
+    const AnyGraphFile file = read_any_graph(text);
+    EXPECT_TRUE(file.graph && file.notes.at(0).starts_with("this is one static graph")) << text;
   }
   EXPECT_TRUE(read_any_graph("# Round table of three\n0 1\n1 2\n").notes.empty());
 }
