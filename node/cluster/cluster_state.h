@@ -80,7 +80,7 @@ struct Prepared {
   // Before a switch, `scaling` identifies the graph files.
   std::uint64_t scaling = 0, revision = 0;
   std::string mask_key{};    // public (mask_keys.h); empty: the run masks no sums
-  bool has_run = has_model;  // false: it has its x only from a neighbor
+  bool has_run = has_model;  // false: it has its x only from a neighbor or a file
   // Its snapshots belong to an earlier address book, whose majority is not in this view.
   bool awaits_founders = false;
   bool has_vote = true;   // on which model is best; not a node that has begun with a blank disk

@@ -213,6 +213,9 @@ simulation_order(donor_restarts 4 1..3 CONFIG plain
 simulation_order(second_fetch 3 1..10 CONFIG plain BUG second_fetch_ignored alive
   SET ${short_steps} --set shared.algorithm.kind=acc_gt --set shared.objective.dimension=2)
 simulation_order(best_file_and_a_late_view 7 1..3 CONFIG plain SET ${long_steps} ${plain_pairwise})
+simulation_order(best_file_ends_a_view 3 1..20 CONFIG plain
+  SET --latency 200ms --compute-time 300ms --slow 0:3 --slow 1:3 --set shared.stop.steps=80
+  --set shared.synchrony.mode=pairwise --set shared.membership.checkpoint_every=12)
 simulation_order(reply_on_a_closing_edge 10 1..10 CONFIG programs BUG switch_before_the_replies mixes
   SET ${pairwise_programs} --set shared.topology.kind=complete --compute-time 40ms
   --latency 1ms --speeds constant)

@@ -44,7 +44,7 @@ struct LocalState {
   std::uint64_t step = 0;        // of the model
   std::vector<std::byte> model;  // x; empty: zero
   std::vector<HeldSnapshot> snapshots;
-  bool is_guest = false;  // it has the model from a neighbor, and has not run with it
+  bool is_guest = false;  // it has the model from a neighbor or a file, and has not run with it
 };
 
 // This node as a member of one cluster: the facts that all parts of its membership share.

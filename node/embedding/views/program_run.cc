@@ -155,7 +155,10 @@ bool ProgramRun::run_view(Start start, const View* before) {
 void ProgramRun::leave_view() {
   if (program_.opened) local_ = {true, program_.model->mixes(), {}, {}};
   local_.has_model = true;
-  local_.is_guest = program_.model->history.has_model == 0;
+  // A file that no view has compared yet is no part of a running majority, which would make the
+  // next node drop a better file.
+  const History& history = program_.model->history;
+  local_.is_guest = !history.has_model || (history.is_file && has_own_pace());
   if (!local_.is_guest) local_.snapshots.clear();
 }
 
