@@ -161,7 +161,7 @@ Proposal proposal_of(const Json& json) {
 }
 
 Json slot_json(const Slot& s) {
-  return {s.incarnation, s.is_gone, s.revision, s.has_model, s.address, s.origin};
+  return {s.incarnation, s.is_gone, s.revision, s.has_model, s.address, s.origin, s.process};
 }
 
 // The transport would throw at an address that it cannot dial.
@@ -180,7 +180,8 @@ const std::string& address_in(const Json& json) {
 Slot slot_of(const Json& json) {
   return {whole<std::uint64_t>(json.at(0)), boolean(json.at(1)),
           whole<std::uint64_t>(json.at(2)), boolean(json.at(3)),
-          address_in(json.at(4)),           whole<std::uint32_t>(json.at(5))};
+          address_in(json.at(4)),           whole<std::uint32_t>(json.at(5)),
+          whole<std::uint32_t>(json.at(6))};
 }
 
 NodeId slot_number(const Json& json) {

@@ -20,8 +20,9 @@ struct Slot {
   bool is_gone = false;        // the others have given the host up; it cannot take this back
   std::uint64_t revision = 0;  // of the fields below; only the host raises it
   bool has_model = false;
-  std::string address = {};  // its endpoints, separated by spaces; empty: it only dials
-  std::uint32_t origin = 0;  // the same for a process and those that are started in its place
+  std::string address = {};   // its endpoints, separated by spaces; empty: it only dials
+  std::uint32_t origin = 0;   // the same for a process and those that are started in its place
+  std::uint32_t process = 0;  // the same in all slots that one process takes in turn
 
   static constexpr int kRandomBits = 24;
   std::uint64_t next_incarnation(std::uint64_t random) const {

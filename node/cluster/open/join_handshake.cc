@@ -53,6 +53,10 @@ std::string difference_of(const std::map<std::string, std::string>& caller,
   return "";
 }
 
+std::uint32_t process_of(const std::string& instance) {
+  return static_cast<std::uint32_t>(secure_word(instance));
+}
+
 std::string words_for(const JoinMessage& answer) {
   if (answer.job != 0) return "a member has answered";
   return answer.may_found ? "it waits to begin a job, too" : "it waits for a job, too";
@@ -115,7 +119,8 @@ Founding::Model JoinHandshake::own_model() const {
 void JoinHandshake::found() {
   next_ = {draw() | 1, 0, true, {}};
   next_->slots[0] = {
-      Slot{}.next_incarnation(draw()), false, 0, false, options_.address, options_.origin};
+      Slot{}.next_incarnation(draw()), false, 0, false, options_.address, options_.origin,
+      process_of(options_.instance)};
   if (seeds_.is_empty() || own_model() == Founding::Model::trained) return;
   next_->notice = standing_.has_model
                       ? "no member is ahead, so this host continues the job from its checkpoint: "
@@ -343,8 +348,9 @@ std::optional<JoinMessage> JoinHandshake::compare(const JoinMessage& other,
   if (rare<"a host arrives after the end of the job">(is_behind && other.standing.has_ended)) {
     const std::string end =
         "the job has ended at progress " + std::to_string(other.standing.progress);
-    ending_ = is_inside() && own.hosts == 1 ? "this host is alone, and " + end + " without it"
-                                            : end + " before this host could join";
+    // A member that has slept does not know yet whether it still has company.
+    ending_ = has_stood_ ? "this host is alone or was cut off, and " + end + " without it"
+                         : end + " before this host could join";
   }
   const bool may_invite = !is_behind && roster_ && !standing_.has_ended;
   const std::string delay = may_invite ? reason_to_wait(other) : "";
@@ -383,7 +389,7 @@ JoinMessage JoinHandshake::invitation_for(const JoinMessage& other, const std::s
   }
   const NodeId slot = message.offered = free[draw() % free.size()];
   roster_->merge_slot(slot, {state_->slot(slot).next_incarnation(draw()), false, 0, false,
-                             other.address, other.origin});
+                             other.address, other.origin, process_of(other.instance)});
   if (other.instance == only_rival_.instance)
     only_rival_ = {other.instance, slot, state_->slot(slot).incarnation};
   if (!address.empty()) roster_->introduce(slot, address, true);

@@ -81,7 +81,8 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
     const Slot& slot = state.slot(i);
     if (!slot.has_model && i != self_) continue;  // a newcomer cannot go on alone
     const std::uint64_t key = slot.incarnation * kSlots + i;
-    Present& one = present_[key] = {slot.origin, slot.incarnation, {i, slot.address}, now};
+    Present& one =
+        present_[key] = {slot.origin, slot.process, slot.incarnation, {i, slot.address}, now};
     if (i == self_) one.since = arrived_at_.emplace(arrived_at_.value_or(now));
     if (const auto found = absent.extract(key)) {
       const Present& before = found.mapped();
@@ -148,7 +149,7 @@ void Attendance::forget_returned(Instant grace) {
     std::erase_if(missing_, [&](const Missing& lost) {
       for (auto& [key, one] : present_)
         if (!one.is_return && one.origin == lost.origin &&
-            (!is_same_host || one.incarnation == lost.incarnation) && follows(one, lost))
+            (!is_same_host || one.process == lost.process) && follows(one, lost))
           return one.is_return = true;
       return false;
     });

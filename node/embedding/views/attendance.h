@@ -44,7 +44,7 @@ class Attendance {
 
  private:
   struct Present {
-    std::uint32_t origin = 0;
+    std::uint32_t origin = 0, process = 0;
     std::uint64_t incarnation = 0;
     LastMeanHosts::Host host;
     Instant since{0};
