@@ -83,8 +83,9 @@ struct Prepared {
   bool has_run = has_model;  // false: it has its x only from a neighbor or a file
   // Its snapshots belong to an earlier address book, whose majority is not in this view.
   bool awaits_founders = false;
-  bool has_vote = true;   // on which model is best; not a node that has begun with a blank disk
-  std::string refusal{};  // why this node cannot make the next switch; empty: it can
+  bool has_vote = true;      // on which model is best; not a node that has begun with a blank disk
+  std::string refusal{};     // why this node cannot make the next switch; empty: it can
+  bool awaits_rows = false;  // its masked sums still wait for a lost node (private_rows.h)
 };
 bool replaces(const Prepared& record, const std::optional<Prepared>& known);
 

@@ -119,6 +119,7 @@ Json prepared_json(const Prepared& p) {
   if (p.scaling != 0 || p.revision != 0) json["scaling"] = {p.scaling, p.revision};
   if (p.has_run != p.has_model) json["ran"] = p.has_run;
   if (p.awaits_founders) json["early"] = true;
+  if (p.awaits_rows) json["waits"] = true;
   if (!p.has_vote) json["blank"] = true;
   if (!p.mask_key.empty()) json["mask"] = p.mask_key;
   if (!p.refusal.empty()) json["refusal"] = p.refusal;
@@ -138,6 +139,7 @@ Prepared prepared_of(const Json& json) {
     throw Json::out_of_range::create(406, "snapshots out of order", &snapshots);
   if (json.contains("ran")) p.has_run = boolean(json.at("ran")) && p.has_model;
   if (json.contains("early")) p.awaits_founders = boolean(json.at("early"));
+  if (json.contains("waits")) p.awaits_rows = boolean(json.at("waits"));
   if (json.contains("blank")) p.has_vote = !boolean(json.at("blank"));
   if (json.contains("mask")) {
     p.mask_key = text_of(json.at("mask"));

@@ -305,6 +305,8 @@ foreach(id RANGE 4)
 endforeach()
 simulation_order(late_wait_for_rows 5 1..4 CONFIG own_rows
   SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 500ms)
+simulation_order(restart_in_a_wait_for_rows 5 1..4 CONFIG own_rows
+  SET --set "local.data=${own_rows}/{id}.libsvm" --compute-time 500ms)
 simulation_order(wait_named_at_once 3 1..6 CONFIG own_rows
   SET --set "local.data=${own_rows}/{id}.libsvm" --set local.hold_limit=30
   --set shared.algorithm.kind=acc_gt --set shared.stop.gradient_norm=1e-2)

@@ -29,6 +29,7 @@ class FixedCluster final : public ClusterKind {
   bool is_whole(const View& view) const override {
     return member_.has_all(view) && state_.complete();
   }
+  bool awaits_rows(const View& view) const override { return rows_.awaits_rows(view); }
   void await_records(Lock& lock, const View& view, const Mixing& mixing) override;
   bool may_start(const View& view, std::span<const Prepared> records) override;
   bool is_running(std::span<const Prepared> records) const override;

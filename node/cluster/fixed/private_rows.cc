@@ -85,12 +85,28 @@ std::span<const NodeId> PrivateRows::members_of_sums() const {
   return !member_.has_begun() && options_.grown ? options_.grown->members : member_.view.members;
 }
 
-bool PrivateRows::holds_view(const View& view, std::span<const Prepared> records) {
-  if (is_private_ && awaits_slower_dialers(view, records)) return true;
+std::vector<NodeId> PrivateRows::lost_from_sums(const View& view) const {
   std::vector<NodeId> lost;
   std::ranges::set_intersection(members_of_sums(), member_.missing_in(view),
                                 std::back_inserter(lost));
-  const double limit = limit_s(view);
+  return lost;
+}
+
+bool PrivateRows::awaits_rows(const View& view) const {
+  return has_waited_in_ != view.id && limit_s(view) > 0 && !lost_from_sums(view).empty();
+}
+
+// A new process knows no earlier sums. It waits as long as the record of another member does, or it
+// would begin the view alone, and blame its neighbors for the wait.
+bool PrivateRows::holds_view(const View& view, std::span<const Prepared> records) {
+  if (!is_private_) return false;
+  if (awaits_slower_dialers(view, records)) return true;
+  std::vector<NodeId> lost = lost_from_sums(view);
+  double limit = limit_s(view);
+  if (lost.empty() && std::ranges::any_of(records, &Prepared::awaits_rows)) {
+    lost = member_.missing_in(view);
+    if (!member_.local.has_model) limit = std::min(limit, options_.start_limit_s);
+  }
   if (lost.empty()) return false;
   // Work for this view is no part of the wait. But later vectors come from a member whose wait has
   // just ended, and must not renew this one.
@@ -98,7 +114,11 @@ bool PrivateRows::holds_view(const View& view, std::span<const Prepared> records
     const std::chrono::duration<double> idle(member_.idle_seconds(member_.wait.since));
     member_.wait.since = member_.now() - std::chrono::duration_cast<Instant>(idle);
   }
-  if (member_.waited_s() >= limit) return false;
+  if (member_.waited_s() >= limit) {
+    const bool must_revise_record = awaits_rows(view);
+    has_waited_in_ = view.id;
+    return must_revise_record;
+  }
   if (std::exchange(reported_lost_, lost) != lost)
     options_.warn("waiting for " + list_of(lost) + " (at most " + in_words(limit) +
                   ", local.hold_limit), because the next sum would reveal what is missing");

@@ -15,6 +15,7 @@ class PrivateRows {
 
   void publish_statement();
   bool agree(Lock& lock, const View& view);  // returns whether all members have the scaling
+  bool awaits_rows(const View& view) const;  // Prepared::awaits_rows
   bool holds_view(const View& view, std::span<const Prepared> records);
   bool protects_rows() const { return !reported_lost_.empty(); }
   void begin_view(const View& view, std::uint64_t step);
@@ -24,6 +25,7 @@ class PrivateRows {
  private:
   double limit_s(const View& view) const;
   std::span<const NodeId> members_of_sums() const;
+  std::vector<NodeId> lost_from_sums(const View& view) const;
   bool awaits_slower_dialers(const View& view, std::span<const Prepared> records) const;
 
   Member& member_;
@@ -35,6 +37,7 @@ class PrivateRows {
   std::pair<std::uint64_t, std::uint64_t> stated_{};  // revisions in the state and in rows_
   bool has_agreed_ = false;
   std::vector<NodeId> reported_lost_;
+  std::uint64_t has_waited_in_ = 0;  // the id of a view
   std::optional<Instant> converged_at_;
 };
 

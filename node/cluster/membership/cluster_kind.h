@@ -27,8 +27,9 @@ class ClusterKind {
   virtual bool agree_on_data(Lock& lock, const View& view) = 0;
 
   // --- preparing
-  virtual std::uint64_t scaling() const { return 0; }         // Prepared::scaling
-  virtual bool is_whole(const View&) const { return false; }  // with all configured edges
+  virtual std::uint64_t scaling() const { return 0; }            // Prepared::scaling
+  virtual bool is_whole(const View&) const { return false; }     // with all configured edges
+  virtual bool awaits_rows(const View&) const { return false; }  // Prepared::awaits_rows
   virtual void await_records(Lock&, const View&, const Mixing&) {}
 
   // --- holding

@@ -34,8 +34,8 @@ struct Membership::Attempt {
   bool is_fetching = false;
   // A transfer of the model renews the limits of time, but must not take back what they allowed.
   bool was_allowed = false;
-  // What the own record is about: view, scaling, and the number of received models.
-  std::optional<std::tuple<std::uint64_t, std::uint64_t, std::uint64_t>> prepared = {};
+  // What the own record is about: view, scaling, the number of received models, and its wait.
+  std::optional<std::tuple<std::uint64_t, std::uint64_t, std::uint64_t, bool>> prepared = {};
   Mixing mixing = {};
   std::vector<Prepared> records = {};  // by rank
 };
@@ -133,7 +133,8 @@ Membership::State Membership::step_gathering(Attempt& attempt) {
 
 Membership::State Membership::step_preparing(Attempt& attempt) {
   const View& view = attempt.view;
-  if (const std::tuple next{view.id, kind_.scaling(), models_.num_received()};
+  if (const std::tuple next{view.id, kind_.scaling(), models_.num_received(),
+                            kind_.awaits_rows(view)};
       attempt.prepared != next) {
     // Others may still run a view whose streams this node has dropped.
     const bool is_revision = attempt.prepared && std::get<0>(*attempt.prepared) == view.id;

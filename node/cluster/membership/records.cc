@@ -51,6 +51,7 @@ Mixing Records::prepare(Lock& lock, const View& view, bool has_received) {
   Prepared record = describe_models(view);
   record.age = age;
   record.scaling = kind_.scaling();
+  record.awaits_rows = kind_.awaits_rows(view);
   if (member_.options.own_rows || has_received) record.revision = ++num_revisions_;
   if (mask_keys_) record.mask_key = mask_keys_->public_key();
   member_.state.merge_prepared(member_.self, record);
