@@ -204,6 +204,20 @@ TEST(FailureDetector, OnlyTheAnswerToANewPingEndsTheDoubtAfterAStall) {
   }
 }
 
+TEST(FailureDetector, AStallExplainsNoEndThatFollowsAnAnswer) {
+  for (Instant stall = 2600ms; stall < 5s; stall += 200ms)
+    for (const bool is_own : {false, true})
+      for (const bool is_answered : {false, true}) {
+        FailureDetector detector = in_session();
+        const Instant woke_at = kLastFrame + stall;
+        if (is_own) detector.exclude(stall, woke_at);
+        detector.hear_frame(woke_at);
+        if (is_answered) detector.hear_answer(woke_at);
+        detector.note_end_of_connection(woke_at + 100ms);
+        EXPECT_EQ(detector.has_ended_in_touch(), is_answered) << stall / 1ms << " ms";
+      }
+}
+
 TEST(FailureDetector, ACallThatEndsAfterItsGreetingIsNoEvidence) {
   FailureDetector detector(FailureDetector::Limits{});
   detector.begin_session(kLastFrame);

@@ -109,9 +109,10 @@ void FailureDetector::count_from_waking(Instant woke_at) {
   if (limits_.silence > limits_.grace) since_ = std::max(since_, woke_at);
 }
 
-// This node may read of the end just before it notices its own pause, or just after.
+// This node may read of the end just before it notices its own pause, or just after. A neighbor
+// that has answered since the pause has no reason to hang up.
 void FailureDetector::explain_end() {
-  if (connection_ != Connection::ended || !woke_at_) return;
+  if (connection_ != Connection::ended || !woke_at_ || in_touch_at_ >= *woke_at_) return;
   if (std::chrono::abs(ended_at_ - *woke_at_) > limits_.grace / 2) return;
   note_replacement();
   count_from_waking(*woke_at_);
