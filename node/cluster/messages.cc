@@ -268,12 +268,16 @@ std::optional<Greeting> decode_greeting(std::span<const std::byte> bytes) {
 
 std::string encode(const JoinMessage& body) {
   const Standing& s = body.standing;
+  Json fates = Json::array();
+  if (body.kind == JoinMessage::Kind::invitation)
+    for (const Fate& fate : s.fates) fates.push_back({fate.process, fate.has_ended});
   return dump({{"kind", body.kind},
                {"instance", body.instance},
                {"address", body.address},
                {"origin", body.origin},
                {"standing", {s.has_model, s.progress, s.has_ended}},
                {"descent", {s.descent.root, s.descent.inherited}},
+               {"fates", fates},
                {"founds", body.may_found},
                {"knows", body.knows_address},
                {"failed", body.failed_entries},
@@ -295,6 +299,8 @@ std::optional<JoinMessage> decode_join(std::span<const std::byte> bytes) {
                      boolean(standing.at(2))};
     body.standing.descent = {whole<std::uint64_t>(json.at("descent").at(0)),
                              whole<std::uint64_t>(json.at("descent").at(1))};
+    for (const Json& fate : json.value("fates", Json::array()))
+      body.standing.fates.push_back({whole<std::uint32_t>(fate.at(0)), boolean(fate.at(1))});
     body.may_found = boolean(json.at("founds"));
     body.knows_address = json.contains("knows") && boolean(json.at("knows"));
     body.failed_entries = whole<std::uint32_t>(json.at("failed"));

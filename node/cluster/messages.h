@@ -60,6 +60,12 @@ struct Greeting {
   Slot slot{};
 };
 
+// How a partition of an open job has lost a host.
+struct Fate {
+  std::uint32_t process = 0;  // Slot::process
+  bool has_ended = false;     // false: it has fallen silent
+};
+
 // How far the model of a host of an open job is.
 struct Standing {
   bool has_model = false;
@@ -68,6 +74,7 @@ struct Standing {
   bool is_busy = false;     // a newcomer would make its last mean begin again
   bool needs_view = false;  // so each host that comes or dies makes its program wait
   Descent descent = {};
+  std::vector<Fate> fates = {};  // the latest ones; only an invitation carries them
 };
 
 // What a host says in the join handshake of an open job.

@@ -327,6 +327,21 @@ TEST(Messages, AnInvitationOffersOnlyASlotWithoutAModel) {
   }
 }
 
+TEST(Messages, OnlyAnInvitationTellsOfLostHosts) {
+  for (const auto kind : {JoinMessage::Kind::request, JoinMessage::Kind::invitation}) {
+    JoinMessage visit;
+    visit.kind = kind;
+    visit.job = 5;
+    visit.slots[0] = {.incarnation = 7};
+    visit.standing.fates = {{11, true}, {UINT32_MAX, false}};
+    const std::string text = encode(visit);
+    const auto received = decode_join(std::as_bytes(std::span(text)));
+    ASSERT_TRUE(received);
+    EXPECT_EQ(received->standing.fates.size(), kind == JoinMessage::Kind::request ? 0u : 2u);
+    EXPECT_EQ(encode(*received), text);
+  }
+}
+
 TEST(Messages, RefuseCheckpointsThatAreOutOfOrder) {
   for (const std::uint64_t second : {30, 10}) {
     Prepared record;

@@ -409,6 +409,7 @@ void JoinHandshake::accept(const JoinMessage& invitation, const std::string& add
   if (standing_.has_ended || has_overtaken) return;
   next_ = {invitation.job, invitation.offered, false, invitation.slots};
   next_->descent = invitation.standing.descent;
+  next_->fates = invitation.standing.fates;
   if (!address.empty()) next_->inviter = {invitation.slot, address};
   if (rare<"a partition drops its model for a better one">(has_stood_ && standing_.has_model))
     next_->notice = "this host has met a part of the job that is at progress " +

@@ -28,6 +28,7 @@ struct Entry {
   std::uint64_t own_progress = 0;                              // of the model that it brings
   std::string notice = {};                                     // what it gives up, for the user
   Descent descent = {};                                        // of the model of that job
+  std::vector<Fate> fates = {};                                // that the inviter knows
 };
 
 // How a host joins an open job. Hosts that hold the token compare how far they are.

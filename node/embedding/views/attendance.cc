@@ -89,22 +89,37 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
       one.since = before.since;
       one.is_return = before.is_return;
       one.closed_at = has_closed_edge(i, before.neighbors, state) ? now : before.closed_at;
+    } else {
+      std::erase_if(fates_, [&](const Fate& fate) { return fate.process == slot.process; });
     }
     for (const NodeId rank : view_.graph.neighbors(view_.rank(i)))
       one.neighbors.push_back(view_.members[rank]);
   }
+  const auto evidence = [&](const Present& one) {
+    return evidence_on(one.host.id, one.neighbors, state, view_);
+  };
+  const bool follows_silence = std::ranges::any_of(
+      absent, [&](const auto& entry) { return evidence(entry.second).is_silent; });
   for (auto& [key, one] : absent) {
-    const Evidence seen = evidence_on(one.host.id, one.neighbors, state, view_);
-    if (seen.has_left && !at_end) continue;
+    const Evidence seen = evidence(one);
     // A process that one neighbor has seen end may have finished while another heard nothing.
     const bool is_silent = seen.is_silent && !seen.has_left;
-    // If two neighbors die within one grace, the edge between them stays up. The first one then
-    // remains in the view until the end of the second one is noticed.
-    const bool has_just_closed = one.closed_at && now - *one.closed_at < 2 * limits.grace;
+    const auto has_closed_within = [&, at = one.closed_at](Instant span) {
+      return at && now - *at < span;
+    };
+    // If a host dies, and a neighbor of it dies or stalls within one grace, the edge between them
+    // stays up. The first one then remains in the view until the second one is lost.
+    const bool has_just_closed =
+        has_closed_within(limits.grace + (follows_silence ? limits.silence() : limits.grace));
     const bool has_ended = !is_silent && (seen.has_ended || seen.has_left || has_just_closed);
+    if (is_silent || has_ended) remember({one.process, has_ended});
+    if (seen.has_left && !at_end) continue;
+    // A witness that has slept notices the loss long after the others, and after the replacement.
+    Instant lost_by = now - (is_silent ? limits.silence() : limits.grace);
+    if (is_silent && has_closed_within(timings.reunion))
+      lost_by = std::min(lost_by, *one.closed_at - limits.grace);
     if (at_end) loss_at_end_ = now;
-    miss({std::move(one), now, now - (is_silent ? limits.silence() : limits.grace), !has_ended,
-          at_end || present_.size() == 1},
+    miss({std::move(one), now, lost_by, !has_ended, at_end || present_.size() == 1},
          is_silent   ? Loss::silent
          : has_ended ? Loss::ended
                      : Loss::absent);
@@ -119,11 +134,25 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
 }
 
 // It has met a partition that is ahead. If it does not get in, that one may still go on.
-void Attendance::leave_partition(Instant now) {
+void Attendance::leave_partition(const std::vector<Fate>& told, Instant now) {
   if (!present_.empty()) moved_at_ = now;
   for (auto& [key, one] : std::exchange(present_, {}))
     if (one.host.id != self_) miss({std::move(one), now, now, true}, Loss::absent);
   version_ = generation_ = std::nullopt;
+  for (const Fate& fate : told) {
+    remember(fate);
+    for (Missing& one : missing_) {
+      if (one.process != fate.process || !one.may_go_on) continue;
+      one.host.why = fate.has_ended ? Loss::ended : Loss::silent;
+      one.may_go_on = !fate.has_ended;
+    }
+  }
+}
+
+void Attendance::remember(const Fate& fate) {
+  std::erase_if(fates_, [&](const Fate& known) { return known.process == fate.process; });
+  if (fates_.size() == kMostMissing) fates_.erase(fates_.begin());
+  fates_.push_back(fate);
 }
 
 void Attendance::miss(Missing one, Loss why) {

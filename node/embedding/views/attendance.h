@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "node/cluster/cluster_state.h"
+#include "node/cluster/messages.h"
 #include "node/participant/life/last_mean_hosts.h"
 #include "node/transport/transport.h"
 
@@ -28,7 +29,8 @@ class Attendance {
   // Call it again and again while this host is a member. at_end: its program waits there, so it
   // also misses a host that leaves in good order.
   void follow(const ClusterState& state, const Network& network, bool at_end, Instant now);
-  void leave_partition(Instant now);  // its hosts may not follow
+  // Its hosts may not follow. told: by the next partition, which may have seen what became of them.
+  void leave_partition(const std::vector<Fate>& told, Instant now);
 
   std::size_t present() const { return present_.size(); }  // with this one
   std::uint64_t view_id() const { return view_.id; }       // that these hosts would have
@@ -40,6 +42,7 @@ class Attendance {
   // the others ended before it reached them, it would take their refusals for deaths.
   bool expects_host(const ClusterState& state) const;
   LastMeanHosts hosts() const;
+  const std::vector<Fate>& fates() const { return fates_; }
   std::vector<LastMeanHosts::Host> heard_since(Instant moment) const;  // missing, but may live
 
  private:
@@ -63,10 +66,12 @@ class Attendance {
                       Instant now);
   bool has_company(const Missing& one) const;  // a host that was lost at about that time may go on
   void miss(Missing one, Loss why);
+  void remember(const Fate& fate);
   void forget_returned(Instant grace);
 
   std::map<std::uint64_t, Present> present_;  // by incarnation and slot
   std::deque<Missing> missing_;               // the latest ones
+  std::vector<Fate> fates_;  // the same, with hosts that have left or that others have lost
   View view_;
   NodeId self_ = 0;
   std::optional<std::uint64_t> version_, generation_;  // of the state

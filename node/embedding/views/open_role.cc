@@ -33,7 +33,7 @@ class OpenRole final : public ProgramRole {
     program_.neighbor_calls.leave_job();
     program_.newest_values.leave_job();
     program_.clock->move_to(entry.slot, entry.founds && program_.opened ? entry.own_progress : 0);
-    program_.attendance.leave_partition(context.now());
+    program_.attendance.leave_partition(entry.fates, context.now());
     program_.calls->last_mean.keep_first(0);
     if (entry.descent.root != program_.job.descent.root) program_.clock->allow_fall();
     program_.job = {join_.token(), entry.descent};
@@ -97,9 +97,12 @@ class OpenRole final : public ProgramRole {
                            (loss && member_.now() - *loss < timings.closed_after_loss);
     const std::size_t present = program_.attendance.present();
     const bool needs_hosts = present == 1 || present < member_.settings.membership.min_nodes;
-    join_.stand({true, program_.clock->progress(),
-                 program_.end.has_finished() || program_.end.stops(),
-                 averages || (is_ending && !needs_hosts), program_.needs_view()});
+    join_.stand({.has_model = true,
+                 .progress = program_.clock->progress(),
+                 .has_ended = program_.end.has_finished() || program_.end.stops(),
+                 .is_busy = averages || (is_ending && !needs_hosts),
+                 .needs_view = program_.needs_view(),
+                 .fates = program_.attendance.fates()});
   }
 
   bool awaits_hosts(ProgramContext& context, std::size_t present) override {
@@ -190,11 +193,11 @@ class OpenRole final : public ProgramRole {
     // The end waits only once for hosts that dial, or hosts that keep dying would hold it.
     const bool expects = is_current && hosts.expects_host(member_.state);
     if (expects && !waits_.for_hosts_since) waits_.for_hosts_since = now;
+    const bool expects_call = expects && now - *waits_.for_hosts_since < timings.new_neighbors;
     const auto since = std::max(hosts.in_doubt_since(), join_.met_rival_at());
     return {.is_view_current = is_current,
-            .expects_call =
-                expects && now - *waits_.for_hosts_since<timings.new_neighbors,
-                                                         .has_company = member_.view.size()> 1,
+            .expects_call = expects_call,
+            .has_company = member_.view.size() > 1,
             .is_stopped = member_.stops,
             .doubt = !since                             ? none
                      : now - *since > time_to_reunite() ? old
