@@ -16,6 +16,7 @@ constexpr std::size_t kMostMissing = 64;  // rented hosts may die by the thousan
 // What the hosts that remain say about the last edges of a lost one.
 struct Evidence {
   bool is_silent = false, has_ended = false, has_left = false;
+  bool has_witness = false;  // a host that remains has seen a connection to it end, at any time
 };
 
 Evidence evidence_on(NodeId lost, const std::vector<NodeId>& neighbors, const ClusterState& state,
@@ -30,10 +31,12 @@ Evidence evidence_on(NodeId lost, const std::vector<NodeId>& neighbors, const Cl
   }
   // A host stays in the view, or returns to it, while any edge to it seems up. If that was the edge
   // of another lost host, only the edges that went down earlier tell what has happened.
-  if (!found.has_ended)
-    for (const NodeId j : state.graph().neighbors(lost))
-      found.is_silent |=
-          view.holds(j) && state.edge(state.edge_index(lost, j)).cause == Cause::silent;
+  for (const NodeId j : state.graph().neighbors(lost)) {
+    if (!view.holds(j)) continue;
+    const auto& edge = state.edge(state.edge_index(lost, j));
+    found.is_silent |= !found.has_ended && edge.cause == Cause::silent;
+    found.has_witness |= !edge.up() && edge.cause == Cause::closed;
+  }
   return found;
 }
 
@@ -109,14 +112,14 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
     };
     // If a host dies, and a neighbor of it dies or stalls within one grace, the edge between them
     // stays up. The first one then remains in the view until the second one is lost.
-    const bool has_just_closed =
-        has_closed_within(limits.grace + (follows_silence ? limits.silence() : limits.grace));
+    const Instant delay = follows_silence && seen.has_witness ? limits.silence() : limits.grace;
+    const bool has_just_closed = has_closed_within(limits.grace + delay);
     const bool has_ended = !is_silent && (seen.has_ended || seen.has_left || has_just_closed);
     if (is_silent || has_ended) remember({one.process, has_ended});
     if (seen.has_left && !at_end) continue;
     // A witness that has slept notices the loss long after the others, and after the replacement.
     Instant lost_by = now - (is_silent ? limits.silence() : limits.grace);
-    if (is_silent && has_closed_within(timings.reunion))
+    if (is_silent && seen.has_witness && has_closed_within(timings.reunion))
       lost_by = std::min(lost_by, *one.closed_at - limits.grace);
     if (at_end) loss_at_end_ = now;
     miss({std::move(one), now, lost_by, !has_ended, at_end || present_.size() == 1},
