@@ -462,8 +462,9 @@ std::optional<StateBody> decode_state(std::span<const std::byte> bytes) {
 }
 
 std::string encode(const DoneBody& body) {
-  return dump(with_reason({{"step", body.step}, {"code", body.code}, {"status", body.status}},
-                          {body.reason, body.reason_code}));
+  Json json{{"step", body.step}, {"code", body.code}, {"status", body.status}};
+  if (body.common_model) json["model"] = *body.common_model;
+  return dump(with_reason(std::move(json), {body.reason, body.reason_code}));
 }
 
 std::optional<DoneBody> decode_done(std::span<const std::byte> bytes) {
@@ -473,6 +474,7 @@ std::optional<DoneBody> decode_done(std::span<const std::byte> bytes) {
     body.status = text_of(json.at("status"));
     body.reason = text_of(json.at("reason"));
     body.reason_code = reason_in(json).code;
+    if (json.contains("model")) body.common_model = whole<std::uint64_t>(json.at("model"));
   });
 }
 

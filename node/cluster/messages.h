@@ -165,6 +165,8 @@ struct DoneBody {
   std::string status;
   std::string reason;  // of a failure
   ReasonCode reason_code = ReasonCode::other;
+  // Of a program: the History::model that all members have after a stop by command.
+  std::optional<std::uint64_t> common_model = {};
 };
 
 // What the sender does. Nodes send it at least twice a second.

@@ -55,6 +55,8 @@ class ProgramRun final : NodeLife {
   void conclude() override;
 
   void resume(const Start& start);
+  bool has_common_model() const;
+  void follow_stop(const DoneBody& done);
   void depart();
   void save(const std::string& failure);
   void send_done(RunStatus status, bool abandon);
@@ -172,19 +174,34 @@ bool ProgramRun::end_after(const std::exception& error) {
 void ProgramRun::conclude() {
   if (member_.exit_by<Move>()) return;
   if (member_.exit_by<Growth>()) return send_done(RunStatus::left, true);
-  if (member_.exit_by<NeighborDone>()) send_done(RunStatus::stopped, true);
+  if (const NeighborDone* const ending = member_.exit_by<NeighborDone>()) follow_stop(ending->done);
   if (member_.exit_by<Departure>()) depart();
   save(end_.failure());
   if (end_.cause() == JobEnd::Cause::mismatch) throw ConfigError(end_.failure());
   if (!end_.failure().empty()) throw LostError(end_.failure());
 }
 
+// A command has stopped the run, and all members have the model of the last mix.
+bool ProgramRun::has_common_model() const {
+  return end_.commanded_after() && !has_own_models() && !program_.model->history.spoiled;
+}
+
+// If the view changes during a stop, only some members complete it. They tell the others.
+void ProgramRun::follow_stop(const DoneBody& done) {
+  const History& history = program_.model->history;
+  if (done.common_model == history.model && history.has_model && !has_own_pace()) {
+    const auto lock = driver_.lock();
+    end_.note_command(history.collectives);
+    end_.hosts = role_->end_last_mean(context_);
+    context_.report();
+  }
+  send_done(RunStatus::stopped, true);
+}
+
 void ProgramRun::save(const std::string& failure) {
   const SharedModel& model = *program_.model;
   ParticipantResult& result = result_;
-  const bool are_equal =
-      program_.has_mean_of_stop() ||
-      (end_.commanded_after() && !program_.way->has_own_models() && !model.history.spoiled);
+  const bool are_equal = program_.has_mean_of_stop() || has_common_model();
   if (are_equal && failure.empty()) end_.model_at_stop = model.values;
   result.steps = result.progress.step = model.mixes();
   result.wall_seconds = context_.elapsed();
@@ -243,7 +260,9 @@ void ProgramRun::send_done(RunStatus status, bool abandon) {
   const auto lock = driver_.lock();
   end_.closers = member_.view.members;
   std::erase_if(end_.closers, [this](NodeId i) { return !state_.wishes(i).stop; });
-  say_goodbye({program_.model->mixes(), 0, std::string(to_string(status)), ""}, abandon, false);
+  DoneBody done{program_.model->mixes(), 0, std::string(to_string(status)), ""};
+  if (has_common_model()) done.common_model = program_.model->history.model;
+  say_goodbye(done, abandon, false);
   result_.status = status;
 }
 
