@@ -381,6 +381,7 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
   limit_momentum(settings, records, parameters.constants);
   parameters.has_automatic_step = settings.algorithm.step_size == 0;
   parameters.has_privacy_noise = settings.privacy.on();
+  parameters.has_coded_tracker = parameters.codec && !algorithm.tracks_gradient.empty();
   parameters.curvature_ratio = curvature_ratio(settings, records, parameters.constants);
   // With spectrum = "gossip", tune() replaces the mix and the step size before the first step.
   // Until then, the interval is only a bound, and may be too wide for any step.

@@ -104,12 +104,13 @@ double states_after(Context<Real>& self, const OptimizerEntry& entry, int count,
 }
 
 // Two mini-batches differ more by their noise than by the curvature between them, so the steps
-// would explode or die away. The true curvature would give a direction of at least |g| / L, which
-// is the lower bound. The upper bound keeps the automatic step at or below that length.
+// would explode or die away. So do two tracked gradients behind a codec. The true curvature would
+// give a direction of at least |g| / L, which is the lower bound. The upper bound keeps the
+// automatic step at or below that length.
 template <class Real>
 void bound_if_noisy(const Context<Real>& self, Vector<Real>& direction, const Vector<Real>& g) {
   const std::uint64_t batch = self.parameters().sampling.batch;
-  if (batch == 0 || batch >= self.rows()) return;
+  if ((batch == 0 || batch >= self.rows()) && !self.parameters().has_coded_tracker) return;
   const double length = std::sqrt(self.dot(direction, direction));
   const double least = std::sqrt(self.dot(g, g)) / self.constants().smoothness;
   if (length > 0 && least > 0)  // an objective that states no L has an infinite one

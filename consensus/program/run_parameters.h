@@ -76,6 +76,7 @@ struct RunParameters : Mixing, LocalWork {
   NodeId diameter = 0;
   double step_size = 0;
   bool has_automatic_step = false, has_privacy_noise = false;
+  bool has_coded_tracker = false;  // the steps follow a gradient that has passed the codec
   std::string step_doubt;       // a warning if the automatic step size may be unstable; else empty
   double late_step_factor = 1;  // of the step size, once a gradient has been late
   AlgorithmChoice algorithm;

@@ -123,6 +123,22 @@ TEST(Lbfgs, BringsAllNodesToTheOptimumAlongTheTrackedGradient) {
   EXPECT_LT((x.rowwise() - optimum.transpose()).norm(), 1e-10 * optimum.norm());
 }
 
+TEST(Lbfgs, ReachesTheOptimumAlongAGradientThatHasPassedACodec) {
+  for (const char* const codec : {"float32", "bfloat16", "random_k", "top_k", "qsgd"})
+    for (const NodeId nodes : {3, 4, 6})
+      for (std::uint64_t seed = 1; seed <= 4; ++seed) {
+        Settings settings = settings_of("gradient_tracking");
+        settings.optimizer = lbfgs_of(10);
+        settings.compression = {.codec = codec, .keep = 0.5};
+        settings.seed = seed;
+        Scenario<double> scenario(settings, graph_of("ring", nodes), kQuadratic);
+        const Rows x = state_of(*scenario.after(1500), nodes);
+        const Eigen::VectorXd optimum = scenario.quadratic_optimum();
+        EXPECT_LT((x.rowwise() - optimum.transpose()).norm(), 1e-3 * optimum.norm())
+            << codec << ", " << nodes << " nodes, seed " << seed;
+      }
+}
+
 TEST(Lbfgs, UsesTheGradientAfterClippingAndWeightDecay) {
   OptimizerSettings optimizer = lbfgs_of(2);
   optimizer.weight_decay = 0.5;
