@@ -132,9 +132,10 @@ TEST(Lbfgs, ReachesTheOptimumAlongAGradientThatHasPassedACodec) {
         settings.compression = {.codec = codec, .keep = 0.5};
         settings.seed = seed;
         Scenario<double> scenario(settings, graph_of("ring", nodes), kQuadratic);
-        const Rows x = state_of(*scenario.after(1500), nodes);
+        const int steps = settings.compression.codec == "qsgd" ? 6000 : 1500;  // it mixes slowly
+        const Rows x = state_of(*scenario.after(steps), nodes);
         const Eigen::VectorXd optimum = scenario.quadratic_optimum();
-        EXPECT_LT((x.rowwise() - optimum.transpose()).norm(), 1e-3 * optimum.norm())
+        EXPECT_LT((x.rowwise() - optimum.transpose()).norm(), 1e-4 * optimum.norm())
             << codec << ", " << nodes << " nodes, seed " << seed;
       }
 }
