@@ -170,8 +170,14 @@ void Attendance::miss(Missing one, Loss why) {
 // it has come itself, which it cannot tell of any other such process. The predecessor then falls
 // silent after a power cut, or it is absent if its neighbors go within their grace. Of two living
 // hosts, only the later one can take the other for its absent predecessor.
+//
+// Stalls may keep a dead host in the view long after its successor has come. Two processes of one
+// origin cannot listen at one address, so such a successor counts whenever it came.
 void Attendance::forget_returned(Instant grace) {
   const auto follows = [&](const Present& one, const Missing& lost) {
+    if (lost.host.why == Loss::absent && !one.host.address.empty() &&
+        one.host.address == lost.host.address && (one.host.id == self_ || one.since > lost.since))
+      return true;
     if (one.host.id != self_) return one.since >= lost.lost_by && one.since > lost.since;
     if (lost.host.why == Loss::silent) return one.since >= lost.lost_by;
     return lost.host.why == Loss::absent && one.host.address == lost.host.address &&

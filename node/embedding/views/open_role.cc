@@ -206,9 +206,11 @@ class OpenRole final : public ProgramRole {
   }
 
   std::string why_in_doubt() const {
+    const std::string has_met = "it has met a part that was ahead";
     const std::string lost = describe_missing_hosts(program_.attendance.hosts().missing);
     return "this host is alone, and cannot know whether the job has gone on without it: " +
-           (lost.empty() ? "it has met a part that was ahead" : "it has lost " + lost);
+           (lost.empty() ? has_met : "it has lost " + lost) +
+           (!lost.empty() && join_.met_rival_at() ? ", and " + has_met : "");
   }
 
   Instant time_to_reunite() const {
