@@ -171,8 +171,8 @@ void Attendance::miss(Missing one, Loss why) {
 // silent after a power cut, or it is absent if its neighbors go within their grace. Of two living
 // hosts, only the later one can take the other for its absent predecessor.
 //
-// Stalls may keep a dead host in the view long after its successor has come. Two processes of one
-// origin cannot listen at one address, so such a successor counts whenever it came.
+// Stalls may keep a dead host in the view long after its successor has come. So a successor at the
+// same address counts whenever it came. Only cloned containers share origin and address.
 void Attendance::forget_returned(Instant grace) {
   const auto follows = [&](const Present& one, const Missing& lost) {
     if (lost.host.why == Loss::absent && !one.host.address.empty() &&
