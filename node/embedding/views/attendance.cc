@@ -53,6 +53,7 @@ bool has_closed_edge(NodeId host, const std::vector<NodeId>& neighbors, const Cl
 // The last evidence stays, because the network forgets a host when its slot is free.
 void Attendance::follow(const ClusterState& state, const Network& network, bool at_end,
                         Instant now) {
+  age_ += std::min(now - std::exchange(followed_at_, now).value_or(now), timings.long_own_pause);
   if (std::exchange(version_, state.version()) != state.version())
     follow_members(state, network.options, at_end, now);
   for (Missing& one : missing_) {
@@ -90,7 +91,7 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
     if (const auto found = absent.extract(key)) {
       const Present& before = found.mapped();
       one.since = before.since;
-      one.is_return = before.is_return;
+      one.replaces = before.replaces;
       one.closed_at = has_closed_edge(i, before.neighbors, state) ? now : before.closed_at;
     } else {
       std::erase_if(fates_, [&](const Fate& fate) { return fate.process == slot.process; });
@@ -133,7 +134,7 @@ void Attendance::follow_members(const ClusterState& state, const NetworkOptions&
              std::chrono::abs(other.missed_at - one.missed_at) < timings.reunion;
     });
   if (present_.size() > 1) moved_at_.reset();
-  forget_returned(limits.grace);
+  forget_returned(limits);
 }
 
 // It has met a partition that is ahead. If it does not get in, that one may still go on.
@@ -161,34 +162,45 @@ void Attendance::remember(const Fate& fate) {
 void Attendance::miss(Missing one, Loss why) {
   if (missing_.size() == kMostMissing) missing_.pop_front();
   one.host.why = why;
+  one.own_age = age_;
   missing_.push_back(std::move(one));
 }
 
 // First the hosts that are back themselves, so that they do not count for others of their origin.
 //
-// This process may have joined while its dead predecessor still counted as a member. It knows when
-// it has come itself, which it cannot tell of any other such process. The predecessor then falls
-// silent after a power cut, or it is absent if its neighbors go within their grace. Of two living
-// hosts, only the later one can take the other for its absent predecessor.
+// Stalls may keep a dead host in the view long after its successor has come. So a host at the same
+// address counts whenever it came. Only cloned containers share origin and address.
 //
-// Stalls may keep a dead host in the view long after its successor has come. So a successor at the
-// same address counts whenever it came. Only cloned containers share origin and address.
-void Attendance::forget_returned(Instant grace) {
+// This process may have joined while its dead predecessor still counted as a member. It knows when
+// it has come itself, which it cannot tell of any other such process. So it makes up for a host
+// that it has found here, and has missed as soon as such a loss can be noticed. That host is silent
+// after a power cut, or absent if its neighbors have gone, too. Of two living hosts, only the later
+// one can take the other for its predecessor.
+void Attendance::forget_returned(const NetworkOptions& limits) {
   const auto follows = [&](const Present& one, const Missing& lost) {
-    if (lost.host.why == Loss::absent && !one.host.address.empty() &&
-        one.host.address == lost.host.address && (one.host.id == self_ || one.since > lost.since))
-      return true;
+    const bool is_silent = lost.host.why == Loss::silent;
+    const bool is_in_place = lost.host.why == Loss::absent && one.host.address == lost.host.address;
+    if (is_in_place && !one.host.address.empty()) return true;
     if (one.host.id != self_) return one.since >= lost.lost_by && one.since > lost.since;
-    if (lost.host.why == Loss::silent) return one.since >= lost.lost_by;
-    return lost.host.why == Loss::absent && one.host.address == lost.host.address &&
-           one.since >= std::max(lost.since, lost.lost_by - grace);
+    if (is_silent && one.since >= lost.lost_by) return true;
+    const Instant to_notice =
+        is_silent ? limits.silence()
+                  : limits.grace + (lost.is_behind_silence ? limits.silence() : limits.grace);
+    return (is_silent || is_in_place) && one.since >= lost.since && lost.own_age <= to_notice;
+  };
+  // After a cut, the old edges of a replaced host seem up again until the news arrive.
+  const auto was_old_news = [&](const Missing& lost) {
+    return lost.host.why == Loss::absent && lost.missed_at - lost.since < limits.grace;
   };
   for (const bool is_same_host : {true, false})
     std::erase_if(missing_, [&](const Missing& lost) {
-      for (auto& [key, one] : present_)
-        if (!one.is_return && one.origin == lost.origin &&
-            (!is_same_host || one.process == lost.process) && follows(one, lost))
-          return one.is_return = true;
+      for (auto& [key, one] : present_) {
+        if (one.origin != lost.origin || (is_same_host && one.process != lost.process)) continue;
+        if (one.replaces == lost.process && was_old_news(lost)) return true;
+        if (one.replaces || !follows(one, lost)) continue;
+        one.replaces = lost.process;
+        return true;
+      }
       return false;
     });
 }

@@ -51,8 +51,8 @@ class Attendance {
     std::uint64_t incarnation = 0;
     LastMeanHosts::Host host;
     Instant since{0};
-    bool is_return = false;                 // of a missing one
-    std::vector<NodeId> neighbors = {};     // whose edges to it were up last
+    std::optional<std::uint32_t> replaces = {};  // this process, which was missing
+    std::vector<NodeId> neighbors = {};          // whose edges to it were up last
     std::optional<Instant> closed_at = {};  // a connection to it has ended, but others seemed up
   };
   struct Missing : Present {
@@ -61,13 +61,14 @@ class Attendance {
     bool is_rival = false;                 // even without company, it may end with another model
     bool is_behind_silence = false;        // it was lost at about the same time as a silent one
     std::optional<Instant> heard_at = {};  // if it may still live
+    Instant own_age{0};                    // of this host, when it has missed that one
   };
   void follow_members(const ClusterState& state, const NetworkOptions& limits, bool at_end,
                       Instant now);
   bool has_company(const Missing& one) const;  // a host that was lost at about that time may go on
   void miss(Missing one, Loss why);
   void remember(const Fate& fate);
-  void forget_returned(Instant grace);
+  void forget_returned(const NetworkOptions& limits);
 
   std::map<std::uint64_t, Present> present_;  // by incarnation and slot
   std::deque<Missing> missing_;               // the latest ones
@@ -75,7 +76,8 @@ class Attendance {
   View view_;
   NodeId self_ = 0;
   std::optional<std::uint64_t> version_, generation_;  // of the state
-  std::optional<Instant> arrived_at_, moved_at_, loss_at_end_;
+  std::optional<Instant> arrived_at_, moved_at_, loss_at_end_, followed_at_;
+  Instant age_{0};  // how long this host has been a member, without its own pauses
 };
 
 // "node 2 (silent), node 5 (ended)"
