@@ -67,6 +67,17 @@ class Soak(unittest.TestCase):
         self.assertEqual(run("own_interval", WITH_BUGS, *words).returncode, 1)
         self.assertEqual(run("none", WITH_BUGS, *words).returncode, 0)
 
+    def test_each_open_job_that_fails_has_its_command(self):
+        bug = "step_counted_twice"
+        failing = [seed for seed in range(1, 4)
+                   if run(bug, WITH_BUGS, "--open-jobs", "--seeds", f"{seed}..{seed}").returncode]
+        self.assertGreater(len(failing), 1)
+        found = re.findall(r"FAILED seed (\d+): .*\n  replay: starling-sim (.*)",
+                           soak(bug, "100..100", "1..3").stdout)
+        self.assertEqual(sorted({int(seed) for seed, _ in found}), failing)
+        for _, command in found:
+            self.assertEqual(run(bug, WITH_BUGS, *shlex.split(command)).returncode, 1)
+
     def test_a_crash_names_its_seed(self):
         done = soak("node_crashes", "1..1", "1..20")
         self.assertEqual(done.returncode, 1)

@@ -38,6 +38,7 @@ Json first_failure_of(const std::string& rule, const std::string& sentence, Scen
   const std::string shrunk = shrink_scenario(scenario, rule, sentence);
   return {{"seed", scenario.seed},
           {"seeds", 0},
+          {"later_seeds", Json::array()},
           {"violation", shrunk},
           {"replay", "starling-sim --scenario '" + text_of(scenario) + "'"}};
 }
@@ -89,6 +90,8 @@ int soak_open_jobs(const SeedsOptions& options, std::optional<double> minutes) {
           std::printf("%s: %s\n  replay: %s\n", rule.c_str(),
                       failure.value("violation", "").c_str(), failure.value("replay", "").c_str());
         std::fflush(stdout);
+      } else {
+        failures[rule]["later_seeds"].push_back(seed);  // one rule may have several causes
       }
       failures[rule]["seeds"] = failures[rule].value("seeds", 0) + 1;
     }
