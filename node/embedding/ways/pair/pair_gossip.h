@@ -95,7 +95,8 @@ class PairGossip {
   // y gets replaced, so the replies that are still due must not change it. This also ends a copy.
   void forget_requests();
 
-  TransferCounts counts() const;
+  TransferCounts counts() const;  // it asks the peers, so it needs the lock of the network
+  std::uint64_t served_values() const { return counts_.served_values; }
   std::optional<Instant> usual_time() const { return usual_time_; }  // of a transfer
 
  private:

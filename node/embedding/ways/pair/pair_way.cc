@@ -47,7 +47,7 @@ void PairWay::add_change(const Request& request) {
   const Collective& what = request.collective;
   Slicer& slicer = context_->program.slicer;
   // Without a weighted mean to keep, steps that have waited for many passes would only do harm.
-  const std::uint64_t served = gossip().counts().served_values;
+  const std::uint64_t served = gossip().served_values();
   if (served > std::exchange(served_at_call_, served) + kPassesOfLongPause * model_.dimension() &&
       request.rule.gain > 0)
     slicer.note_long_pause();
