@@ -150,6 +150,17 @@ TEST(FailureDetector, PausesAndGapsAddUpInAnyOrderWithOldFramesBetweenThem) {
   }
 }
 
+// Between two cuts, the frames of the neighbor may arrive although none of this node does.
+TEST(FailureDetector, TwoGapsAddUpHoweverTheyDivideTheLimit) {
+  for (Instant first = 100ms; first < 5s; first += 100ms) {
+    FailureDetector detector = in_session();
+    detector.hear_frame(kLastFrame + first);
+    detector.note_end_of_connection(kLastFrame + 5s);
+    detector.note_refused_call(kLastFrame + 5100ms);
+    EXPECT_FALSE(detector.has_ended_in_touch()) << "a first gap of " << first / 1ms << " ms";
+  }
+}
+
 // The neighbor has hung up during the pause, so only the refusal tells when it has gone.
 TEST(FailureDetector, AnEndThatAPauseExplainsDoesNotDateTheDeath) {
   for (Instant paused = 1800ms; paused < 3700ms; paused += 200ms)

@@ -11,6 +11,8 @@ namespace {
 constexpr int kDeviationsOfAGap = 8;
 // A neighbor hangs up after half of the limit, and its count began up to one heartbeat earlier.
 constexpr int kPausesPerSilence = 3;
+// A gap that begins no sum of gaps must fit into the margin that has_ended_in_touch() leaves.
+constexpr int kMarginsPerSilence = 4;
 // So many calls fit into the second half of the grace (dialer.cc), so they do not delay a verdict.
 constexpr std::size_t kRefusalsOfADeath = 3;
 
@@ -43,10 +45,9 @@ void FailureDetector::resume_session(Instant now) {
 // A frame that ends a long gap may have waited in a queue while the neighbor gave this node up. So
 // the gap counts like a pause, whichever end has caused it.
 void FailureDetector::hear_frame(Instant now) {
-  if (now - last_frame_at_ >= limits_.silence / 2) {
-    woke_at_ = now;
-    doubt_frames(last_frame_at_, now);
-  }
+  const Instant gap = now - last_frame_at_;
+  if (gap >= limits_.silence / 2) woke_at_ = now;
+  if (gap >= limits_.silence / kMarginsPerSilence) doubt_frames(last_frame_at_, now);
   // An answer may take very long, but a neighbor that has given up does not send for so long.
   if (doubted_at_ && now - *doubted_at_ >= limits_.silence) doubted_at_.reset();
   if (since_ > Instant(0)) gaps_[num_gaps_++ % kGaps] = now - since_;
@@ -137,7 +138,7 @@ std::optional<Instant> FailureDetector::refuses_since() const {
 bool FailureDetector::has_ended_in_touch() const {
   if (!seems_gone() || !gone_at_) return seems_gone();
   const Instant apart = std::max(*gone_at_, woke_at_.value_or(Instant(0))) - in_touch_at_;
-  return apart < limits_.silence * 3 / 4;
+  return apart < limits_.silence - limits_.silence / kMarginsPerSilence;
 }
 
 Instant FailureDetector::bounded(Instant limit) const {

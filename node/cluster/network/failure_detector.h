@@ -39,7 +39,7 @@ struct GraceNeeds {
 // A process that is gone may have died, or it may have given this node up and finished without it.
 // Only a short time between the last contact and the end excludes the second. Frames that follow a
 // pause of this node, a long gap or a lost connection may be old, so they are no contact until a
-// ping is answered. Thus these add up, in any order. A gap below half of the limit begins no sum.
+// ping is answered. Thus these add up, in any order. A gap below 1/4 of the limit begins no sum.
 //
 // Threads   one. It has no clock: each call gives the time.
 class FailureDetector {
