@@ -8,6 +8,7 @@
 #include "node/cli/error.h"
 #include "node/cli/invariant.h"
 #include "node/cluster/leader.h"
+#include "node/cluster/membership/waits.h"
 
 namespace starling::embedding {
 
@@ -104,6 +105,9 @@ class Standings {
   bool lacks_mean(NodeId rank) const {
     return leader().mean_bytes > 0 && all_[rank].collectives < leader().collectives &&
            all_[rank].waiting == leader().last;
+  }
+  bool has_finished_apart(NodeId rank) const {
+    return all_[rank].has_finished && all_[rank].model != leader().model;
   }
   // Where this member continues.
   std::uint64_t mixes_of(NodeId rank) const {
@@ -271,6 +275,18 @@ void set_clock(ProgramContext& context, const Standings& standings, const Histor
                     own.collectives < leader.collectives || takes_model});
 }
 
+// Parts of an open job may meet again after one program has got its result. Nobody is missing then,
+// so no last mean would name the other model.
+void name_other_results(ProgramContext& context, const Standings& standings) {
+  const View& view = context.view();
+  std::vector<NodeId> apart = view.members;
+  std::erase_if(apart, [&](NodeId i) { return !standings.has_finished_apart(view.rank(i)); });
+  if (apart.empty()) return;
+  context.notify("finish has returned on " + list_of(apart) + " without the model of node " +
+                 std::to_string(view.members[standings.leader_rank()]) +
+                 ", so a program may have gone on with another model");
+}
+
 }  // namespace
 
 std::optional<std::vector<std::uint64_t>> synchronize(ProgramContext& context, Lock& lock,
@@ -292,6 +308,7 @@ std::optional<std::vector<std::uint64_t>> synchronize(ProgramContext& context, L
   context.role.align(histories);
   const std::uint64_t collectives = histories[rank].collectives;
   const Standings standings(std::move(histories), *program.way);
+  name_other_results(context, standings);
   const auto catch_up = [&](std::vector<Storage> state, Storage mean) {
     model.history.collectives = collectives;
     const History own = model.history, next = standings.history_of(rank, own, view.id);
