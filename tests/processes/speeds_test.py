@@ -115,7 +115,10 @@ class Jobs(Processes):
             clock, x, said = own_clock(), np.zeros(1), listen()
             with opened(me, 2, x, PAIRWISE) as node:
                 for turn in range(1, 9):
-                    for _ in range((40, 4)[me]):
+                    # The first mix looks at the counts, so the other host must not run ahead of it.
+                    node.mix(x, weight=(1, weight)[me])
+                    until(lambda: node.progress >= 44 * (turn - 1) + 2, 60, "the other host")
+                    for _ in range((39, 3)[me]):
                         node.mix(x, weight=(1, weight)[me])
                     until(lambda: node.progress >= 44 * turn and (weight == 1 or any(
                         node._notes.hear().notes.values())), 60, "the other host")
