@@ -1,5 +1,7 @@
 #include "consensus/execution/agreement_round.h"
 
+#include <algorithm>
+
 namespace starling::execution {
 
 template <class Real>
@@ -55,7 +57,9 @@ void AgreementRound<Real>::enter_requests() {
 
 template <class Real>
 bool AgreementRound<Real>::conclude(bool has_own_steps) {
-  constexpr int kUsuallyLate = 5;  // after so many rounds with late gradients, more are expected
+  // More late gradients are expected after five late rounds in a row, or if over a fifth of the
+  // rounds are late. Nodes of equal speed may fall into a rhythm, and a third can then diverge.
+  constexpr int kWeightOfLate = 4, kUsuallyLate = 5 * kWeightOfLate;
   if (entered_any_value_ && !settings_.privacy.on()) progress.objective = piggyback.objective;
   // A tracked mean that falls fast may be below 0 for a moment, which says nothing.
   if (checks_.any() && piggyback.disagreement > 0)
@@ -64,8 +68,8 @@ bool AgreementRound<Real>::conclude(bool has_own_steps) {
   progress.gradient_bound = piggyback.bound;
   checks_.report(settings_.stop, report_.contraction, piggyback.bound);
   const bool late = piggyback.requests & Piggyback::kLate;
-  late_rounds_ = late ? late_rounds_ + 1 : 0;
-  if (late_rounds_ == kUsuallyLate) context_.expect_late_gradients();
+  lateness_ = std::clamp(lateness_ + (late ? kWeightOfLate : -1), 0, kUsuallyLate);
+  if (lateness_ == kUsuallyLate) context_.expect_late_gradients();
   if (certify_ && !piggyback.vote) near_ /= 2;
   certify_ = piggyback.vote && !exact_ && (late || has_own_steps);
   std::optional<Vector<Real>> voted = std::exchange(voted_x_, std::nullopt);
@@ -122,7 +126,7 @@ void AgreementRound<Real>::carry(ScalarArchive& archive, bool uses_sums) {
           start_distance_, report_.gradient_bound, report_.change, report_.contraction);
   checks_.carry(archive);
   archive(progress.objective, progress.consensus_error, progress.drift, progress.gradient_bound,
-          progress.relative_error, certify_, near_, late_rounds_);
+          progress.relative_error, certify_, near_, lateness_);
 }
 
 template class AgreementRound<float>;

@@ -66,7 +66,7 @@ class AgreementRound {
   bool exact_ = true;     // the latest check waited for all gradients
   bool certify_ = false;  // an estimate calls for such a check
   double near_ = settings_.stop.gradient_norm;  // the estimate that does so
-  int late_rounds_ = 0;                         // latest rounds in which gradients were late
+  int lateness_ = 0;                            // rises in late rounds, and falls in timely ones
   int steps_ = 0;
   double entered_value_ = 0, entered_disagreement_ = 0, entered_drift_ = 0;
   bool entered_any_value_ = false;

@@ -155,6 +155,33 @@ TEST(SlowNodes, DoNotSpoilTheCertifiedTarget) {
     }
 }
 
+// Without any patience, nodes of about equal speed are late in some of each few steps.
+TEST(SlowNodes, DoNotDivergeInARhythmOfLateGradients) {
+  for (const std::string algorithm : {"gradient_tracking", "exact_diffusion", "extra"})
+    for (const double gradient_s : {0.01, 0.1, 0.7})
+      for (const std::string slow : {"1:1", "1:1.01", "1:1.3"}) {
+        SeedsOptions options;
+        options.configure = [&](NodeId) {
+          ConfigSources sources;
+          sources.text = "[shared.objective]\nkind = \"reference_quadratic\"\nkappa = 3\n";
+          sources.set = {"shared.algorithm.kind=" + algorithm,
+                         "shared.topology.nodes=6",
+                         "shared.synchrony.mode=ssp",
+                         "shared.synchrony.patience=1",
+                         "shared.stop.steps=1000",
+                         "shared.stop.relative_error=1e-8"};
+          return load_config(sources);
+        };
+        options.nodes = {6, 6};
+        options.recipe = find_fault_recipe("none");
+        options.conditions.gradient_s = gradient_s;
+        options.conditions.latency_s = 0.001;
+        options.conditions.slow = {slow};
+        EXPECT_EQ(run_seed(options, std::nullopt)["status"], "converged")
+            << algorithm << " " << gradient_s << " " << slow;
+      }
+}
+
 // Checkpoints hold no late gradients, because they may be old when the run continues.
 TEST(SlowNodes, BeginWithANewGradientAfterACheckpoint) {
   ConfigSources sources;
