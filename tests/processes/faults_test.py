@@ -162,9 +162,14 @@ class Faults(unittest.TestCase):
         cluster.restart(2)
         joined = r"joining with a neighbor's model of step \d+(.|\n)*running: nodes=5"
         cluster.until_logged(joined, [2])
+        # It may have joined over one edge. The other one begins a new view, which must not cut the
+        # last round short.
+        cluster.until_logged(r"(?s)has connected.*has connected", [2])
+        cluster.reach(max(node.step() for node in cluster.nodes.values()) + 100)
         cluster.nodes[2].signal(signal.SIGINT)
         cluster.finish(30)
-        self.assertEqual(len({cluster.summary(i)["steps"] for i in range(5)}), 1)
+        self.assertEqual(len({cluster.summary(i)["steps"] for i in range(5)}), 1,
+                         "".join(cluster.log(i)[-600:] for i in range(5)))
 
     # --- silent -------------------------------------------------------------------------------
 
