@@ -330,6 +330,41 @@ TEST(ProgramFaults, NoStepCountsTwiceWhenProcessesJoin) {
   });
 }
 
+// The same with a mean after each mix. A program that was left out of a view may return while all
+// others wait in that mean. Nobody then gives anything to its mix.
+TEST(ProgramFaults, AMixThatOnlyBringsAProgramUpToDateIsNoStep) {
+  for_each_seed([&](std::uint64_t seed, RandomStream& draw) {
+    constexpr NodeId kNodes = 5;
+    constexpr std::uint64_t kSteps = 150;
+    constexpr double kLongestStep_s = 0.02, kLongestMetric_s = 0.3;
+    SimProgram::World world({"shared.topology.nodes=5", "local.grace=1",
+                             draw.below(2) ? "shared.topology.kind=ring" : "shared.chunk=128"},
+                            seed, uneven_links());
+    std::deque<SimProgram> programs;
+    const auto step = [&, asked = Kind::sync, x = Values()](SimProgram& program,
+                                                            const Values& answer) mutable {
+      if (asked != Kind::mean) x = answer;
+      if (asked == Kind::mix) {
+        EXPECT_NEAR(x[0], static_cast<double>(program.step), 1e-9) << program.log;
+      }
+      if (program.step >= kSteps) return program.close();
+      if (std::exchange(asked, Kind::mean) == Kind::mix)
+        return world.after(kLongestMetric_s * draw.uniform(),
+                           [&program] { program.ask(Kind::mean, {1}); });
+      asked = Kind::mix;
+      x[0] += 1;
+      world.after(kLongestStep_s * draw.uniform(), [&program, x] { program.ask(Kind::mix, x); });
+    };
+    for (NodeId i = 0; i < kNodes; ++i) programs.emplace_back(world, i, Values(kValues), step);
+    for (NodeId id = 1; id < kNodes; ++id)
+      world.after(6 * id - 4 + draw.uniform(),
+                  [&, id] { programs[id].freeze(3 + draw.uniform()); });
+    while (!programs[0].ended() && !testing::Test::HasFailure() && world.seconds() < 300)
+      world.events.step();
+    EXPECT_GE(programs[0].step, kSteps) << programs[0].log;
+  });
+}
+
 // Nodes 0 and 1 have begun again with an old and a blank disk, and their means count as
 // collectives. Node 2 brings the best model. Node 1 dies before it has passed that on.
 TEST(ProgramFaults, TheBestCheckpointWinsIfItsFirstViewBreaks) {

@@ -73,11 +73,18 @@ class ExactWay : public WaitingWay {
   }
 
   virtual void end_mix(const Exchange::Outcome& outcome, bool asked) {
-    ++model_.history.mixes;
+    if (!only_updates_programs(outcome.collective)) ++model_.history.mixes;
     answer_mix(outcome.weight, asked);
   }
 
  private:
+  // A late mix goes after all others, so here every program that has asked only receives. If that
+  // were a step, they would skip the call that the others make at this step. A mix of a part does
+  // count, because a program may choose its next part by the step.
+  bool only_updates_programs(const Collective& mix) const {
+    return mix.late && !is_patient() && mix.count == model_.dimension();
+  }
+
   Wish begun_;  // the call that this node has proposed since the latest collective
 };
 
