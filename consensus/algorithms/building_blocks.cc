@@ -105,9 +105,9 @@ PushGains gains_of(const RunParameters& a) {
 }
 
 // The weights of a schedule are known in advance, and the automatic step size allows for them.
-double share_of_step(const RunParameters& a, double weight) {
+double share_of_step(const RunParameters& a, double step_size, double weight) {
   constexpr double kLongestStep = 1.5;  // times 1 / L; the rules allow at most 1
-  const double length = a.step_size * a.local_steps * a.constants.smoothness;
+  const double length = step_size * a.local_steps * a.constants.smoothness;
   const bool follows_rule = a.has_automatic_step && a.optimizer.kind == "sgd" && length <= 1;
   const bool is_too_long = follows_rule && !a.schedule && length > kLongestStep * weight;
   return is_too_long ? kLongestStep * weight / length : 1;

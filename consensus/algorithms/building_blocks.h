@@ -70,6 +70,7 @@ double push_step_size(const RunParameters& parameters);
 PushGains gains_of(const RunParameters& parameters);
 // Push-sum divides a step by the weight of the node. One that does not wait for its neighbors may
 // give away nearly all of that weight, and then takes only this share of an automatic step.
-double share_of_step(const RunParameters& parameters, double weight);
+// step_size: the one in use, which an estimate of the spectrum may have changed.
+double share_of_step(const RunParameters& parameters, double step_size, double weight);
 
 }  // namespace starling::algorithms

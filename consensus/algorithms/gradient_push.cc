@@ -29,7 +29,8 @@ Program gradient_push(Context<Real>& self) {
   }
   while (co_await self.next_step()) {
     const auto moved = co_await local_steps(self, x);
-    z.head(d) += static_cast<Real>(share_of_step(self.parameters(), z[d])) * (moved - x);
+    const double share = share_of_step(self.parameters(), self.start_step_size(), z[d]);
+    z.head(d) += static_cast<Real>(share) * (moved - x);
     z = co_await self.mix(z);
     x = z.head(d) / z[d];
   }

@@ -30,7 +30,8 @@ Program push_diging(Context<Real>& self) {
     z[d] = 1;
   }
   while (co_await self.next_step()) {
-    z.head(d) -= static_cast<Real>(share_of_step(self.parameters(), z[d])) * self.step_size() * y;
+    const double share = share_of_step(self.parameters(), self.start_step_size(), z[d]);
+    z.head(d) -= static_cast<Real>(share) * self.step_size() * y;
     auto mixing_z = self.mix(z);
     auto mixing_y = self.mix(y);
     z = co_await mixing_z;
