@@ -288,6 +288,11 @@ simulation_seeds(tracks_with_little_weight delays 1..4 NODES 16..16 CONFIG plain
 # With --json, this is one run, which exits with 3 if it misses its target.
 simulation_seeds(converges_with_little_weight delays 1..1 NODES 16 CONFIG plain
   SET ${little_weight} --set shared.stop.steps=300 --set shared.stop.gradient_norm=1e-4 --json)
+# The estimate of the spectrum lengthens the step, which a small weight must then shorten.
+simulation_seeds(little_weight_with_an_estimated_spectrum delays 1..100 NODES 5..5 CONFIG plain
+  SET --set shared.topology.kind=star --set shared.synchrony.mode=async --set shared.stop.steps=62
+  --set shared.topology.spectrum=gossip --set shared.membership.checkpoint_every=0
+  --set shared.seed=3 --set shared.chunk=64)
 simulation_seeds(pushes_with_little_weight delays 1..15 NODES 6..6 CONFIG sums
   SET --set shared.objective.kind=least_squares --set shared.objective.l2=0.5
   --set shared.topology.kind=complete --set shared.synchrony.mode=async --set shared.stop.steps=72
