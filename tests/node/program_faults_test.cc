@@ -365,6 +365,30 @@ TEST(ProgramFaults, AMixThatOnlyBringsAProgramUpToDateIsNoStep) {
   });
 }
 
+// Program 0 misses three mixes while it waits in a mean. Its next mix finds the other in `finish`.
+TEST(ProgramFaults, AMixThatOnlyReceivesIsAStepOnlyForAPart) {
+  constexpr std::uint64_t kMissed = 3;
+  for (const std::size_t count : {kValues, kValues / 2}) {
+    SimProgram::World world({"shared.topology.nodes=2", "shared.topology.kind=path"}, 1,
+                            uneven_links());
+    Values received;
+    SimProgram behind(world, 0, Values(kValues),
+                      [&, calls = 0](SimProgram& program, const Values& answer) mutable {
+                        if (++calls == 1) return program.ask(Kind::mean, {1});
+                        if (calls == 2) return program.ask(Kind::mix, Values(count, -1));
+                        received = answer;
+                      });
+    SimProgram ahead(world, 1, Values(kValues),
+                     [calls = std::uint64_t{0}](SimProgram& program, const Values&) mutable {
+                       if (++calls == kMissed + 1) return program.ask(Kind::mean, {1});
+                       program.ask(calls > kMissed ? Kind::finish : Kind::mix, Values(kValues, 7));
+                     });
+    while (received.empty() && world.seconds() < 60) world.events.step();
+    EXPECT_EQ(received, Values(count, 7));
+    EXPECT_EQ(behind.step, count == kValues ? kMissed : kMissed + 1);
+  }
+}
+
 // Nodes 0 and 1 have begun again with an old and a blank disk, and their means count as
 // collectives. Node 2 brings the best model. Node 1 dies before it has passed that on.
 TEST(ProgramFaults, TheBestCheckpointWinsIfItsFirstViewBreaks) {
