@@ -102,8 +102,9 @@ class TwinOf final : public Twin {
 
   void derivatives(const starling_derivatives& wanted) override {
     device_.make_current();
-    if (wanted.hessian || wanted.basis) return model_->derivatives(wanted);
     const std::vector<Real> x(wanted.x, wanted.x + dimension());
+    if (wanted.hessian || wanted.basis || !std::equal(x.begin(), x.end(), wanted.x))
+      return model_->derivatives(wanted);
     std::vector<Real> slope(dimension());
     *wanted.value = gradient(x.data(), 0, 0, 0, slope.data());
     std::copy(slope.begin(), slope.end(), wanted.gradient);

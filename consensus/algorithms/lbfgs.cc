@@ -1,8 +1,5 @@
 #include "consensus/algorithms/registry.h"
-#include "consensus/descent/confirmation.h"
-#include "consensus/descent/curvature_pairs.h"
-#include "consensus/descent/line_search.h"
-#include "consensus/descent/stopping_rule.h"
+#include "consensus/descent/lbfgs_fit.h"
 
 namespace starling::algorithms {
 
@@ -18,46 +15,21 @@ namespace {
 // Invariant  all nodes hold the same bits of x.
 // Mixes      one sum of d values for each trial point.
 // Keeps      x, g and the pairs: at most 62 d.
-// Source     [LiuNocedal1989]. Departure: l1 and bounds (curvature_pairs.h), and a check of
-//            the end (confirmation.h).
+// Source     [LiuNocedal1989]. Departure: l1 and bounds (curvature_pairs.h).
 template <class Real>
 Program global_lbfgs(Context<Real>& self) {
   auto& x = self.state("x");
-  GlobalObjective<Real> f(self, self.fit());
-  CurvaturePairs pairs(f.problem(), self.constants().size, self.fit());
-  StoppingRule stop(f.problem(), self.fit(), Order::gradient);
-  Iterate here, before;
-  here.keep_in(self.fit());
-
+  LbfgsFit<Real> fit(self, self.fit(), problem_of(self));
   if (self.fresh()) {
-    ColumnScales scales = co_await f.column_scales();
-    pairs.set_scales(std::move(scales));
     Column start = x.template cast<double>();
-    here = co_await f.start(std::move(start), Order::gradient);
+    co_await fit.begin(std::move(start));
+  } else {
+    fit.resume();
   }
-  Direction p;
-  pairs.find_direction(here, p);
-  if (self.fresh()) stop.judge(here, p);
-  co_await confirm_optimum(self, f.problem(), here, /*moved=*/false);
-  x = here.x.cast<Real>();
-
+  x = fit.here.x.template cast<Real>();
   while (co_await self.next_step()) {
-    const bool moved = co_await line_search(f, here, p, Order::gradient, Acceptance::wolfe, before);
-    if (moved) {
-      pairs.advance(here, before, p);
-      stop.judge(here, p);
-    } else if (pairs.empty() || !std::isfinite(here.value) || stop.near_optimum(here, p)) {
-      stop.give_up(here, p);
-    } else {
-      pairs.clear();  // they may mislead: try the gradient alone
-      pairs.find_direction(here, p);
-    }
-    if (const Column units = stop.take_units(); units.size() > 0) {
-      pairs.restart_in(units);
-      pairs.find_direction(here, p);
-    }
-    co_await confirm_optimum(self, f.problem(), here, moved);
-    x = here.x.cast<Real>();
+    co_await fit.step();
+    x = fit.here.x.template cast<Real>();
   }
 }
 

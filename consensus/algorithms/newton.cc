@@ -19,7 +19,7 @@ namespace {
 template <class Real>
 Program newton(Context<Real>& self) {
   auto& x = self.state("x");
-  NewtonFit<Real> fit(self, self.fit());
+  NewtonFit<Real> fit(self, self.fit(), problem_of(self));
   if (self.fresh()) {
     const Column start = x.template cast<double>();
     co_await fit.begin(start);

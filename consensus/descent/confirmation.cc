@@ -1,109 +1,241 @@
 #include "consensus/descent/confirmation.h"
 
+#include "consensus/descent/gap_bound.h"
+#include "consensus/descent/lbfgs_fit.h"
+#include "consensus/descent/line_search.h"
+#include "consensus/descent/probes.h"
 #include "consensus/studies/descent/conclusion.h"
 #include "consensus/studies/descent/fit_totals.h"
+#include "topology/text.h"
 
 namespace starling::descent {
 
 namespace {
 
-// Bounds of (F - F*) / F that need no Hessian, and that suffice if there is none. The bound from l1
-// is only linear in the gradient, so it is far too large.
-constexpr double kProvenGap = 1e-8, kProvenNarrowGap = 1e-4, kTolerableGap = 1e-3;
+constexpr const char* kWrongGradient =
+    "the values of the function do not change as its gradient says; the gradient must belong to "
+    "its value";
+constexpr const char* kUndecidedModel =
+    "no optimum was confirmed: columns almost depend on each other, or some have extreme values; "
+    "leave those out, or use a larger shared.objective.l2";
+constexpr const char* kUndecidedFunction =
+    "no optimum was confirmed: the function must be smooth, bounded below and free of noise";
+constexpr const char* kTooNarrow =
+    "no optimum was confirmed: float32 has too few digits for it; use float64";
 
-constexpr const char* kUnconfirmed =
-    "lbfgs cannot confirm its optimum, and a Hessian is too costly: coefficients may be far off if "
-    "columns almost depend on each other; use \"newton\", or a larger shared.objective.l2";
-
-// With the shortest subgradient g, and for a given intercept:
-//
-//   by l2   F - F* <= sum_k g_k^2 / (2 l2 penalty_k)
-//   by l1   F - F* <= g . (x - x*) <= sum_k |g_k x_k| + F max_k |g_k| / l1_k
-double relative_gap(const Problem& problem, const starling_data& data, const Iterate& here) {
-  const Column g = problem.subgradient(here.x, here.gradient);
-  const double value = here.value + problem.penalty(here.x);
-  double by_l2 = 0, moved = 0, steepest = 0;
-  for (Index k = 0; k < problem.dimension - (problem.intercept ? problem.outputs : 0); ++k) {
-    if (g[k] == 0) continue;
-    by_l2 +=
-        g[k] * g[k] / (2 * problem.l2 * (data.penalty ? data.penalty[k / problem.outputs] : 1));
-    moved += std::abs(g[k] * here.x[k]);
-    steepest = std::max(steepest, std::abs(g[k]) / (problem.smooth() ? 0 : problem.l1[k]));
-  }
-  return value > 0 ? std::min(by_l2 / value, moved / value + steepest) : 0;
-}
-
-void set_doubt(Fit& fit, const std::string& doubt) {
-  Findings found = *fit.findings;
-  found.doubt = fit.note = doubt;
-  fit.findings = std::make_shared<Findings>(std::move(found));
-}
-
-// Returns whether Newton's method has converged. Otherwise nothing changes.
 template <class Real>
-Task<bool> finish_by_newton(Context<Real>& self, Iterate& here) {
-  Fit own;
-  NewtonFit<Real> newton(self, own);
-  const bool converged = co_await newton.solve_from(here.x);
-  if (!converged) co_return false;
-  co_await conclude(self, newton);
-  here = std::move(newton.here);
-  Fit& fit = self.fit();
-  fit.verdict = own.verdict;
-  fit.note = own.note;
-  fit.value = own.value;
-  fit.gradient_norm = own.gradient_norm;
-  fit.findings = own.findings;
-  co_return true;
+Problem problem_of_check(const Context<Real>& self) {
+  Problem problem = problem_of(self);
+  if (problem.linear)
+    problem = Problem(self.parameters(), self.data(), problem.dimension, Precision::float64);
+  problem.stop = {};
+  return problem;
 }
+
+template <class Real>
+class Confirmation {
+ public:
+  Confirmation(Context<Real>& self, Arrival arrival) : self_(self), arrival_(arrival) {}
+
+  Task<bool> run() {
+    const bool has_ended = fit_.verdict == Fit::Verdict::converged;
+    Column x = self_.state("x").template cast<double>();
+    if (!has_equal_models()) x = co_await f_.mean(x);
+    co_await move_to(narrow_.feasible(std::move(x)));
+    if (!std::isfinite(here_.value)) co_return fail(fit_.note.empty() ? kNotFinite : fit_.note);
+    fit_.value_before_check = value_of(here_);
+    if (!has_ended) fit_.findings = nullptr;
+    bool is_confirmed = has_proof(here_) && (!problem_.validates || arrival_ == Arrival::newton);
+    if (!is_confirmed && problem_.affords_hessian) {
+      if (arrival_ != Arrival::newton || !has_ended) is_confirmed = co_await continue_by_newton();
+    } else if (!is_confirmed && !has_equal_models() &&
+               (problem_.linear || arrival_ == Arrival::unfinished)) {
+      is_confirmed = co_await continue_by_lbfgs();
+    }
+    Finding finding = Finding::optimum;
+    if (!is_confirmed) finding = co_await probe();
+    if (finding == Finding::wrong_gradient) co_return fail(kWrongGradient);
+    const bool survives_rounding = co_await round();
+    if (finding == Finding::optimum && survives_rounding) co_return succeed();
+    if (fit_.verdict == Fit::Verdict::failed && !problem_.linear) co_return false;
+    const bool is_narrow = narrow_.precision == Precision::float32;
+    fit_.verdict = Fit::Verdict::unconfirmed;
+    fit_.findings = nullptr;
+    fit_.note = !problem_.linear
+                    ? kUndecidedFunction + std::string(is_narrow ? "; try float64" : "")
+                : finding == Finding::optimum ? kTooNarrow
+                                              : kUndecidedModel;
+    co_return false;
+  }
+
+ private:
+  using Finding = typename Probes<Real>::Finding;
+  static constexpr const char* kNotFinite = "diverged: the objective is not finite at the model";
+
+  bool has_equal_models() const {
+    return arrival_ == Arrival::newton || arrival_ == Arrival::lbfgs;
+  }
+  double value_of(const Iterate& point) const { return point.value + problem_.penalty(point.x); }
+  double slope_of(const Iterate& point) const {
+    return length_of(narrow_.subgradient(point.x, point.gradient));
+  }
+  bool meets_target(const Iterate& point) const {
+    return narrow_.stop.gradient_norm == 0 || slope_of(point) <= narrow_.stop.gradient_norm;
+  }
+  bool has_proof(const Iterate& point) const {
+    return is_proven(narrow_, self_.data(), point) && meets_target(point);
+  }
+
+  // The model follows each step, so that an interruption loses none.
+  void take(Iterate point) {
+    here_ = std::move(point);
+    if (!std::isfinite(here_.value)) return;
+    self_.state("x") = narrow_.feasible(here_.x).template cast<Real>();
+    fit_.value = value_of(here_);
+    fit_.gradient_norm = length_of(problem_.subgradient(here_.x, here_.gradient));
+  }
+  Task<bool> move_to(Column x, Order order = Order::gradient) {
+    Iterate point = co_await f_.at(x, order);
+    take(std::move(point));
+    co_return true;
+  }
+
+  // Each of these returns whether it has confirmed its end.
+  Task<bool> continue_by_newton() {
+    Fit own;
+    NewtonFit<Real> newton(self_, own, problem_);
+    const bool has_converged = co_await newton.solve_from(here_.x);
+    if (!(value_of(newton.here) <= value_of(here_) + f_.noise(here_))) co_return false;
+    if (has_converged && has_equal_models()) co_await conclude(self_, newton);
+    take(std::move(newton.here));
+    fit_.findings = has_equal_models() ? own.findings : nullptr;
+    escapes_ = own.findings && own.findings->escape.size() > 0;
+    note_ = has_converged ? own.note : "";
+    co_return own.is_confirmed;
+  }
+
+  Task<bool> continue_by_lbfgs() {
+    Fit own;
+    LbfgsFit<Real> lbfgs(self_, own, problem_);
+    co_await lbfgs.begin(here_.x);
+    const std::uint64_t most = problem_.handover > 0 ? problem_.handover : kMostFitSteps;
+    for (std::uint64_t steps = 0; steps < most && own.verdict == Fit::Verdict::running; ++steps) {
+      co_await lbfgs.step();
+      take(lbfgs.here);
+      if (has_proof(here_)) break;
+    }
+    note_ = own.verdict == Fit::Verdict::converged ? own.note : "";
+    co_return has_proof(here_);
+  }
+
+  // Probes confirm another point if they have to move. The first one is then as good if its value is.
+  Task<Finding> probe() {
+    constexpr int kMostRounds = 100, kMostIdle = 3;
+    const Order order = problem_.affords_hessian ? Order::hessian : Order::gradient;
+    ColumnScales scales;
+    if (order == Order::gradient) scales = co_await f_.column_scales();
+    if (order == Order::hessian || !problem_.intercept) co_await move_to(here_.x, order);
+    Probes<Real> probes(f_, self_.data(), std::move(scales));
+    const Iterate first = here_;
+    Finding finding = Finding::undecided;
+    int rounds = 0;
+    for (int idle = 0; rounds < kMostRounds && idle < kMostIdle; ++rounds) {
+      Direction way;
+      if (!std::isfinite(here_.value)) co_return Finding::undecided;
+      finding = co_await probes.examine(here_, way);
+      if (finding != Finding::descent) break;
+      Iterate point = here_, before;
+      const bool moved =
+          co_await line_search(f_, point, way, Order::gradient, Acceptance::wolfe, before);
+      if (!moved) break;
+      idle = value_of(point) < value_of(here_) - probes.negligible() / 2 ? 0 : idle + 1;
+      if (order == Order::hessian) point = co_await f_.at(point.x, order);
+      take(std::move(point));
+    }
+    if (finding != Finding::optimum) co_return finding;
+    const double allowed = problem_.tolerance / 2 * std::abs(value_of(here_)) +
+                           (escapes_ ? kRoomToEscape * kSeparatedLoss : 0);
+    if (rounds == 0 || (problem_.linear && value_of(first) - value_of(here_) <= allowed &&
+                        (meets_target(first) || escapes_))) {
+      take(first);
+      co_return finding;
+    }
+    note_.clear();
+    fit_.findings = nullptr;
+    if (order == Order::hessian) co_await continue_by_newton();  // for its findings
+    co_return finding;
+  }
+
+  // Returns whether the model in its own precision is still within the target.
+  Task<bool> round() {
+    constexpr double kExactFit = 1e-8;  // the optimal loss, relative to what rounding costs
+    const Column rounded = narrow_.feasible(here_.x);
+    if (rounded == here_.x) co_return true;
+    const double best = value_of(here_);
+    const bool is_exact =
+        best <= kExactFit * narrow_.rounding(here_.x, Column::Ones(problem_.dimension)) &&
+        problem_.intercept;
+    co_await move_to(rounded);
+    const double loss = value_of(here_) - best;
+    co_return loss <= problem_.tolerance / 2 * best || best <= kExactFit* loss || is_exact ||
+        (problem_.classifies && here_.value <= kRoomToEscape * kSeparatedLoss);
+  }
+
+  bool fail(std::string why) {
+    fit_.verdict = Fit::Verdict::failed;
+    fit_.note = std::move(why);
+    fit_.findings = nullptr;
+    return false;
+  }
+
+  bool succeed() {
+    fit_.verdict = Fit::Verdict::converged;
+    fit_.is_confirmed = true;
+    fit_.note = note_;
+    if (note_.empty() && !meets_target(here_))
+      fit_.note = "the fit is as precise as rounding allows (gradient norm " +
+                  with_digits(slope_of(here_), 2) + "); the target of shared.stop is smaller";
+    if (!fit_.findings && problem_.linear && has_equal_models())
+      fit_.findings = std::make_shared<Findings>(Findings{.value = here_.value});
+    return true;
+  }
+
+  static constexpr double kRoomToEscape = 4;
+  Context<Real>& self_;
+  const Arrival arrival_;
+  Fit& fit_ = self_.fit();
+  Fit scratch_;
+  const Problem narrow_ = problem_of(self_);
+  GlobalObjective<Real> f_{self_, scratch_, problem_of_check(self_)};
+  const Problem& problem_ = f_.problem();
+  Iterate here_;
+  std::string note_ = fit_.verdict == Fit::Verdict::converged ? fit_.note : "";
+  bool escapes_ = fit_.findings && fit_.findings->escape.size() > 0;
+};
 
 }  // namespace
 
-bool is_confirmed_by_penalty(const Problem& problem, const starling_data& data,
-                             const Iterate& here) {
-  return problem.penalized() && relative_gap(problem, data, here) <= kTolerableGap;
-}
-
 template <class Real>
-Task<bool> confirm_optimum(Context<Real>& self, const Problem& problem, Iterate& here, bool moved) {
-  Fit& fit = self.fit();
-  if (!problem.linear || !std::isfinite(here.value)) co_return false;
-  const bool replaces_newton = problem.newton_from > 0;
-  const bool is_slow =
-      fit.verdict == Fit::Verdict::running && self.step() + 1 == problem.newton_from;
-  if (is_slow || (replaces_newton && fit.verdict == Fit::Verdict::failed)) {
-    const bool finished = co_await finish_by_newton(self, here);
-    co_return finished;
+Task<bool> confirm_optimum(Context<Real>& self, Arrival arrival) {
+  auto& fit = self.fit();
+  const FitSettings& settings = self.parameters().fit;
+  if (!fit.is_confirmed || (settings.validates && arrival == Arrival::lbfgs)) {
+    fit.is_confirmed = false;
+    Confirmation<Real> confirmation(self, arrival);
+    co_await confirmation.run();
   }
-  if (fit.verdict == Fit::Verdict::running) co_return false;
-  const bool checks = !problem.stop.names_target() || problem.validates;
-  const double gap = checks && fit.findings && problem.penalized()
-                         ? relative_gap(problem, self.data(), here)
-                         : INFINITY;
-  const bool proven = gap <= problem.by_precision(kProvenGap, kProvenNarrowGap);
-  if (!problem.validates && (proven || !checks)) {
-    if (replaces_newton && problem.quadratic()) {  // as Newton's method would have reported them
-      Findings found = *fit.findings;
-      found.totals = co_await sum_totals(self, problem, here.x);
-      fit.findings = std::make_shared<Findings>(std::move(found));
-    }
-    co_return checks;
+  // An automatic choice of lbfgs reports what Newton's method would have.
+  if (fit.findings && !fit.findings->totals && settings.handover > 0 && settings.quadratic()) {
+    Findings found = *fit.findings;
+    const Column x = self.state("x").template cast<double>();
+    const Problem problem = problem_of(self);
+    found.totals = co_await sum_totals(self, problem, x);
+    fit.findings = std::make_shared<Findings>(std::move(found));
   }
-  if (moved && gap <= kTolerableGap && self.step() + 1 < problem.newton_from) {
-    fit.verdict = Fit::Verdict::running;
-    fit.note.clear();
-    fit.findings = nullptr;
-    co_return false;
-  }
-  if (problem.affords_hessian) {
-    const bool finished = co_await finish_by_newton(self, here);
-    if (finished) co_return true;
-  }
-  if (fit.findings && fit.note.empty() && !(gap <= kTolerableGap)) set_doubt(fit, kUnconfirmed);
-  co_return true;
+  co_return fit.is_confirmed;
 }
 
-template Task<bool> confirm_optimum(Context<float>&, const Problem&, Iterate&, bool);
-template Task<bool> confirm_optimum(Context<double>&, const Problem&, Iterate&, bool);
+template Task<bool> confirm_optimum(Context<float>&, Arrival);
+template Task<bool> confirm_optimum(Context<double>&, Arrival);
 
 }  // namespace starling::descent

@@ -31,7 +31,6 @@ CurvaturePairs::CurvaturePairs(const Problem& problem, const ProblemSize& size, 
   fit.keep("scales.diagonal", scales_.diagonal);
   fit.keep("scales.means", scales_.means);
   fit.keep("factor", factor_);
-  fit.keep("least_curvature", least_curvature_);
   for (std::size_t k = 0; k < pairs_.size(); ++k) {
     Pair& pair = pairs_[k];
     fit.keep("s." + std::to_string(k), pair.s);
@@ -54,11 +53,6 @@ std::size_t CurvaturePairs::capacity(const ProblemSize& size, bool linear) {
 }
 
 void CurvaturePairs::clear() { std::ranges::fill(pairs_, Pair()); }
-
-void CurvaturePairs::restart_in(const Column& units) {
-  clear();
-  scales_.diagonal = units.cwiseAbs2().cwiseInverse();
-}
 
 CurvaturePairs::Pair CurvaturePairs::Pair::part(const std::vector<Index>& coordinates) const {
   if (s.size() > 0) return {s(coordinates), y(coordinates), {}};
@@ -103,12 +97,11 @@ void CurvaturePairs::drop_old_pairs(Iterate& heir) {
 
 bool CurvaturePairs::add(const Iterate& here, Iterate& before) {
   Pair pair{{}, {}, few_entries(here, before)};
-  double s_square = 0, y_square = 0;  // in the scales, and in their inverse
+  double y_square = 0;  // in the inverse of the scales
   if (pair.entries.size() > 0) {
     const Column s = pair.field(1), y = pair.field(2);
     const Column diagonal = scales_.diagonal(pair.field(0).cast<Index>().eval());
     pair.product = inner(s, y);
-    s_square = inner(s, diagonal.cwiseProduct(s));
     y_square = inner(y, y.cwiseQuotient(diagonal));
   } else {
     pair.s.swap(before.x);
@@ -117,14 +110,12 @@ bool CurvaturePairs::add(const Iterate& here, Iterate& before) {
       auto s = pair.s.segment(first, count), y = pair.y.segment(first, count);
       s = here.x.segment(first, count) - s;
       y = here.gradient.segment(first, count) - y;
-      s_square += inner(s, scales_.diagonal.segment(first, count).cwiseProduct(s));
       return inner(s, y);
     });
     y_square = scales_.inverse_square(pair.y);
   }
   if (!std::isnormal(pair.product) || pair.product < 0) return false;
   factor_ = pair.product / y_square;
-  least_curvature_ = std::min(least_curvature_, pair.product / s_square);
   std::ranges::rotate(pairs_, pairs_.end() - 1);
   std::swap(pairs_.front(), pair);
   if (before.x.size() == 0) {
@@ -224,7 +215,6 @@ void CurvaturePairs::find_direction(const Iterate& here, const Column& awake,
     std::ranges::transform(direction.ranges, moving.begin(), &Direction::Range::k);
     direction.rounding = problem_.rounding(here.x(moving), scales_.diagonal(moving));
   }
-  direction.ill_conditioned = problem_.linear && least_curvature_ < 1e-7;
 }
 
 }  // namespace starling::descent

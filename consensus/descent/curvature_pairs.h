@@ -31,7 +31,6 @@ class CurvaturePairs {
   const ColumnScales& scales() const { return scales_; }
   bool empty() const { return pairs_.front().values() == 0; }
   void clear();
-  void restart_in(const Column& units);  // the usual size of each variable
 
   void find_direction(const Iterate& here, Direction& direction) const;
   // The same after a step, whose pair it adds unless f does not curve upward along it. It may take
@@ -63,8 +62,7 @@ class CurvaturePairs {
   const std::size_t capacity_;
   std::vector<Pair> pairs_;  // the latest first
   ColumnScales scales_;
-  double factor_ = 1;           // of the inverse scales, by the latest pair
-  double least_curvature_ = 1;  // of all pairs so far, relative to the scales
+  double factor_ = 1;  // of the inverse scales, by the latest pair
 };
 
 }  // namespace starling::descent

@@ -150,7 +150,7 @@ bool read_parts(WordSpan words, const std::vector<Summand*>& parts) {
 // sum_words() in place. The last word is room for the checksum.
 template <class Real>
 Task<bool> sum_message(Context<Real>& self, WordSpan message) {
-  auto& route = *self.plan().sum;
+  auto& route = *self.sum_plan().sum;
   const WordSpan words = message.first(message.size() - 1);
   message.back() = checksum_of(words) + 1;  // a vector of zeros must not pass
   if (self.masks()) self.masks()->mask(self.streams(), message);
@@ -185,7 +185,7 @@ Task<std::vector<double>> sum_wide(Context<Real>& self, std::vector<double> valu
 template <class Real>
 Task<SumOutcome> exact_sum(Context<Real>& self, const std::vector<Summand*>& parts,
                            std::uint64_t digest) {
-  auto& route = *self.plan().sum;
+  auto& route = *self.sum_plan().sum;
   std::size_t values = 0;
   for (const Summand* part : parts) values += static_cast<std::size_t>(part->values.size());
   const std::size_t size = words_of_sum(values, parts.size());
@@ -211,7 +211,7 @@ Task<SumOutcome> exact_sum(Context<Real>& self, const std::vector<Summand*>& par
 
 template <class Real>
 Task<bool> drop_broken_nodes(Context<Real>& self, SumOutcome outcome) {
-  auto& route = *self.plan().sum;
+  auto& route = *self.sum_plan().sum;
   const std::uint64_t broken = outcome.nodes_not_finite;
   if (broken == 0 || broken > route.nodes / 2) co_return false;
   if (!outcome.own_finite)

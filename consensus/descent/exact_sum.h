@@ -24,7 +24,7 @@ class BrokenNode : public std::runtime_error {
 // Each node appends a linear checksum of its words, so the sum of the checksums must be the
 // checksum of the sum.
 //
-// Requires  an algorithm whose entry has `sums`. All nodes pass equally many words.
+// Requires  a run with a Context::sum_plan(). All nodes pass equally many words.
 // Errors    WrongSum.
 template <class Real>
 Task<std::vector<std::uint64_t>> sum_words(Context<Real>& self, std::vector<std::uint64_t> words);

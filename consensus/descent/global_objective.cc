@@ -19,11 +19,9 @@ double share_without(const Context<Real>& self, std::optional<NodeId> without) {
 }  // namespace
 
 template <class Real>
-GlobalObjective<Real>::GlobalObjective(Context<Real>& self, Fit& fit, std::optional<NodeId> without)
-    : self_(self),
-      problem_(self.parameters(), self.data(), static_cast<Index>(self.dimension()),
-               sizeof(Real) == sizeof(float) ? Precision::float32 : Precision::float64),
-      share_(share_without(self, without)) {
+GlobalObjective<Real>::GlobalObjective(Context<Real>& self, Fit& fit, Problem problem,
+                                       std::optional<NodeId> without)
+    : self_(self), problem_(std::move(problem)), share_(share_without(self, without)) {
   fit.keep("exponent.value", value_.exponent);
   fit.keep("exponent.gradient", gradient_.exponent);
   fit.keep("exponent.hessian", hessian_.exponent);
@@ -33,19 +31,28 @@ GlobalObjective<Real>::GlobalObjective(Context<Real>& self, Fit& fit, std::optio
 }
 
 template <class Real>
+Task<Column> GlobalObjective<Real>::mean(const Column& model) {
+  Summand sum;
+  sum.values = share_ * model;
+  const std::vector<Summand*> parts(1, &sum);
+  outcome_ = co_await exact_sum(self_, parts);
+  Column& x = sum.values;
+  if (!outcome_.finite) x.setConstant(NAN);
+  const double lost = 0x1p-40 * largest_entry(x);  // by the sum
+  for (Index k = 0; k < problem_.l1.size(); ++k)
+    for (const double bound : {problem_.lower[k], problem_.upper[k]})
+      if (std::abs(x[k] - bound) <= std::min(lost, 0x1p-20 * std::abs(bound))) x[k] = bound;
+  co_return std::move(x);
+}
+
+template <class Real>
 Task<Iterate> GlobalObjective<Real>::start(Column model, Order order) {
   Iterate point;
   point.x = problem_.feasible(std::move(model));
   const bool same = co_await evaluate(point, order);
   if (!same) {
-    Summand mean;
-    mean.values = share_ * point.x;
-    const std::vector<Summand*> parts(1, &mean);
-    outcome_ = co_await exact_sum(self_, parts);
-    if (outcome_.finite) {
-      const Column x = problem_.feasible(mean.values);
-      point = co_await at(x, order);
-    }
+    const Column common = co_await mean(point.x);
+    if (outcome_.finite) point = co_await at(problem_.feasible(common), order);
   }
   co_await drop_broken_nodes(self_, outcome_);
   first_size_ = point.size;
@@ -174,6 +181,14 @@ Task<ColumnScales> GlobalObjective<Real>::column_scales() {
   ColumnScales scales = ColumnScales::of(problem, sum.values);
   if (sum.values.size() > 0 && !problem.intercept) units_ = scales.diagonal.unaryExpr(&unit_of);
   co_return scales;
+}
+
+template <class Real>
+bool GlobalObjective<Real>::use_units(const Column& units, double range) {
+  const Column ratios = units_.size() > 0 ? Column(units.cwiseQuotient(units_)) : units;
+  if (ratios.maxCoeff() <= range * ratios.minCoeff()) return false;
+  units_ = units.unaryExpr([](double unit) { return std::ldexp(1.0, std::ilogb(unit)); });
+  return true;
 }
 
 // Cancellation inside f can cost many digits, and near f = 0 all of them.

@@ -9,6 +9,12 @@ namespace starling::descent {
 
 enum class Order { gradient, hessian };
 
+template <class Real>
+Problem problem_of(const Context<Real>& self) {
+  return {self.parameters(), self.data(), static_cast<Index>(self.dimension()),
+          sizeof(Real) == sizeof(float) ? Precision::float32 : Precision::float64};
+}
+
 // f = sum_i pi_i f_i as if one machine had all the data. An evaluation costs one exact sum.
 //
 // Errors    WrongSum, also if the nodes evaluate different points.
@@ -17,12 +23,15 @@ class GlobalObjective {
  public:
   // fit      keeps what one evaluation hands to the next
   // without  a node whose rows do not count; it still takes part in the sums
-  GlobalObjective(Context<Real>& self, Fit& fit, std::optional<NodeId> without = {});
+  GlobalObjective(Context<Real>& self, Fit& fit, Problem problem,
+                  std::optional<NodeId> without = {});
   GlobalObjective(const GlobalObjective&) = delete;
   GlobalObjective& operator=(const GlobalObjective&) = delete;
 
   const Problem& problem() const { return problem_; }
 
+  // Of the nodes' models. A coordinate that each node holds at the same bound stays there.
+  Task<Column> mean(const Column& model);
   // At the model of the nodes. After a change of members their models may differ; then at the mean.
   Task<Iterate> start(Column model, Order order);
   // At a trial point, where f need not be finite.
@@ -41,6 +50,9 @@ class GlobalObjective {
   // not centered. Otherwise the identity, without a sum.
   Task<ColumnScales> column_scales();
 
+  // Lets gradients travel in these units of the variables. Returns whether they differ by more than
+  // this factor from the old ones, in which an earlier gradient then has too few digits.
+  bool use_units(const Column& units, double range);
   // How far the values of two points can differ by rounding alone.
   double noise(const Iterate& here) const;
 

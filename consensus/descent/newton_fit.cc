@@ -5,9 +5,10 @@
 namespace starling::descent {
 
 template <class Real>
-NewtonFit<Real>::NewtonFit(Context<Real>& self, Fit& shared, std::optional<NodeId> without)
+NewtonFit<Real>::NewtonFit(Context<Real>& self, Fit& shared, Problem problem,
+                           std::optional<NodeId> without)
     : fit(shared),
-      f(self, shared, without),
+      f(self, shared, std::move(problem), without),
       model(f.problem(), shared),
       stop(f.problem(), shared, Order::hessian) {
   here.keep_in(shared);

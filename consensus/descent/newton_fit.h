@@ -12,7 +12,7 @@ namespace starling::descent {
 template <class Real>
 struct NewtonFit {
   // without  as in GlobalObjective
-  NewtonFit(Context<Real>& self, Fit& shared, std::optional<NodeId> without = {});
+  NewtonFit(Context<Real>& self, Fit& shared, Problem problem, std::optional<NodeId> without = {});
 
   Task<bool> begin(Column x);
   void resume() { next = model.direction(here); }  // instead of begin(), after a restore

@@ -180,6 +180,7 @@ Direction NewtonModel::direction(const Iterate& here) const {
     const double explained =
         4 * least * std::max({here.size, direction.decrement, direction.rounding});
     if (solution.residual * solution.residual > explained) continue;
+    direction.is_sound = shift == 0 && factor.rank() >= (diagonal.array() != 0).count();
     if (!problem_.smooth()) {
       direction.step = proximal_step(problem_, here, hessian, scales, std::max(shift, least / 100));
       direction.decrement = -inner(here.gradient, direction.step) -

@@ -10,8 +10,6 @@ namespace {
 
 // Toward an optimum at infinity, each step of Newton's method divides the decrement by e.
 constexpr double kLinearSteps = 6;
-constexpr double kFarDecrement = 1e-4;  // relative to F; that of L-BFGS is often far too small
-constexpr double kSeparatedInFloat = 1e-6;
 constexpr const char* kSeparated =
     "no finite optimum: some columns separate the classes, so their coefficients would grow "
     "without limit; set shared.objective.l2 > 0";
@@ -38,7 +36,6 @@ StoppingRule::StoppingRule(const Problem& problem, Fit& fit, Order order)
   fit.keep("stop.least_norm", least_norm_);
   fit.keep("stop.last_decrement", last_decrement_);
   fit.keep("stop.rate", rate_);
-  fit.keep("stop.doubted_value", doubted_value_);
   fit.keep("stop.close", close_);
   fit.keep("stop.idle", idle_);
   fit.keep("stop.linear", linear_);
@@ -67,7 +64,6 @@ void StoppingRule::observe(const Iterate& here, const Direction& next) {
   rate_ = last_decrement_ > 0 ? next.decrement / last_decrement_ : 1;
   linear_ = newton_ && rate_ > 0.2 && rate_ < 0.6 ? linear_ + 1 : 0;
   last_decrement_ = next.decrement;
-  fit_.is_far = !next.scaled || next.decrement > kFarDecrement * (here.size + penalty);
 }
 
 // A general function may have its optimum at x = 0 with F = 0, where nothing is small in relation.
@@ -99,22 +95,6 @@ bool StoppingRule::meets_gradient_norm(const Iterate& here, const Direction& nex
           fit_.gradient_norm <= target * std::sqrt(2 * size(here)));
 }
 
-bool StoppingRule::doubts(const Iterate& here) {
-  if (newton_ || problem_.linear) return false;
-  const double much =
-      problem_.by_precision(1e-4, 1e-2) * std::max(size(here), 1e-2 * (first_value_ - fit_.value));
-  const double promise = inner(problem_.subgradient(here.x, here.gradient).cwiseAbs(), largest_x_);
-  if (promise <= much || doubted_value_ - fit_.value <= much) return false;
-  doubt();
-  return true;
-}
-
-void StoppingRule::doubt() {
-  doubted_value_ = fit_.value;
-  units_ = (largest_x_.array() > 1e-100).select(largest_x_, 1);
-  restart();
-}
-
 bool StoppingRule::may_separate() const {
   const bool bounded = !problem_.smooth() && std::isfinite(problem_.upper[0] - problem_.lower[0]);
   return problem_.linear && !problem_.quadratic() && !bounded && problem_.l2 == 0 &&
@@ -141,32 +121,22 @@ void StoppingRule::converge(const Iterate& here, const Direction& direction, std
   findings.value = here.value;
   if (escapes)
     findings.escape = newton_ ? direction.step : here.x;  // that explains any doubt, too
-  else if (!(findings.doubt = doubt_about(here, direction)).empty())
-    fit_.note = findings.doubt;
+  else if (direction.undetermined > 0)
+    fit_.note = findings.doubt =
+        "the data do not determine the coefficients in " + std::to_string(direction.undetermined) +
+        (direction.undetermined > 1 ? " directions" : " direction") +
+        ": columns are collinear, or the problem is too ill-conditioned; leave columns "
+        "out, or use a larger shared.objective.l2";
   if (problem_.linear) fit_.findings = std::make_shared<Findings>(std::move(findings));
 }
 
-std::string StoppingRule::doubt_about(const Iterate& here, const Direction& direction) const {
-  std::string doubt;
-  if (direction.ill_conditioned)
-    doubt =
-        "the problem is too ill-conditioned for lbfgs, so coefficients may be far from the "
-        "optimum; use \"newton\", or a larger shared.objective.l2";
-  if (problem_.linear && problem_.precision == Precision::float32 &&
-      direction.rounding > 1e-3 * size(here))
-    doubt =
-        "the fit is as precise as rounding allows in float32, which costs a visible part of the "
-        "objective; use shared.precision = \"float64\"";
-  // In float32, a fit that escapes meets the rounding errors before kSeparatedLoss.
-  if (!doubt.empty() && problem_.classifies && may_separate() && here.value <= kSeparatedInFloat)
-    doubt = kSeparated;
-  if (direction.undetermined > 0)
-    doubt = "the data do not determine the coefficients in " +
-            std::to_string(direction.undetermined) +
-            (direction.undetermined > 1 ? " directions" : " direction") +
-            ": columns are collinear, or the problem is too ill-conditioned; leave columns "
-            "out, or use a larger shared.objective.l2";
-  return doubt;
+// Least squares is its own quadratic model. Other losses can owe their curvature to one extreme row,
+// which each step pushes further out. The decrement then falls at a linear rate.
+bool StoppingRule::is_clean(const Iterate& here, const Direction& direction) const {
+  constexpr double kQuadraticRate = 1e-2, kNegligibleShare = 1e-10;
+  return newton_ && problem_.linear && problem_.precision == Precision::float64 &&
+         direction.is_sound && direction.decrement <= kNegligibleShare * size(here) &&
+         (problem_.quadratic() || rate_ < kQuadraticRate);
 }
 
 void StoppingRule::fail_as_not_finite() {
@@ -193,7 +163,10 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
                       /*escapes=*/true);
     if (linear_ >= 2) return;
   }
-  if (meets_gradient_norm(here, next)) return converge(here, next);
+  if (meets_gradient_norm(here, next)) {
+    fit_.is_confirmed = is_clean(here, next);
+    return converge(here, next);
+  }
 
   // A general function may contain a large constant. The loss of a classifier has no unit.
   double scale = problem_.classifies || problem_.survival ? 1 : size(here);
@@ -204,9 +177,9 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
   const bool small = own_target && next.scaled && next.decrement <= ratio * scale;
   close_ = (small || negligible(next)) && gradient_has_fallen(here) ? close_ + 1 : 0;
   if (own_target && close_ >= (newton_ ? 1 : 3)) {
-    if (doubts(here)) return;
     if (newton_ && problem_.linear) here.x = problem_.feasible(here.x + next.step);
     converge(here, next);
+    fit_.is_confirmed = is_clean(here, next);
   } else if (close_ >= 3 || idle_ >= (newton_ ? 4 : 100)) {
     give_up(here, next);
   }
@@ -214,7 +187,6 @@ void StoppingRule::judge(Iterate& here, const Direction& next) {
 
 void StoppingRule::give_up(const Iterate& here, const Direction& tried) {
   if (!std::isfinite(here.value)) return fail_as_not_finite();
-  if (doubts(here)) return;
   const std::string norm = "gradient norm " + with_digits(fit_.gradient_norm, 2);
   if (near_optimum(here, tried)) {
     const bool missed =

@@ -3,13 +3,10 @@
 #include <string>
 #include <utility>
 
+#include "consensus/descent/gap_bound.h"
 #include "consensus/descent/global_objective.h"
 
 namespace starling::descent {
-
-// A classifier with this loss separates all rows. A step that promises no more ends a fit that
-// escapes.
-inline constexpr double kSeparatedLoss = 1e-10;
 
 // Decides when a fit is right, from values that all nodes share. It writes the verdict to the Fit.
 //
@@ -19,7 +16,8 @@ inline constexpr double kSeparatedLoss = 1e-10;
 // classifier, the decrement itself must be that small.
 //
 // A fit also ends if it cannot improve any more. It has then converged if rounding explains the
-// remaining decrement, and else failed.
+// remaining decrement, and else failed. None of this is a proof: confirmation.h follows, unless
+// Newton's method has ended cleanly.
 class StoppingRule {
  public:
   StoppingRule(const Problem& problem, Fit& fit, Order order);
@@ -32,12 +30,6 @@ class StoppingRule {
   // After a line search that has found nothing.
   void give_up(const Iterate& here, const Direction& tried);
 
-  // If variables differ much in size, L-BFGS can overlook the large ones. So it does not end while
-  // a small relative change of x still promises much. It starts again in the units that this
-  // returns once; empty: there is no such doubt.
-  Column take_units() { return std::exchange(units_, {}); }
-  bool has_units() const { return units_.size() > 0; }
-  void doubt();                                  // as if it had such a doubt
   void restart() { close_ = idle_ = 0; }         // after a return to an earlier point
   void forget_start() { largest_x_.setZero(); }  // its size no longer excuses an error
 
@@ -48,6 +40,8 @@ class StoppingRule {
   bool in_last_steps(const Iterate& here, const Direction& direction) const;
   // Whether the last step has cut the decrement to a fifth.
   bool falls_fast() const { return rate_ < 0.2; }
+  // Whether several steps have lowered neither the value nor the gradient.
+  bool stagnates() const { return idle_ >= 10; }
 
  private:
   void fail_as_not_finite();
@@ -55,18 +49,16 @@ class StoppingRule {
   bool negligible(const Direction& direction) const;
   bool gradient_has_fallen(const Iterate& here) const;
   bool meets_gradient_norm(const Iterate& here, const Direction& next) const;
-  bool doubts(const Iterate& here);
   bool may_separate() const;
   double size(const Iterate& here) const { return here.size + problem_.penalty(here.x); }
   void converge(const Iterate& here, const Direction& direction, std::string note = {},
                 bool escapes = false);
-  std::string doubt_about(const Iterate& here, const Direction& direction) const;
+  bool is_clean(const Iterate& here, const Direction& direction) const;
 
   const Problem& problem_;
   Fit& fit_;
   const bool newton_;
-  Column first_x_, largest_x_, units_;
-  double doubted_value_ = INFINITY;
+  Column first_x_, largest_x_;
   double first_value_ = 0, largest_norm_ = 0, least_value_ = 0, least_norm_ = 0,
          last_decrement_ = 0;
   double rate_ = 1;  // the ratio of the last two decrements

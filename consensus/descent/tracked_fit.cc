@@ -1,7 +1,5 @@
 #include "consensus/descent/tracked_fit.h"
 
-#include "consensus/descent/confirmation.h"
-
 namespace starling::descent {
 
 namespace {
@@ -16,21 +14,15 @@ constexpr double kMostRemedies = 8;  // without a better point
 constexpr double kCaution = 10;      // by which a decrement may be too small
 constexpr int kMostDoublings = 3;
 
-constexpr const char* kNoProof =
-    "gossip_lbfgs cannot confirm its optimum: coefficients may be far off if columns almost depend "
-    "on each other; to be sure, use \"newton\", or a larger shared.objective.l2";
-
 // Flags, beside the veto. Each says that some node ...
 constexpr std::uint32_t kOpen = 2;      // is not at the optimum
 constexpr std::uint32_t kStuck = 4;     // cannot get there
 constexpr std::uint32_t kHigher = 8;    // has not come down since the last sign of progress
 constexpr std::uint32_t kRounded = 16;  // needs new trackers
-constexpr std::uint32_t kUnits = 32;    // doubts the units of the variables
 
 template <class Real>
-Problem problem_of(const Context<Real>& self) {
-  Problem problem(self.parameters(), self.data(), static_cast<Index>(self.dimension()),
-                  sizeof(Real) == sizeof(float) ? Precision::float32 : Precision::float64);
+Problem tracked_problem(const Context<Real>& self) {
+  Problem problem = problem_of(self);
   problem.stop.gradient_norm /= 2;  // the rest is for the distance between the nodes
   return problem;
 }
@@ -38,7 +30,7 @@ Problem problem_of(const Context<Real>& self) {
 }  // namespace
 
 template <class Real>
-TrackedFit<Real>::TrackedFit(Context<Real>& self) : self_(self), problem_(problem_of(self)) {
+TrackedFit<Real>::TrackedFit(Context<Real>& self) : self_(self), problem_(tracked_problem(self)) {
   here.keep_in(fit_);
   fit_.keep("longest", longest_);
   fit_.keep("vetoes", vetoes_);
@@ -91,7 +83,7 @@ bool TrackedFit<Real>::is_stalled() const {
 template <class Real>
 std::uint32_t TrackedFit<Real>::judge() {
   if (vetoes_ == 0) rule_.judge(here, direction_);
-  if (is_stalled() && fit_.verdict == Fit::Verdict::running && !rule_.has_units()) {
+  if (is_stalled() && fit_.verdict == Fit::Verdict::running) {
     Direction at_best = direction_;
     at_best.decrement = kCaution * std::max(best_decrement_, -height_);
     rule_.give_up(here, at_best);
@@ -99,8 +91,7 @@ std::uint32_t TrackedFit<Real>::judge() {
   const Fit::Verdict own = std::exchange(fit_.verdict, Fit::Verdict::running);
   fit_.findings = nullptr;  // they would differ from node to node
   return (own == Fit::Verdict::converged ? 0 : kOpen) | (own == Fit::Verdict::failed ? kStuck : 0) |
-         (height_ < 0 ? 0 : kHigher) | (f_.needs_renewal(here) ? kRounded : 0) |
-         (rule_.has_units() ? kUnits : 0);
+         (height_ < 0 ? 0 : kHigher) | (f_.needs_renewal(here) ? kRounded : 0);
 }
 
 template <class Real>
@@ -132,11 +123,7 @@ Task<bool> TrackedFit<Real>::step() {
   if (agreed_ > (problem_.stop.gradient_norm > 0 && !is_stalled() ? 1 : 0)) {
     rests_ = problem_.stop.uses_whole_budget;
     if (rests_ == 0) fit_.verdict = Fit::Verdict::converged;
-    fit_.is_far = false;
     fit_.note = std::move(note);
-    if (fit_.note.empty() && problem_.linear && !problem_.stop.names_target() &&
-        !is_confirmed_by_penalty(problem_, self_.data(), here))
-      fit_.note = kNoProof;
     if (is_stalled()) here.x = best_x_;
     co_return true;
   }
@@ -151,17 +138,11 @@ Task<bool> TrackedFit<Real>::step() {
   } else {
     advance(there);
   }
-  if (flags & kUnits) {
-    rule_.doubt();
-    pairs_.restart_in(rule_.take_units());
-    longest_ = kFirstLength;
-    best_slope_ = INFINITY;  // it has other units
-  }
   if (flags & kRounded) {
     co_await f_.renew(here);
     if (++renewals_ == 1) rule_.forget_start();  // only once, because x may tend to 0
+    pairs_.find_direction(here, direction_);
   }
-  if (flags & (kUnits | kRounded)) pairs_.find_direction(here, direction_);
   fit_.value = here.value + problem_.penalty(here.x);
   co_return true;
 }

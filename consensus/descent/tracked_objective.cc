@@ -17,13 +17,13 @@ int repeats_of(const MixPlan& plan) {
   return repeats;
 }
 
+}  // namespace
+
 // The rate of a random schedule holds only on average, so its mixes aim at the square.
-int rounds_of(const Schedule& schedule) {
+int rounds_for_tracking(const Schedule& schedule) {
   const double target = schedule.period() ? kContraction : kContraction * kContraction;
   return static_cast<int>(std::min<long long>(schedule_steps(schedule, target), kMostRepeats));
 }
-
-}  // namespace
 
 template <class Real>
 TrackedObjective<Real>::TrackedObjective(Context<Real>& self, const Problem& problem,
@@ -41,8 +41,7 @@ Task<bool> TrackedObjective<Real>::mix(Column& v, Piggyback* news) {
   const int reach = news ? rounds_across(run, self_.round()) : 0;
   int steps = self_.plan().steps(), repeats = 1;
   if (run.schedule) {  // all mixes of a step begin with the same round, so none is repeated
-    if (std::exchange(counted_for_, &run) != &run) rounds_ = rounds_of(*run.schedule);
-    steps = std::max(std::max(steps, rounds_) << doublings(), reach);
+    steps = std::max(std::max(steps, run.tracking_rounds) << doublings(), reach);
   } else {
     repeats = repeats_of(self_.plan()) << doublings();
   }

@@ -5,6 +5,9 @@
 
 namespace starling::descent {
 
+// The rounds of a schedule that make the W below, for RunParameters::tracking_rounds.
+int rounds_for_tracking(const Schedule& schedule);
+
 // f = sum_i pi_i f_i, as far as gossip shows it to one node. Its Iterate has its own x, and
 // trackers in the places of the value and the gradient:
 //
@@ -60,8 +63,6 @@ class TrackedObjective {
   Iterate own_, tried_;  // f_i with its gradient, at x and at the trial point
   double largest_ = 0;   // of the vectors that have entered the tracker
   double doublings_ = 0, steepest_ = 0;
-  const RunParameters* counted_for_ = nullptr;
-  int rounds_ = 0;  // of W on that schedule
 };
 
 }  // namespace starling::descent

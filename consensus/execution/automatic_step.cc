@@ -6,6 +6,7 @@
 #include "consensus/algorithms/building_blocks.h"
 #include "consensus/algorithms/stability.h"
 #include "consensus/execution/demands.h"
+#include "consensus/execution/mixing_way.h"
 #include "consensus/optimizers/optimizer.h"
 #include "topology/text.h"
 
@@ -121,6 +122,11 @@ std::string why_objective_has_grown(const Settings& settings) {
 
 std::string doubt_about_growth(const Settings& settings) {
   return "the objective ends more than ten times as high as it began" + remedies(settings);
+}
+
+std::string cause_of_infinity(const Settings& settings) {
+  return ends_by_itself(settings) ? "are the objective and its gradient finite at the model?"
+                                  : "is the step size too large?";
 }
 
 bool forbids_growth(const Settings& settings) {

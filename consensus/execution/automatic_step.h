@@ -33,8 +33,8 @@ std::string why_nodes_fly_apart(const Settings& settings);
 std::string why_objective_has_grown(const Settings& settings);
 // A warning if it has grown tenfold.
 std::string doubt_about_growth(const Settings& settings);
-// Begins a warning that every other doubt explains better.
-inline constexpr const char* kEndedFar = "the run has ended far from the optimum: ";
+// What may have made a value infinite, as a question.
+std::string cause_of_infinity(const Settings& settings);
 // Whether such growth is a fault. Bounds and l1 may force it, and a simulated attack aims at it.
 bool forbids_growth(const Settings& settings);
 

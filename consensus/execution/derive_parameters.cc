@@ -4,6 +4,7 @@
 #include <cmath>
 #include <string>
 
+#include "consensus/descent/tracked_objective.h"
 #include "consensus/execution/automatic_step.h"
 #include "consensus/execution/row_constants.h"
 #include "consensus/execution/sum_method.h"
@@ -199,6 +200,14 @@ void plan_steps(const Settings& settings, RunParameters& parameters, int steps, 
   parameters.step_size = step_size_with(steps, false).value();
 }
 
+// A target for the gradient stands for a target of that size for the objective.
+double tolerance_of(const Settings& settings) {
+  constexpr double kOfDouble = 1e-8, kOfFloat = 1e-4, kOfBatches = 1e-2;
+  if (settings.algorithm.batch > 0) return kOfBatches;
+  return std::clamp(settings.stop.gradient_norm,
+                    settings.precision == Precision::float32 ? kOfFloat : kOfDouble, kOfBatches);
+}
+
 FitSettings fit_settings(const Settings& settings) {
   const ObjectiveSettings& keys = settings.objective;
   const ObjectiveEntry* objective = find_objective(keys.kind);
@@ -211,7 +220,9 @@ FitSettings fit_settings(const Settings& settings) {
           .survival = linear && objective->survival,
           .sandwich = keys.sandwich(),
           .validates = keys.validate,
-          .quasi = keys.errors == "quasi"};
+          .quasi = keys.errors == "quasi",
+          .confirms = confirms(settings),
+          .tolerance = tolerance_of(settings)};
 }
 
 }  // namespace
@@ -318,7 +329,8 @@ NodeRecord propose(const Settings& settings, const Mixing& mixing, const Constan
                              : forced(settings, gossip ? certain_interval(mixing.matrix, self)
                                                        : spectrum(mixing.matrix));
   NodeRecord record{found.gap_2, found.lambda_n, settings.mixing.steps, scaled(own, mixing, self)};
-  if (!uses_sums(settings)) record.constants.size = {};  // it tells something about the rows
+  if (!uses_sums(settings) && !confirms(settings))
+    record.constants.size = {};  // it tells something about the rows
   // The configured K suits the graph of all nodes. After a death, it may be too weak.
   int& steps = record.mixing_steps;
   const auto& modes = find_algorithm(settings.algorithm.kind)->modes;
@@ -366,12 +378,15 @@ RunParameters agree(const Settings& settings, Mixing mixing, std::span<const Nod
   parameters.algorithm = {settings.algorithm.kind, settings.algorithm.why};
   parameters.diameter = diameter_bounds(parameters.matrix.graph, kDiameterWork).upper;
   static_cast<LocalWork&>(parameters) = local_work(settings, parameters.matrix.graph.nodes());
-  if (algorithm.ends_by_itself) parameters.fit = fit_settings(settings);
+  parameters.fit = fit_settings(settings);
   if (algorithm.uses_sums()) {
     plan_sums(settings, parameters);
     parameters.step_size = algorithm.step_size(parameters);
     return parameters;
   }
+  if (parameters.fit.confirms) plan_check(settings, parameters);
+  if (algorithm.ends_by_itself && parameters.schedule)
+    parameters.tracking_rounds = rounds_for_tracking(*parameters.schedule);
   parameters.codec = make_codec(settings.compression, settings.seed);
   if (settings.stop.gradient_norm > 0 && !algorithm.ends_by_itself &&
       !std::isfinite(parameters.constants.smoothness))

@@ -112,7 +112,6 @@ template <class Real>
 void Divergence<Real>::enter(Piggyback& piggyback, int mixes) {
   if (monitors()) monitor_.begin_round(piggyback, mixes);
   entered_streams_ = context_.streams();
-  has_entered_value_ = context_.has_value();
   is_apart_ = flies_apart(piggyback);
   if (!is_apart_ && !growth_.explodes()) piggyback.requests |= Piggyback::kTogether;
   if (!growth_.has_grown()) piggyback.requests |= Piggyback::kModest;
@@ -123,7 +122,6 @@ void Divergence<Real>::read(const Piggyback& piggyback) {
   // Without any mix in this round there is nothing to compare.
   if (monitors() && context_.streams() > entered_streams_) monitor_.end_round(piggyback);
   found_.contraction_measured = monitor_.measured();
-  if (has_entered_value_) descent_.observe(context_.step(), piggyback.objective);
   has_grown_ = !(piggyback.requests & Piggyback::kModest);
 }
 
@@ -193,24 +191,35 @@ std::string Divergence<Real>::doubt() const {
                              context_.start_step_size());
 }
 
-// The values of mini-batches are too noisy, and a network has no optimum to claim.
+namespace {
+constexpr std::string_view kStateOfWatches = "watches.1";
+}
+
 template <class Real>
-std::string Divergence<Real>::doubt_about_distance() const {
-  const std::string far = kEndedFar;
-  if (algorithm_->ends_by_itself)
-    return context_.fit().is_far
-               ? far + "its budget was too small; set shared.stop.steps = \"auto\""
-               : "";
-  const ObjectiveSettings& objective = settings_.objective;
-  const ObjectiveEntry* const entry = find_objective(objective.kind);
-  const auto change = descent_.late_change();
-  if (!change || !algorithm_->exact || algorithm_->needs_inputs ||
-      parameters().sampling.batch > 0 || settings_.attack.kind != "none" ||
-      !(objective.is_function() || (entry && entry->smooth)))
-    return "";
-  return far + "the objective has still changed by " + with_digits(100 * *change, 2) +
-         " % in its last steps; raise shared.stop.steps" +
-         (settings_.algorithm.why.empty() ? ", or try shared.algorithm.kind = \"gossip\"" : "");
+void Divergence<Real>::carry_watches(ScalarArchive archive) {
+  distances_.carry(archive);
+  growth_.carry(archive);
+  archive(has_grown_);
+}
+
+template <class Real>
+void Divergence<Real>::save_watches(Snapshot& snapshot) {
+  Snapshot own;
+  carry_watches(ScalarArchive::save_to(own));
+  const auto bytes = std::as_bytes(std::span(own.scalars));
+  snapshot.states.push_back({std::string(kStateOfWatches), {bytes.begin(), bytes.end()}});
+}
+
+template <class Real>
+void Divergence<Real>::take_watches(Snapshot& snapshot) {
+  const auto state = std::ranges::find(snapshot.states, kStateOfWatches, &Snapshot::State::name);
+  if (state == snapshot.states.end()) return;
+  Snapshot own;
+  own.scalars.resize(state->values.size() / sizeof(std::uint64_t));
+  std::ranges::copy_n(state->values.begin(), std::ssize(own.scalars) * sizeof(std::uint64_t),
+                      std::as_writable_bytes(std::span(own.scalars)).begin());
+  carry_watches(ScalarArchive::restore_from(own));
+  snapshot.states.erase(state);
 }
 
 template class Divergence<float>;

@@ -2,7 +2,6 @@
 
 #include "consensus/execution/progress.h"
 #include "consensus/monitoring/contraction_monitor.h"
-#include "consensus/monitoring/descent_record.h"
 #include "consensus/monitoring/divergence_watch.h"
 
 namespace starling::execution {
@@ -46,17 +45,19 @@ class Divergence {
   bool has_grown() const { return has_grown_; }  // the objective, on all nodes
   std::string why_it_fails(bool at_end) const;
   std::string doubt() const;  // about a result that has not converged; empty: none
-  // The same if the algorithm claims the optimum, and has used its budget far from it.
-  std::string doubt_about_distance() const;
   // Its mismatches, estimate and contractions are always current.
   const MixingReport& found() const { return found_; }
   bool mixing_failed() const { return mixing_failed_; }
   void carry(ScalarArchive& archive) { monitor_.carry(archive); }
+  // The watches travel as a state of their own. Without it, they begin anew.
+  void save_watches(Snapshot& snapshot);
+  void take_watches(Snapshot& snapshot);
 
  private:
   const RunParameters& parameters() const { return context_.parameters(); }
   bool monitors() const { return promises_ && algorithm_->needs != GraphNeed::column_stochastic; }
   bool flies_apart(const Piggyback& piggyback);
+  void carry_watches(ScalarArchive archive);
   void tune(const Spectrum& interval);
   void watch_plan();
   void note_remedy(std::uint64_t step, const std::string& cause, const std::string& how);
@@ -72,8 +73,7 @@ class Divergence {
   std::uint32_t entered_streams_ = 0;
   DivergenceWatch distances_;
   ObjectiveWatch growth_;
-  DescentRecord descent_;
-  bool has_entered_value_ = false, is_apart_ = false, has_grown_ = false, mixing_failed_ = false;
+  bool is_apart_ = false, has_grown_ = false, mixing_failed_ = false;
   std::optional<Vector<Real>> x_at_switch_;  // or at the start of a later view
 };
 

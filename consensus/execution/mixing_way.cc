@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "consensus/objectives/objective.h"
 #include "consensus/robust/attack.h"
 
 namespace starling::execution {
@@ -255,6 +256,16 @@ const WayEntry& way_of(const Settings& settings, GraphNature nature) {
   const MixingWay best = nature == GraphNature::static_symmetric && !as_given ? MixingWay::chebyshev
                                                                               : MixingWay::plain;
   return *std::ranges::find(all_ways(), best, &WayEntry::way);
+}
+
+bool confirms(const Settings& s) {
+  const ObjectiveEntry* const objective = find_objective(s.objective.kind);
+  const AlgorithmEntry* const algorithm = find_algorithm(s.algorithm.kind);
+  if (!objective || !algorithm || algorithm->needs_inputs) return false;
+  return (objective->smooth || s.objective.is_function()) &&
+         (algorithm->exact || !s.algorithm.why.empty()) && !s.privacy.on() && !s.mixing.robust() &&
+         s.attack.kind == "none" && s.optimizer.weight_decay == 0 && s.stop.relative_error == 0 &&
+         !s.synchrony.contacts;
 }
 
 std::optional<std::string> use_of_weights(const Settings& settings) {

@@ -90,6 +90,10 @@ inline bool ends_by_itself(const Settings& settings) {
   return algorithm && algorithm->ends_by_itself;
 }
 
+// Whether the run claims the optimum of a convex objective, and so must confirm it
+// (descent/confirmation.h). Noise for privacy, robust rules and weight decay aim elsewhere.
+bool confirms(const Settings& settings);
+
 // What a mix on a static graph does instead of multiplying by W; nothing if it does just that.
 std::optional<std::string> use_of_weights(const Settings& settings);
 

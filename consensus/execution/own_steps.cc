@@ -54,20 +54,22 @@ Program Runner<Real>::run_own_steps() {
   std::optional<Vector<Real>> paused_x;
   auto& piggyback = round_.piggyback;
   const double target = settings_.stop.gradient_norm;
+  const std::uint64_t handover = context_.parameters().fit.handover;
+  const std::uint64_t last_step = handover > 0 ? handover : settings_.stop.steps;
   piggyback.table.assign(1, -1);  // the largest norm of a local gradient
   co_await begin_mixing();
   start_program();
   for (;; ++step_) {
     co_await Parked{*this};
     round_.progress.step = step_;
-    const bool steps_left = step_ < settings_.stop.steps;
+    const bool steps_left = step_ < last_step;
     while (!spreading || !steps_left || round_.needs_exact_check() ||
            context_.timed(spreading->await_ready())) {
       if (spreading) {
         auto& open = *spreading;
         co_await open;
         if (end_round()) {
-          if (evaluates_) co_await evaluate_result();
+          co_await conclude();
           co_return;
         }
         if (paused_x) x.swap(*paused_x);

@@ -21,6 +21,11 @@ struct Progress {
   // Per mix. Measured over the last agreement rounds (-1: not yet); promised by the current plan.
   double contraction_measured = -1, contraction_promised = -1;
   std::shared_ptr<const Findings> findings = {};  // of a linear model that converged on exact sums
+  bool is_confirmed = false;                      // as the optimum, at the end
+  struct Check {                                  // what it has taken to confirm it
+    std::uint64_t sums = 0;
+    double value_before = std::numeric_limits<double>::quiet_NaN();
+  } check = {};
 };
 
 // A mix that did not contract as promised, its cause, and what the nodes did about it.

@@ -16,12 +16,17 @@ std::string_view to_string(RunStatus status) {
       return "failed";
     case RunStatus::left:
       return "left";
+    case RunStatus::unconfirmed:
+      return "unconfirmed";
+    case RunStatus::incomplete:
+      return "incomplete";
   }
   return "failed";
 }
 
 RunStatus status_of(std::string_view word) {
-  for (const RunStatus status : {RunStatus::converged, RunStatus::stopped, RunStatus::budget})
+  for (const RunStatus status : {RunStatus::converged, RunStatus::stopped, RunStatus::budget,
+                                 RunStatus::unconfirmed, RunStatus::incomplete})
     if (to_string(status) == word) return status;
   return RunStatus::failed;
 }
@@ -30,6 +35,8 @@ std::string describe_end(RunStatus status, std::uint64_t steps, double seconds,
                          const StopSettings& stop) {
   if (status == RunStatus::budget) return "budget used up before the target was reached";
   if (status == RunStatus::left) return "left on request";
+  if (status == RunStatus::unconfirmed) return "ended without a confirmed optimum";
+  if (status == RunStatus::incomplete) return "ended without the rows of some nodes";
   if (status != RunStatus::stopped) return std::string(to_string(status));
   if (steps >= stop.steps) return "finished: all " + std::to_string(stop.steps) + " steps done";
   return stop.seconds > 0 && seconds >= stop.seconds ? "finished: all seconds of the budget used"

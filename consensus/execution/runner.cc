@@ -5,9 +5,6 @@
 
 namespace starling::execution {
 
-// After these, the nodes may start again, and must not repeat steps.
-constexpr auto kInterruptions = Piggyback::kStop | Piggyback::kOutOfTime | Piggyback::kLeave;
-
 template <class Real>
 Runner<Real>::Runner(const Settings& settings, NodeId self, Context<Real>& context,
                      std::vector<double> optimum, std::function<void(std::uint64_t)> before_step,
@@ -61,10 +58,7 @@ Program Runner<Real>::run_main_loop() {
     co_await Parked{*this};
     round_.progress.step = step_;
     if (algorithm_->ends_by_itself) read_fit();
-    if (context_.fit().verdict != Fit::Verdict::running) {
-      co_await end_with_verdict();
-      break;
-    }
+    if (end_by_algorithm()) break;
     if (relative()) {  // every step is an agreement round: the values spread before it begins
       keep_snapshot();
       begin_round();
@@ -104,7 +98,7 @@ Program Runner<Real>::run_main_loop() {
     context_.attach_piggyback(&round_.piggyback);
     context_.unpark(true);
   }
-  if (evaluates_) co_await evaluate_result();
+  co_await conclude();
 }
 
 template <class Real>
@@ -123,26 +117,19 @@ void Runner<Real>::read_fit() {
   round_.progress.consensus_error = std::sqrt(context_.drift());
 }
 
-// All nodes have the verdict, but they still tell each other. If a link broke during the last mix,
-// one node would otherwise leave with a model that its neighbors cannot confirm.
+// Returns whether the algorithm has a verdict, or gives way to the check. Both hold on all nodes.
 template <class Real>
-Task<bool> Runner<Real>::end_with_verdict() {
-  auto& piggyback = round_.piggyback;
-  const bool has_converged = piggyback.vote = context_.fit().verdict == Fit::Verdict::converged;
-  if (!has_converged) piggyback.requests |= Piggyback::kDiverged;
-  auto spreading = context_.mix_scalars(watch_.reach(), piggyback);
-  co_await spreading;
-  end(has_converged ? RunStatus::converged : RunStatus::failed);
-  co_return true;
-}
-
-template <class Real>
-Task<bool> Runner<Real>::evaluate_result() {
-  auto evaluating = objective_at_own_model(context_, watch_.reach());
-  const double value = co_await evaluating;
-  if (!std::isnan(value)) round_.progress.objective = value;
-  evaluates_ = false;
-  co_return true;
+bool Runner<Real>::end_by_algorithm() {
+  const FitSettings& fit = context_.parameters().fit;
+  const Fit::Verdict verdict = context_.fit().verdict;
+  const bool hands_over = fit.confirms && fit.handover > 0 && step_ >= fit.handover &&
+                          (settings_.stop.to_optimum || algorithm_->uses_sums());
+  if (verdict == Fit::Verdict::running && !hands_over) return false;
+  end(verdict == Fit::Verdict::converged ? RunStatus::converged
+      : verdict == Fit::Verdict::failed  ? RunStatus::failed
+                                         : RunStatus::budget,
+      fit.confirms);
+  return true;
 }
 
 // Makes the algorithm's program; it begins to run in advance().
@@ -181,7 +168,7 @@ bool Runner<Real>::end_round() {
   const bool has_converged = round_.conclude(own_steps());
   if (algorithm_->ends_by_itself) read_fit();
   if (has_converged) {
-    end(RunStatus::converged);
+    end(RunStatus::converged, context_.parameters().fit.confirms);
   } else if (round_.piggyback.requests & (Piggyback::kTogether | Piggyback::kDiverged) ||
              watch_.has_mismatch()) {
     end_on_request();
@@ -232,6 +219,7 @@ void Runner<Real>::resume(Snapshot snapshot) {
 
 template <class Real>
 void Runner<Real>::restore() {
+  watch_.take_watches(*resumed_);
   ScalarArchive archive = ScalarArchive::restore_from(*resumed_);
   context_.restore(*resumed_, archive);
   carry(archive);
@@ -243,12 +231,13 @@ template <class Real>
 void Runner<Real>::keep_snapshot() {
   if (!keep_ || switched_ || !mismatches().empty() || step_ == snapshot_step_) return;
   const bool is_due = step_ / snapshot_interval_ != snapshot_step_ / snapshot_interval_;
-  if (!is_due && !(round_.piggyback.requests & kInterruptions)) return;
+  if (!is_due && !(round_.piggyback.requests & Piggyback::kInterruptions)) return;
   Snapshot snapshot;
   snapshot.step = snapshot_step_ = step_;
   ScalarArchive archive = ScalarArchive::save_to(snapshot);
   context_.save(snapshot, archive);
   carry(archive);
+  if (!algorithm_->uses_sums()) watch_.save_watches(snapshot);
   keep_(snapshot);
 }
 
@@ -272,22 +261,29 @@ template <class Real>
 void Runner<Real>::end_on_request() {
   const std::uint32_t requests = round_.piggyback.requests;
   if (requests & Piggyback::kDiverged) return end(RunStatus::failed);
-  if ((requests & kInterruptions) && !own_steps() && watch_.has_finite_result()) keep_snapshot();
-  if (requests & Piggyback::kOutOfTime) return end_with_budget();
+  if ((requests & Piggyback::kInterruptions) && !own_steps() && watch_.has_finite_result())
+    keep_snapshot();
+  if (requests & Piggyback::kOutOfTime) return end(status_without_budget());
   if (requests & Piggyback::kStop) return end(RunStatus::stopped);
   if (requests & Piggyback::kLeave) return end(RunStatus::left);
   if (own_steps() && !(requests & Piggyback::kStepsLeft)) end_with_budget();
 }
 
 template <class Real>
-void Runner<Real>::end_with_budget() {
-  end(settings_.stop.has_target() ? RunStatus::budget : RunStatus::stopped);
-  std::string& note = context_.fit().note;
-  if (status_ == RunStatus::stopped && note.empty()) note = watch_.doubt_about_distance();
+RunStatus Runner<Real>::status_without_budget() const {
+  return settings_.stop.has_target() ? RunStatus::budget : RunStatus::stopped;
 }
 
+// Steps that the user has not limited only bring the fit near. The check does the rest.
 template <class Real>
-void Runner<Real>::end(RunStatus status) {
+void Runner<Real>::end_with_budget() {
+  end(status_without_budget(), settings_.stop.to_optimum && context_.parameters().fit.confirms);
+}
+
+// checks: the same on all nodes, unlike a failure that only this node has seen.
+template <class Real>
+void Runner<Real>::end(RunStatus status, bool checks) {
+  checks_ = checks && !watch_.has_grown();
   if (watch_.has_grown() && (status == RunStatus::stopped || status == RunStatus::budget)) {
     context_.fit().note = watch_.why_it_fails(true);
     status = RunStatus::failed;
@@ -313,9 +309,9 @@ MixingReport Runner<Real>::mixing() const {
   report.max_byzantine_neighbors = settings_.mixing.max_byzantine_neighbors;
   report.neighbors = context_.tallies();
   report.route = plan.sum ? plan.sum->name() : "";
-  report.sums = context_.fit().sums;
+  report.sums = plan.sum ? context_.fit().sums : 0;
   report.remedies = context_.fit().remedies;
-  report.masked = context_.masks() != nullptr;
+  report.masked = plan.sum && context_.masks() != nullptr;
   return report;
 }
 

@@ -15,6 +15,8 @@ namespace starling::execution {
 //   exact sums   All nodes hold the same x, and the algorithm itself tells when it has converged.
 //                Each step is an agreement round (sum_steps.cc).
 //
+// After the last step, a convex fit confirms its optimum (conclusion_steps.cc).
+//
 // Threads   one. advance() returns when the program waits for the executor, or has ended.
 template <class Real>
 class Runner {
@@ -51,7 +53,7 @@ class Runner {
   void request(std::uint32_t requests) { round_.requests |= requests; }
 
   RunStatus status() const { return status_; }
-  bool ended() const { return status_ != RunStatus::running && program_.done() && !evaluates_; }
+  bool ended() const { return status_ != RunStatus::running && program_.done() && has_concluded_; }
   // Whether the algorithm has returned before the agreed stop. This is a bug in the algorithm; the
   // other nodes wait forever.
   bool returned_early() const {
@@ -81,8 +83,9 @@ class Runner {
   Program run_own_steps();
   Program run_on_sums();
   Task<bool> begin_mixing();
-  Task<bool> evaluate_result();
-  Task<bool> end_with_verdict();
+  Task<bool> conclude();
+  Task<bool> check_optimum();
+  bool end_by_algorithm();
   void read_fit();
   void start_program();
   void restart_program();
@@ -94,8 +97,9 @@ class Runner {
   void keep_snapshot();
   void carry(ScalarArchive& archive);
   void end_on_request();
+  RunStatus status_without_budget() const;
   void end_with_budget();
-  void end(RunStatus status);
+  void end(RunStatus status, bool checks = false);
   bool relative() const { return settings_.stop.relative_error > 0; }
   // relative() needs common steps. Only lockstep has both.
   bool own_steps() const { return settings_.synchrony.parcels() && !relative(); }
@@ -109,7 +113,8 @@ class Runner {
   Divergence<Real> watch_;
   RunStatus status_ = RunStatus::running;
   bool is_halted_ = false;
-  bool evaluates_ = false;  // the result of a function, after the last step
+  // What follows the last step: the check of the optimum, or else the value of a function.
+  bool checks_ = false, evaluates_ = false, has_concluded_ = false;
   std::uint64_t first_step_, step_ = first_step_;
   std::uint64_t round_end_ = step_;  // the step at which the nodes decide
   NextSwitch next_switch_;

@@ -5,6 +5,7 @@
 
 #include "consensus/descent/curvature_pairs.h"
 #include "consensus/descent/exact_sum.h"
+#include "consensus/execution/mixing_way.h"
 #include "consensus/objectives/rows.h"
 
 namespace starling::execution {
@@ -29,7 +30,7 @@ constexpr double kNewtonBonusSeconds = 1;
 // Only it gives standard errors, and whoever fits a linear model without a penalty wants them.
 constexpr double kErrorsBonusSeconds = 60;
 constexpr double kMostAutomaticBytes = 1 << 30;
-// lbfgs checks its end with a Hessian that needs at most this memory, and this time beyond its own.
+// The check uses a Hessian that needs at most this memory, and this time beyond that of lbfgs.
 constexpr double kMostCheckBytes = 1 << 28, kCheckSeconds = 10;
 
 // Rounded up to a power of two, because the other nodes learn this number.
@@ -68,6 +69,14 @@ bool looks_easy(const ObjectiveSettings& objective, bool linear, const ProblemSi
 std::uint64_t step_of_handover(const ProblemSize& size, const std::vector<MixPlan>& plans) {
   const double sums = BothCosts(size, plans, kFarLink).break_even();
   return static_cast<std::uint64_t>(std::max(kLbfgsSums, sums));
+}
+
+// A function has no scales for its variables, so L-BFGS may crawl. Probes find the units, and then
+// need about d sums for each of a few steps.
+std::uint64_t handover_of_function(const RunParameters& parameters) {
+  constexpr std::uint64_t kMostVariables = 500, kLeastSteps = 200, kStepsPerVariable = 20;
+  const std::uint64_t d = parameters.constants.size.dimension;
+  return parameters.fit.linear || d > kMostVariables ? 0 : kLeastSteps + kStepsPerVariable * d;
 }
 
 AlgorithmChoice choose_by_size(const ObjectiveSettings& objective, bool linear,
@@ -161,13 +170,44 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
   const ObjectiveSettings& keys = settings.objective;
   const bool linear = parameters.fit.linear;
   if (settings.algorithm.by_size) parameters.algorithm = choose_by_size(keys, linear, size, plans);
-  parameters.fit.affords_hessian = linear && affords_check(size, plans);
-  if (settings.algorithm.by_size && parameters.algorithm.kind == "lbfgs" &&
-      parameters.fit.affords_hessian && looks_easy(keys, linear, size))
-    parameters.fit.newton_from = step_of_handover(size, plans);
+  FitSettings& fit = parameters.fit;
+  const bool is_newton = parameters.algorithm.kind == "newton";
+  fit.affords_hessian = is_newton || (linear && affords_check(size, plans));
+  const bool turns_to_newton = settings.algorithm.by_size && !is_newton && fit.affords_hessian &&
+                               looks_easy(keys, linear, size);
+  if (turns_to_newton) fit.handover = step_of_handover(size, plans);
+  if (!is_newton && !linear) fit.handover = handover_of_function(parameters);
   // The route must suit the longest sums that may come.
-  const std::string longest = parameters.fit.newton_from > 0 ? "newton" : parameters.algorithm.kind;
+  const std::string longest = turns_to_newton ? "newton" : parameters.algorithm.kind;
   parameters.mix = predict_sums(*find_algorithm(longest), size, plans).plan;
+}
+
+void plan_check(const Settings& settings, RunParameters& parameters) {
+  constexpr double kMostValues = 1 << 27;  // of the Hessians of all nodes, as in a simulation
+  constexpr double kEpochs = 3;            // after which mini-batches gain less than exact steps
+  constexpr std::uint64_t kMostBatchSteps = 1000, kMostTrackedSteps = 2000,
+                          kPatienceWithFixedSteps = 10;
+  const std::optional<MixPlan> plan = plain_sum_plan(parameters);
+  if (!plan)
+    throw SettingsError("shared.topology: information does not reach every node of this schedule");
+  parameters.sums = *plan;
+  FitSettings& fit = parameters.fit;
+  const ProblemSize& size = parameters.constants.size;
+  const auto d = static_cast<double>(size.dimension);
+  fit.affords_hessian =
+      fit.linear && affords_check(size, {*plan}) && plan->sum->nodes * d * d <= kMostValues;
+  if (!settings.stop.to_optimum || settings.algorithm.why.empty()) return;
+  if (parameters.has_noise()) {
+    const double rows_per_step =
+        static_cast<double>(parameters.sampling.batch) * parameters.local_steps;
+    fit.handover = std::min(
+        static_cast<std::uint64_t>(std::ceil(kEpochs * parameters.most_samples / rows_per_step)),
+        kMostBatchSteps);
+  } else if (ends_by_itself(settings)) {
+    fit.handover = fit.affords_hessian ? kMostTrackedSteps : handover_of_function(parameters);
+  } else if (settings.objective.is_function()) {
+    fit.handover = kPatienceWithFixedSteps * handover_of_function(parameters);
+  }
 }
 
 }  // namespace starling::execution

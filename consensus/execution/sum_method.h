@@ -39,4 +39,7 @@ SumCosts predict_sums(const AlgorithmEntry& method, const ProblemSize& size,
 // Errors    SettingsError if the graph has no exact sum.
 void plan_sums(const Settings& settings, RunParameters& parameters);
 
+// The same for the check that follows gossip: sets its route, and when it takes over.
+void plan_check(const Settings& settings, RunParameters& parameters);
+
 }  // namespace starling::execution

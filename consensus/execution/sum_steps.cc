@@ -22,17 +22,14 @@ Program Runner<Real>::run_on_sums() {
       fit.verdict = Fit::Verdict::converged;
       fit.note.clear();
     }
-    if (fit.verdict != Fit::Verdict::running) {
-      co_await end_with_verdict();
-      co_return;
-    }
+    if (end_by_algorithm()) break;
     if (step_ > first_step_ && context_.streams() == entered_streams) {
       auto spreading = context_.mix_scalars(watch_.reach(), piggyback);
       co_await spreading;
     }
     end_on_request();
     if (status_ == RunStatus::running && step_ >= settings_.stop.steps) end_with_budget();
-    if (status_ != RunStatus::running) co_return;
+    if (status_ != RunStatus::running) break;
 
     make_switch();
     keep_snapshot();
@@ -43,6 +40,7 @@ Program Runner<Real>::run_on_sums() {
     context_.attach_piggyback(&piggyback);
     context_.unpark(true);
   }
+  co_await conclude();
 }
 
 template Program Runner<float>::run_on_sums();

@@ -126,7 +126,8 @@ std::uint64_t busiest_vectors(const Mixing& mixing, const MixPlan& plan) {
 std::optional<MixPlan> plan_sum(const Mixing& mixing, RouteKind kind) {
   const Graph& graph = mixing.matrix.graph;
   const std::uint64_t n = graph.nodes();
-  if ((kind == RouteKind::schedule) != (mixing.schedule != nullptr)) return std::nullopt;
+  if ((kind == RouteKind::schedule || kind == RouteKind::flood) != (mixing.schedule != nullptr))
+    return std::nullopt;
   const bool polynomials = n > 1 && n <= kMostPolynomialNodes;
   MixPlan plan;
   SumRoute route;
@@ -146,6 +147,12 @@ std::optional<MixPlan> plan_sum(const Mixing& mixing, RouteKind kind) {
     case RouteKind::schedule:
       possible = plan_schedule(mixing, route);
       break;
+    case RouteKind::flood: {
+      const auto rounds = reach(*mixing.schedule, 0, 1000 + 100 * n);
+      route.steps = std::max(static_cast<int>(rounds.value_or(0)), 1);
+      possible = rounds.has_value();
+      break;
+    }
     case RouteKind::relay:
       plan.relay = std::make_shared<const Relay>(mixing.matrix);
       route.steps = std::max(plan.relay->rounds(), 1);
@@ -171,6 +178,15 @@ std::vector<MixPlan> sum_plans(const Mixing& mixing, std::string_view accelerati
   }
   if (acceleration != "chebyshev" || plans.empty()) add(RouteKind::relay);
   return plans;
+}
+
+std::optional<MixPlan> plain_sum_plan(const Mixing& mixing) {
+  constexpr NodeId kMostFloodNodes = 32;
+  const bool floods = mixing.matrix.graph.nodes() <= kMostFloodNodes;
+  for (const RouteKind kind : {RouteKind::direct, RouteKind::relay,
+                               floods ? RouteKind::flood : RouteKind::schedule, RouteKind::flood})
+    if (auto plan = plan_sum(mixing, kind)) return plan;
+  return std::nullopt;
 }
 
 // On a tree, a node passes a chunk on only after it has received it.

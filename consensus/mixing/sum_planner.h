@@ -23,6 +23,9 @@ std::optional<MixPlan> plan_sum(const Mixing& mixing, SumRoute::Kind kind);
 // polynomials for "chebyshev" if one is precise enough, else all. Only a schedule can have none.
 std::vector<MixPlan> sum_plans(const Mixing& mixing, std::string_view acceleration = "auto");
 
+// A route for a few sums, which is quick to plan. Every graph that is connected has one.
+std::optional<MixPlan> plain_sum_plan(const Mixing& mixing);
+
 // The predicted time of one sum: the latency of its steps, and the bytes of the busiest node.
 double sum_seconds(const SumRoute& route, std::uint64_t words, const AssumedLink& link = {});
 

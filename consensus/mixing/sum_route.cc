@@ -1,7 +1,9 @@
 #include "consensus/mixing/sum_route.h"
 
+#include <algorithm>
 #include <cmath>
 #include <cstring>
+#include <functional>
 
 #include "consensus/kernels/mix.h"
 
@@ -30,13 +32,16 @@ std::uint64_t limb_sum(double mean, double nodes) {
 }  // namespace
 
 std::string_view SumRoute::name() const {
-  constexpr std::string_view kNames[] = {"direct", "finite_time", "chebyshev", "schedule", "relay"};
+  constexpr std::string_view kNames[] = {"direct",   "finite_time", "chebyshev",
+                                         "schedule", "relay",       "flood"};
   return kNames[static_cast<int>(kind)];
 }
 
-void SumRoute::write(std::span<const std::uint64_t> words, void* vector) const {
+void SumRoute::write(std::span<const std::uint64_t> words, NodeId self, void* vector) const {
   if (!uses_limbs()) {
-    std::memcpy(vector, words.data(), words.size_bytes());
+    const std::size_t place = kind == Kind::flood ? self * words.size_bytes() : 0;
+    if (kind == Kind::flood) std::memset(vector, 0, bytes(words.size()));
+    std::memcpy(static_cast<std::byte*>(vector) + place, words.data(), words.size_bytes());
     return;
   }
   auto* limb = static_cast<double*>(vector);
@@ -48,7 +53,10 @@ void SumRoute::write(std::span<const std::uint64_t> words, void* vector) const {
 
 void SumRoute::read(const void* vector, std::span<std::uint64_t> words) const {
   if (!uses_limbs()) {
-    std::memcpy(words.data(), vector, words.size_bytes());
+    const std::size_t size = words.size_bytes();
+    std::memcpy(words.data(), vector, size);
+    for (NodeId i = 1; kind == Kind::flood && i < nodes; ++i)
+      add_words(static_cast<const std::byte*>(vector) + i * size, size, words.data());
     return;
   }
   const auto* limbs = static_cast<const double*>(vector);
@@ -62,7 +70,12 @@ void SumRoute::step(std::uint32_t k, std::span<const double> row, const void* ow
     const bool down = kind == Kind::relay && static_cast<int>(2 * k) >= steps && !sources.empty();
     std::memcpy(out, down ? sources[0] : own, size);
     if (down) return;
-    for (const void* source : sources) add_words(source, size, out);
+    auto* const to = static_cast<std::byte*>(out);
+    for (const void* source : sources)
+      if (kind == Kind::flood)  // a place holds its words, or still zeros
+        std::transform(to, to + size, static_cast<const std::byte*>(source), to, std::bit_or());
+      else
+        add_words(source, size, out);
     return;
   }
   std::vector<const double*> limbs;

@@ -23,8 +23,12 @@ namespace starling::mixing {
 //
 //   direct        on a complete graph, where finite time is one step
 //   relay         up a spanning tree, and the sum back down
+//
+// One works on every schedule, but sends n times as much.
+//
+//   flood         each node has a place for its words, and passes on all places that it knows
 struct SumRoute {
-  enum class Kind { direct, finite_time, chebyshev, schedule, relay };
+  enum class Kind { direct, finite_time, chebyshev, schedule, relay, flood };
 
   Kind kind = Kind::direct;
   NodeId nodes = 1;
@@ -33,11 +37,15 @@ struct SumRoute {
   std::uint64_t busiest_vectors = 0;  // the most vectors that one node sends
 
   std::string_view name() const;
-  bool uses_limbs() const { return kind != Kind::direct && kind != Kind::relay; }
-  std::size_t bytes(std::size_t words) const { return words * (uses_limbs() ? 16 : 8); }
+  bool uses_limbs() const {
+    return kind != Kind::direct && kind != Kind::relay && kind != Kind::flood;
+  }
+  std::size_t bytes(std::size_t words) const {
+    return words * sizeof(std::uint64_t) * (uses_limbs() ? 2 : kind == Kind::flood ? nodes : 1);
+  }
 
   // From words to what travels, and back after the last gossip step.
-  void write(std::span<const std::uint64_t> words, void* vector) const;
+  void write(std::span<const std::uint64_t> words, NodeId self, void* vector) const;
   void read(const void* vector, std::span<std::uint64_t> words) const;
 
   // Gossip step k of one node on a chunk of `size` bytes.

@@ -6,6 +6,7 @@
 #include <cmath>
 #include <cstdint>
 
+#include "consensus/program/snapshot.h"
 #include "modules.h"
 
 namespace starling::monitoring {
@@ -31,6 +32,11 @@ class DivergenceWatch {
     if (std::has_single_bit(++rounds_)) until_[std::countr_zero(rounds_)] = largest_;
     const std::uint64_t early = std::bit_floor(std::max(rounds_ / 4, kFirstWithMix));
     return rounds_ > early && distance > kGrowth * kGrowth * until_[std::countr_zero(early)];
+  }
+
+  void carry(ScalarArchive& archive) {
+    archive(rounds_, largest_);
+    for (double& size : until_) archive(size);
   }
 
  private:
@@ -62,6 +68,10 @@ class ObjectiveWatch {
   bool has_grown() const { return growth_ > kGrowth; }
   bool deserves_warning() const { return growth_ > kDoubtfulGrowth; }
   bool explodes() const { return explodes_; }
+  void carry(ScalarArchive& archive) {
+    archive(scale_, growth_, latest_[0], latest_[1], latest_[2], explodes_);
+    pace_.carry(archive);
+  }
 
  private:
   double scale_ = 0, growth_ = 0;

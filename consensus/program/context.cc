@@ -142,13 +142,14 @@ Pending<Real> Context<Real>::mix_scalars(int steps, Piggyback& piggyback, const 
 
 template <class Real>
 Pending<Real> Context<Real>::sum(std::span<const std::uint64_t> words) {
-  const SumRoute& route = *plan().sum;
+  if (before_sum) before_sum();
+  const SumRoute& route = *sum_plan().sum;
   const std::size_t size = route.bytes(words.size()) / sizeof(Real);
   MixOperation<Real>& operation = begin_mix(static_cast<Eigen::Index>(size), route.steps);
   operation.round = 0;
-  operation.plan = &plan();
+  operation.plan = &sum_plan();
   operation.piggyback = std::exchange(piggyback_, nullptr);
-  route.write(words, operation.y[0].data());
+  route.write(words, rank_, operation.y[0].data());
   ++fit_.sums;
   Pending<Real> pending(operation);
   executor_.start_mix(operation);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -132,7 +133,8 @@ class Context {
 
   // --- for algorithms on exact sums, which use these through consensus/descent/
 
-  // Sends words along the route of plan().sum, which also reads the result.
+  const MixPlan& sum_plan() const { return plan().sum ? plan() : parameters_->sums; }
+  // Sends words along the route of that plan, which also reads the result.
   Pending<Real> sum(std::span<const std::uint64_t> words);
   const SumMasks* masks() const { return masks_; }  // null: the run has no keys
   // f_i with its derivatives. What `wanted` points to must live until the operation has finished.
@@ -152,6 +154,7 @@ class Context {
   Pending<Real> mix_scalars(int steps, Piggyback& piggyback, const MixPlan* plan = nullptr);
   // Sets the number of the first step, so that no mini-batch is drawn twice in two views.
   void begin_at(std::uint64_t step);
+  std::function<void()> before_sum;  // if set, sum() calls it first
   void set_rank(NodeId rank) { rank_ = rank; }
   void set_masks(const SumMasks* masks) { masks_ = masks; }
   // How vectors are mixed from now on: by the run parameters, or by the latest tuning.

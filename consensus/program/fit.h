@@ -19,12 +19,13 @@ namespace starling::program {
 // and on exact sums the same values.
 class Fit {
  public:
-  enum class Verdict { running, converged, failed };
+  enum class Verdict { running, converged, unconfirmed, failed };
   Verdict verdict = Verdict::running;
   std::string note;  // why it has failed, or what the user must know about the result
   double value = std::numeric_limits<double>::quiet_NaN();  // of the global objective at x
   double gradient_norm = -1;
-  bool is_far = false;                   // from the optimum, by what the next step promises
+  bool is_confirmed = false;  // as the optimum (descent/confirmation.h)
+  double value_before_check = std::numeric_limits<double>::quiet_NaN();
   std::uint64_t sums = 0, remedies = 0;  // in this view; the second against divergence
   std::shared_ptr<const Findings> findings;
 

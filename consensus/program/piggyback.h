@@ -50,6 +50,8 @@ struct Piggyback {
   static constexpr std::uint32_t kLate = 32;       // this node has used a late gradient
   static constexpr std::uint32_t kTogether = 64;   // this node does not see the run explode
   static constexpr std::uint32_t kModest = 128;    // its objective has not grown a thousandfold
+  // After these, the nodes may start again, and must not repeat steps.
+  static constexpr std::uint32_t kInterruptions = kStop | kOutOfTime | kLeave;
 
   // Saves or restores what one agreement round hands to the next.
   void carry(ScalarArchive& archive) { archive(objective, disagreement, drift, probe); }

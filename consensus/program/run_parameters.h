@@ -59,10 +59,11 @@ struct FitSettings {
   bool survival = false;  // a Cox model
   bool sandwich = false;  // robust standard errors
   bool validates = false;
-  bool affords_hessian = false;   // lbfgs may check its end with one
-  bool quasi = false;             // standard errors with Pearson's dispersion
-  std::uint64_t newton_from = 0;  // the step at which an automatic lbfgs gives way; 0: never
-
+  bool affords_hessian = false;  // the check of the optimum may use one
+  bool quasi = false;            // standard errors with Pearson's dispersion
+  bool confirms = false;         // the run ends with that check
+  double tolerance = 1e-8;       // its target: (F - F*) / F*
+  std::uint64_t handover = 0;    // the step at which the algorithm gives way to it; 0: never
   bool quadratic() const { return linear && !classifies && !counts && !survival; }
 };
 
@@ -70,6 +71,8 @@ struct FitSettings {
 struct RunParameters : Mixing, LocalWork {
   Spectrum spectrum;  // the agreed interval; for a changing graph, only its rate
   MixPlan mix;
+  MixPlan sums;             // of the check, if the algorithm itself has none
+  int tracking_rounds = 0;  // of gossip_lbfgs on a schedule
   Codec codec;
   Constants constants;
   double curvature_ratio = 1;  // by which the Hessians of two nodes may differ in one direction

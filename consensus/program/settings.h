@@ -308,12 +308,14 @@ struct OuterSettings {
   }
 };
 
+inline constexpr std::uint64_t kMostFitSteps = 50'000;
+
 struct StopSettings {
   std::uint64_t steps = 1000;  // with gradient_norm > 0, load_config() makes "auto" 50000
   double gradient_norm = 0, relative_error = 0, seconds = 0;
   std::uint64_t check_every = 0;  // 0: auto
 
-  bool to_optimum = false;         // no key: there is no budget, so a fit that ends by itself must
+  bool to_optimum = false;         // no key: there is no budget, so a convex fit must get there
   bool uses_whole_budget = false;  // no key: gossip_lbfgs rests at the optimum until its end
   bool names_target() const { return gradient_norm > 0 || relative_error > 0; }
   bool has_target() const { return names_target() || to_optimum; }
@@ -323,8 +325,8 @@ struct StopSettings {
   template <class Keys>
   void list_keys(Keys& key) {
     key("steps", steps,
-        "budget in steps; auto: 50000 for newton, lbfgs, gossip_lbfgs or a target gradient_norm, "
-        "else 1000")
+        "budget in steps; auto: a convex fit goes on to its optimum; else 1000, or 50000 with a "
+        "target gradient_norm")
         .or_auto();
     key("gradient_norm", gradient_norm,
         "target: certified bound on the norm of the global gradient; 0: off");
@@ -340,8 +342,12 @@ struct StopSettings {
 
 struct MembershipSettings {
   std::uint32_t min_nodes = 0;
-  std::string on_death = "drop", resume = "warm";
+  std::string on_death = "auto", resume = "warm";
   std::uint64_t checkpoint_every = 0;
+
+  // load_config() replaces "auto" by "adopt" or "drop" where one of them is right. If it stays, a
+  // result needs the rows of all nodes.
+  bool needs_all_rows() const { return on_death == "auto"; }
 
   template <class Keys>
   void list_keys(Keys& key) {
@@ -349,8 +355,10 @@ struct MembershipSettings {
         "fewest nodes that may start and run; 0: all to start, more than half to continue")
         .from(0, 1e6);
     key("on_death", on_death,
-        "when a node is lost: continue without its data, adopt its data, or wait for it")
-        .one_of("drop adopt wait");
+        "when a node is lost: drop its rows, adopt them, or wait for it; auto: adopt them if all "
+        "nodes can read them, else train on, and wait before the end")
+        .one_of("drop adopt wait")
+        .or_auto();
     key("resume", resume,
         "when all nodes restart: exact requires a common checkpoint; warm also accepts the "
         "newest model of each node")

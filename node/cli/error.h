@@ -31,8 +31,8 @@ enum class ExitCode : int {
   done = 0,    // target reached, or the budget used up where no target was set
   failed = 1,  // a numerical failure, input or output, or an internal error
   usage = 2,   // command line or configuration
-  budget = 3,  // the budget ended before the target was reached
-  lost = 4,    // this node lost the cluster, or fewer than min_nodes are left
+  budget = 3,  // the target was not reached in the budget, or not confirmed
+  lost = 4,    // this node lost the cluster, or the result lacks the rows of a node
 };
 
 constexpr int exit_code(ExitCode code) { return static_cast<int>(code); }
@@ -41,8 +41,8 @@ constexpr int signal_exit_code(int signal) { return 128 + signal; }
 // The exit code for the `status` of a summary. Unknown words count as a failure.
 constexpr ExitCode exit_code_of_status(std::string_view status) {
   if (status == "converged" || status == "stopped" || status == "left") return ExitCode::done;
-  if (status == "budget") return ExitCode::budget;
-  if (status == "lost") return ExitCode::lost;
+  if (status == "budget" || status == "unconfirmed") return ExitCode::budget;
+  if (status == "lost" || status == "incomplete") return ExitCode::lost;
   return ExitCode::failed;
 }
 

@@ -24,7 +24,7 @@ namespace starling::cluster {
 // checksum is the same for a message of one part and of two parts.
 inline constexpr std::size_t kHeaderBytes = 64;
 inline constexpr std::uint32_t kWireMagic = 0x4e4c5453;  // the bytes "STLN"
-inline constexpr std::uint8_t kWireVersion = 7;
+inline constexpr std::uint8_t kWireVersion = 8;
 
 enum class FrameType : std::uint8_t;  // messages.h lists the types
 

@@ -7,6 +7,7 @@
 #include "node/config/configured_graph.h"
 #include "node/config/contacts.h"
 #include "node/config/in_place.h"
+#include "node/config/open_job.h"
 #include "node/config/options.h"
 
 namespace starling::config {
@@ -62,13 +63,10 @@ void complete_steps(Config& config) {
     config.shared.stop.steps = std::numeric_limits<std::uint64_t>::max();
     return;
   }
-  if (ends_by_itself(config.shared) &&
-      !stop.uses_whole_budget) {  // the word stays: a number would be a budget of the user
-    config.shared.stop.steps = 50'000;
-    config.shared.stop.to_optimum = config.shared.stop.seconds == 0;
-    return;
-  }
-  if (config.shared.stop.gradient_norm > 0) config.shared.stop.steps = 50'000;
+  const bool has_own_end = ends_by_itself(config.shared) && !stop.uses_whole_budget;
+  if (has_own_end || stop.gradient_norm > 0) stop.steps = kMostFitSteps;
+  stop.to_optimum = stop.seconds == 0 && (has_own_end || confirms(config.shared));
+  if (has_own_end || stop.to_optimum) return;  // the word stays: a number is a budget of the user
   steps.text = steps.toml = std::to_string(config.shared.stop.steps);
 }
 
@@ -97,11 +95,25 @@ void choose_synchrony(Config& config) {
     synchrony.mode = "bsp";
 }
 
+// A program decides itself what a lost host means, and a generated objective has no rows. In an
+// open job, each host reads all of a common file.
+void choose_on_death(Config& config) {
+  Settings& s = config.shared;
+  if (s.membership.on_death != "auto") return;
+  const ObjectiveEntry& objective = *find_objective(s.objective.kind);
+  const bool has_common_rows = !s.objective.data.empty() && objective.data != DataUse::vectors;
+  const bool is_generated = objective.vtable && objective.data == DataUse::none;
+  if (s.objective.kind == "program" || is_generated || (has_common_rows && is_open(config)))
+    s.membership.on_death = "drop";
+  else if (has_common_rows && s.objective.weighting == "samples" && !s.privacy.on() &&
+           !s.mixing.robust() && !s.synchrony.contacts)
+    s.membership.on_death = "adopt";
+}
+
 // What else pairwise gossip excludes for a built-in algorithm, beside the limits of its MixingWay.
 std::optional<std::string> obstacle_for_algorithm(const Config& config) {
   const Settings& s = config.shared;
   if (s.stop.relative_error > 0) return "shared.stop.relative_error";
-  if (s.membership.on_death == "adopt") return "shared.membership.on_death";
   if (!needs_all_links(configured_topology(s.topology).schedule.get())) return std::nullopt;
   return s.topology.file.empty() ? "shared.topology.kind" : "shared.topology.file";
 }
@@ -192,6 +204,7 @@ void resolve_automatic_values(Config& config) {
   leave_synchrony_to_program(config);
   choose_algorithm(config);
   complete_steps(config);
+  choose_on_death(config);
   choose_synchrony(config);
   note_use_of_weights(config);
   complete_silence_limit(config);

@@ -26,8 +26,7 @@ void check_own_data(const Config& config, DataUse use) {
   if (s.objective.partition != "iid")
     refuse("shared.objective.partition", "there is no common file to divide; remove this key");
   if (s.membership.on_death == "adopt")
-    refuse("shared.membership.on_death",
-           "the rows of a host stay on that host; use \"drop\" or \"wait\"");
+    refuse("shared.membership.on_death", "the rows of a host stay on that host; remove this key");
   if (s.synchrony.balances_rows())
     refuse("shared.synchrony.balance", "the rows of a host stay on that host; use \"none\"");
   if (s.mixing.robust() && needs_statistics(s.objective))
@@ -213,7 +212,7 @@ void check_privacy(const Config& config) {
   refuse_if(rule && rule->reads_loss, "shared.mixing.aggregator",
             "the loss would reveal rows; use another rule");
   refuse_if(s.membership.on_death == "adopt", "shared.membership.on_death",
-            "each row must stay on one node; use \"drop\" or \"wait\"");
+            "each row must stay on one node; remove this key");
   refuse_if(config.local.solver != "gradient", "local.solver", "use \"gradient\"");
   const auto normalization = config.values.find("shared.objective.normalization");
   refuse_if(normalization != config.values.end() && normalization->second.text == "local",

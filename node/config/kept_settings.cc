@@ -50,7 +50,8 @@ StoredSettings settings_to_store(const Config& config,
   settings["shared.algorithm.kind"].text =
       s.algorithm.by_size ? "newton or lbfgs" : s.algorithm.kind;
   settings["shared.algorithm.kind"].automatic |= !s.algorithm.why.empty();
-  if (ends_by_itself(s)) settings["shared.stop.steps"].text = std::to_string(s.stop.steps);
+  if (ends_by_itself(s) || s.stop.to_optimum)
+    settings["shared.stop.steps"].text = std::to_string(s.stop.steps);
   settings["shared.synchrony.mode"].text = s.synchrony.mode;
   if (s.synchrony.late_gradients()) {
     store_number("shared.synchrony.patience", s.synchrony.patience);

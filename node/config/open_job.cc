@@ -78,10 +78,19 @@ void check_keys_of_open_job(const Config& config, bool has_address_pattern) {
     throw ConfigError("an open job has no address book; remove it, or local.listen and local.join");
   if (config.local.data.find("{id}") != std::string::npos)
     refuse_in_open_job(config, "local.data", "a host has no fixed id; name its file");
+  // The first host alone sets the scaling. That only moves the optimum in these cases.
+  if (const ObjectiveSettings& o = config.shared.objective; !config.local.data.empty()) {
+    const std::string why = "only the rows of the first host would count for it; ";
+    if (o.scale == "standardize" && (o.l2 > 0 || o.nonsmooth()))
+      refuse_in_open_job(config, "shared.objective.scale", why + "scale the columns in the files");
+    if (o.missing == "mean")
+      refuse_in_open_job(config, "shared.objective.missing", why + "fill the gaps in the files");
+  }
   const auto defaults = defaults_of_open_job();
   for (const auto& [key, value] : config.values) {
     const bool is_usual =
-        value.by_default || (defaults.contains(key) && defaults.at(key) == value.text);
+        value.by_default || (defaults.contains(key) && defaults.at(key) == value.text) ||
+        (key == "shared.membership.on_death" && (value.text == "auto" || value.text == "drop"));
     if (const char* const why = reason_against(key); why && !is_usual)
       refuse_in_open_job(config, key, why + std::string("; remove this key"));
   }

@@ -29,7 +29,6 @@ void choose_algorithm_again(Settings& settings) {
   mixing.matrix.graph = std::move(topology.graph);
   mixing.schedule = std::move(topology.schedule);
   if (!refusal(settings, *find_algorithm(algorithm.kind), nature_of(mixing))) return;
-  settings.stop.to_optimum = false;
   AlgorithmChoice choice = algorithm_with_step_size(settings, mixing);
   algorithm.kind = std::move(choice.kind);
   algorithm.why = std::move(choice.reason);

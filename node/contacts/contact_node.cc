@@ -32,7 +32,7 @@ constexpr Instant kFirstNotice = std::chrono::seconds(30);
 // Of a node, with a complete table. Hard problems need a hundred.
 constexpr std::uint64_t kMostRecords = 5000;
 constexpr const char* kUnresolved =
-    "the problem is too ill-conditioned for records: columns are almost collinear, or one has an "
+    "no optimum was confirmed by the records: columns are almost collinear, or one has an "
     "extreme value; leave them out, raise shared.objective.l2, or use the mode \"bsp\"";
 constexpr const char* kNotSmooth =
     "no step lowers the objective, but this is no optimum: the function must be smooth, bounded "
@@ -203,14 +203,14 @@ ParticipantResult ContactNode::result(RunStatus otherwise) const {
   result.algorithm = {"records", "the mode is contacts"};
   if (!sum_) return result;
   result.progress.objective = sum_->objective();
-  if (has_converged() && !sum_->is_resolved()) {
-    result.status = RunStatus::failed;
-    result.reason = kUnresolved;
-  }
+  if (has_converged() && !sum_->is_resolved()) result.status = RunStatus::unconfirmed;
+  result.progress.is_confirmed = result.status == RunStatus::converged;
   result.views.emplace_back();
   for (const RecordSum::Member& member : sum_->members())
     result.views[0].members.push_back(member.id);
-  result.warning = result.status == RunStatus::converged ? sum_->doubt() : "";
+  result.warning = result.status == RunStatus::converged     ? sum_->doubt()
+                   : result.status == RunStatus::unconfirmed ? kUnresolved
+                                                             : "";
   if (const std::string missing = what_is_missing(); !missing.empty())
     result.warning += (result.warning.empty() ? "" : "; ") + missing;
   return result;

@@ -251,7 +251,7 @@ NodeEnd run_contact_process(const Config& config, const LiveNodeOptions& options
     result = node.result(request == EndRequest::none   ? RunStatus::budget
                          : request == EndRequest::stop ? RunStatus::stopped
                                                        : RunStatus::left);
-    code = exit_code(exit_code_of_status(to_string(result.status)));
+    code = exit_code_of_node(result, config.shared, request);
   } catch (const std::exception& error) {
     result = node.result(RunStatus::failed);
     result.reason = error.what();

@@ -6,6 +6,7 @@
 // All sums go by ascending node and through descent/columns.h, so every processor gets equal bits.
 #include "node/contacts/record_sum.h"
 
+#include "consensus/descent/gap_bound.h"
 #include "consensus/descent/newton_model.h"
 #include "consensus/descent/stopping_rule.h"
 #include "topology/text.h"
@@ -161,13 +162,14 @@ void RecordSum::find_model() {
 // equal there, the gradient is only rounding. Otherwise, the objective may still fall by any
 // amount.
 bool RecordSum::is_flat(Direction next) const {
-  constexpr double kOfRounding = 1e-22;
+  constexpr double kTarget = 1e-6;
   if (next.undetermined == 0) return true;
-  next.decrement = 0;
+  double square = 0;
   for (Index k = 0; k < model_.x.size(); ++k)
     if (const double curvature = model_.hessian[packed_at(k, k)]; curvature > 0)
-      next.decrement += model_.gradient[k] * model_.gradient[k] / curvature;
-  return is_negligible(model_, next, kOfRounding);
+      square += model_.gradient[k] * model_.gradient[k] / curvature;
+  next.decrement = gap_by_digits(*problem_, square);
+  return is_negligible(model_, next, kTarget);
 }
 
 Iterate RecordSum::sum_at(const Column& x, std::optional<NodeId> without) const {

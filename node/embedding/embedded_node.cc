@@ -165,6 +165,10 @@ void EmbeddedNode::on_thread_end(const NodeEnd& end) {
 void EmbeddedNode::on_end(std::span<const std::byte> x, const ParticipantResult& result) {
   record_end(result);
   if (result.status == RunStatus::failed) return;  // run() gives the reason
+  if (result.status == RunStatus::incomplete)
+    set_failure({cli::exit_code(ExitCode::lost), result.reason});
+  if (result.status == RunStatus::unconfirmed)
+    set_failure({cli::exit_code(ExitCode::failed), result.warning});
   // A neighbor that ends early interrupts the last mix. Then x is the value before it.
   if (!result.ended_by_neighbor || has_function()) final_.assign(x.begin(), x.end());
   slot_.end(final_.empty() ? std::nullopt : std::optional(Answer{{final_, nullptr}, {}}));

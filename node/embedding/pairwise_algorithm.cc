@@ -5,6 +5,9 @@
 //
 // A slow node that made all its steps alone would pull the model toward its own rows. So the run
 // ends when the first node has made shared.stop.steps, is out of time, or is asked to stop.
+//
+// Such steps only come near the optimum. After the last mean, the nodes do have common steps, and a
+// convex fit ends with the check of every other run. A change of the view begins both again.
 
 #include "node/embedding/pairwise_algorithm.h"
 
@@ -15,11 +18,15 @@
 #include <utility>
 
 #include "consensus/algorithms/registry.h"
+#include "consensus/descent/confirmation.h"
+#include "consensus/descent/exact_sum.h"
 #include "consensus/execution/automatic_step.h"
 #include "consensus/monitoring/divergence_watch.h"
 #include "node/cli/error.h"
 #include "node/cli/invariant.h"
 #include "node/cluster/network/network.h"
+#include "node/cluster/timings.h"
+#include "node/embedding/sums_by_means.h"
 #include "node/embedding/views/program_run.h"
 
 namespace starling::embedding {
@@ -52,6 +59,14 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     next_parameters_ = std::make_unique<const RunParameters>(parameters);
     const std::vector<double>& scales = parameters.objective_scale;
     next_scale_ = scales.empty() ? 1 : scales[view.rank(options_.self)];
+    view_ = view;
+    lacks_rows_ = options_.settings.membership.needs_all_rows() && !options_.join &&
+                  view.size() < cluster_.state.listed().size();
+  }
+
+  void use_masks(const SumMasks* masks) override {
+    masks_ = masks;
+    if (check_view_) context_->set_masks(masks);
   }
 
   bool ends_with_mean() const override { return true; }
@@ -60,13 +75,14 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     program_ = &program;
     if (gradient_ && cluster_.driver.gradients().poll()) end_gradient();
     if (const std::optional<Answer> answer = program.slot.take_answer()) take(*answer);
-    while (context_ && !finishes_) {
+    while (context_ && (!finishes_ || check_view_)) {
       if (auto& ready = context_->ready(); !ready.empty()) {
         const auto next = ready.front();
         ready.pop_front();
         next.resume();
         coroutine_.rethrow();
-      } else if (context_->parked()) {
+        if (check_view_ && coroutine_.done()) end_check();
+      } else if (!finishes_ && context_->parked()) {
         between_steps();
       } else {
         return;
@@ -78,8 +94,20 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     cluster_.driver.gradients().wait();
     const Settings& settings = options_.settings;
     result.gradient_use = use_;
-    result.mixing.step_size = context_ ? context_->start_step_size() : 0;
+    result.mixing.step_size = step_size_;
     if (growth_.deserves_warning()) result.warning = execution::doubt_about_growth(settings);
+    if (verdict_) {
+      const Fit& fit = context_->fit();
+      result.status = *verdict_;
+      (verdict_ == RunStatus::failed ? result.reason : result.warning) = fit.note;
+      result.progress.objective = fit.value;
+      result.progress.gradient_bound = fit.gradient_norm;
+      result.progress.check = {fit.sums, fit.value_before_check};
+    }
+    if (settings.membership.needs_all_rows() && result.last_mean &&
+        !result.last_mean->missing.empty() && has_reached_its_end(result, settings.stop))
+      result.status = RunStatus::incomplete;
+    result.progress.is_confirmed = result.status == RunStatus::converged;
     if (!settings.privacy.on()) return;
     // An earlier process of this node may have worked in all steps. See Participant.
     const auto per_step = static_cast<std::uint64_t>(settings.algorithm.local_steps);
@@ -87,26 +115,31 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
                                      first_step_ * per_step + use_.computed);
   }
 
+  std::span<const std::byte> later_model() override {
+    return num_checks_ > 0 ? bytes_of(context_->state("x")) : std::span<std::byte>();
+  }
+
  private:
+  static constexpr int kMostChecks = 20;
   static constexpr ValueType kType =
       sizeof(Real) == sizeof(float) ? ValueType::float32 : ValueType::float64;
 
   static std::span<std::byte> bytes_of(Vector<Real>& v) {
     return std::as_writable_bytes(std::span(v.data(), static_cast<std::size_t>(v.size())));
   }
-  Objective& objective() const { return own_ ? *own_ : options_.pooled_rows()->objective(); }
+  Objective& objective() const {
+    return with_others_ ? *with_others_ : own_ ? *own_ : options_.pooled_rows()->objective();
+  }
 
   void submit(Kind kind, Vector<Real>& values) {
     program_->slot.submit({{kind, 0, 0, context_->dimension(), kType}, bytes_of(values)});
   }
 
   void take(const Answer& answer) {
-    require(answer.refusal.empty(), "all nodes of an algorithm make the same calls");
+    require(answer.refusal.empty() || check_view_, "all nodes of an algorithm make the same calls");
     if (!context_) return begin(answer.values.bytes);
-    if (finishes_) {
-      program_->end.say_goodbye();
-      return;
-    }
+    if (check_view_) return take_sum(answer);
+    if (finishes_) return begin_check(answer.values.bytes);
     MixOperation<Real>& mix = *std::exchange(mix_, nullptr);
     mix.result.swap(mix.y[1]);
     copy_bytes(answer.values.bytes, bytes_of(mix.result));
@@ -115,28 +148,117 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     context_->recorder().clear();  // these mixes are not the same on all nodes
   }
 
-  void begin(std::span<const std::byte> x) {
-    parameters_ = std::move(next_parameters_);
-    scale_ = next_scale_;
+  void make_context(const RunParameters& parameters, std::span<const std::byte> x) {
     const std::uint64_t dimension = x.size() / sizeof(Real);
-    context_.emplace(*parameters_, dimension, dimension, cluster_.pool,
+    coroutine_ = Program();
+    context_.emplace(parameters, dimension, dimension, cluster_.pool,
                      static_cast<Executor<Real>&>(*this));
     copy_bytes(x, bytes_of(context_->state("x")));
-    context_->set_rank(options_.self);
-    context_->begin_at(first_step_ = program_->model->mixes());
-    coroutine_ = find_algorithm(options_.settings.algorithm.kind)->make(*context_);
+  }
+
+  void start(Program program) {
+    coroutine_ = std::move(program);
     context_->ready().push_back(coroutine_.handle());
   }
 
-  void between_steps() {
-    if (next_parameters_) {
-      context_->adopt(*next_parameters_);
-      parameters_ = std::move(next_parameters_);
-      scale_ = next_scale_;
+  void start_algorithm() {
+    start(find_algorithm(options_.settings.algorithm.kind)->make(*context_));
+  }
+
+  // Returns whether the rows of this node have changed.
+  bool follow_view() {
+    if (context_) context_->adopt(*next_parameters_);
+    parameters_ = std::move(next_parameters_);
+    scale_ = next_scale_;
+    if (!options_.adoption || std::exchange(members_of_rows_, view_.members) == view_.members)
+      return false;
+    const bool had_others = with_others_;
+    with_others_ = options_.adoption->objective(view_.members);
+    return had_others || with_others_;
+  }
+
+  void begin(std::span<const std::byte> x) {
+    follow_view();
+    make_context(*parameters_, x);
+    context_->set_rank(options_.self);
+    context_->begin_at(first_step_ = program_->model->mixes());
+    start_algorithm();
+  }
+
+  // --- the check
+
+  void begin_check(std::span<const std::byte> mean) {
+    if (next_parameters_) follow_view();
+    if (!options_.settings.stop.to_optimum || !parameters_->fit.confirms)
+      return program_->end.say_goodbye();
+    ++num_checks_;
+    check_parameters_ = *parameters_;
+    check_parameters_.sums = SumsByMeans::plan(view_.size());
+    make_context(check_parameters_, mean);
+    context_->set_rank(view_.rank(options_.self));
+    context_->set_masks(masks_);
+    check_view_ = view_.id;
+    start(check());
+  }
+
+  Program check() {
+    auto& self = *context_;
+    try {
+      co_await confirm_optimum(self, descent::Arrival::unfinished);
+    } catch (const WrongSum&) {  // a member was lost in the middle of it, so there is no verdict
+      self.fit().verdict = Fit::Verdict::running;
     }
+  }
+
+  void take_sum(const Answer& answer) {
+    MixOperation<Real>& sum = *std::exchange(mix_, nullptr);
+    sum.result.swap(sum.y[1]);
+    const SumsByMeans::Outcome outcome = sums_.read(answer, bytes_of(sum.result));
+    if (outcome == SumsByMeans::Outcome::other_members) return end_check();
+    if (outcome == SumsByMeans::Outcome::stop) {
+      check_view_.reset();
+      return program_->end.say_goodbye();
+    }
+    context_->finish(sum);
+    context_->release(sum);
+  }
+
+  void end_check() {
+    check_view_.reset();
+    Fit& fit = context_->fit();
+    if (fit.verdict == Fit::Verdict::running && num_checks_ < kMostChecks)
+      return submit(Kind::finish, context_->state("x"));
+    if (fit.verdict == Fit::Verdict::running)
+      fit.note = "no optimum was confirmed: the members kept changing during its check";
+    verdict_ = fit.verdict == Fit::Verdict::converged ? RunStatus::converged
+               : fit.verdict == Fit::Verdict::failed  ? RunStatus::failed
+                                                      : RunStatus::unconfirmed;
+    program_->end.say_goodbye();
+  }
+
+  // --- the steps
+
+  // The others go on training while they wait for a node whose rows only it can read.
+  bool awaits_rows() {
+    if (!lacks_rows_ || !options_.settings.stop.to_optimum) return false;
+    const Instant now = cluster_.driver.now();
+    if (!waits_since_)
+      options_.warn("the result lacks the rows of a lost node; waiting for it (local.hold_limit)");
+    waits_since_ = waits_since_.value_or(now);
+    return in_seconds(now - *waits_since_) < options_.hold_limit_s;
+  }
+
+  void between_steps() {
+    if (next_parameters_ && follow_view()) {  // the objective may have kept states of the optimizer
+      coroutine_ = Program();
+      context_->restart();
+      return start_algorithm();
+    }
+    step_size_ = context_->start_step_size();
     const std::uint64_t step = context_->step();
     Vector<Real>& x = context_->state("x");
-    finishes_ = step >= options_.settings.stop.steps || program_->end.must_finish();
+    finishes_ =
+        (step >= options_.settings.stop.steps && !awaits_rows()) || program_->end.must_finish();
     if (growth_.explodes() || (finishes_ && growth_.has_grown()))
       throw RunError(execution::why_objective_has_grown(options_.settings));
     if (finishes_) return submit(Kind::finish, x);
@@ -157,6 +279,10 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
   }
 
   void filled(MixOperation<Real>& operation, std::size_t) override {
+    if (check_view_)
+      return program_->slot.submit(sums_.request(bytes_of(operation.y[0]), *check_view_,
+                                                 check_view_ != view_.id,
+                                                 options_.is_asked_to_end()));
     if (find_not_finite(kType, bytes_of(operation.y[0])))
       throw RunError("diverged: a value is no longer finite; is the step size too large?");
     submit(Kind::mix, operation.y[0]);
@@ -181,7 +307,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     use_.use(0);
     use_.seconds = use_.computing_seconds +=
         std::chrono::duration<double>(cluster_.driver.now() - began_).count();
-    if (!gradient_->error && execution::forbids_growth(options_.settings))
+    if (!gradient_->error && !check_view_ && execution::forbids_growth(options_.settings))
       growth_.observe(gradient_->value, parameters_->constants.start_value,
                       parameters_->sampling.batch > 0);
     context_->finish(*std::exchange(gradient_, nullptr));
@@ -191,6 +317,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     return objective().has_local_steps() ? &objective() : nullptr;
   }
   starling_data data() const override { return objective().data(); }
+  CellLimits cell_limits() const override { return objective().cell_limits(); }
 
   const LiveCluster& cluster_;
   const ParticipantOptions& options_;
@@ -200,6 +327,17 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
   // A step keeps its parameters, so those of a new view wait for the next one.
   std::unique_ptr<const RunParameters> parameters_, next_parameters_;
   double scale_ = 1, next_scale_ = 1;  // Mixing::objective_scale
+  View view_;                          // the latest one
+  const SumMasks* masks_ = nullptr;
+  std::vector<NodeId> members_of_rows_;
+  Objective* with_others_ = nullptr;  // over adopted rows, too
+  RunParameters check_parameters_;
+  SumsByMeans sums_;
+  std::optional<std::uint64_t> check_view_;  // while a check runs
+  std::optional<RunStatus> verdict_;
+  std::optional<Instant> waits_since_;
+  int num_checks_ = 0;
+  double step_size_ = 0;
   std::optional<Context<Real>> context_;
   Program coroutine_;
   MixOperation<Real>* mix_ = nullptr;
@@ -209,7 +347,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
   GradientUse use_;
   monitoring::ObjectiveWatch growth_;
   std::uint64_t first_step_ = 0;
-  bool has_begun_ = false, finishes_ = false, apart_ = false;
+  bool lacks_rows_ = false, has_begun_ = false, finishes_ = false, apart_ = false;
 };
 
 }  // namespace

@@ -102,14 +102,25 @@ std::vector<std::uint64_t> Adoption::rows_of_self(std::span<const NodeId> member
   }
 }
 
-Objective& Adoption::objective(std::span<const NodeId> members,
+Objective* Adoption::objective(std::span<const NodeId> members,
                                std::span<const std::uint64_t> paces) {
-  std::vector<std::uint64_t> rows = rows_of_self(members, paces);
-  if (!local_ || rows != rows_) {
-    local_ = make_objective(config_, experiment_, self_, rows);
-    rows_ = std::move(rows);
+  if (members.size() == experiment_.nodes() && paces.empty() && !has_moved_rows() && !local_)
+    return nullptr;
+  if (experiment_.parts_of) {
+    std::vector<NodeId> shards =
+        shards_of(members)[std::ranges::lower_bound(members, self_) - members.begin()];
+    if (shards.size() == 1)
+      local_.reset();
+    else if (shards != shards_)
+      local_ = make_objective_of_parts(config_, experiment_, self_, shards);
+    shards_ = std::move(shards);
+  } else if (auto wanted = rows_of_self(members, paces); wanted != rows()) {
+    local_ = wanted == experiment_.rows[self_]
+                 ? nullptr
+                 : make_objective(config_, experiment_, self_, wanted);
+    rows_ = std::move(wanted);
   }
-  return *local_->objective;
+  return local_ ? local_->objective.get() : nullptr;
 }
 
 }  // namespace starling::experiment

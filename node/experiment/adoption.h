@@ -38,12 +38,16 @@ class Adoption {
   // because of speed.
   std::vector<double> samples(std::span<const NodeId> members,
                               std::span<const std::uint64_t> paces = {}) const;
-  // The objective of this node among these members, valid until the next call.
+  // The objective of this node among these members, valid until the next call. Null as long as
+  // the node has only its own rows, so that a run without a death pays nothing.
   //
   // Errors  ConfigError, as make_objective().
-  Objective& objective(std::span<const NodeId> members, std::span<const std::uint64_t> paces = {});
-  // The rows of the last objective, ascending.
-  const std::vector<std::uint64_t>& rows() const { return rows_; }
+  Objective* objective(std::span<const NodeId> members, std::span<const std::uint64_t> paces = {});
+  // The rows of the last objective, ascending. Dealt parts have no common numbers for their rows.
+  const std::vector<std::uint64_t>& rows() const {
+    return rows_.empty() ? experiment_.rows[self_] : rows_;
+  }
+  bool has_moved_rows() const { return !rows_.empty(); }  // at any time
 
  private:
   std::vector<std::vector<NodeId>> shards_of(std::span<const NodeId> members) const;
@@ -55,6 +59,7 @@ class Adoption {
   const NodeId self_;
   const bool adopts_;
   std::vector<std::uint64_t> rows_;
+  std::vector<NodeId> shards_;  // whose dealt parts local_ has
   std::unique_ptr<LocalObjective> local_;
 };
 

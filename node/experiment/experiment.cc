@@ -98,7 +98,7 @@ void refuse_unless_movable(const Experiment& experiment, const Settings& setting
       adopts ? "shared.membership.on_death = \"adopt\"" : "shared.synchrony.balance = \"speed\"";
   if (!experiment.by_rows)
     throw ConfigError(key + ": " + settings.objective.kind + " has no rows that another node can " +
-                      (adopts ? "adopt; use \"drop\" or \"wait\"" : "take; use \"none\""));
+                      (adopts ? "adopt; remove this key" : "take; use \"none\""));
   if (settings.objective.weighting != "samples")
     throw ConfigError(key +
                       " needs shared.objective.weighting = \"samples\": a mean over nodes "
@@ -316,8 +316,7 @@ std::string device_of(const Config& config, const Experiment& experiment, std::u
 }
 
 std::unique_ptr<LocalObjective> objective_over(const Config& config, const Experiment& experiment,
-                                               std::uint32_t node,
-                                               std::span<const std::uint64_t> rows) {
+                                               std::uint32_t node, Dataset rows) {
   auto local = std::make_unique<LocalObjective>();
   if (!experiment.program)
     local->team = std::make_unique<Team>(
@@ -329,8 +328,8 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
   request.precision =
       config.shared.precision == Precision::float32 ? STARLING_FLOAT32 : STARLING_FLOAT64;
   request.config = config.shared.objective.config.c_str();
-  if (experiment.data.rows() > 0) {
-    local->shard = experiment.rows_at ? experiment.rows_at(rows) : experiment.data.subset(rows);
+  if (rows.rows() > 0) {
+    local->shard = std::move(rows);
     if (config.shared.attack.kind == "label_flip" && config.shared.attack.by(node))
       flip_labels(local->shard);
     local->view = local->shard.view();
@@ -420,11 +419,15 @@ void scale_columns(const Config& config, Experiment& experiment, const Statistic
     experiment.data.notes.emplace_back(
         "intercept = false with centered columns cannot fit the mean of the labels: set intercept "
         "= true unless that mean is 0");
-  if (may_blur_scaling(config.shared) && experiment.study.all)
-    return scale_like(config, experiment,
-                      Concealment(experiment.data, *experiment.study.all).blurred(statistics),
-                      experiment.data);
-  scale_like(config, experiment, statistics, experiment.data);
+  scale_columns(config, experiment, statistics, experiment.data);
+}
+
+void scale_columns(const Config& config, const Experiment& experiment, const Statistics& statistics,
+                   Dataset& rows) {
+  const auto& all = experiment.study.all;
+  if (may_blur_scaling(config.shared) && all)
+    return scale_like(config, experiment, Concealment(rows, *all).blurred(statistics), rows);
+  scale_like(config, experiment, statistics, rows);
 }
 
 void scale_like(const Config& config, const Experiment& experiment, const Statistics& statistics,
@@ -483,7 +486,22 @@ std::unique_ptr<LocalObjective> make_objective(const Config& config, const Exper
 std::unique_ptr<LocalObjective> make_objective(const Config& config, const Experiment& experiment,
                                                std::uint32_t node,
                                                std::span<const std::uint64_t> rows) {
-  return explain_bad_alloc(config, [&] { return objective_over(config, experiment, node, rows); });
+  return explain_bad_alloc(config, [&] {
+    return objective_over(config, experiment, node,
+                          experiment.data.rows() == 0 ? Dataset()
+                          : experiment.rows_at        ? experiment.rows_at(rows)
+                                                      : experiment.data.subset(rows));
+  });
+}
+
+std::unique_ptr<LocalObjective> make_objective_of_parts(const Config& config,
+                                                        const Experiment& experiment,
+                                                        std::uint32_t node,
+                                                        std::span<const NodeId> owners) {
+  return explain_bad_alloc(config, [&] {
+    const Dataset rows = experiment.parts_of(owners);
+    return objective_over(config, experiment, node, rows.subset(consecutive_rows(0, rows.rows())));
+  });
 }
 
 Constants constants_of(Objective& objective) {

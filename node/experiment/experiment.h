@@ -48,6 +48,8 @@ struct Experiment {
   // known, any of them with their values.
   std::optional<Dataset> outline;
   std::function<Dataset(std::span<const std::uint64_t>)> rows_at;
+  // If `data` has the parts that were dealt to one node: those of any nodes, once the scaling is known.
+  std::function<Dataset(std::span<const NodeId>)> parts_of;
   std::vector<std::vector<std::uint64_t>> rows;  // of each node, ascending
   std::shared_ptr<const ClassPresence> classes;  // null: no classifier with an intercept
   std::vector<double> samples;                   // number of rows of each node; 1 without data
@@ -75,7 +77,9 @@ bool misses_data_of(const Config& config, std::uint32_t node);
 
 // Scales the columns of an experiment and adds an intercept, as the settings say.
 void scale_columns(const Config& config, Experiment& experiment, const Statistics& statistics);
-// The same for further rows of a common file.
+// The same for the parts of other nodes, and for further rows of a common file.
+void scale_columns(const Config& config, const Experiment& experiment, const Statistics& statistics,
+                   Dataset& rows);
 void scale_like(const Config& config, const Experiment& experiment, const Statistics& statistics,
                 Dataset& rows);
 
@@ -111,6 +115,12 @@ std::unique_ptr<LocalObjective> make_objective(const Config& config, const Exper
 std::unique_ptr<LocalObjective> make_objective(const Config& config, const Experiment& experiment,
                                                std::uint32_t node,
                                                std::span<const std::uint64_t> rows);
+// The same over the parts that were dealt to these nodes (Experiment::parts_of).
+std::unique_ptr<LocalObjective> make_objective_of_parts(const Config& config,
+                                                        const Experiment& experiment,
+                                                        std::uint32_t node,
+                                                        std::span<const NodeId> owners);
+
 // Smoothness and strong convexity of f_i, and of the global objective if the objective knows them.
 Constants constants_of(Objective& objective);
 

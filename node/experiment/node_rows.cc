@@ -1,10 +1,12 @@
 #include "node/experiment/node_rows.h"
 
+#include <filesystem>
 #include <numeric>
 
 #include "consensus/execution/requirements.h"
 #include "node/cli/data_parts.h"
 #include "node/cli/error.h"
+#include "node/config/book.h"
 #include "node/config/open_job.h"
 #include "node/data/schema.h"
 #include "node/experiment/objective_library.h"
@@ -82,7 +84,7 @@ Reading reading_of_a_node(const Config& config) {
   if (s.objective.data.empty() || !by_rows || has_groups || is_open(config) || s.topology.nodes < 2)
     return Reading::whole;
   const DataFiles files = common_files(config);
-  if (s.objective.partition == "iid" && !moves_rows(s) && !s.mixing.robust() &&
+  if (s.objective.partition == "iid" && !s.synchrony.balances_rows() && !s.mixing.robust() &&
       divide_evenly(files, s.topology.nodes))
     return Reading::own;
   return is_large(files) ? Reading::share : Reading::whole;
@@ -92,6 +94,23 @@ DataFiles own_files(const Config& config, std::uint32_t node) {
   if (config.local.data.empty())
     return dealt_to(common_files(config), node, config.shared.topology.nodes);
   return files_of(own_data_file(config, node), with_id(config.local.labels, node));
+}
+
+std::string file_without_node(const Config& config) {
+  constexpr std::uint32_t kIdsBeyond = 100;
+  if (config.local.data.find("{id}") == std::string::npos) return {};
+  const std::uint32_t nodes = book_of(config).ids;
+  for (std::uint32_t id = nodes; id < nodes + kIdsBeyond; ++id) try {
+      const std::string file = own_files(config, id).rows.at(0);
+      if (std::error_code error; std::filesystem::exists(file, error))
+        return "local.data = " + toml_quoted(printable(config.local.data)) + " also matches " +
+               printable(file) + ", but the run has only the nodes 0 to " +
+               std::to_string(nodes - 1) +
+               ", so its rows do not count; raise shared.topology.nodes, or move that file";
+    } catch (const ConfigError&) {  // a pattern without any file
+      continue;
+    }
+  return {};
 }
 
 Dataset read_own_rows(const Config& config, const Experiment& experiment, std::uint32_t node) {

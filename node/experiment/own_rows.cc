@@ -69,6 +69,17 @@ OwnRows::OwnRows(const Config& config, Experiment& experiment, NodeId self,
     statement["withholds"] = true;
   }
   statement_ = text_with(profile_as_read_.heading());
+  if (is_private()) return;
+  experiment.parts_of = [this](std::span<const NodeId> nodes) {
+    Dataset rows = parts_of(nodes, agreed_.schema);
+    scale_columns(config_, experiment_, totals_.statistics(agreed_.schema.rows), rows);
+    return rows;
+  };
+}
+
+std::uint64_t OwnRows::rows_of(NodeId node) const {
+  const auto found = parsed_.find(node);
+  return found == parsed_.end() ? 0 : found->second.profile.rows;
 }
 
 // A host that joins a run answers only for itself.
@@ -118,8 +129,15 @@ bool OwnRows::update(std::span<const NodeId> members, std::span<const std::strin
       presence += has[members[rank]][c] ? '1' : '0';
     }
   }
+  const std::vector<NodeId> absent = adopted(members);
+  for (const NodeId node : absent)
+    experiment_.samples[node] = static_cast<double>(profile_of_absent(node).rows);
+  for (const Statement* const statement : all)
+    presence += ' ' + std::to_string(statement->profile.rows);
   scaling_ = hash_of(presence, agreement_id());
-  if (experiment_.objective->classifies && has_intercept(config_.shared.objective))
+  classes_.reset();
+  if (absent.empty() && experiment_.objective->classifies &&
+      has_intercept(config_.shared.objective))
     classes_ = std::make_unique<ClassPresence>(schema.classes, std::move(has));
   return true;
 }
@@ -149,20 +167,32 @@ void OwnRows::begin_round(std::span<const NodeId> members, Statements all,
   round_.reset();
   std::vector<data::Profile> each;
   for (const Statement* const statement : all) each.push_back(statement->profile);
+  std::vector<NodeId> nodes(members.begin(), members.end());
+  for (const NodeId node : adopted(members)) {
+    const auto at = std::ranges::lower_bound(nodes, node) - nodes.begin();
+    nodes.insert(nodes.begin() + at, node);
+    each.insert(each.begin() + at, profile_of_absent(node));
+  }
   const std::uint64_t id = secure_word(profiles);
-  proposed_ = {merge_profiles(members, each, raw_.form, table_options(config_.shared.objective)),
-               id, 0, std::vector(members.begin(), members.end())};
+  proposed_ = {merge_profiles(nodes, each, raw_.form, table_options(config_.shared.objective)), id,
+               0, nodes};
   if (!needs_statistics(config_.shared.objective)) return use(proposed_, no_totals(id));
   ColumnRound::Rows rows{.own = conformed(proposed_.schema),
                          .all = proposed_.schema.rows,
                          .mask = masks(members, all, profiles)};
   if (has_portrait(config_.shared, rows.own))
     rows.census = [this, id](const Dataset& own, Statistics statistics) {
+      if (visits_absent_) return portrait_of(own, std::move(statistics)).census.words();
       portrayed_ = id;
       examined_ = 0;
       return (experiment_.study.own[self_] = portrait_of(own, std::move(statistics)))
           .census.words();
     };
+  rows.for_each_absent = [this](std::span<const NodeId> present, const auto& visit) {
+    visits_absent_ = true;
+    for (const NodeId node : adopted(present)) visit(parts_of({&node, 1}, proposed_.schema));
+    visits_absent_ = false;
+  };
   round_.emplace(id, std::move(rows));
   if (members.size() == 1) use(proposed_, round_->alone(self_));
 }
@@ -338,6 +368,28 @@ Dataset OwnRows::conformed(const data::Profile& schema) {
   Dataset rows = raw_;
   data::conform(rows, schema);
   return rows;
+}
+
+// The absent nodes whose parts the members read.
+std::vector<NodeId> OwnRows::adopted(std::span<const NodeId> members) const {
+  std::vector<NodeId> absent;
+  for (NodeId node = 0; moves_rows(config_.shared) && node < experiment_.nodes(); ++node)
+    if (!std::ranges::binary_search(members, node)) absent.push_back(node);
+  return absent;
+}
+
+const Profile& OwnRows::profile_of_absent(NodeId node) {
+  if (rows_of(node) > 0 && !parsed_[node].profile.is_heading()) return parsed_[node].profile;
+  if (!of_absent_.contains(node))
+    of_absent_[node] = data::profile_of(read_own_rows(config_, experiment_, node));
+  return of_absent_[node];
+}
+
+Dataset OwnRows::parts_of(std::span<const NodeId> nodes, const Profile& schema) const {
+  std::vector<Dataset> parts;
+  for (const NodeId node : nodes)
+    data::conform(parts.emplace_back(read_own_rows(config_, experiment_, node)), schema);
+  return parts.size() == 1 ? std::move(parts[0]) : data::concatenate(parts);
 }
 
 void OwnRows::begin() {

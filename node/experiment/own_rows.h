@@ -36,6 +36,8 @@ struct UnreadableStatement {
 //
 // The facts are what every reader of the result should know about a site (study.h).
 //
+// The parts of a common data set count also while their node is absent (adoption.h).
+//
 // Once a run has started, its agreement is fixed. A host that joins later uses it.
 class OwnRows final : public PooledRows {
  public:
@@ -51,6 +53,8 @@ class OwnRows final : public PooledRows {
   const std::string& statement() const { return statement_; }
   std::uint64_t revision() const { return revision_; }      // grows when the statement changes
   std::uint64_t num_totals() const { return num_totals_; }  // that it has taken
+  std::uint64_t rows_of(NodeId node) const;                 // by its statement; 0: unknown
+
   // Takes the statements of all members by rank, and the agreement of the run; texts that this node
   // does not know yet are empty. Returns whether the members agree. If not, round() may have work.
   //
@@ -101,6 +105,9 @@ class OwnRows final : public PooledRows {
   void use(Agreement agreed, ColumnTotals totals);
   bool are_totals_of(const Agreement& agreed, const ColumnTotals& totals) const;
   Dataset conformed(const Profile& schema);
+  std::vector<NodeId> adopted(std::span<const NodeId> members) const;
+  const Profile& profile_of_absent(NodeId node);
+  Dataset parts_of(std::span<const NodeId> nodes, const Profile& schema) const;
 
   const Config& config_;
   Experiment& experiment_;
@@ -114,6 +121,8 @@ class OwnRows final : public PooledRows {
   bool begun_ = false;
   std::string statement_;
   std::map<NodeId, Statement> parsed_;
+  std::map<NodeId, Profile> of_absent_;  // read here, because they have given no statement
+  bool visits_absent_ = false;
 
   Agreement proposed_;                // by the latest round, without its digest
   std::optional<ColumnRound> round_;  // until it has its totals, or this node those of the run

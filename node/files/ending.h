@@ -13,6 +13,8 @@ namespace ending {
 inline constexpr std::string_view kConverged = "converged";
 inline constexpr std::string_view kAllStepsDone = "all steps done";  // without a target
 inline constexpr std::string_view kTargetMissed = "target missed";
+inline constexpr std::string_view kUnconfirmed = "unconfirmed";
+inline constexpr std::string_view kRowsMissing = "rows missing";
 inline constexpr std::string_view kInterrupted = "interrupted";
 inline constexpr std::string_view kFailed = "failed";  // or it has lost its cluster
 }  // namespace ending
@@ -23,6 +25,8 @@ inline constexpr std::string_view kFailed = "failed";  // or it has lost its clu
 inline std::string_view ending_of(RunStatus status, bool is_complete, const Settings& settings) {
   if (status == RunStatus::converged) return ending::kConverged;
   if (status == RunStatus::budget) return ending::kTargetMissed;
+  if (status == RunStatus::unconfirmed) return ending::kUnconfirmed;
+  if (status == RunStatus::incomplete) return ending::kRowsMissing;
   if (status == RunStatus::stopped && is_complete)
     return ends_by_itself(settings) && !settings.stop.uses_whole_budget ? ending::kTargetMissed
                                                                         : ending::kAllStepsDone;

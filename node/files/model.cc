@@ -89,6 +89,8 @@ std::vector<std::string> Model::warnings() const {
     all.push_back("this model may be far from the optimum: its run was interrupted" + at_step);
   else if (ending == ending::kTargetMissed)
     all.push_back("this model has missed its target: the budget of its run ended" + at_step);
+  else if (ending == ending::kUnconfirmed)
+    all.emplace_back("this model may be far from the optimum: its run could not confirm one");
   return all;
 }
 

@@ -129,6 +129,7 @@ ParticipantOptions SimNode::options_with_rows() {
     return setup;
   }
   ParticipantOptions setup = participant_options(config_, experiment_, self);
+  if (setup.adoption) setup.adoption = std::make_shared<Adoption>(config_, read, self);
   setup.own_rows =
       own_rows_ = {site, &site->own.emplace(config_, read, self, std::nullopt, options_.instance)};
   return setup;
@@ -176,7 +177,8 @@ void SimNode::on_view_start(const ViewStart& view) {
                            seconds_since_start()});
   ending_.views.back().progress = view.progress;
   if (!own_rows_) return;
-  ending_.views.back().own_objective = {own_rows_, &own_rows_->objective()};
+  if (!moves_rows(config_.shared))  // else the scaling is that of all rows, whoever is present
+    ending_.views.back().own_objective = {own_rows_, &own_rows_->objective()};
   ending_.views.back().scaling = own_rows_->scaling();
 }
 

@@ -79,7 +79,9 @@ bool no_view_began(const SimOutcome& outcome) {
 // Whether others finished the run in a view without this node.
 bool left_behind(const SimEnding& end, const SimOutcome& outcome, const SimReference& reference) {
   return std::any_of(outcome.nodes.begin(), outcome.nodes.end(), [&](const SimEnding& other) {
-    if (!reference.allows(other.code) || other.views.empty()) return false;
+    const bool has_ended =
+        reference.allows(other.code) || other.result.status == RunStatus::incomplete;
+    if (!has_ended || other.views.empty()) return false;
     const auto& members = other.views.back().members;
     return end.views.empty() || !std::binary_search(members.begin(), members.end(), end.node) ||
            end.views.back().id != other.views.back().id;
@@ -115,6 +117,7 @@ class Judge {
         in_place_(mixes_in_place(config.shared)),
         parcels_(config.shared.synchrony.parcels()),
         may_diverge_(may_diverge(config.shared)),
+        needs_all_rows_(config.shared.membership.needs_all_rows()),
         enough_(can_continue(outcome, plan, reference, config.shared)) {}
 
   // The violation of this node, or an empty text.
@@ -134,6 +137,12 @@ class Judge {
     if (may_diverge_ && end.code == exit_code(ExitCode::failed) && mentions(end, "diverged"))
       return exempt("ends: L-BFGS has diverged with steps that are late or left out");
     if (!may_lose_) return violation_without_losses(end, i);
+    const bool lacks_rows =
+        needs_all_rows_ && !end.views.empty() &&
+        end.views.back().members.size() + outcome_.removed.has_value() < end.configured;
+    if (lacks_rows && end.result.status == RunStatus::incomplete) return {};
+    if (lacks_rows && end.result.status == RunStatus::converged && !outcome_.removed)
+      return "rows: " + describe(end) + " without those of some nodes";
     if (reference_.allows(end.code) || end.result.status == RunStatus::left) return {};
     // The node was asked to leave while it waited for others. Before the start, all end with it.
     if (lost && node_left_ && mentions(end, "stopped by a signal"))
@@ -244,7 +253,7 @@ class Judge {
   const SimReference& reference_;
   const double grace_s_;
   const bool may_lose_, node_left_, all_froze_, timing_decides_, in_place_, parcels_, may_diverge_,
-      enough_;
+      needs_all_rows_, enough_;
 };
 
 // needed: the nodes with lower ids take part from the start.

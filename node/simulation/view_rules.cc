@@ -210,7 +210,8 @@ void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>
     rank = view.rank(end->node);
     const auto& x = lockstep.model(rank);
     // Without a target in its settings, the simulator has tested the target (RelativeTarget).
-    const bool same = end->result.status == expected || !settings.stop.has_target();
+    const bool same = end->result.status == expected ||
+                      end->result.status == RunStatus::incomplete || !settings.stop.has_target();
     if (!same || (!watched && end->result.steps != lockstep.runner(rank).progress().step) ||
         std::memcmp(x.data(), end->model.data(), end->model.size()))
       verdict.violations.push_back("rounds: " + describe(*end, first.id) +

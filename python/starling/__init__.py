@@ -273,7 +273,7 @@ class Node:
         stats()["last_mean"] names the hosts that the result contains, and the missing ones.
 
         After SIGTERM, it waits for a quarter of local.notice. If the others have not finished by
-        then, this node leaves and warns, and x is unchanged.
+        then, this node leaves, and raises Ended.
 
         Errors  Ended; Lost if the job may have gone on without this host. x is unchanged.
         """
@@ -284,8 +284,8 @@ class Node:
             with self._waiting_at_end():
                 self._finish(x, weight)
         except _MustLeave:
-            _warn(_LEAVES_EARLY)
             self.close(leave=True)
+            raise Ended(_LEAVES_EARLY) from None
 
     def _finish(self, x: Any, weight: Any) -> None:
         self._require_x()
@@ -828,7 +828,8 @@ class Minimum(NamedTuple):
     x       the minimum
     value   the mean of all functions at x, plus the term of shared.objective.l1. In large runs of
             gossip, each function is taken at the x of its own node.
-    status  "converged" if the target was reached; otherwise "budget" or "stopped"
+    status  "converged" at a confirmed optimum of all functions. Otherwise "unconfirmed",
+            "incomplete" (it lacks the function of a node), "budget" or "stopped"
     stats   as from Node.stats()
     """
 
@@ -844,7 +845,7 @@ class Minimum(NamedTuple):
 
     @property
     def success(self) -> bool:
-        """Whether the run has reached its target."""
+        """Whether x is the confirmed optimum, with the functions of all nodes."""
         return self.status == "converged"
 
     @property
@@ -917,6 +918,10 @@ class _FunctionNode(Node):
             try:
                 self._wait(self._x)
             except Ended:
+                return
+            except (Lost, RuntimeError):  # with these two, x is still a result
+                if self.stats()["status"] not in ("incomplete", "unconfirmed"):
+                    raise
                 return
 
 

@@ -71,7 +71,7 @@ def draw_problem(seed):
                  bool(draw.random() < 0.75), keys)
 
 
-def optimum(problem):
+def optimum(problem, must_converge=True):
     """The least objective, by Newton's method with an active set. Poisson is half the deviance."""
     rows, labels, count = problem.rows, problem.labels, len(problem.labels)
     center = rows.mean(0) * problem.intercept
@@ -133,4 +133,5 @@ def optimum(problem):
         if better is None:
             return before
         x = better
-    raise AssertionError("the oracle has not converged")
+    assert not must_converge, "the oracle has not converged"
+    return objective(x)

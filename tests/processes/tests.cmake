@@ -154,6 +154,7 @@ if(NOT STARLING_SANITIZE)  # Python is built without sanitizers and cannot load 
   starling_process_test(operation operation_test.py)
   starling_process_test(random_faults random_faults_test.py SLOW TIMING)
   starling_process_test(minimize minimize_test.py)
+  starling_process_test(confirmed_optimum confirmed_optimum_test.py PARTS slow)
   starling_process_test(listed_graphs listed_graphs_test.py)
   starling_process_test(in_place in_place_test.py)
   starling_process_test(replacements replacements_test.py PARTS timing)

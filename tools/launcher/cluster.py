@@ -191,8 +191,11 @@ def run_in(folder: RunFolder, given: argparse.Namespace, text: str,
         folder.discard()
         raise
     code = 130 if watch.killed_by_user else worst_code(running.all)
+    if watch.signal and code == 130 and not watch.killed_by_user:  # the nodes only get SIGINT
+        code = 128 + watch.signal
     # A short run can end between two reports of its nodes.
-    has_results = running.started or any(node.poll() in (0, 3) for node in running.all)
+    has_results = running.started or any(node.evaluates or node.poll() in (0, 3)
+                                         for node in running.all)
     if code == 2 and not has_results:
         folder.discard()
         return code

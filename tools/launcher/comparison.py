@@ -39,7 +39,7 @@ MOST_GROWTH = 10  # a curve this many times above those of sound runs has diverg
 ROUNDING = 1e-15  # of f: a smaller gap is noise
 # How starling-sim ends -> what users read, the worst first.
 STATUS = {"refused": "refused", "failed": "diverged", "budget": "out of budget",
-          "stopped": "all steps done", "converged": "converged"}
+          "stopped": "all steps done", "converged": "converged", "unconfirmed": "unconfirmed"}
 
 Drawings = dict[str, dict[str, str]]  # figure -> x axis -> SVG
 

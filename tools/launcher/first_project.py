@@ -50,9 +50,6 @@ STUDY = """\
 [shared.topology]
 nodes = 2  # the number of sites
 
-[shared.membership]
-on_death = "wait"  # never finish without the rows of a site
-
 [local]
 # A site with fewer rows refuses to take part, since the result may reveal them. With
 # missing = "mean", each column also needs this many measured values, or none.

@@ -14,7 +14,8 @@ Json = dict[str, Any]
 Values = Sequence[float]
 MOST_VALUES = 10_000_000  # of all models together, for the consensus error
 NOT_COLLECTED = "not collected"
-WORST_LAST = ("converged", "stopped", "left", "budget", "failed")  # as starling-sim sorts them
+# As starling-sim sorts them.
+WORST_LAST = ("converged", "stopped", "left", "budget", "unconfirmed", "incomplete", "failed")
 
 
 def read_header(file: BinaryIO) -> Json:
@@ -50,8 +51,8 @@ def _ending(status: str, of_members: list[str | None]) -> str | None:
     """As in starling-sim. Nodes of earlier releases do not tell why they have stopped."""
     if status == "stopped":
         return next((e for e in ("all steps done", "interrupted") if e in of_members), None)
-    return {"converged": "converged", "budget": "target missed", "left": "interrupted"}.get(
-        status, "failed")
+    return {"converged": "converged", "budget": "target missed", "left": "interrupted",
+            "unconfirmed": "unconfirmed", "incomplete": "rows missing"}.get(status, "failed")
 
 
 def figures_of_nodes(out: pathlib.Path, config: Json) -> Json:
@@ -78,12 +79,13 @@ def figures_of_nodes(out: pathlib.Path, config: Json) -> Json:
         for key in ("bytes_sent", "monitor_bytes_sent", "control_bytes_sent")
     }
     mixing = last.get("mixing") or {}
-    status = max(states, key=lambda s: WORST_LAST.index(s) if s in WORST_LAST else 4)
+    status = max(states, key=lambda s: WORST_LAST.index(s if s in WORST_LAST else "failed"))
     endings = [found[i].get("ending") for i in members if i in found]
     return {
         "name": config["shared"].get("name", "run"),
         "status": status,
         "ending": _ending(status, endings),
+        "confirmed": status == "converged" and last.get("confirmed", False),
         "algorithm": last.get("algorithm"),
         "algorithm_reason": last.get("algorithm_reason"),
         "nodes": nodes,
@@ -106,7 +108,7 @@ def figures_of_nodes(out: pathlib.Path, config: Json) -> Json:
             "predicted": mixing.get("contraction_promised"),
         },
         "mixing": mixing,
-        **{key: last[key] for key in ("warning", "reason") if last.get(key)},
+        **{key: last[key] for key in ("warning", "reason", "check") if last.get(key)},
         "views": views,
         "nodes_detail": [
             found.get(i, {"id": i, "status": NOT_COLLECTED if i in elsewhere else "missing"})

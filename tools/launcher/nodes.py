@@ -13,8 +13,8 @@ from launcher.processes import PIPE, Process, end
 EXIT_CODES = {
     1: "failed",
     2: "usage or configuration error",
-    3: "budget spent before the target",
-    4: "lost the cluster",
+    3: "target not reached or not confirmed",
+    4: "lost the cluster, or the rows of a node",
 }
 
 
@@ -136,10 +136,11 @@ def worst_code(nodes: list[Node]) -> int:
     """The largest exit code of the nodes that ended by themselves.
 
     A node that was killed as asked counts as a success. So does a node that we ended: another node
-    failed before it, and that one counts.
+    failed before it, and that one counts. So does one that left a run which others have finished.
     """
     own = [node for node in nodes if not node.killed_as_asked and not node.ended_by_us]
-    return max((node.poll() or 0 for node in own), default=0)
+    codes = {node.poll() or 0 for node in own}
+    return max(codes - ({128 + signal.SIGTERM} if 0 in codes else set()), default=0)
 
 
 def fate(node: Node, reason: str = "") -> str:

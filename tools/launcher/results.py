@@ -107,9 +107,11 @@ def _spectral_gap(summary: dict) -> list[tuple[str, str]]:
 def _monitor(summary: dict) -> list[tuple[str, str]]:
     """What the checks of the target cost, in addition to the algorithm."""
     steps, sent = summary.get("monitor_gossip_steps"), summary.get("monitor_bytes_sent")
-    if not steps:
-        return []
-    return [("checks of the target", f"{count(steps)} gossip steps, {size(sent)}")]
+    table = [("checks of the target", f"{count(steps)} gossip steps, {size(sent)}")] if steps else []
+    if check := summary.get("check"):
+        before = number(check["objective_before"], 12)
+        table.append(("check of the optimum", f"{count(check['sums'])} exact sums, from {before}"))
+    return table
 
 
 def _contraction(contraction: dict) -> str:

@@ -114,6 +114,6 @@ def propose(table: Table, given: Choices) -> Proposal:
             proposal.doubts.append(f"several rows share a value of {quoted(column.name)}; if they "
                                    "belong together, name this column in the key cluster")
     if missing := sum(column.missing_rows for column in terms + taken):
-        proposal.keys["missing"] = ("drop", f"values are missing ({missing}); this leaves out "
-                                    'their rows, and "mean" would fill them in')
+        proposal.doubts.append(f"values are missing ({missing}), so the study stops until you set "
+                               'missing = "drop" to leave out their rows, or "mean" to fill them in')
     return proposal

@@ -27,6 +27,7 @@ class Watch:
     def __init__(self, nodes: Nodes, display, limits: Limits):
         self._nodes, self._display, self._limits = nodes, display, limits
         self.killed_by_user = False
+        self.signal = 0  # the first one that has asked for the end
         self.reason = ""  # why we ended nodes
         self._failed_at: float | None = None
         self._stop_until: float | None = None  # the nodes have until then to stop together
@@ -85,6 +86,7 @@ class Watch:
 
     def _on_signal(self, number, frame) -> None:
         if self._stop_until is None:
+            self.signal = number
             self._stop_until = time.monotonic() + self._limits.to_stop
             self._display.note("stopping at a common step; press Ctrl-C again to kill the nodes")
             self._nodes.signal(signal.SIGINT)

@@ -188,6 +188,7 @@ int run_contacts(const Arguments& arguments, const Config& config) {
   for (const char* key : {"warning", "reason"})
     if (summary.contains(key))
       std::fprintf(stderr, "starling-sim: %s: %s\n", key, summary.value(key, "").c_str());
+  if (*plan.signal && summary.at("status") == "stopped") return signal_exit_code(*plan.signal);
   return exit_code(exit_code_of_status(summary.value("status", "")));
 }
 

@@ -9,6 +9,8 @@
 #include "node/cli/error.h"
 #include "node/config/configured_graph.h"
 #include "node/experiment/cpu_affinity.h"
+#include "node/experiment/node_rows.h"
+#include "node/files/ending.h"
 #include "tools/sim/command_line.h"
 #include "tools/sim/conditions.h"
 #include "tools/sim/simulate.h"
@@ -106,6 +108,8 @@ int run(const Arguments& arguments) {
   }
   if (print_asked(arguments, [&] { return configuration(arguments); })) return 0;
   const Config config = configuration(arguments);
+  if (const std::string unread = file_without_node(config); !unread.empty())
+    throw ConfigError(unread);
   if (arguments.has("check")) {
     arguments.has("programs") ? cluster_of_programs(config) : make_cluster(config);
     std::puts("the configuration is valid");
@@ -128,6 +132,7 @@ int run(const Arguments& arguments) {
         stderr, "starling-sim: %s\n",
         summary.value("reason", "the run diverged; try a smaller shared.algorithm.step_size")
             .c_str());
+  if (summary["ending"] == ending::kInterrupted) return signal_exit_code(*options.signal);
   return exit_code(exit_code_of_status(status));
 }
 

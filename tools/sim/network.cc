@@ -52,6 +52,8 @@ int run_one(const Arguments& arguments, const SeedsOptions& options) {
   print(arguments, summary);
   if (summary["status"] == "failed" && summary.contains("reason"))
     std::fprintf(stderr, "starling-sim: %s\n", summary.value("reason", "").c_str());
+  if (summary["status"] == "unconfirmed")
+    std::fprintf(stderr, "starling-sim: %s\n", summary.value("warning", "").c_str());
   if (!summary.contains("violations"))
     return exit_code(exit_code_of_status(summary["status"].get<std::string>()));
   for (const Json& violation : summary["violations"])

@@ -35,7 +35,10 @@ SimReference reference_of(Cluster& cluster, const std::vector<Objective*>& objec
   reference.code = exit_code(exit_code_of_status(to_string(lockstep.run())));
   reference.steps = lockstep.runner(0).progress().step;
   const Settings& s = cluster.config.shared;
-  reference.needs_all_nodes = s.membership.on_death == "wait" ||
+  // Simulated nodes always mask their sums.
+  const bool waits_for_sums =
+      s.membership.needs_all_rows() && uses_sums(s) && s.membership.min_nodes == 0;
+  reference.needs_all_nodes = s.membership.on_death == "wait" || waits_for_sums ||
                               needs_all_links(cluster.experiment.schedule.get()) ||
                               mixes_whole_vectors(s) || s.stop.relative_error > 0;
   reference.may_miss_target = !find_algorithm(s.algorithm.kind)->exact || s.algorithm.batch > 0 ||
@@ -117,9 +120,11 @@ class Seeds {
 
     std::vector<Objective*> objectives_of(const SimView& view) {
       std::vector<Objective*> found;
-      for (const NodeId i : view.members)
-        found.push_back(adoptions.empty() ? objectives[i]
-                                          : &adoptions[i].objective(view.members, view.paces));
+      for (const NodeId i : view.members) {
+        Objective* const with_others =
+            adoptions.empty() ? nullptr : adoptions[i].objective(view.members, view.paces);
+        found.push_back(with_others ? with_others : objectives[i]);
+      }
       return found;
     }
   };

@@ -18,6 +18,7 @@
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
 #include "node/files/safetensors.h"
+#include "node/participant/reports/node_report.h"
 #include "node/studies/experiment/description.h"
 #include "node/studies/experiment/faulty_terms.h"
 #include "tools/sim/predictions.h"
@@ -235,6 +236,7 @@ class Simulation {
     const std::string_view ending =
         ending_of(status_, is_over && !stop.has_target(), cluster_.config.shared);
     summary["ending"] = ending;
+    add_check(summary, executor_.runner(i).progress());
     summary["steps"] = summary["step"];
     summary["wall_seconds"] = elapsed_;
     summary["views"] = Json::array();
@@ -306,9 +308,11 @@ void write_topology(const RunFolder& folder, const Experiment& experiment) {
 
 void add_outcome(Json& summary, const Cluster& cluster, std::span<const std::uint32_t> owners) {
   const std::string status = summary.at("status");
+  const bool is_limited_fit = status == "stopped" && confirms(cluster.config.shared);
   summary["outcome"] =
       describe_end(status == "left" ? RunStatus::left : status_of(status), summary.at("steps"),
-                   summary.at("wall_seconds"), cluster.config.shared.stop);
+                   summary.at("wall_seconds"), cluster.config.shared.stop) +
+      (is_limited_fit ? kNotConfirmed : "");
   summary["missing_nodes"] = Json::array();
   std::vector<bool> is_owner(cluster.nodes(), false);
   for (const std::uint32_t i : owners) is_owner[i] = true;

@@ -189,7 +189,7 @@ class CaseDraw {
   }
 
   void draw_membership() {
-    maybe(0.5, "shared.membership.on_death", {"adopt", "adopt", "wait"});
+    maybe(0.5, "shared.membership.on_death", {"adopt", "drop", "wait"});
     maybe(0.15, "shared.membership.min_nodes", {"1", "2", std::to_string(case_.nodes - 1)});
     maybe(has_story() ? 1 : 0.5, "shared.membership.checkpoint_every", {"3", "10"});
     maybe(0.1, "shared.membership.resume", {"exact"});

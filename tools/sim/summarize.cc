@@ -335,12 +335,13 @@ Members last_members(std::span<const NodeResult> nodes) {
 
 // The worst status of the members. A member without a summary has failed.
 std::string status(std::span<const NodeResult> nodes, const Members& members) {
-  const std::string order[] = {"converged", "stopped", "left", "budget", "failed"};
+  const std::string order[] = {"converged",   "stopped",    "left",  "budget",
+                               "unconfirmed", "incomplete", "failed"};
   std::size_t worst = 0;
   for (const std::uint32_t i : members) {
     const std::string word =
         nodes[i].summary ? nodes[i].summary->value("status", "failed") : "failed";
-    const auto at = static_cast<std::size_t>(std::find(order, order + 4, word) - order);
+    const auto at = static_cast<std::size_t>(std::find(order, std::end(order) - 1, word) - order);
     worst = std::max(worst, at);
   }
   return order[worst];
@@ -399,10 +400,14 @@ Json aggregation(std::span<const NodeResult> nodes) {
 // What the members say counts: an earlier version, or a checkpoint, may have chosen another
 // algorithm than the configuration does now.
 void add_words(Json& summary, std::span<const NodeResult> nodes, const Members& members) {
-  for (const std::uint32_t i : members)
+  for (const std::uint32_t i : members) {
+    if (!nodes[i].summary) continue;
     for (const char* key : {"algorithm", "algorithm_reason", "warning", "reason"})
-      if (nodes[i].summary && !nodes[i].summary->value(key, "").empty())
-        summary[key] = nodes[i].summary->at(key);
+      if (!nodes[i].summary->value(key, "").empty()) summary[key] = nodes[i].summary->at(key);
+    if (nodes[i].summary->contains("check")) summary["check"] = nodes[i].summary->at("check");
+    summary["confirmed"] =
+        summary.at("status") == "converged" && nodes[i].summary->value("confirmed", false);
+  }
 }
 
 constexpr double kGrowth = 1e6;  // of the objective, in a run that diverges
@@ -483,6 +488,7 @@ Json summary_from(Cluster& cluster, Evaluator& rows, std::span<const NodeResult>
       {"status", status(nodes, members)},
       {"ending", nullptr},
       {"outcome", nullptr},
+      {"confirmed", false},
       {"algorithm", algorithm.kind},
       {"algorithm_reason", algorithm.reason.empty() ? Json(nullptr) : Json(algorithm.reason)},
       {"nodes", cluster.nodes()},
@@ -501,7 +507,7 @@ Json summary_from(Cluster& cluster, Evaluator& rows, std::span<const NodeResult>
   add_outcome(summary, cluster, owners_of_data(cluster, members));
   summary["ending"] = ending_of_run(summary, cluster.config.shared, nodes, members);
   summary["contraction"] = contraction(cluster, nodes, members);
-  if (summary.value("warning", kEndedFar).starts_with(kEndedFar))
+  if (!summary.contains("warning"))
     if (const std::string doubt = doubt_about(summary, cluster, rows, members); !doubt.empty())
       summary["warning"] = doubt;
   const Json* used = mixing(nodes);

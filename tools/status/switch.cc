@@ -83,7 +83,10 @@ Json await_end(const std::string& text, NodeClient* asked, std::vector<NodeClien
     const bool is_late = Clock::now() - began > std::chrono::duration<double>(timeout_s);
     if (!report.is_null() && (is_late || report["state"] != "waiting")) return report;
     if (std::ranges::all_of(nodes, &NodeClient::is_over))
-      throw RunError("the nodes of this folder have ended before the switch");
+      throw RunError(nodes.size() > 1 ? "the nodes of this folder have ended before the switch"
+                                      : "node " + std::to_string(asked->id) +
+                                            " has ended before the switch; if others still run, "
+                                            "their status tells whether they have made it");
     if (is_late)
       throw RunError("node " + std::to_string(asked->id) + " has not " +
                      (is_given ? "passed the request on; it does so when it runs"

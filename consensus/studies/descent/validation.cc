@@ -15,7 +15,7 @@ using HeldOutWords = std::array<std::uint64_t, sizeof(HeldOut) / sizeof(std::uin
 template <class Real>
 Task<std::vector<HeldOut>> gather(Context<Real>& self, HeldOut own) {
   constexpr std::size_t kSize = std::tuple_size_v<HeldOutWords>;
-  std::vector<std::uint64_t> words(self.plan().sum->nodes * kSize);
+  std::vector<std::uint64_t> words(self.sum_plan().sum->nodes * kSize);
   std::ranges::copy(std::bit_cast<HeldOutWords>(own), &words[self.rank() * kSize]);
   words = co_await sum_words(self, words);
   std::vector<HeldOut> all;
@@ -43,13 +43,13 @@ Task<bool> validate(Context<Real>& self, Column x, Findings& found) {
   const starling_data data = self.data();
   HeldOut own;
   if (data.rows < self.cell_limits().rows) own.outcome = HeldOut::few_rows;
-  if (self.plan().sum->nodes == 1) own.outcome = HeldOut::no_fit;
+  if (self.sum_plan().sum->nodes == 1) own.outcome = HeldOut::no_fit;
   const std::vector<HeldOut> sites = co_await gather(self, own);
   found.held_out_escapes.assign(sites.size(), Column());
   for (NodeId rank = 0; rank < sites.size(); ++rank) {
     if (sites[rank].outcome != static_cast<double>(HeldOut::measured)) continue;
     Fit fit;
-    NewtonFit<Real> newton(self, fit, rank);
+    NewtonFit<Real> newton(self, fit, problem_of(self), rank);
     const bool converged = co_await newton.solve_from(x);
     if (converged) found.held_out_escapes[rank] = fit.findings->escape;
     if (rank != self.rank()) continue;

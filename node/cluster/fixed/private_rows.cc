@@ -42,13 +42,14 @@ bool PrivateRows::agree(Lock& lock, const View& view) {
 
 // One node alone has no pooled result, so it waits as for a majority.
 double PrivateRows::limit_s(const View& view) const {
-  return view.size() == 1 ? options_.hold_limit_s
-                          : options_.rows_limit_s.value_or(options_.hold_limit_s);
+  return view.size() == 1 || options_.settings.membership.needs_all_rows()
+             ? options_.hold_limit_s
+             : options_.rows_limit_s.value_or(options_.hold_limit_s);
 }
 
 // A node that never came has had its start_limit.
 bool PrivateRows::holds_result() {
-  if (!is_private_ || member_.masks_sums() || options_.is_asked_to_end() ||
+  if (member_.masks_sums() || options_.is_asked_to_end() ||
       !member_.network.farewell.endings().empty())
     return false;
   std::vector<NodeId> lost = member_.missing_in(member_.view);

@@ -28,8 +28,12 @@ bool Quorum::is_large_enough(const View& view) const {
 
 // The known optimum is that of all nodes.
 bool Quorum::needs_all_nodes() const {
-  return options_.settings.membership.on_death == "wait" || member_.needs_whole_graph() ||
-         options_.settings.stop.relative_error > 0;
+  return options_.settings.membership.on_death == "wait" || waits_for_sums() ||
+         member_.needs_whole_graph() || options_.settings.stop.relative_error > 0;
+}
+
+bool Quorum::waits_for_sums() const {
+  return options_.settings.membership.needs_all_rows() && member_.masks_sums() && min_nodes_ == 0;
 }
 
 // A running cluster does not wait for a new node before it has joined. A founder counts even

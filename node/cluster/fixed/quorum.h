@@ -17,6 +17,7 @@ class Quorum {
   bool has_majority(std::span<const NodeId> members) const;
   bool is_large_enough(const View& view) const;
   bool needs_all_nodes() const;
+  bool waits_for_sums() const;  // without a node, the next masked sum would reveal its part
   bool lacks_needed_node(const View& view) const;
   bool lacks_nodes(const View& view) const;
   bool can_spare(NodeId node) const;  // so that the other members continue without it

@@ -49,7 +49,9 @@ std::vector<double> Member::samples_of(const View& some) const {
   std::vector<double> samples;
   for (const NodeId i : some.members) {
     if (state.samples(i) == 0) return {};
-    samples.push_back(static_cast<double>(state.samples(i)));
+    // The state keeps the largest count, but a host may come back with fewer rows.
+    const std::uint64_t stated = options.own_rows ? options.own_rows->rows_of(i) : 0;
+    samples.push_back(static_cast<double>(stated > 0 ? stated : state.samples(i)));
   }
   return samples;
 }
@@ -89,7 +91,7 @@ NodeRecord Member::pairwise_record(const View& some, const Mixing& mixing) const
   NodeRecord record;
   if (!settings.synchrony.pairwise()) return record;
   record.constants = scaled(workload.constants(some), mixing, some.rank(self));
-  record.constants.size = {};  // as in propose()
+  if (!confirms(settings)) record.constants.size = {};  // as in propose()
   return record;
 }
 

@@ -24,8 +24,10 @@ Mixing Records::mixing_of(const View& view, bool is_whole, MixingNeed need,
     return member_.mixing_in(view, is_whole, need, samples);
   const std::uint64_t applied = member_.state.applied();
   if (!whole_mixing_ || whole_mixing_->first != applied ||
+      !std::ranges::equal(samples, whole_samples_) ||
       whole_mixing_->second.matrix.graph.edge_list() != view.graph.edge_list())
     whole_mixing_.emplace(applied, member_.mixing_in(view, is_whole, need, samples));
+  whole_samples_.assign(samples.begin(), samples.end());
   return whole_mixing_->second;
 }
 

@@ -2,6 +2,7 @@
 
 #include <deque>
 
+#include "consensus/execution/mixing_way.h"
 #include "node/cluster/mask_keys.h"
 #include "node/cluster/membership/cluster_kind.h"
 
@@ -11,7 +12,8 @@ namespace starling::cluster {
 class Records {
  public:
   Records(Member& member, const ClusterKind& kind) : member_(member), kind_(kind) {
-    if (member.masks_sums()) mask_keys_.emplace(member.options.mask_secret);
+    if (member.masks_sums() || (!member.options.mask_secret.empty() && confirms(member.settings)))
+      mask_keys_.emplace(member.options.mask_secret);
   }
 
   // Returns false if this node has prepared a view with this id before.
@@ -38,6 +40,7 @@ class Records {
   std::uint64_t num_revisions_ = 0;
   NodeRecord own_;
   std::optional<std::pair<std::uint64_t, Mixing>> whole_mixing_;  // with its switch
+  std::vector<double> whole_samples_;                             // and the rows that it weighs
   std::optional<MaskKeys> mask_keys_;
   std::unique_ptr<const SumMasks> masks_;
 };

@@ -5,6 +5,7 @@
 
 #include "node/cli/error.h"
 #include "node/cli/invariant.h"
+#include "node/cluster/membership/membership.h"
 #include "node/cluster/network/network.h"
 #include "node/cluster/timings.h"
 #include "node/embedding/views/inner_program.h"
@@ -150,6 +151,7 @@ void ProgramContext::become_member() {
 void ProgramContext::announce_view(Lock& lock, const View& view, const RunParameters& parameters) {
   const SharedModel& model = *program.model;
   if (program.inner) program.inner->use(view, parameters);
+  if (program.inner) program.inner->use_masks(membership.masks());
   member.set_step(model.mixes());
   role.record_view(*this, view);
   result.views.push_back({view.members, model.mixes()});

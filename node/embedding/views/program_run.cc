@@ -215,6 +215,8 @@ void ProgramRun::save(const std::string& failure) {
     values = {finish->values, nullptr};
   if (are_equal) values = model.values;
   if (program_.inner) program_.inner->conclude(result);
+  if (program_.inner && !program_.inner->later_model().empty())
+    values = {program_.inner->later_model(), nullptr};
   // A model file holds float32 or float64. For values of 16 bits, it is only the last resort:
   // all hosts of an open job may leave at once.
   const bool may_be_only_copy = !failure.empty() || (member_.exit_by<Departure>() && role_->slot());

@@ -1,5 +1,6 @@
 #include "node/participant/life/participant.h"
 
+#include "consensus/execution/automatic_step.h"
 #include "node/cli/error.h"
 #include "node/cluster/membership/waits.h"
 #include "node/participant/life/kept_tuning.h"
@@ -12,11 +13,10 @@ using std::chrono::milliseconds;
 namespace {
 
 // A neighbor may only have passed the value on. Then its own message names the next node.
-std::string divergence(std::optional<NodeId> first, NodeId self) {
+std::string divergence(std::optional<NodeId> first, NodeId self, const Settings& settings) {
   const std::string text = "diverged: a value is no longer finite; ";
-  if (!first || *first == self) return text + "is the step size too large?";
-  return text + "node " + std::to_string(*first) +
-         " sent the first one; see its log, or try a smaller step size";
+  if (!first || *first == self) return text + cause_of_infinity(settings);
+  return text + "node " + std::to_string(*first) + " sent the first one; see its log";
 }
 
 }  // namespace
@@ -32,7 +32,9 @@ Participant<Real>::~Participant() = default;
 template <class Real>
 Objective& Participant<Real>::objective_in(const View& view) {
   Objective& own = own_ ? *own_ : options_.pooled_rows()->objective();
-  return options_.adoption ? options_.adoption->objective(view.members, view.paces) : own;
+  Objective* const with_others =
+      options_.adoption ? options_.adoption->objective(view.members, view.paces) : nullptr;
+  return with_others ? *with_others : own;
 }
 
 template <class Real>
@@ -70,7 +72,7 @@ bool Participant<Real>::run_view(Start start, const View* before) {
   step_ = start.step;
   if (before) {
     lent_.gossip_steps += view_->context().gossip_steps();
-    sums_ += view_->context().fit().sums;
+    sums_ += view_->runner().mixing().sums;
     result_.gradient_use += view_->executor().gradient_use();
     options_.log("from step " + std::to_string(step_) + ": " + describe_change(member_, *before) +
                  "; mixing_steps=" + std::to_string(start.parameters.mix.steps()) +
@@ -122,7 +124,7 @@ template <class Real>
 void Participant<Real>::grow(Growth& growth) {
   growth.has_model = true;
   growth.model = std::move(member_.local.model);  // between two views, it may have got a newer one
-  result_.status = RunStatus::left;
+  common_status_ = result_.status = RunStatus::left;
   result_.steps = step_;
   result_.lost = true;
   result_.reason = "it was saved when the cluster grew or shrank";
@@ -149,9 +151,16 @@ void Participant<Real>::conclude() {
     result_.status = runner.status();
     result_.steps = runner.progress().step;
     if (result_.status == RunStatus::failed)
-      result_.reason = runner.mixing_failed()
-                           ? runner.mismatches().back().what
-                           : divergence(view_->executor().first_non_finite(), options_.self);
+      result_.reason = runner.mixing_failed() ? runner.mismatches().back().what
+                                              : divergence(view_->executor().first_non_finite(),
+                                                           options_.self, member_.settings);
+  }
+  common_status_ = result_.status;
+  result_.is_out_of_time = runner.piggyback().requests & Piggyback::kOutOfTime;
+  if (view_->lacks_rows() && has_reached_its_end(result_, member_.settings.stop)) {
+    result_.status = RunStatus::incomplete;
+    const auto lock = driver_.lock();
+    result_.reason = "the result lacks the data of " + list_of(member_.missing_in(member_.view));
   }
   try {
     deliver_result();
@@ -182,6 +191,7 @@ void Participant<Real>::deliver_result() {
                                       options_.samples, earlier + result_.gradient_use.computed);
   }
   result_.progress = view_->runner().progress();
+  result_.progress.is_confirmed &= result_.status == RunStatus::converged;
   result_.mixing = view_->runner().mixing();
   result_.mixing.sums += sums_;
   result_.algorithm = view_->runner().algorithm();
@@ -202,13 +212,11 @@ void Participant<Real>::deliver_result() {
 template <class Real>
 void Participant<Real>::send_done(bool abandon) {
   const auto lock = driver_.lock();
-  const int code = result_.status == RunStatus::budget   ? 3
-                   : result_.status == RunStatus::failed ? 1
-                                                         : 0;
+  const int code = exit_code(exit_code_of_status(to_string(common_status_)));
   // A sum has needed all members, and so have as many steps as there are members.
   if (result_.mixing.sums == 0 && result_.steps < result_.views[0].step + member_.view.size())
     let_neighbors_begin(network_, options_);
-  const std::string status(code == 1 ? kFailedTogether : to_string(result_.status));
+  const std::string status(code == 1 ? kFailedTogether : to_string(common_status_));
   const DoneBody done{result_.steps, code, status, result_.reason};
   const auto meanwhile = [&] {
     view_->executor().advance();

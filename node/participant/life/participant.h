@@ -68,8 +68,9 @@ class Participant final : NodeLife {
   Membership membership_{member_, cluster_};
   std::optional<Snapshot> snapshot_;  // from which the first view continues
   AcrossViews lent_{parts_, member_, cluster_, membership_, result_, started_at_, step_};
-  std::uint64_t sums_ = 0;               // of earlier views
-  std::unique_ptr<ViewRun<Real>> view_;  // the latest one
+  RunStatus common_status_ = RunStatus::failed;  // of the members, whatever rows they lack
+  std::uint64_t sums_ = 0;                       // of earlier views
+  std::unique_ptr<ViewRun<Real>> view_;          // the latest one
 };
 
 }  // namespace starling::participant

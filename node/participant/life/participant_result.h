@@ -62,4 +62,12 @@ struct ParticipantResult {
   std::optional<Exit> next;  // a Growth or a Move: the node goes on in another cluster
 };
 
+// Neither a request nor a failure has ended this run.
+inline bool has_reached_its_end(const ParticipantResult& result, const StopSettings& stop) {
+  if (result.status != RunStatus::stopped)
+    return result.status != RunStatus::failed && result.status != RunStatus::left;
+  return !stop.has_target() &&
+         (result.steps >= stop.steps || result.is_out_of_time || result.has_own_end);
+}
+
 }  // namespace starling::participant

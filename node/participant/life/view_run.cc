@@ -3,6 +3,7 @@
 #include <csignal>
 #include <cstring>
 
+#include "consensus/execution/automatic_step.h"
 #include "node/cli/error.h"
 
 namespace starling::participant {
@@ -38,6 +39,8 @@ ViewRun<Real>::ViewRun(AcrossViews& node, Objective& objective, RunParameters pa
           settings_, member_.rank(), context_, optimum_of(settings_, objective),
           [this](std::uint64_t step) { before_step(step); }, nullptr, first_step_) {
   const std::vector<std::byte>& x = member_.local.model;
+  // Sums before and after the return of a node would reveal its part.
+  if (lacks_rows_ && !uses_sums(settings_)) parameters_.fit.confirms = false;
   executor_.bind(context_);
   if (node.cluster.quorum().can_spare(0)) executor_.stop_at_nan();
   context_.set_masks(membership_.masks());
@@ -189,7 +192,7 @@ bool ViewRun<Real>::may_have_ended(const DoneBody& done) {
   const StopSettings& stop = settings_.stop;
   const Piggyback& known = runner_.piggyback();
   const RunStatus status = status_of(done.status);
-  if (status == RunStatus::converged) return known.vote;
+  if (status == RunStatus::converged || status == RunStatus::unconfirmed) return known.vote;
   if (status == RunStatus::failed) return (known.requests & Piggyback::kDiverged) != 0;
   // Common steps of two members differ by less than the number of members.
   const bool last_step =
@@ -223,9 +226,10 @@ template <class Real>
 bool ViewRun<Real>::pass_requests_on() {
   const EndRequest request = options_.end_request();
   if (request == EndRequest::abort) throw LostError("this node has ended at once");
-  const bool leaves = request == EndRequest::leave &&
-                      (options_.others_wait || (node_.cluster.quorum().can_spare(member_.self) &&
-                                                !node_.cluster.is_only_listener()));
+  const bool leaves =
+      request == EndRequest::leave &&
+      (options_.others_wait || node_.cluster.quorum().waits_for_sums() ||
+       (node_.cluster.quorum().can_spare(member_.self) && !node_.cluster.is_only_listener()));
   if (request != EndRequest::none) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
   if (is_out_of_time()) runner_.request(Piggyback::kOutOfTime);
   return request != EndRequest::none && !leaves;
@@ -299,8 +303,8 @@ bool ViewRun<Real>::excludes_broken_member() {
   if (const auto source = executor_.source_of_nan()) {
     if (*source == options_.self)
       throw RunError(
-          "diverged: a value of this node is no longer finite, unlike those of its neighbors; is "
-          "the step size too large?");
+          "diverged: a value of this node is no longer finite, unlike those of its neighbors; " +
+          cause_of_infinity(settings_));
     network_.expel(*source, "it sends values that are not finite");
     return true;
   }
@@ -323,7 +327,10 @@ template <class Real>
 bool ViewRun<Real>::finished() {
   if (!runner_.ended()) return false;
   const auto lock = member_.driver.lock();
-  if (runner_.status() == RunStatus::converged && node_.cluster.holds_result()) {
+  const RunStatus status = runner_.status();
+  const bool would_go_on = status == RunStatus::converged || status == RunStatus::unconfirmed ||
+                           (status == RunStatus::budget && settings_.stop.to_optimum);
+  if (would_go_on && lacks_rows_ && node_.cluster.holds_result()) {
     membership_.offer_model(model_bytes(), node_.step);
     return false;
   }

@@ -23,6 +23,7 @@ class ViewRun {
   NetworkExecutor<Real>& executor() { return executor_; }
   Context<Real>& context() { return context_; }
   Runner<Real>& runner() { return runner_; }
+  bool lacks_rows() const { return lacks_rows_; }  // that the result needs
   LocalState local_state();
   // At an end from which the run may continue, unless the runner has written this step.
   void save_last_model(std::uint64_t step);
@@ -58,6 +59,7 @@ class ViewRun {
   Network& network_ = member_.network;
   const Settings settings_ = member_.settings;  // at the start of the view
   const std::uint64_t first_step_ = node_.step;
+  const bool lacks_rows_ = settings_.membership.needs_all_rows() && !member_.has_all(member_.view);
   RunParameters parameters_;
   NetworkExecutor<Real> executor_;
   Context<Real> context_;

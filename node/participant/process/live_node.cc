@@ -7,6 +7,7 @@
 #include "node/config/open_job.h"
 #include "node/discovery/keys.h"
 #include "node/experiment/cpu_affinity.h"
+#include "node/experiment/node_rows.h"
 #include "node/experiment/trained_model.h"
 #include "node/files/earlier_model.h"
 #include "node/files/ending.h"
@@ -22,6 +23,10 @@
 namespace starling::participant {
 
 namespace {
+
+constexpr const char* kModelTooLarge =
+    "out of memory for the vectors of the algorithm; use more memory, or a model with fewer "
+    "parameters (shared.objective.features)";
 
 // The parts of a node in one cluster.
 struct Run final : NodeEvents {
@@ -94,7 +99,7 @@ struct Run final : NodeEvents {
     NodeFolder& folder = *process.folder;
     const std::string before = folder.text_in_summary("ending");
     const bool was_over = before == ending::kConverged || before == ending::kAllStepsDone ||
-                          before == ending::kTargetMissed;
+                          before == ending::kTargetMissed || before == ending::kUnconfirmed;
     if (folder.keeps_results()) {
       process.write_config();
       folder.write_samples(experiment.rows[participation.self]);
@@ -142,7 +147,8 @@ struct Run final : NodeEvents {
     if (experiment.ledger) experiment.ledger->begin_at(start.step);
     if (process.options.program)
       process.options.program->on_view_start(start);
-    else if (participation.adoption)
+    else if (participation.adoption && participation.adoption->has_moved_rows() &&
+             !mixes_in_place())
       folder.write_samples(participation.adoption->rows());
     const Lock lock = driver.lock();
     board.observe(place.state, network);
@@ -308,7 +314,7 @@ NodeEnd conclude(Process& process, const Experiment& experiment, Run& run, NodeR
   run.host.end(result);
   if (experiment.ledger) close_ledger(*experiment.ledger, result, folder, log);
   const std::string status(to_string(result.status));
-  const int code = exit_code(exit_code_of_status(status));
+  const int code = exit_code_of_node(result, config.shared, process.control->end_request());
   if (code == 1) log.error("{}", result.reason);
   if (!result.warning.empty())
     log.log(has_launcher ? spdlog::level::info : spdlog::level::warn, "warning: {}",
@@ -320,13 +326,17 @@ NodeEnd conclude(Process& process, const Experiment& experiment, Run& run, NodeR
   const SampleCount samples = count_samples(config, experiment, run.place.state, result);
   report.finish(result, run.drops(), code, result.reason, samples);
   log.debug("{}: steps={} wall_seconds={:.3f}", status, result.steps, result.wall_seconds);
+  if (const Progress::Check& check = result.progress.check; check.sums > 0)
+    log.info("the check of the optimum took {} sums, and began at the objective {:.9g}", check.sums,
+             check.value_before);
   const StopSettings& stop = config.shared.stop;
   const double used_s = result.is_out_of_time ? stop.seconds : result.wall_seconds;
   log.log(samples.missing.empty() || has_launcher ? spdlog::level::info : spdlog::level::warn,
-          "{} (step {}, {:.1f} s); results: {}{}",
+          "{}{} (step {}, {:.1f} s); results: {}{}",
           result.has_last_mean && ending_of_node(result, config.shared) == ending::kAllStepsDone
               ? "finished"
               : describe_end(result.status, result.steps, used_s, stop),
+          confirms(config.shared) && result.status == RunStatus::stopped ? kNotConfirmed : "",
           result.steps, result.wall_seconds, folder.path(), samples.missing);
   return {code, result.reason, folder.path()};
 }
@@ -350,6 +360,9 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
   const HostProgram* const program = options.program;
   const Resumption resumption = pin_stored_choices(config, options.out, process.folder_id,
                                                    host.start_values(), process.grown != nullptr);
+  // Without a launcher, the host of such a file may still join.
+  const std::string unread = file_without_node(config);
+  if (!unread.empty() && options.progress_lines) throw ConfigError(unread);
   Experiment experiment =
       make_experiment(config, options.id, program ? program->objective : ProgramObjective());
   if (!options.book.removed.empty()) use_book(experiment, config.shared, options.book);
@@ -372,6 +385,7 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
   for (const std::string& text : resumption.warnings)
     of_checkpoints += (of_checkpoints.empty() ? "" : "; ") + text;
   if (!of_checkpoints.empty()) process.warn(of_checkpoints);
+  if (!unread.empty()) process.warn(unread);
   if (experiment.ledger) experiment.ledger->open(folder.file("privacy.json"));
   if (!folder.keeps_results()) process.write_config();
 
@@ -405,11 +419,13 @@ std::variant<NodeEnd, Exit> run_in_cluster(Process& process, Host& host,
     const EndRequest request = process.control->end_request();
     const int code = kind == ExitCode::lost && request != EndRequest::none ? exit_code(request)
                                                                            : exit_code(kind);
-    log.error("{}", error.what());
+    const std::string why =
+        dynamic_cast<const std::bad_alloc*>(&error) ? kModelTooLarge : error.what();
+    log.error("{}", why);
     if (const Lock lock = run.driver.lock(); request != EndRequest::abort)
       leave_failed(run.network, run.participation, run.last_step, code, reason_of(error));
-    report.finish(ParticipantResult{}, run.drops(), code, error.what());
-    return NodeEnd{code, error.what()};
+    report.finish(ParticipantResult{}, run.drops(), code, why);
+    return NodeEnd{code, why};
   }
 }
 

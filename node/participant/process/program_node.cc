@@ -109,6 +109,7 @@ std::string ProgramNode::stats() const {
   nlohmann::ordered_json json = progress_json(now.id, now.report);
   json["step"] = now.step;
   json["status"] = now.status;
+  if (has_function()) json["confirmed"] = now.report.progress.is_confirmed;
   if (!now.report.advice.empty()) json["advice"] = now.report.advice;
   if (!now.long_wait.empty()) json["long_wait"] = now.long_wait;
   if (!now.report.others_wait_in.empty()) json["others_wait_in"] = now.report.others_wait_in;
@@ -181,7 +182,7 @@ void ProgramNode::count_step() {
 void ProgramNode::record_end(const ParticipantResult& result) {
   const std::lock_guard lock(mutex_);
   figures_.status = to_string(result.status);
-  figures_.warning = result.warning;
+  figures_.warning = result.status == RunStatus::incomplete ? result.reason : result.warning;
   figures_.report.progress = result.progress;
   figures_.step = result.steps;
   figures_.report.elapsed_s = result.wall_seconds;

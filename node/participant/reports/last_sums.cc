@@ -153,12 +153,15 @@ void LastSums::write(const Process& process, const Experiment& experiment,
   sums.view = short_digest(std::as_bytes(std::span(&view_.id, 1)));
   if (!uses_sums(config.shared) && view_.size() > 1) sums.masses = masses_;
   for (NodeId i = 0; i < experiment.nodes(); ++i)
-    sums.samples.push_back(!experiment.has_own_files || seen_.contains(i) ? experiment.samples[i]
-                                                                          : 0);
-  Objective& objective = participation.adoption
-                             ? participation.adoption->objective(view_.members, view_.paces)
-                         : own ? *own->objective
-                               : participation.pooled_rows()->objective();
+    sums.samples.push_back(!experiment.has_own_files || seen_.contains(i) || participation.adoption
+                               ? experiment.samples[i]
+                               : 0);
+  Objective* const with_others = participation.adoption
+                                     ? participation.adoption->objective(view_.members, view_.paces)
+                                     : nullptr;
+  Objective& objective = with_others ? *with_others
+                         : own       ? *own->objective
+                                     : participation.pooled_rows()->objective();
   write_evaluation(process, experiment, participation.self, view_.members, objective,
                    std::move(sums), result.status == RunStatus::converged);
 } catch (const std::exception& error) {

@@ -10,6 +10,7 @@
 #include <nlohmann/json.hpp>
 #include <vector>
 
+#include "node/config/open_job.h"
 #include "node/files/ending.h"
 #include "node/participant/reports/console.h"
 #include "node/status/node_status.h"
@@ -62,9 +63,16 @@ Json with_earlier_totals(Json line, const std::string& earlier_line) {
 }  // namespace
 
 std::string_view ending_of_node(const ParticipantResult& result, const Settings& settings) {
-  const StopSettings& stop = settings.stop;
-  const bool is_over = result.steps >= stop.steps || result.is_out_of_time || result.has_own_end;
-  return ending_of(result.status, is_over && !stop.has_target(), settings);
+  return ending_of(result.status, has_reached_its_end(result, settings.stop), settings);
+}
+
+// A program goes on after its node, and has an exit code of its own.
+int exit_code_of_node(const ParticipantResult& result, const Settings& settings,
+                      EndRequest request) {
+  if (settings.objective.kind == "program" ||
+      ending_of_node(result, settings) != ending::kInterrupted)
+    return exit_code(exit_code_of_status(to_string(result.status)));
+  return request == EndRequest::none ? exit_code(ExitCode::lost) : exit_code(request);
 }
 
 Json progress_json(NodeId self, const ParticipantReport& report) {
@@ -113,7 +121,9 @@ SampleCount count_samples(const Config& config, const Experiment& experiment,
     if (!used && !misses_data_of(config, i)) continue;
     const auto expected =
         static_cast<std::uint64_t>(experiment.has_own_files ? 0 : experiment.samples[i]);
-    const auto samples = std::max(state.samples(i), expected);
+    const auto samples = experiment.has_own_files && used
+                             ? static_cast<std::uint64_t>(experiment.samples[i])
+                             : std::max(state.samples(i), expected);
     unknown |= samples == 0 && experiment.has_own_files;
     count.configured += samples;
     if (used) count.used += samples;
@@ -121,6 +131,9 @@ SampleCount count_samples(const Config& config, const Experiment& experiment,
     if (!used) lost += (lost.empty() ? "" : ", ") + std::to_string(i);
   }
   if (unknown) count.configured = 0;
+  if (is_open(config) && result.status == RunStatus::incomplete && result.last_mean)
+    for (const auto& host : result.last_mean->missing)
+      count.missing += "; without the data of host " + printable(host.address);
   if (lost.empty()) return count;
   count.missing = "; without the data of node " + lost;
   if (experiment.by_rows)
@@ -181,6 +194,12 @@ void NodeReport::print_json(const ParticipantReport& report) {
   print_progress(Stream::out, line.dump() + "\n");
 }
 
+void add_check(Json& summary, const Progress& progress) {
+  summary["confirmed"] = progress.is_confirmed;
+  if (const Progress::Check& check = progress.check; check.sums > 0)
+    summary["check"] = {{"sums", check.sums}, {"objective_before", check.value_before}};
+}
+
 Json summary_json(NodeId self, const Settings& settings, const ParticipantResult& result,
                   const DropCounts& drops, int exit_code, const std::string& reason,
                   const SampleCount& samples) {
@@ -219,6 +238,7 @@ Json summary_json(NodeId self, const Settings& settings, const ParticipantResult
   if (result.last_mean)
     for (const auto& host : result.last_mean->missing) missing.insert(host.id);
   summary["missing_nodes"] = missing;
+  add_check(summary, result.progress);
   if (result.last_mean) summary["last_mean"] = last_mean_json(*result.last_mean);
   if (result.epsilon)
     summary[result.epsilon_is_complete ? "epsilon" : "epsilon_estimate"] = *result.epsilon;

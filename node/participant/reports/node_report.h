@@ -4,6 +4,7 @@
 #include <string>
 #include <string_view>
 
+#include "node/cli/end_request.h"
 #include "node/experiment/experiment.h"
 #include "node/files/run_folder.h"
 #include "node/participant/life/participant_result.h"
@@ -22,6 +23,13 @@ SampleCount count_samples(const Config& config, const Experiment& experiment,
 
 // One of the words in node/files/ending.h.
 std::string_view ending_of_node(const ParticipantResult& result, const Settings& settings);
+
+// Adds to a summary whether its optimum was confirmed, and what that took.
+void add_check(nlohmann::ordered_json& summary, const Progress& progress);
+
+// request: to this node. After one to another node, this one has lost its cluster.
+int exit_code_of_node(const ParticipantResult& result, const Settings& settings,
+                      EndRequest request);
 
 // One line of metrics.jsonl.
 nlohmann::ordered_json progress_json(NodeId self, const ParticipantReport& report);

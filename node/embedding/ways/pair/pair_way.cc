@@ -129,7 +129,8 @@ void PairWay::serve_program(Lock& lock, bool may_mix) {
       program.end.hands_over() && !program.slicer.awaits_whole() && !program.end.must_finish();
   if (!calls_.pending(Kind::mix) || stops() || has_last_call) return;
   // Each program has its own steps, so the run ends when all have made them.
-  if (model_.mixes() >= context_->settings.stop.steps) program.end.say_goodbye();
+  if (model_.mixes() >= context_->settings.stop.steps && !program.runs_algorithm())
+    program.end.say_goodbye();
   if (program.end.says_goodbye()) return;
   // Whatever holds the program might wait for its next call, or for the state that follows a rest.
   const bool may_hold = !program.slicer.awaits_whole() && !ends_rest_;
@@ -256,7 +257,8 @@ Wish PairWay::choose(ProgramView& view, const Wish& seen) {
   ProgramState& program = context_->program;
   context_->look_for_end(seen);
   if (context_->member.exit) return std::nullopt;
-  if (is_a(seen, Kind::settle)) program.end.demand_finish();
+  if (is_a(seen, Kind::settle) || (is_a(seen, Kind::mean) && program.runs_algorithm()))
+    program.end.demand_finish();
   context_->other_call = seen.value_or(Collective{}).other_call();
   if (is_stopped_) return end_of_gossip();
   if (gossip().is_paused()) return gossip().most_overdue() ? Wish() : Collective{Kind::vote};

@@ -1,0 +1,48 @@
+#include "consensus/descent/gap_bound.h"
+
+#include <algorithm>
+#include <cmath>
+
+namespace starling::descent {
+
+double gap_by_penalty(const Problem& problem, const starling_data& data, const Iterate& here,
+                      const Column& g) {
+  constexpr double kCurvaturePerLoss = 0.01;  // of an intercept, if rows can be sure of their label
+  if (!problem.linear || !problem.penalized()) return INFINITY;
+  const double value = here.value + problem.penalty(here.x);
+  const Index coefficients = problem.dimension - (problem.intercept ? problem.outputs : 0);
+  const double of_loss = problem.quadratic() ? 1 : kCurvaturePerLoss * here.value;
+  double by_l2 = 0, flattest = of_loss, moved = 0, steepest = 0;
+  for (Index k = 0; k < coefficients; ++k) {
+    if (g[k] == 0) continue;
+    const double curvature = problem.l2 * (data.penalty ? data.penalty[k / problem.outputs] : 1);
+    flattest = std::min(flattest, curvature);
+    by_l2 += g[k] * g[k] / (2 * curvature);
+    moved += std::abs(g[k] * here.x[k]);
+    steepest = std::max(steepest, std::abs(g[k]) / (problem.smooth() ? 0 : problem.l1[k]));
+  }
+  const Column intercepts = g.tail(problem.dimension - coefficients);
+  const double half_square = inner(intercepts, intercepts) / 2;
+  const auto of_intercepts = [&](double by) { return half_square > 0 ? half_square / by : 0; };
+  return std::min(by_l2 + of_intercepts(flattest),
+                  moved + (steepest > 0 ? value * steepest : 0) + of_intercepts(of_loss));
+}
+
+bool is_proven(const Problem& problem, const starling_data& data, const Iterate& here,
+               double slack) {
+  if (!problem.linear || !std::isfinite(here.value)) return false;
+  const double value = here.value + problem.penalty(here.x);
+  if (problem.classifies && value <= kSeparatedLoss) return true;
+  if (!problem.penalized()) return false;
+  const double gap =
+      gap_by_penalty(problem, data, here, problem.subgradient(here.x, here.gradient));
+  const double share = slack * problem.tolerance;
+  return gap <= share / (1 + share) * value;  // the target is a share of F*
+}
+
+double gap_by_digits(const Problem& problem, double square) {
+  // A gradient with a rounding error of 4e-15, or 1e-8 in float32, gets a tenth of the target.
+  return square / problem.by_precision(1.6e-20, 1e-11);
+}
+
+}  // namespace starling::descent

@@ -1,0 +1,62 @@
+#include "consensus/descent/lbfgs_fit.h"
+
+#include "consensus/descent/gap_bound.h"
+#include "consensus/descent/line_search.h"
+
+namespace starling::descent {
+
+template <class Real>
+LbfgsFit<Real>::LbfgsFit(Context<Real>& self, Fit& shared, Problem problem)
+    : fit(shared),
+      f(self, shared, std::move(problem)),
+      pairs(f.problem(), self.constants().size, shared),
+      stop(f.problem(), shared, Order::gradient),
+      data_(self.data()) {
+  here.keep_in(shared);
+}
+
+template <class Real>
+Task<bool> LbfgsFit<Real>::begin(Column x) {
+  ColumnScales scales = co_await f.column_scales();
+  pairs.set_scales(std::move(scales));
+  here = co_await f.start(std::move(x), Order::gradient);
+  pairs.find_direction(here, next);
+  stop.judge(here, next);
+  look_for_proof(false);
+  co_return true;
+}
+
+template <class Real>
+Task<bool> LbfgsFit<Real>::step() {
+  const bool moved =
+      co_await line_search(f, here, next, Order::gradient, Acceptance::wolfe, before_);
+  if (moved) {
+    pairs.advance(here, before_, next);
+    stop.judge(here, next);
+  } else if (pairs.empty() || !std::isfinite(here.value) || stop.near_optimum(here, next)) {
+    stop.give_up(here, next);
+  } else {
+    pairs.clear();  // they may mislead: try the gradient alone
+    pairs.find_direction(here, next);
+  }
+  look_for_proof(moved);
+  co_return moved;
+}
+
+template <class Real>
+void LbfgsFit<Real>::look_for_proof(bool has_moved) {
+  constexpr double kNear = 1e5;  // times the target
+  if (!f.problem().confirms || fit.verdict != Fit::Verdict::converged) return;
+  fit.is_confirmed = is_proven(f.problem(), data_, here);
+  if (fit.is_confirmed || !has_moved || stop.stagnates() ||
+      !is_proven(f.problem(), data_, here, kNear))
+    return;
+  fit.verdict = Fit::Verdict::running;
+  fit.note.clear();
+  fit.findings = nullptr;
+}
+
+template struct LbfgsFit<float>;
+template struct LbfgsFit<double>;
+
+}  // namespace starling::descent

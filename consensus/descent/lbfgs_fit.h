@@ -1,0 +1,34 @@
+#pragma once
+
+#include "consensus/descent/curvature_pairs.h"
+#include "consensus/descent/stopping_rule.h"
+
+namespace starling::descent {
+
+// The steps of L-BFGS on exact sums (algorithms/lbfgs.cc). The check of an optimum takes them, too.
+//
+// L-BFGS knows the curvature only along its steps, so its own end confirms nothing. But its steps
+// cost less than that check. So it goes on while they bring a proof by the penalty nearer.
+template <class Real>
+struct LbfgsFit {
+  LbfgsFit(Context<Real>& self, Fit& shared, Problem problem);
+
+  Task<bool> begin(Column x);
+  void resume() { pairs.find_direction(here, next); }  // instead of begin(), after a restore
+  Task<bool> step();
+
+  Fit& fit;
+  GlobalObjective<Real> f;
+  CurvaturePairs pairs;
+  StoppingRule stop;
+  Iterate here;
+  Direction next;
+
+ private:
+  void look_for_proof(bool has_moved);
+
+  const starling_data data_;
+  Iterate before_;
+};
+
+}  // namespace starling::descent
