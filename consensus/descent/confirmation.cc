@@ -12,9 +12,6 @@ namespace starling::descent {
 
 namespace {
 
-constexpr const char* kWrongGradient =
-    "the values of the function do not change as its gradient says; the gradient must belong to "
-    "its value";
 constexpr const char* kUndecidedModel =
     "no optimum was confirmed: columns almost depend on each other, or some have extreme values; "
     "leave those out, or use a larger shared.objective.l2";
@@ -118,7 +115,8 @@ class Confirmation {
     Fit own;
     LbfgsFit<Real> lbfgs(self_, own, problem_);
     co_await lbfgs.begin(here_.x);
-    const std::uint64_t most = problem_.handover > 0 ? problem_.handover : kMostFitSteps;
+    const std::uint64_t most =
+        !problem_.linear && problem_.handover > 0 ? problem_.handover : kMostFitSteps;
     for (std::uint64_t steps = 0; steps < most && own.verdict == Fit::Verdict::running; ++steps) {
       co_await lbfgs.step();
       take(lbfgs.here);

@@ -4,6 +4,10 @@
 
 namespace starling::descent {
 
+inline constexpr const char* kWrongGradient =
+    "the values of the function do not change as its gradient says; the gradient must belong to "
+    "its value";
+
 // How the algorithm has left the models of the nodes.
 enum class Arrival {
   newton,     // equal, at the end of Newton's method

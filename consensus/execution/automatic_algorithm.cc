@@ -49,7 +49,7 @@ std::vector<AlgorithmChoice> candidates(const Settings& settings, GraphNature na
             {"opapc", "strongly convex, full gradients, compressed vectors"},
             {"acc_gt", "strongly convex, full gradients; " + graph}};
   // With mini-batches, other algorithms end in the noise around the optimum.
-  if (batches && settings.stop.has_target() && settings.step_schedule.constant() && convex)
+  if (batches && settings.stop.names_target() && settings.step_schedule.constant() && convex)
     list.push_back({"gt_saga", "strongly convex, mini-batches and a target"});
   for (const char* kind : {"exact_diffusion", "gradient_tracking", "k_gt", "push_diging"})
     list.push_back({kind, (obstacle.empty() ? "" : obstacle + "; ") + graph});

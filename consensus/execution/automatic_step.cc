@@ -60,8 +60,9 @@ std::optional<double> step_size(const Settings& settings, const AlgorithmEntry& 
         " is only known to be stable with steps too short to move; use more "
         "shared.mixing.steps, or set a step size");
   if (checks && algorithm.recursion && rule > 0 && follows_recursion(settings, parameters)) {
-    // The recursion has no noise, so with mini-batches it cannot excuse a mix that is too weak.
-    if (parameters.sampling.batch > 0 && algorithm.modes && algorithm.modes->weakest_mix < 1 &&
+    // The recursion has neither noise nor delays, so with those it cannot excuse a weak mix.
+    if ((parameters.sampling.batch > 0 || settings.synchrony.late_gradients()) && algorithm.modes &&
+        algorithm.modes->weakest_mix < 1 &&
         parameters.mix.contraction > algorithm.modes->weakest_mix)
       return std::nullopt;
     RunParameters tried = parameters;

@@ -184,7 +184,6 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
 
 void plan_check(const Settings& settings, RunParameters& parameters) {
   constexpr double kMostValues = 1 << 27;  // of the Hessians of all nodes, as in a simulation
-  constexpr double kEpochs = 3;            // after which mini-batches gain less than exact steps
   constexpr std::uint64_t kMostBatchSteps = 1000, kMostTrackedSteps = 2000,
                           kPatienceWithFixedSteps = 10;
   const std::optional<MixPlan> plan = plain_sum_plan(parameters);
@@ -197,12 +196,12 @@ void plan_check(const Settings& settings, RunParameters& parameters) {
   fit.affords_hessian =
       fit.linear && affords_check(size, {*plan}) && plan->sum->nodes * d * d <= kMostValues;
   if (!settings.stop.to_optimum || settings.algorithm.why.empty()) return;
-  if (parameters.has_noise()) {
+  if (parameters.has_noise()) {  // one pass: a second one gains less than an exact step
     const double rows_per_step =
         static_cast<double>(parameters.sampling.batch) * parameters.local_steps;
-    fit.handover = std::min(
-        static_cast<std::uint64_t>(std::ceil(kEpochs * parameters.most_samples / rows_per_step)),
-        kMostBatchSteps);
+    fit.handover =
+        std::min(static_cast<std::uint64_t>(std::ceil(parameters.most_samples / rows_per_step)),
+                 kMostBatchSteps);
   } else if (ends_by_itself(settings)) {
     fit.handover = fit.affords_hessian ? kMostTrackedSteps : handover_of_function(parameters);
   } else if (settings.objective.is_function()) {

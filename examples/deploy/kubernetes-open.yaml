@@ -54,12 +54,12 @@ spec:
             - sh
             - -c
             # The shell passes SIGTERM on. After the end of the run, the pod only keeps its results.
-            # A used budget (3) and `starling stop` (0 or 130) are ends, too.
+            # A used budget (3) and `starling stop` (130) are ends, too.
             - |
               trap 'kill -TERM $!; wait $!; exit $?' TERM
               is_over() {
                 test -e /run/starling/ended || grep -qsE \
-                  '^  "ending": "(converged|all steps done|target missed)' /run/starling/node-*/summary.json
+                  '^  "ending": "(converged|unconfirmed|all steps done|target missed)' /run/starling/node-*/summary.json
               }
               if ! is_over; then
                 starling-node "$@" &

@@ -51,18 +51,18 @@ spec:
             - sh
             - -c
             # The shell passes SIGTERM on. After the end of the run, the pod only keeps its results.
-            # Exit code 0 alone is no end: all nodes stop if the run cannot spare a pod that goes.
+            # A stop is no end: all nodes stop if the run cannot spare a pod that goes.
             - |
               trap 'kill -TERM $!; wait $!; exit $?' TERM
               is_over() {
                 test -e /run/starling/ended || grep -qsE \
-                  '^  "ending": "(converged|all steps done|target missed)' /run/starling/node-*/summary.json
+                  '^  "ending": "(converged|unconfirmed|all steps done|target missed)' /run/starling/node-*/summary.json
               }
               if ! is_over; then
                 starling-node "$@" &
                 wait $!
                 code=$?
-                case $code in 3 | 130) ;; *) is_over || exit $code ;; esac
+                case $code in 3) ;; *) is_over || exit $code ;; esac
               fi
               trap 'exit 0' TERM
               touch /run/starling/ended

@@ -24,7 +24,7 @@ echo "run folder: $run"
 since=$run/.settings-$settings
 [ -e "$since" ] || touch "$since"
 if find "$run/" -path '*/node-*/summary.json' -newer "$since" -exec cat {} + |
-  grep -qE '^  "ending": "(converged|all steps done|target missed)'; then
+  grep -qE '^  "ending": "(converged|unconfirmed|all steps done|target missed)'; then
   echo "this run has finished; to repeat it, remove $run"
   exec starling collect "$run"
 fi

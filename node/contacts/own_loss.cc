@@ -3,10 +3,12 @@
 #include <xxhash.h>
 
 #include <cstring>
+#include <limits>
 #include <nlohmann/json.hpp>
 #include <numeric>
 
 #include "consensus/descent/cholesky.h"
+#include "consensus/descent/confirmation.h"
 #include "node/data/loaders/loaders.h"
 #include "node/data/schema.h"
 #include "topology/text.h"
@@ -199,21 +201,44 @@ Iterate OwnLoss::at(const Column& point, bool with_hessian) const {
   return here;
 }
 
-// The Hessian of a program's function, from differences of its gradient within its bounds.
+// The Hessian of a program's function, from differences of its gradient within its bounds. As a
+// probe of descent/probes.h, each step finds the length at which it bends the function by a given
+// share, and the values at its ends must agree with the slopes.
 void OwnLoss::differentiate(const Iterate& here, DenseMatrix& square) const {
-  constexpr double kRelativeStep = 1e-7;
+  constexpr double kRelativeStep = 1e-7, kLeastStep = 1e-9, kBand = 100, kMostChange = 1e3;
+  constexpr double kRoundings = 1e3 * std::numeric_limits<double>::epsilon();
+  constexpr int kMostTries = 6;
   const Nonsmooth bounds{.box = config_.shared.objective.box};
+  const double aim = kRelativeStep * kRelativeStep * std::abs(here.value);
+  double excess = 0, terms = std::abs(here.value);  // that may cancel inside the function
   for (Index k = 0; k < here.x.size(); ++k) {
     const auto index = static_cast<std::size_t>(k);
-    const double unit = start_[k] == 0 ? 1 : std::min(std::abs(start_[k]), 1.0);
-    const double x = here.x[k], step = kRelativeStep * std::max(std::abs(x), unit);
-    const double up = std::min(x + step, bounds.most(index)),
-                 down = std::max(x - step, bounds.least(index));
-    Column moved = here.x;
-    moved[k] = up - x >= (x - down) / 2 ? up : down;
+    const double x = here.x[k], unit = start_[k] == 0 ? 1 : std::min(std::abs(start_[k]), 1.0);
+    double step = kRelativeStep * std::max(std::abs(x), unit), own_excess = 0;
     square.col(k).setZero();
-    if (moved[k] != x) square.col(k) = (at(moved, false).gradient - here.gradient) / (moved[k] - x);
+    for (int tries = 0; tries < kMostTries; ++tries) {
+      const double up = std::min(x + step, bounds.most(index)),
+                   down = std::max(x - step, bounds.least(index));
+      Column moved = here.x;
+      moved[k] = up - x >= (x - down) / 2 ? up : down;
+      const double s = moved[k] - x;
+      if (s == 0) break;
+      const Iterate there = at(moved, false);
+      if (tries > 0 && !std::isfinite(there.value)) break;
+      square.col(k) = (there.gradient - here.gradient) / s;
+      const double bend = std::abs(square(k, k)) * s * s;
+      const double by_slopes = s * (here.gradient[k] + there.gradient[k]) / 2;
+      own_excess = std::abs(there.value - here.value - by_slopes) - kBand * bend -
+                   kRoundings * std::abs(by_slopes);
+      const double factor = std::clamp(std::sqrt(aim / bend), 1 / kMostChange, kMostChange);
+      const double next = std::max(step * factor, kLeastStep * std::abs(x));
+      if (aim == 0 || !(next > kBand * step || next < step / kBand)) break;
+      step = next;
+    }
+    excess = std::max(excess, own_excess);
+    terms += std::abs(x) * (std::abs(here.gradient[k]) + std::abs(square(k, k) * x));
   }
+  if (excess > kRoundings * terms && std::isfinite(excess)) throw RunError(kWrongGradient);
   square = (square + square.transpose()).eval() / 2;
 }
 

@@ -213,7 +213,7 @@ Direction RecordSum::direction(const Iterate& here) const {
 // its optimum. So it is measured by how it curves over the sizes of x, of the way from the start,
 // and of the steps that this node alone would take.
 bool RecordSum::is_negligible(const Iterate& here, const Direction& direction, double share) const {
-  constexpr double kOfFunction = 1e-4, kRoundings = 100;
+  constexpr double kOfFunction = 1e-4, kRoundings = 100, kOfValue = 1e-9, kOfFirstValue = 1e-12;
   const ObjectiveEntry& objective = *own_.experiment().objective;
   double scale = objective.classifies || objective.survival ? 1 : here.size;
   if (!problem_->linear && here.hessian.size() > 0) {
@@ -226,6 +226,9 @@ bool RecordSum::is_negligible(const Iterate& here, const Direction& direction, d
                             std::abs(latest.gradient[k]) / curvature;
         scale += kOfFunction * curvature * size * size;
       }
+    // Where it hardly curves, those steps are huge.
+    const double value = here.size + kOfFirstValue * std::abs(first.value);
+    if (value > 0) scale = std::min(scale, std::max(1.0, kOfValue / share) * value);
   }
   return direction.decrement <= share * scale + kRoundings * direction.rounding;
 }

@@ -98,7 +98,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
     if (growth_.deserves_warning()) result.warning = execution::doubt_about_growth(settings);
     if (verdict_) {
       const Fit& fit = context_->fit();
-      result.status = *verdict_;
+      if (settings.stop.to_optimum || verdict_ != RunStatus::unconfirmed) result.status = *verdict_;
       (verdict_ == RunStatus::failed ? result.reason : result.warning) = fit.note;
       result.progress.objective = fit.value;
       result.progress.gradient_bound = fit.gradient_norm;
@@ -189,7 +189,8 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
 
   void begin_check(std::span<const std::byte> mean) {
     if (next_parameters_) follow_view();
-    if (!options_.settings.stop.to_optimum || !parameters_->fit.confirms)
+    // The hosts of an open job differ most in rows and speed, so its steps end far off after any time.
+    if (!(options_.settings.stop.to_optimum || options_.join) || !parameters_->fit.confirms)
       return program_->end.say_goodbye();
     ++num_checks_;
     check_parameters_ = *parameters_;

@@ -365,4 +365,10 @@ nlohmann::ordered_json mixing_json(const MixingReport& mixing) {
   return json;
 }
 
+void add_check(nlohmann::ordered_json& summary, const Progress& progress) {
+  summary["confirmed"] = progress.is_confirmed;
+  if (const Progress::Check& check = progress.check; check.sums > 0)
+    summary["check"] = {{"sums", check.sums}, {"objective_before", check.value_before}};
+}
+
 }  // namespace starling::files

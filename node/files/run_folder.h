@@ -119,4 +119,7 @@ std::vector<ContractionRecorder::Record> read_contraction(const std::string& pat
 // "spectrum" exists if the nodes estimated it by gossip, "aggregation" with a robust rule.
 nlohmann::ordered_json mixing_json(const MixingReport& mixing);
 
+// Adds to a summary whether its optimum was confirmed, and what that took.
+void add_check(nlohmann::ordered_json& summary, const Progress& progress);
+
 }  // namespace starling::files

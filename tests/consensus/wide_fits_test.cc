@@ -218,7 +218,7 @@ TEST(SumMethod, SendsFewBytesForPenalizedSparseModels) {
       const auto by_choice = chosen.fit(), by_newton = newton.fit();
       EXPECT_EQ(chosen.parameters.algorithm.kind, "lbfgs");
       EXPECT_LT(chosen.violation(by_choice->model(0)), 1e-6);
-      EXPECT_LT(by_choice->runner(0).progress().step, chosen.parameters.fit.newton_from);
+      EXPECT_LT(by_choice->runner(0).progress().step, chosen.parameters.fit.handover);
       EXPECT_LT(3 * by_choice->costs(0).frame_bytes.algorithm,
                 by_newton->costs(0).frame_bytes.algorithm);
     }
@@ -243,7 +243,7 @@ TEST(SumMethod, HandsASparseModelThatIsHardToNewton) {
   Cluster cluster(shards, "auto", 0.001);
   const auto executor = cluster.fit();
   EXPECT_EQ(cluster.parameters.algorithm.kind, "lbfgs");
-  EXPECT_EQ(executor->runner(0).progress().step, cluster.parameters.fit.newton_from);
+  EXPECT_EQ(executor->runner(0).progress().step, cluster.parameters.fit.handover);
   EXPECT_LT(cluster.violation(executor->model(0)), 1e-8);
 }
 

@@ -66,10 +66,13 @@ TEST(Adoption, AdoptedRowsFromAStoreGiveTheSameGradients) {
     release_rows(config, experiment);
     EXPECT_EQ(experiment.data.rows(), 270u) << "kept for those who adopt";
     EXPECT_EQ(experiment.data.store().on_disk(), !store.empty());
+    const auto own = make_objective(config, experiment, 1);
     Adoption adoption(config, experiment, 1);
     std::vector<double> all;
     for (const auto& members : {std::vector<NodeId>{0, 1, 2, 3, 4}, {1, 3}, {1}, {0, 1, 2, 3, 4}}) {
-      Objective& objective = adoption.objective(members);
+      Objective* const with_others = adoption.objective(members);
+      EXPECT_EQ(with_others == nullptr, members.size() == 5) << "its own rows need no second copy";
+      Objective& objective = with_others ? *with_others : *own->objective;
       std::vector<double> x(objective.dimension(), 0.25), gradient(x.size());
       all.push_back(static_cast<double>(adoption.rows().size()));
       all.push_back(objective.gradient(x.data(), gradient.data()));

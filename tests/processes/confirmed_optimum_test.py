@@ -182,7 +182,8 @@ def minimize_drawn(seed, mode):
     start = function.start.astype(np.float32 if mode == "float32" else float)
     with tempfile.TemporaryDirectory() as name:
         found = minimize_on_nodes(pathlib.Path(name), [function.of_node(i) for i in range(nodes)],
-                                  start, MODES[mode], mode == "smoothness" and function.smoothness or None)
+                                  start, MODES[mode],
+                                  function.smoothness if mode == "smoothness" else None)
     if not getattr(found, "success", False):
         return found, None
     return found, function.gap_at(found.x) / {"float32": 1e-4, "contacts": 1e-6}.get(mode, 1e-8)
@@ -211,8 +212,9 @@ class DrawnFunctions(unittest.TestCase):
         def fun(x):
             return ((x - 1) ** 2).sum() + 1, 2 * (x - 1.5)
 
-        for mode in "sums", "gossip":
-            found = minimize_on_nodes(scratch(self), [fun, fun], np.zeros(3), MODES[mode])
+        for mode in "sums", "gossip", "smoothness", "contacts":
+            found = minimize_on_nodes(scratch(self), [fun, fun], np.zeros(3), MODES[mode],
+                                      (lambda _: 2) if mode == "smoothness" else None)
             self.assertRegex(str(found), "gradient must belong to its value", mode)
 
 

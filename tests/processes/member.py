@@ -13,7 +13,7 @@ _hashes.XXH3_64bits.restype = _hashes.XXH3_64bits_withSeed.restype = ctypes.c_ui
 DEALER, LINGER, PUBLIC, SECRET, SERVER, TIMEOUT = 5, 17, 48, 49, 50, 27
 
 HELLO, WELCOME, REFUSE, STATE, ASK, DONE, PROBE = 1, 2, 3, 6, 7, 9, 10
-VERSION = 7
+VERSION = 8
 
 
 def xxh3(text: bytes, seed: int | None = None) -> int:

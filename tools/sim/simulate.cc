@@ -18,7 +18,6 @@
 #include "node/files/file.h"
 #include "node/files/run_folder.h"
 #include "node/files/safetensors.h"
-#include "node/participant/reports/node_report.h"
 #include "node/studies/experiment/description.h"
 #include "node/studies/experiment/faulty_terms.h"
 #include "tools/sim/predictions.h"

@@ -156,6 +156,8 @@ void Participant<Real>::conclude() {
                                                            options_.self, member_.settings);
   }
   common_status_ = result_.status;
+  if (runner.piggyback().requests & Piggyback::kLeave)
+    result_.request_of_others = EndRequest::leave;
   result_.is_out_of_time = runner.piggyback().requests & Piggyback::kOutOfTime;
   if (view_->lacks_rows() && has_reached_its_end(result_, member_.settings.stop)) {
     result_.status = RunStatus::incomplete;

@@ -58,6 +58,7 @@ struct ParticipantResult {
   bool is_out_of_time = false;     // on the clock of any member
   bool ended_by_neighbor = false;  // stopped during a step, because a neighbor had ended
   bool lost = false;               // the model is only the last one before a LostError or Growth
+  EndRequest request_of_others = EndRequest::stop;  // if one of them has interrupted the run
   std::optional<LastMeanHosts> last_mean;
   std::optional<Exit> next;  // a Growth or a Move: the node goes on in another cluster
 };

@@ -230,7 +230,8 @@ bool ViewRun<Real>::pass_requests_on() {
       request == EndRequest::leave &&
       (options_.others_wait || node_.cluster.quorum().waits_for_sums() ||
        (node_.cluster.quorum().can_spare(member_.self) && !node_.cluster.is_only_listener()));
-  if (request != EndRequest::none) runner_.request(leaves ? Piggyback::kLeave : Piggyback::kStop);
+  if (request == EndRequest::leave) runner_.request(Piggyback::kLeave);
+  if (request != EndRequest::none && !leaves) runner_.request(Piggyback::kStop);  // that wins
   if (is_out_of_time()) runner_.request(Piggyback::kOutOfTime);
   return request != EndRequest::none && !leaves;
 }

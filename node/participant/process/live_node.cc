@@ -119,6 +119,10 @@ struct Run final : NodeEvents {
              place.state.listed().size(), parameters.algorithm.kind,
              why.empty() ? "" : " (auto: " + why + ")");
     if (!parameters.step_doubt.empty()) log.warn("{}", parameters.step_doubt);
+    if (const int named = process.config.shared.mixing.steps;
+        named > 0 && !parameters.mix.sum && parameters.mix.steps() > named)
+      log.warn("shared.mixing.steps = {} would be unstable here, so a mix has {}", named,
+               parameters.mix.steps());
     if (const auto& route = parameters.mix.sum)
       log.info("exact sums: route {}, gossip steps {}", route->name(), route->steps);
     log.debug(

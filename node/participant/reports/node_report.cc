@@ -72,7 +72,7 @@ int exit_code_of_node(const ParticipantResult& result, const Settings& settings,
   if (settings.objective.kind == "program" ||
       ending_of_node(result, settings) != ending::kInterrupted)
     return exit_code(exit_code_of_status(to_string(result.status)));
-  return request == EndRequest::none ? exit_code(ExitCode::lost) : exit_code(request);
+  return exit_code(request == EndRequest::none ? result.request_of_others : request);
 }
 
 Json progress_json(NodeId self, const ParticipantReport& report) {
@@ -192,12 +192,6 @@ void NodeReport::print_json(const ParticipantReport& report) {
   line["waiting_for"] = report.waiting_for ? Json(*report.waiting_for) : Json(nullptr);
   line["waiting_s"] = report.waiting_s;
   print_progress(Stream::out, line.dump() + "\n");
-}
-
-void add_check(Json& summary, const Progress& progress) {
-  summary["confirmed"] = progress.is_confirmed;
-  if (const Progress::Check& check = progress.check; check.sums > 0)
-    summary["check"] = {{"sums", check.sums}, {"objective_before", check.value_before}};
 }
 
 Json summary_json(NodeId self, const Settings& settings, const ParticipantResult& result,

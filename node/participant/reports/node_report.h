@@ -24,10 +24,7 @@ SampleCount count_samples(const Config& config, const Experiment& experiment,
 // One of the words in node/files/ending.h.
 std::string_view ending_of_node(const ParticipantResult& result, const Settings& settings);
 
-// Adds to a summary whether its optimum was confirmed, and what that took.
-void add_check(nlohmann::ordered_json& summary, const Progress& progress);
-
-// request: to this node. After one to another node, this one has lost its cluster.
+// request: the one to this node.
 int exit_code_of_node(const ParticipantResult& result, const Settings& settings,
                       EndRequest request);
 
