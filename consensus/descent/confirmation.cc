@@ -38,11 +38,16 @@ class Confirmation {
     const bool has_ended = fit_.verdict == Fit::Verdict::converged;
     Column x = self_.state("x").template cast<double>();
     if (!has_equal_models()) x = co_await f_.mean(x);
-    co_await move_to(narrow_.feasible(std::move(x)));
+    // L-BFGS has looked for a proof at this very point, and Newton's method evaluates it anyway.
+    const bool is_known = arrival_ == Arrival::lbfgs && has_ended && problem_.affords_hessian &&
+                          narrow_.precision == Precision::float64;
+    here_.x = narrow_.feasible(std::move(x));
+    here_.size = here_.value = fit_.value - problem_.penalty(here_.x);
+    if (!is_known) co_await move_to(here_.x);
     if (!std::isfinite(here_.value)) co_return fail(fit_.note.empty() ? kNotFinite : fit_.note);
     fit_.value_before_check = value_of(here_);
     if (!has_ended) fit_.findings = nullptr;
-    bool is_confirmed = has_proof(here_) && (!problem_.validates || arrival_ == Arrival::newton);
+    bool is_confirmed = !is_known && has_proof(here_) && (!problem_.validates || arrival_ == Arrival::newton);
     if (!is_confirmed && problem_.affords_hessian) {
       if (arrival_ != Arrival::newton || !has_ended) is_confirmed = co_await continue_by_newton();
     } else if (!is_confirmed && !has_equal_models() &&
@@ -51,7 +56,8 @@ class Confirmation {
     }
     Finding finding = Finding::optimum;
     if (!is_confirmed) finding = co_await probe();
-    if (finding == Finding::wrong_gradient) co_return fail(kWrongGradient);
+    if (finding == Finding::wrong_gradient && fit_.verdict != Fit::Verdict::failed)
+ co_return fail(kWrongGradient);
     const bool survives_rounding = co_await round();
     if (finding == Finding::optimum && survives_rounding) co_return succeed();
     if (fit_.verdict == Fit::Verdict::failed && !problem_.linear) co_return false;
@@ -108,7 +114,7 @@ class Confirmation {
     fit_.findings = has_equal_models() ? own.findings : nullptr;
     escapes_ = own.findings && own.findings->escape.size() > 0;
     note_ = has_converged ? own.note : "";
-    co_return own.is_confirmed;
+    co_return own.is_confirmed || has_proof(here_);
   }
 
   Task<bool> continue_by_lbfgs() {
@@ -126,7 +132,7 @@ class Confirmation {
     co_return has_proof(here_);
   }
 
-  // Probes confirm another point if they have to move. The first one is then as good if its value is.
+  // Probes that move confirm another point. The first one is as good if its value is.
   Task<Finding> probe() {
     constexpr int kMostRounds = 100, kMostIdle = 3;
     const Order order = problem_.affords_hessian ? Order::hessian : Order::gradient;

@@ -26,7 +26,7 @@ enum class Arrival {
 // Without a Hessian, L-BFGS takes the place of 2., but only to come near. A model that is within
 // the target stays as it is. A linear model is checked in float64, and then rounded.
 //
-// Afterwards, all nodes hold the same x. The Fit has the verdict, and tells whether it is confirmed.
+// Afterwards, all nodes hold the same x. The Fit has the verdict, and whether it is confirmed.
 //
 // Errors    as GlobalObjective.
 template <class Real>

@@ -153,7 +153,7 @@ Task<bool> sum_message(Context<Real>& self, WordSpan message) {
   auto& route = *self.sum_plan().sum;
   const WordSpan words = message.first(message.size() - 1);
   message.back() = checksum_of(words) + 1;  // a vector of zeros must not pass
-  if (self.masks()) self.masks()->mask(self.streams(), message);
+  if (self.masks()) self.masks()->mask(self.sums_begun(), message);
   auto adding = self.sum(message);
   const auto& added = co_await adding;
   route.read(added.data(), message);
@@ -193,7 +193,7 @@ Task<SumOutcome> exact_sum(Context<Real>& self, const std::vector<Summand*>& par
   const WordSpan message(reinterpret_cast<std::uint64_t*>(buffer.data()), size);
   const WordSpan words = message.first(size - 1);
   for (int attempt = 0; attempt < 2; ++attempt) {
-    write_parts(parts, digest, self.masks(), self.streams(), words);
+    write_parts(parts, digest, self.masks(), self.sums_begun(), words);
     SumOutcome outcome;
     outcome.own_finite = words[kNotFiniteWord] == 0;
     co_await sum_message(self, message);

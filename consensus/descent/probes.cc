@@ -56,7 +56,7 @@ void Probes<Real>::set_limits(const Iterate& here) {
                           problem_.epsilon() * problem_.epsilon() * first_size_});
 }
 
-// A function may be undefined beyond its bounds. A secant that would leave them begins further back.
+// A function may be undefined beyond its bounds. A secant that would leave them begins earlier.
 template <class Real>
 auto Probes<Real>::measure(const Iterate& here, Column s) -> Task<std::optional<Probe>> {
   Column end = here.x + s, begin = here.x;
@@ -105,6 +105,7 @@ template <class Real>
 Task<bool> Probes<Real>::find_units(Iterate& here) {
   constexpr int kMostRounds = 16, kRoundsForUnused = 6, kProbes = 2;
   constexpr double kFirstUnit = 1e-3, kToleratedShare = 0.01, kRangeOfSum = 0x1p8;
+  constexpr double kMostSlope = 1e8;
   const auto d = static_cast<double>(problem_.dimension);
   const bool is_first = units_.size() == 0;
   if (is_first) {
@@ -136,7 +137,9 @@ Task<bool> Probes<Real>::find_units(Iterate& here) {
     }
     double unsettled = 0;
     for (Index k = 0; k < shares.size(); ++k) {
-      const double factor = factor_toward(energy() / d, shares[k]);
+      // A variable that hardly bends must not take all digits in the sum of the gradients.
+      const double most = kMostSlope * energy() / std::abs(here.gradient[k] * units_[k]);
+      const double factor = std::min(factor_toward(energy() / d, shares[k]), most);
       const bool is_near = factor < std::sqrt(kBand) && factor > 1 / std::sqrt(kBand);
       const bool is_unused = shares[k] == 0 && (!is_first || round >= kRoundsForUnused);
       if (is_unused) continue;

@@ -151,6 +151,7 @@ Pending<Real> Context<Real>::sum(std::span<const std::uint64_t> words) {
   operation.piggyback = std::exchange(piggyback_, nullptr);
   route.write(words, rank_, operation.y[0].data());
   ++fit_.sums;
+  ++sums_begun_;
   Pending<Real> pending(operation);
   executor_.start_mix(operation);
   executor_.filled(operation, size);

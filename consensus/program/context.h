@@ -228,6 +228,8 @@ class Context {
   // Whether the next operations belong to the monitor.
   void set_monitors(bool monitors) { monitors_ = monitors; }
   std::uint32_t streams() const { return next_stream_; }  // mixes begun
+  // Unlike those, equal on nodes with own steps. It never goes back, so it names a mask.
+  std::uint32_t sums_begun() const { return sums_begun_; }
 
  private:
   template <class Expression>
@@ -264,7 +266,7 @@ class Context {
   bool restored_ = false;  // until the program reaches its first next_step()
   Piggyback* piggyback_ = nullptr;
   bool shows_drift_ = true;
-  std::uint32_t next_stream_ = 0;
+  std::uint32_t next_stream_ = 0, sums_begun_ = 0;
   std::uint64_t round_ = 0;
   std::uint64_t step_ = 0;
   int open_mixes_ = 0;

@@ -85,13 +85,12 @@ Json record_json(const NodeRecord& r) {
                            r.constants.global_smoothness, r.constants.global_strong_convexity});
   if (const ProblemSize& size = r.constants.size; size.dimension > 0)
     json.push_back({size.dimension, size.gradient_work, size.hessian_work, size.sparse ? 1 : 0});
-  else if (r.constants.start_value > 0)  // only gossip has one, and only exact sums have a size
-    json.push_back(r.constants.start_value);
+  if (r.constants.start_value > 0) json.push_back(r.constants.start_value);
   return json;
 }
 
 NodeRecord record_of(const Json& json) {
-  if (!json.is_array() || json.size() < 7 || json.size() > 8)
+  if (!json.is_array() || json.size() < 7 || json.size() > 9)
     throw Json::type_error::create(302, "not a record", &json);
   NodeRecord r;
   r.gap_2 = number(json[0]);
@@ -99,9 +98,9 @@ NodeRecord record_of(const Json& json) {
   r.mixing_steps = whole<std::uint16_t>(json[2]);
   r.constants = {number_or_infinite(json[3]), number(json[4]), number_or_infinite(json[5]),
                  number(json[6])};
-  if (json.size() == 8 && json[7].is_number())
-    r.constants.start_value = number(json[7]);
-  else if (json.size() == 8)
+  const bool has_size = json.size() > 7 && !json[7].is_number();
+  if (json.size() > 7U + has_size) r.constants.start_value = number(json.back());
+  if (has_size)
     r.constants.size = {whole<std::uint64_t>(json[7].at(0)), whole<std::uint64_t>(json[7].at(1)),
                         whole<std::uint64_t>(json[7].at(2)), json[7].size() > 3 && json[7][3] == 1};
   return r;

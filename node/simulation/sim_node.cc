@@ -184,7 +184,8 @@ void SimNode::on_view_start(const ViewStart& view) {
 
 template <class Real>
 void SimNode::take_part(const LiveCluster& cluster, std::uint64_t& step) {
-  const auto deliver = [this](Context<Real>& context, const ParticipantResult&) {
+  const auto deliver = [this](Context<Real>& context, const ParticipantResult& result) {
+    if (result.progress.check.sums > 0) ending_.sent_s = seconds_since_start();
     const auto& x = context.state("x");
     const auto bytes =
         std::as_bytes(std::span<const Real>(x.data(), static_cast<std::size_t>(x.size())));

@@ -60,7 +60,7 @@ TEST_P(EverySumMethod, ReportsTheGradientOfItsModelAndCountsEveryExchange) {
               2 * executor->context(0).gossip_steps().algorithm);
   }
   scenario.settings.stop.to_optimum = true;
-  EXPECT_EQ(scenario.after(1)->runner(0).status(), RunStatus::budget);
+  EXPECT_TRUE(scenario.after(1)->runner(0).progress().is_confirmed) << "the check goes on";
 }
 
 TEST_P(EverySumMethod, StopsAllNodesOneStepAfterARequest) {

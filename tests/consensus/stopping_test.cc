@@ -70,7 +70,7 @@ TEST_P(EveryAlgorithmStop, StopsTogetherAtACertifiedPointOrNotAtAll) {
     }
 }
 
-// After convergence, the model is the one on which the nodes have voted.
+// After convergence, the model is the mean of those on which the nodes have voted.
 TEST_P(EveryAlgorithmStop, ReturnsTheModelOfTheReportedStep) {
   const AlgorithmEntry& entry = GetParam();
   if (entry.needs_inputs || !entry.exact) return;
@@ -82,7 +82,8 @@ TEST_P(EveryAlgorithmStop, ReturnsTheModelOfTheReportedStep) {
   ASSERT_EQ(executor->run(), RunStatus::converged);
   const Rows x = state_of(*executor, 8);
   scenario.settings.stop.gradient_norm = 0;
-  EXPECT_EQ(x, state_of(*scenario.after(executor->runner(0).progress().step), 8));
+  const Rows voted = state_of(*scenario.after(executor->runner(0).progress().step), 8);
+  EXPECT_LT((x.rowwise() - voted.colwise().mean()).norm(), 1e-13);
 }
 
 TEST(Stop, ARequestOfOneNodeEndsAllNodesWithinTwoAgreementRounds) {
@@ -155,7 +156,10 @@ TEST(Checks, CostAboutATenthAndDelayTheEndByAboutATenth) {
                                   R"({"kind":"reference_logistic","l2":3e-4})");
         const auto executor = scenario.start();
         EXPECT_EQ(executor->run(), RunStatus::converged) << algorithm << graph;
-        return std::pair(executor->runner(0).progress().step, executor->context(0).gossip_steps());
+        const Progress& progress = executor->runner(0).progress();
+        CostShares of_steps = executor->context(0).gossip_steps();  // without the sums at the end
+        of_steps.monitor -= progress.check.sums * executor->context(0).sum_plan().omega.size();
+        return std::pair(progress.step, of_steps);
       };
       const auto [soonest, dense] = steps_of(1);
       const auto [steps, sparse] = steps_of(0);

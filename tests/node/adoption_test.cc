@@ -89,7 +89,7 @@ TEST(Adoption, AdoptedRowsFromAStoreGiveTheSameGradients) {
 TEST(Adoption, ReleasesTheRowsOfOtherNodesWithoutAdoption) {
   ConfigSources sources;
   sources.set = {"shared.objective.data=" + in_source_folder("data/heart_scale.libsvm"),
-                 "shared.topology.nodes=5"};
+                 "shared.topology.nodes=5", "shared.membership.on_death=drop"};
   const Config config = load_config(sources);
   Experiment experiment = make_experiment(config);
   const auto local = make_objective(config, experiment, 2);

@@ -68,7 +68,7 @@ TEST(Config, DefaultsAreThoseOfTheSettings) {
   EXPECT_EQ(config.shared.algorithm.step_size, standard.algorithm.step_size);
   EXPECT_EQ(load(kSmall, {"shared.algorithm.kind=mudag"}).shared.stop.steps, standard.stop.steps);
   EXPECT_EQ(config.shared.synchrony.mode, standard.synchrony.mode);
-  EXPECT_EQ(config.shared.membership.on_death, standard.membership.on_death);
+  EXPECT_EQ(config.values.at("shared.membership.on_death").text, standard.membership.on_death);
   EXPECT_EQ(config.local.grace, LocalSettings{}.grace);
   EXPECT_EQ(config.local.link_window, LocalSettings{}.link_window);
   EXPECT_EQ(config.shared.topology.nodes, 5u);
@@ -81,7 +81,7 @@ TEST(Config, ATargetForTheGradientRaisesTheDefaultBudget) {
   const Config config =
       load(kSmall, {"shared.algorithm.kind=mudag", "shared.stop.gradient_norm=1e-6"});
   EXPECT_EQ(config.shared.stop.steps, 50'000u);
-  EXPECT_EQ(config.values.at("shared.stop.steps").toml, "50000");
+  EXPECT_TRUE(config.shared.stop.to_optimum);
   EXPECT_EQ(
       load(kSmall, {"shared.stop.gradient_norm=1e-6", "shared.stop.steps=7"}).shared.stop.steps,
       7u);

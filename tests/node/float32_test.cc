@@ -219,6 +219,7 @@ TEST_P(EveryExactAlgorithmInFloat32, ContinuesFromACheckpointOfAnOlderRelease) {
   Nodes<float> resumed(config_of(problem, {"stop.steps=14"}));
   for (auto& [i, snapshot] : kept) {
     ASSERT_LT(snapshot.step, 14u);
+    std::erase_if(snapshot.states, [](const auto& state) { return state.name == "watches.1"; });
     for (Snapshot::State& state : snapshot.states) {
       Eigen::VectorXd wide(state.values.size() / sizeof(double));
       std::memcpy(wide.data(), state.values.data(), state.values.size());

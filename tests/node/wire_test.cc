@@ -81,14 +81,14 @@ TEST(Wire, WritesTheGoldenBytes) {
   const Bytes piggyback = counting(16, 0);
   const Bytes payload = counting(24, 100);
   EXPECT_EQ(hex(joined(make_frame(header, piggyback, payload))),
-            "53544c4e07050000efcdab8967452301efbeadde070000002a00000001021000"
-            "0900000018000000e8030000feffffff0000000000000000ee461d5fc21ce2bc"
+            "53544c4e08050000efcdab8967452301efbeadde070000002a00000001021000"
+            "0900000018000000e8030000feffffff0000000000000000ae05b2d014b8880e"
             "000102030405060708090a0b0c0d0e0f"
             "6465666768696a6b6c6d6e6f707172737475767778797a7b");
   header.flags = kFlagHeaderChecksum;
   EXPECT_EQ(hex(make_frame(header, piggyback, payload).head),
-            "53544c4e07050080efcdab8967452301efbeadde070000002a00000001021000"
-            "0900000018000000e8030000feffffff000000000000000095e51c373d1a13c0"
+            "53544c4e08050080efcdab8967452301efbeadde070000002a00000001021000"
+            "0900000018000000e8030000feffffff0000000000000000af2fcb01b73d8a75"
             "000102030405060708090a0b0c0d0e0f");
 
   FrameHeader beat;
@@ -100,8 +100,8 @@ TEST(Wire, WritesTheGoldenBytes) {
   beat.consumed = 5;
   beat.finished_streams = 6;
   EXPECT_EQ(hex(make_frame(beat, {}, {}).head),
-            "53544c4e07040081010000000000000002000000030000000000000000000000"
-            "0000000000000000050000000600000000000000000000009d74025cc791648a");
+            "53544c4e08040081010000000000000002000000030000000000000000000000"
+            "000000000000000005000000060000000000000000000000c117a1c3c66da398");
   // Long enough for the vectorized code of the hash.
   EXPECT_EQ(hash_payload(counting(200, 0)), 0xf42a8864feaf0703);
   EXPECT_EQ(hash_payload(counting(100000, 0)), 0x39cf9d035d60ad58);

@@ -178,7 +178,7 @@ class DrawnProblems(unittest.TestCase):
                     if summary["code"] == 0 or apart in (0, 1e-4):
                         self.assertAlmostEqual(summary["objective"] / best, 1, delta=1e-6)
                     else:
-                        self.assertIn("too ill-conditioned", summary["said"])
+                        self.assertIn("no optimum was confirmed", summary["said"])
 
     def test_nodes_with_one_row_have_the_right_summary(self):
         folder = scratch(self)

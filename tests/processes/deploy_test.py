@@ -257,7 +257,7 @@ class Restarts(unittest.TestCase):
         command, condition = shlex.split(unit["ExecStart"]), shlex.split(unit["ExecCondition"])
         self.start(command)
         step = self.interrupt()
-        self.assertEqual(unit["Restart"], "always", "the other host has ended with code 0")
+        self.assertEqual(unit["Restart"], "always", "the other host was interrupted, too")
         self.assertEqual(self.answers(condition), [True, True])
         self.start(command)
         self.cluster.finish()
@@ -308,7 +308,7 @@ class Others(unittest.TestCase):
         self.assertEqual(re.findall(r"image: (\S+)", text), [pushed])
 
     def test_a_pod_repeats_its_node_only_before_the_end_and_passes_sigterm_on(self):
-        for file, ends in ("kubernetes.yaml", (3, 130)), ("kubernetes-open.yaml", (0, 3, 130)):
+        for file, ends in ("kubernetes.yaml", (3,)), ("kubernetes-open.yaml", (0, 3, 130)):
             folder, group = scratch(self), []
             self.addCleanup(end, group, 10)
             program = folder / "starling-node"

@@ -191,7 +191,11 @@ class Digits(Fits):
     def test_float32_says_when_it_cannot_hold_the_intercept(self):
         rows, labels = correlated(9)
         self.fit(rows, labels, precision="float32")
-        self.fit(rows, labels + 1.7e9, precision="float32", warns="float64")
+        file = scratch(self) / "rows.csv"
+        np.savetxt(file, np.column_stack([rows, labels + 1.7e9]), "%.17g", ",")
+        summary = self.simulate(code=3, data=file, kind="least_squares", precision="float32")
+        self.assertEqual(summary["ending"], "unconfirmed")
+        self.assertIn("use float64", self.errors)
 
     def test_separated_classes_get_a_warning(self):
         rows, score = correlated(6)

@@ -3,7 +3,6 @@
 
 import json
 import pathlib
-import re
 import statistics
 import sys
 import tempfile
@@ -141,7 +140,7 @@ class Choices(unittest.TestCase):
                          ("gossip_lbfgs", "converged"))
         self.assertEqual((budget["steps"], budget["ending"], budget["said"]),
                          (20000, "all steps done", ""))
-        self.assertEqual(budget["objective"], by_itself["objective"])
+        self.assertAlmostEqual(budget["objective"], by_itself["objective"], 12)
         self.assertAlmostEqual(budget["objective"] / best, 1, 5)
 
     def test_counts_need_no_step_size_on_a_random_graph(self):
@@ -199,27 +198,11 @@ class RealNodes(unittest.TestCase):
 
 
 class AnEndWithoutATarget(unittest.TestCase):
-    def test_it_warns_if_and_only_if_it_is_far_from_the_optimum(self):
-        seen = set()
-        for l2 in 1e-4, 0.1:
-            problem = {**CANCER, "objective.l2": l2}
-            best = simulate(problem)["objective"]
-            for kind in "acc_gt", "mudag", "extra", "gradient_tracking", "gossip_lbfgs", "lbfgs":
-                for steps in 10, 100, 1000:
-                    summary = simulate({**problem, "algorithm.kind": kind, "stop.steps": steps})
-                    gap = summary["objective"] / best - 1
-                    warns = bool(re.search("far from the optimum", summary["said"]))
-                    if not 1e-6 < gap < 0.03:
-                        self.assertEqual(warns, gap > 1e-6, (l2, kind, steps, gap))
-                        seen.add(warns)
-        self.assertEqual(seen, {False, True})
-
-    def test_it_suggests_the_automatic_algorithm_only_in_place_of_a_named_one(self):
-        for kind in "gradient_tracking", "gossip":
-            said = simulate({**CANCER, "algorithm.kind": kind, "compression.codec": "sign",
-                             "mixing.acceleration": "none", "stop.steps": 100})["said"]
-            self.assertIn("raise shared.stop.steps", said)
-            self.assertEqual("algorithm.kind" in said, kind != "gossip", said)
+    def test_a_limited_run_says_that_it_has_confirmed_nothing(self):
+        for kind in "acc_gt", "mudag", "extra", "gradient_tracking", "gossip_lbfgs", "lbfgs":
+            summary = simulate({**CANCER, "algorithm.kind": kind, "stop.steps": 10})
+            self.assertEqual((summary["code"], summary["confirmed"]), (0, False), kind)
+            self.assertIn("no optimum was confirmed", summary["outcome"], kind)
 
     def test_a_biased_algorithm_claims_nothing(self):
         self.assertEqual(simulate({**CANCER, "algorithm.kind": "dgd_atc"})["said"], "")

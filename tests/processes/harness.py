@@ -85,6 +85,13 @@ def until(condition, seconds: float, what: str, details=str):
         time.sleep(min(0.01 + waited / 20, 0.2))  # many conditions start a process or read a file
 
 
+def orderly_codes(folder: pathlib.Path) -> tuple[int, ...]:
+    """0, unless the summary of this node says that a signal or a command has ended its run."""
+    summary = folder / "summary.json"
+    ending = json.loads(summary.read_text("utf-8"))["ending"] if summary.exists() else None
+    return (130, 143) if ending == "interrupted" else (0,)
+
+
 class Node(Process):
     """One starling-node. Its output goes to the files `stdout` and `stderr`."""
 
@@ -172,7 +179,9 @@ class Cluster:
         command = [programs() / "starling-node", "--config", config, "--id", node]
         command += ["--out", out or self.out, "--progress", "json", *self.keys.options(node)]
         files = self.folder / (label or f"node-{node}")
-        return Node(node, [*command, *options], files, self.processes, prepare)
+        process = Node(node, [*command, *options], files, self.processes, prepare)
+        process.out = out or self.out
+        return process
 
     def start(self, ids=None, options=None, prepare=None) -> "Cluster":
         """Starts all nodes or `ids`. `options` and `prepare` map a node to its own value."""
@@ -214,9 +223,11 @@ class Cluster:
         return {node.id: node.poll() for node in awaited}
 
     def finish(self, seconds: float = 120) -> "Cluster":
-        """Waits for all nodes and expects exit code 0 from each."""
+        """Waits for all nodes and expects an orderly end from each."""
         codes = self.wait(seconds)
-        self.case.assertEqual(set(codes.values()), {0}, f"{codes}\n{self.messages()}")
+        for i, node in self.nodes.items():
+            self.case.assertIn(codes[i], orderly_codes(getattr(node, "out", self.out) / f"node-{i}"),
+                               f"{codes}\n{self.messages()}")
         return self
 
     def reach(self, step: int, seconds: float = 60, nodes=None) -> None:

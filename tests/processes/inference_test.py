@@ -93,7 +93,8 @@ class Estimates(Study):
             self.fit(table, weights="years", more=more)
             expected = oracle("score ~ age", table, weights=table.years)
             self.close(self.figures("estimate"), expected.params)
-            self.assertIn("newton", self.summary()["no_standard_errors"])
+            if kind == "mudag":  # the check of lbfgs has a Hessian
+                self.assertIn("newton", self.summary()["no_standard_errors"])
 
     def test_softmax_compares_each_class_with_the_first(self):
         table = patients("age dose grade")

@@ -110,6 +110,7 @@ class Intercept(unittest.TestCase):
             "shared.topology.nodes": 3,
             "shared.algorithm.kind": "mudag",
             "shared.stop.gradient_norm": 1e-7,
+            "shared.membership.on_death": "drop",
         }).start(options={2: ("--kill-at", "60")})
         cluster.wait(60)
         self.assertEqual([cluster.nodes[i].poll() for i in (0, 1)], [0, 0], cluster.messages())

@@ -80,7 +80,7 @@ class Job:
 
         def is_true():
             for host in set(self.hosts) - self.may_fail:
-                if host.poll() not in (None, 0, 128 + signal.SIGKILL):
+                if host.poll() not in (None, 0, 128 + signal.SIGKILL, *self.orderly):
                     self.case.fail(f"host {host.id} has failed before {what}\n{logs()}")
             return condition()
 
@@ -316,6 +316,7 @@ class Namespaces(Hosts):
                 f"a job of {len(sides)} pods")
             job.until(lambda: all(map(is_ready, job.living())), "ready pods")
 
+        job.orderly = (143,)
         scale_to(range(2))
         scale_to(range(4))
         before = job.hosts[3].step()
@@ -325,7 +326,7 @@ class Namespaces(Hosts):
         disks = {side: job.hosts[side].disk for side in (3, 4)}
         for pod in job.living():  # a drain of all machines
             pod.popen.terminate()
-        job.expect_exit(job.hosts, 0)
+        job.expect_exit(job.hosts, 143)
         self.assertFalse(is_ready(job.hosts[4]))
         last = [start(*place) for place in disks.items()]
         job.until(lambda: all(" 2 of 2 nodes" in status_of(pod) for pod in last), "both pods again")
@@ -355,8 +356,9 @@ class Commands(unittest.TestCase):
         hosts.append(job.start_node(first_keys, "--join", addresses[0], "--join", addresses[1]))
         steps += job.until(lambda: hosts[1].step() + 1, "a third host")
         job.until(lambda: hosts[1].step() > steps, "steps")
+        job.orderly = (130,)
         hosts[1].signal(signal.SIGINT)
-        job.expect_exit(hosts, 0)
+        job.expect_exit(hosts, 130)
         job.expect_no_trace_of_the_token()
         models = [oracles.read_safetensors(host.disk / "run/node-0/model.safetensors")
                   for host in hosts]
@@ -377,7 +379,7 @@ class Commands(unittest.TestCase):
 
     def test_hosts_with_rows_of_their_own_use_the_scaling_of_the_first(self):
         job, rows = Job(self), self.HEART.read_text().splitlines(True)
-        keys = self.CONFIG | {"shared.objective.features": 13,
+        keys = self.CONFIG | {"shared.objective.features": 13, "shared.objective.l2": 0,
                               "shared.objective.scale": "standardize"}
         files = job.folder / "a.libsvm", job.folder / "b.libsvm"
         for file, part in zip(files, (rows[:100], rows[100:])):

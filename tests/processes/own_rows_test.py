@@ -216,7 +216,7 @@ class OwnRows(unittest.TestCase):
     def test_the_rows_of_a_host_that_never_came_are_unknown(self):
         keys = {"shared.membership.min_nodes": 2, "local.start_limit": 3.0}
         cluster = self.cluster([self.rows[i::3] for i in range(3)], **keys)
-        self.start(cluster, [0, 1]).finish()
+        self.assertEqual(self.start(cluster, [0, 1]).wait(60), {0: 4, 1: 4})
         self.assertIsNone(cluster.summary(0)["samples_configured"])
         self.assertIn("node 2: 180 of an unknown number of samples", cluster.log(0))
 
@@ -232,7 +232,7 @@ class OwnRows(unittest.TestCase):
         self.assertIn('unknown class "unclear"', cluster.nodes[2].errors())
         self.assertIn('"absent", "present"', cluster.nodes[2].errors())
         cluster.nodes[0].signal(signal.SIGINT)
-        self.assertEqual(cluster.wait(60, [cluster.nodes[0], cluster.nodes[1]]), {0: 0, 1: 0})
+        self.assertEqual(cluster.wait(60, [cluster.nodes[0], cluster.nodes[1]]), {0: 130, 1: 130})
 
     def test_hosts_with_other_columns_end_with_the_name_of_the_column(self):
         cluster = self.cluster([self.rows[i::3] for i in range(3)])

@@ -61,9 +61,13 @@ class Bytes(unittest.TestCase):
         nodes = [cluster.summary(i) for i in range(cluster.size)]
         # All nodes know the vote after one more agreement round.
         made = nodes[0]["steps"] + entry["lap_steps"]
+        self.assertEqual(sum(n["bytes_sent"] for n in nodes), made * entry["bytes_per_step"])
+        # A run that misses its target ends without the sums that confirm an optimum.
+        cluster = Cluster(self, config | more | {"shared.stop.steps": made // 2}).start()
+        self.assertEqual(set(cluster.wait(120).values()), {3})
+        nodes = [cluster.summary(i) for i in range(cluster.size)]
         checks = nodes[0]["monitor_gossip_steps"] // entry["mixing_steps"]
         self.assertLess(0, checks)
-        self.assertEqual(sum(n["bytes_sent"] for n in nodes), made * entry["bytes_per_step"])
         self.assertEqual(
             sum(n["monitor_bytes_sent"] for n in nodes), checks * entry["bytes_per_look"]
         )

@@ -216,7 +216,7 @@ class Restarts(unittest.TestCase):
 
     def test_masked_sums_wait_for_a_lost_site_and_warn_if_they_go_on(self):
         for returns in (True, False):
-            sites = self.study(3, "")
+            sites = self.study(3, 'membership.on_death = "drop"')
             self.kill(range(3))
             self.start([0, 1], "--set", f"local.hold_limit={600 if returns else 1}")
             self.start([2], "--kill-at", "2")

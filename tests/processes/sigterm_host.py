@@ -78,7 +78,10 @@ class Host:
         if not has("usual"):
             sys.modules["starling"]._WAIT_AT_END = 100 if has("patient") else 0.01
         began = time.monotonic()
-        node.finish(self.x)
+        try:
+            node.finish(self.x)
+        except sys.modules["starling"].Ended as error:
+            print(error, file=sys.stderr)
         self.tell(node, last_mean=node.stats().get("last_mean"), waited=time.monotonic() - began)
 
     def train(self, node):

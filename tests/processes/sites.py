@@ -4,7 +4,7 @@ import json
 import subprocess
 
 import oracles
-from harness import Node, TcpAddresses, as_they_end, end, patience, programs, run, scratch, until
+from harness import Node, TcpAddresses, as_they_end, end, orderly_codes, patience, programs, run, scratch, until
 from own_rows_test import heart, write_table
 
 
@@ -46,9 +46,10 @@ class Sites:
                    "--config", "run.toml", "--sites", "sites.txt", *words]
         return Node(i, command, self.folder(i) / "output", self.processes)
 
-    def finish(self, nodes, code=0):
+    def finish(self, nodes, code=None):
         for node in as_they_end(nodes, patience(60)):
-            self.case.assertEqual(node.poll(), code, node.errors() + node.stdout.read_text("utf-8"))
+            codes = orderly_codes(self.result(node.id, "")) if code is None else (code,)
+            self.case.assertIn(node.poll(), codes, node.errors() + node.stdout.read_text("utf-8"))
 
     def result(self, i, name):
         return self.folder(i) / f"runs/study/node-{i}" / name

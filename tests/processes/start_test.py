@@ -246,7 +246,7 @@ class ByHand(StartCase):
         self.assertRegex(shown, r"\rstep \d+ of at most 3000  objective 0\.\d+")
         last = shown.split("\x1b[K")[-1]
         folder = re.escape(str(cluster.node_folder(0)))
-        self.assertRegex(last, rf"^node 0: finished: all 3000 steps done .*{folder}\s*$")
+        self.assertRegex(last, rf"^node 0: finished: all 3000 steps done; .*{folder}\s*$")
 
 
 class CommandLine(StartCase):

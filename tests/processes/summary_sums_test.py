@@ -128,7 +128,9 @@ class Summaries(unittest.TestCase):
     def test_a_node_without_the_launcher_leaves_no_sums(self):
         data = scratch(self) / "data"
         write_tables(data, "logistic", 1)
-        cluster = Cluster(self, {"shared.topology.nodes": 2, "local.data": f"{data}/{{id}}.csv"})
+        nodes = len(list(data.glob("[0-9]*.csv")))
+        cluster = Cluster(self, {"shared.topology.nodes": nodes,
+                                 "local.data": f"{data}/{{id}}.csv"})
         self.assertEqual(list(cluster.start().finish().out.glob("node-*/sums*")), [])
 
     def test_sums_that_do_not_fit_give_way_to_the_rows(self):

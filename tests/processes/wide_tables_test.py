@@ -100,14 +100,14 @@ class Wide(Study):
             self.close([cubic["estimate"], cubic["standard_error"]], [estimate, error])
             self.assertEqual(self.warnings(), "")
 
-    def test_without_an_affordable_hessian_lbfgs_needs_a_penalty_to_be_sure(self):
+    def test_without_an_affordable_hessian_lbfgs_still_confirms_its_optimum(self):
         random = np.random.default_rng(2)
         table = pd.DataFrame({name: random.permutation(6000) % 1000
                               for name in "abc"}).assign(y=random.normal(size=6000))
         more = {"shared.algorithm.kind": "lbfgs", "local.min_level_rows": 1}
-        for l2, doubts in ((0, True), (0.01, False)):
+        for l2 in (0, 0.01):
             self.fit(table, categorical="a,b,c", l2=l2, more=more)
-            self.assertEqual("cannot confirm" in self.warnings(), doubts)
+            self.assertNotIn("confirm", self.warnings())
 
     def test_sparse_indicators_give_the_model_of_dense_ones(self):
         """A gossip algorithm keeps the indicators dense, and x must mean the same to both."""

@@ -69,6 +69,7 @@ class StoredData(unittest.TestCase):
             "shared.objective.kind": "least_squares", "shared.topology.nodes": 3,
             "shared.algorithm.kind": "gradient_tracking", "shared.stop.steps": 200,
             "shared.membership.checkpoint_every": 200, "shared.membership.min_nodes": 2,
+            "shared.membership.on_death": "drop",
             "local.data": str(fixture / "site-{id}.csv"), "local.start_limit": 2, "local.grace": 5})
         for i in (0, 1):
             shutil.copytree(stored_run / f"node-{i}", cluster.node_folder(i) / "checkpoints")

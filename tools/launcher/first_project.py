@@ -89,7 +89,8 @@ def _check_with_a_node(programs: pathlib.Path, text: str, table: pathlib.Path) -
         config = pathlib.Path(folder, "run.toml")
         config.write_text(text, "utf-8")
         output_of([find_program(programs, "starling-node"), "--check", "--config", config,
-                   "--id", 0, "--set", "shared.topology.nodes=1", "--set", f"local.data={table}"])
+                   "--id", 0, "--set", "shared.topology.nodes=1", "--set", f"local.data={table}",
+                   "--set", "shared.objective.missing=drop"])
 
 
 def _study(given: argparse.Namespace) -> Project:

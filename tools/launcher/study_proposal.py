@@ -15,6 +15,7 @@ from launcher.table_columns import (
     why_unreadable
 )
 
+MOST_DROPPED = 0.05  # share of the rows; to lose more is a decision of the user
 MODELS = ("least_squares", "logistic", "poisson", "cox", "softmax")
 LEAST_ROWS = 10  # below this, the result may reveal the rows (docs/studies.md)
 
@@ -114,6 +115,10 @@ def propose(table: Table, given: Choices) -> Proposal:
             proposal.doubts.append(f"several rows share a value of {quoted(column.name)}; if they "
                                    "belong together, name this column in the key cluster")
     if missing := sum(column.missing_rows for column in terms + taken):
-        proposal.doubts.append(f"values are missing ({missing}), so the study stops until you set "
-                               'missing = "drop" to leave out their rows, or "mean" to fill them in')
+        if missing <= MOST_DROPPED * table.rows:
+            proposal.keys["missing"] = ("drop", f"values are missing ({missing}); this leaves out "
+                                        'their rows, and "mean" would fill them in')
+        else:
+            proposal.doubts.append(f"many values are missing ({missing}), so the study stops until "
+                                   'you set missing = "drop" to leave out their rows, or "mean"')
     return proposal
