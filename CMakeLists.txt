@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.22...3.25)
+cmake_minimum_required(VERSION 4.4)
 # The one source of the version. tests/tools/version_test.py lists the files that repeat it.
 project(starling VERSION 0.7.0 LANGUAGES CXX
         DESCRIPTION "Decentralized gossip consensus optimizer")
@@ -12,6 +12,7 @@ if(NOT CMAKE_BUILD_TYPE)
 endif()
 set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF)  # there are none, and a scan would end the unity build
 set(CMAKE_POSITION_INDEPENDENT_CODE ON)  # the CUDA module is a shared library
 include(cmake/ccache.cmake)
 if(SKBUILD)  # pip starts more compilers than cores, and each needs about 1.5 GB

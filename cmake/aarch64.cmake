@@ -1,13 +1,15 @@
-# The toolchain file for 64-bit Arm, with the cross compiler of Debian (docs/install.md).
-# `tools/install-deps --aarch64` unpacks the libraries; -DCMAKE_SYSROOT=DIR names another root.
+# The toolchain file for 64-bit Arm, with the cross compiler of conda-forge and Debian's libraries.
+# `tools/install-deps --aarch64` gets both; -DCMAKE_SYSROOT=DIR names another root.
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
-set(CMAKE_CXX_COMPILER aarch64-linux-gnu-g++)
+set(cache $ENV{HOME}/.cache/starling)
+if(NOT "$ENV{XDG_CACHE_HOME}" STREQUAL "")
+  set(cache $ENV{XDG_CACHE_HOME}/starling)
+endif()
+set(CMAKE_CXX_COMPILER ${cache}/cross/bin/aarch64-conda-linux-gnu-g++)
 set(CMAKE_CXX_FLAGS_INIT -Wno-psabi)  # notes on a change in g++ 10, which no library here predates
-if(NOT CMAKE_SYSROOT AND NOT "$ENV{XDG_CACHE_HOME}" STREQUAL "")
-  set(CMAKE_SYSROOT $ENV{XDG_CACHE_HOME}/starling/aarch64)
-elseif(NOT CMAKE_SYSROOT)
-  set(CMAKE_SYSROOT $ENV{HOME}/.cache/starling/aarch64)
+if(NOT CMAKE_SYSROOT)
+  set(CMAKE_SYSROOT ${cache}/aarch64)
 endif()
 if(NOT IS_DIRECTORY ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu)
   message(FATAL_ERROR "${CMAKE_SYSROOT} has no libraries for arm64; "

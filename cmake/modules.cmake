@@ -22,7 +22,7 @@ function(starling_compile target)
     target_compile_options(${target} PRIVATE $<$<CONFIG:Release>:-Os>)
   endif()
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-    # g++ 12 reports these falsely on std::string in large translation units.
+    # g++ reports these falsely on std::string in large translation units.
     target_compile_options(${target} PRIVATE -Wno-maybe-uninitialized -Wno-stringop-overflow
       -Wno-array-bounds)
   endif()

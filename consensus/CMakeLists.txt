@@ -15,7 +15,7 @@ starling_module(execution USES algorithms robust monitoring)
 # those would be instantiated twice, which clang refuses.
 set_source_files_properties(execution/runner.cc PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
-# g++ 12 vectorizes the optimizers' loops only with -O3, and if no root sets errno.
+# g++ vectorizes the optimizers' loops only with -O3, and if no root sets errno.
 set_source_files_properties(optimizers/optimizer.cc objectives/network/unweighted.cc PROPERTIES
   COMPILE_OPTIONS "-O3;-fno-math-errno;-fno-trapping-math" SKIP_PRECOMPILE_HEADERS ON)
 
@@ -23,10 +23,10 @@ set_source_files_properties(optimizers/optimizer.cc objectives/network/unweighte
 set_source_files_properties(mixing/codec.cc PROPERTIES COMPILE_OPTIONS "-O3;-fno-trapping-math"
   SKIP_PRECOMPILE_HEADERS ON)
 
-# The inner loops, once per instruction set. g++ 12 vectorizes them only with -O3.
+# The inner loops, once per instruction set. g++ vectorizes them only with -O3.
 set(simd kernels/mix_simd.cc kernels/product_simd.cc kernels/row_blocks_simd.cc)
 set_source_files_properties(${simd} PROPERTIES COMPILE_OPTIONS -O3)
-# g++ 12 also unrolls and jams the loop over neighbors, which halves the speed from degree 4 on.
+# g++ also unrolls and jams the loop over neighbors, which halves the speed from degree 4 on.
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   set_property(SOURCE kernels/mix_simd.cc APPEND PROPERTY COMPILE_OPTIONS -fno-loop-unroll-and-jam)
 endif()

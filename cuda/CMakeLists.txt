@@ -1,5 +1,5 @@
-# tests/cuda also compiles these files, without a GPU. The .cu files are C++17, because CMake 3.25
-# cannot compile CUDA as C++20.
+# tests/cuda also compiles these files, without a GPU. The .cu files are C++20, the newest
+# standard that nvcc knows.
 set(STARLING_CUDA_SOURCES module.cc resident_rows.cc linear_models.cc network_model.cc
   network_stages.cc hessian_model.cc)
 set(STARLING_CUDA_KERNELS rows.cu losses.cu vectors.cu images.cu channels.cu hessian.cu)
@@ -14,7 +14,7 @@ endif()
 # Without contraction, CPU and GPU compute the same bits in an optimizer update.
 add_library(starling_cuda_kernels OBJECT ${STARLING_CUDA_KERNELS})
 set_target_properties(starling_cuda_kernels PROPERTIES
-  CUDA_STANDARD 17 POSITION_INDEPENDENT_CODE ON CUDA_VISIBILITY_PRESET hidden)
+  CUDA_STANDARD 20 POSITION_INDEPENDENT_CODE ON CUDA_VISIBILITY_PRESET hidden)
 target_include_directories(starling_cuda_kernels PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(starling_cuda_kernels PRIVATE starling::random123)
 target_compile_options(starling_cuda_kernels PRIVATE

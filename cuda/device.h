@@ -1,7 +1,7 @@
 #pragma once
 
 // One GPU: memory, copies and dense matrix products. All work goes to one stream, in the order of
-// the calls. C++17, because kernels include this file.
+// the calls. C++20, because kernels include this file.
 
 #include <cstddef>
 #include <cstdint>

@@ -7,7 +7,7 @@
 
 namespace starling::cuda {
 
-// The kernels around the products that form the Hessian of a linear model. C++17.
+// The kernels around the products that form the Hessian of a linear model. C++20.
 
 template <class Real>
 void widen(Stream stream, const Real* from, std::size_t size, double* to);

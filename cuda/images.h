@@ -1,6 +1,6 @@
 #pragma once
 
-// Convolution and pooling of images on the device. The channels of a pixel are adjacent. C++17.
+// Convolution and pooling of images on the device. The channels of a pixel are adjacent. C++20.
 
 #include <cstddef>
 

@@ -1,7 +1,7 @@
 #pragma once
 
 // What the GPU computes besides dense products; each function launches one or two kernels. Sums
-// have a fixed order, so a device returns the same bits again. C++17.
+// have a fixed order, so a device returns the same bits again. C++20.
 
 #include <cstddef>
 #include <cstdint>

@@ -2,7 +2,7 @@
 
 // The two forms of a kernel: one thread for each index, or one warp of 32 lanes for each index.
 // nvcc compiles them as kernels on a stream. Plain C++ compiles them as loops that add in the same
-// order, so that tests need no GPU. C++17.
+// order, so that tests need no GPU. C++20.
 
 #include <cstddef>
 #include <cstdint>

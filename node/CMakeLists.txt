@@ -20,7 +20,7 @@ starling_module(participant USES cluster status
 starling_module(contacts USES participant
   LIBRARIES spdlog::spdlog nlohmann_json::nlohmann_json starling::xxhash)
 starling_module(embedding USES contacts LIBRARIES starling::xxhash)
-# g++ 12 vectorizes the loops over values only with -O3, and without the precompiled header.
+# g++ vectorizes the loops over values only with -O3, and without the precompiled header.
 set_source_files_properties(embedding/values/value_type.cc embedding/values/fine_values.cc
   embedding/ways/pair/lattice_codec.cc embedding/ways/exact/change_coder.cc
   embedding/ways/exact/outer_optimizer.cc PROPERTIES COMPILE_OPTIONS -O3 SKIP_PRECOMPILE_HEADERS ON)

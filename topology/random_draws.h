@@ -1,7 +1,7 @@
 #pragma once
 
 // The draws of a RandomStream (random.h) by their position, so that threads and GPUs can compute
-// them in any order. C++17, because kernels include this file.
+// them in any order. C++20, because kernels include this file.
 
 #include <Random123/philox.h>
 

@@ -31,16 +31,13 @@ jobs:
           - name: asan-ubsan
             command: tools/test asan-ubsan
           - name: clang
-            command: tools/install-deps --fuzz && CXX=clang++-14 tools/test release
+            command: tools/install-deps --fuzz && CXX=clang++-22 tools/test release
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
+      - run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates git
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0  # tools/lint compares with a release
-      - if: matrix.name == 'release'
-        run: apt-get install -y --no-install-recommends bzip2
-      - if: matrix.name == 'release'
-        uses: mamba-org/setup-micromamba@v3  # for a Python that the newest NumPy supports
+      - uses: mamba-org/setup-micromamba@v3  # for GCC, CMake and a new Python
         with:
           init-shell: none
           micromamba-binary-path: /usr/local/bin/micromamba

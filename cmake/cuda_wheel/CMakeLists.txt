@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 project(starling_cuda_wheel NONE)
 
 set(cublas "$ORIGIN/../../nvidia/cu13/lib")  # where pip puts it, as seen from starling/lib

@@ -8,7 +8,7 @@
 
 namespace starling::objectives {
 
-// The CPU and the GPU share this file, so it is C++17.
+// The CPU and the GPU share this file, so it is C++20.
 
 // The loss of one row with scores z_c = a.w_c:
 //

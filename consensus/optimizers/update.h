@@ -1,6 +1,6 @@
 #pragma once
 
-// The update rules of the optimizers, for one coordinate and for a vector. C++17, so that the CPU's
+// The update rules of the optimizers, for one coordinate and for a vector. C++20, so that the CPU's
 // loop and the GPU's kernel share the code.
 
 #include <cmath>

@@ -1,6 +1,6 @@
 # Builds descent.cu with an installed Starling. For one that you have only built, add
 # -Dstarling_DIR=STARLING/build/release, where STARLING is the folder with its source code.
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 # The default of nvcc leaves most GPUs to the driver, which fails if it is older than the toolkit.
 if(NOT DEFINED CMAKE_CUDA_ARCHITECTURES)
   set(CMAKE_CUDA_ARCHITECTURES OFF)

@@ -9,7 +9,7 @@
 #   cc -O2 -shared -fPIC -I STARLING/consensus/objectives huber.c -o libhuber.so -lm
 #
 # Then name the library in the configuration: kind = "plugin", library = "build/libhuber.so".
-cmake_minimum_required(VERSION 3.22)
+cmake_minimum_required(VERSION 4.4)
 project(huber C)
 
 set(STARLING_INCLUDE ${CMAKE_CURRENT_SOURCE_DIR}/../../consensus/objectives

@@ -57,4 +57,4 @@ starling_tests(change_coder_tests MODULE embedding FOLDER node LABELS unit
 # A program with nodes inside it sees the public headers only.
 starling_tests(embedding_tests PLAIN MODULE embedding FOLDER node LABELS threads
   SOURCES embedding_test LIBRARIES starling_library)
-target_compile_features(embedding_tests PRIVATE cxx_std_17)  # clang 14 starts at C++14
+target_compile_features(embedding_tests PRIVATE cxx_std_17)

@@ -195,8 +195,8 @@ class Faults(unittest.TestCase):
         cluster.nodes[0].signal(signal.SIGINT)
         codes = cluster.wait(60)
         has_model = (cluster.node_folder(node) / "model.safetensors").exists()
-        self.assertEqual(codes.pop(node), 0 if has_model else 1, cluster.messages())
-        self.assertEqual(set(codes.values()), {0}, cluster.messages())
+        self.assertEqual(codes.pop(node), 130 if has_model else 1, cluster.messages())
+        self.assertEqual(set(codes.values()), {130}, cluster.messages())
 
     def test_a_full_disk_on_one_node_ends_no_run_and_the_warning_has_the_path(self):
         cluster = Cluster(self, heart(5))
@@ -300,7 +300,7 @@ class Stop(unittest.TestCase):
         until(running, 30, "metrics of every node")
         process.send_signal(signal.SIGINT)
         output, errors = process.communicate(timeout=patience(60))
-        self.assertEqual(process.returncode, 0, errors)
+        self.assertEqual(process.returncode, 130, errors)
         self.assertIn("stopped", output)
         self.expect_one_step(cluster)
         merged = json.loads((cluster.out / "summary.json").read_text("utf-8"))

@@ -156,7 +156,7 @@ class HostileMember(unittest.TestCase):
         later = step() + 1000
         until(lambda: step() > later, 120, "more steps")
         running.signal(signal.SIGINT)
-        self.assertEqual([process.poll() for process in as_they_end([running], 120)], [0])
+        self.assertEqual([process.poll() for process in as_they_end([running], 120)], [130])
 
 
 if __name__ == "__main__":

@@ -33,6 +33,7 @@ class Job:
     def __init__(self, case, keys=None):
         self.case, self.keys, self.token = case, keys or {}, new_token()
         self.folder, self.hosts, self.may_fail = scratch(case), [], set()
+        self.orderly = ()  # further exit codes that a test expects
         case.addCleanup(self.close)
 
     def close(self):

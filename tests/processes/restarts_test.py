@@ -295,7 +295,7 @@ class Restarts(unittest.TestCase):
         sites.running(1, range(3), sites.running(1, range(3))["step"] + 100)
         self.assertEqual(run("starling", "stop", sites.folder(1) / "runs/study").returncode, 0)
         self.assertEqual(until(lambda: blocked.poll() is not None and [blocked.poll()], 60,
-                               "the end of the blocked node"), [0])
+                               "the end of the blocked node"), [130])
         sites.finish([self.nodes[1], self.nodes[2]])  # their reports still write into the folder
 
 

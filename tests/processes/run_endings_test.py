@@ -111,7 +111,7 @@ class Endings(unittest.TestCase):
         for _ in range(2):  # from the shell and from the kernel
             process.signal(signal.SIGHUP)
         until(lambda: process.poll() is not None, 60, "the end")
-        self.assertEqual(process.poll(), 0)
+        self.assertEqual(process.poll(), 128 + signal.SIGHUP)
         self.expect(cluster.out, "stopped", "interrupted")
         self.assertIn("was interrupted", (cluster.out / "report.html").read_text("utf-8"))
 

@@ -58,9 +58,9 @@ class Views(unittest.TestCase):
         cluster.restart(5)
         cluster.finish(120)
 
-    def expect_success(self, cluster: Cluster, members: list[int]) -> None:
+    def expect_success(self, cluster: Cluster, members: list[int], code: int = 0) -> None:
         nodes = [cluster.nodes[i] for i in members]
-        self.assertEqual(set(cluster.wait(120, nodes).values()), {0}, cluster.messages())
+        self.assertEqual(set(cluster.wait(120, nodes).values()), {code}, cluster.messages())
 
     def lose(self, kind: str, kills: dict[int, int], nodes: int = 8) -> Cluster:
         data, cluster = self.cluster(kind, nodes)
@@ -122,7 +122,7 @@ class Views(unittest.TestCase):
         cluster.reach(step)
         for i in leavers:
             cluster.nodes[i].signal(signal.SIGTERM)
-        self.expect_success(cluster, leavers)
+        self.expect_success(cluster, leavers, 128 + signal.SIGTERM)
         for i in leavers:
             self.assertEqual(cluster.summary(i)["status"], "left")
             self.assertTrue(cluster.model_bytes(i))

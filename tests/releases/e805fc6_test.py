@@ -124,7 +124,7 @@ def live_status():
                 raise ValueError("the run has not begun")
             time.sleep(0.05)
         stopped = json.loads(run(STARLING, "stop", "site-0/live", "--json"))
-        outputs_of(processes)
+        outputs_of(processes, 130)
     return dict(status=found, stop=stopped)
 
 

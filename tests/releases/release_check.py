@@ -37,11 +37,11 @@ def started(commands):
             process.wait()
 
 
-def outputs_of(processes):
+def outputs_of(processes, code=0):
     end, outputs = time.monotonic() + LIMIT, []
     for process in processes:
         output, errors = process.communicate(timeout=max(0.1, end - time.monotonic()))
-        if process.returncode:
+        if process.returncode != code:
             raise ValueError(f"exit code {process.returncode}: {errors.strip()[-400:]}")
         outputs.append(output)
     return outputs

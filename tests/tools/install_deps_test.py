@@ -12,7 +12,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
 class InstallDeps(unittest.TestCase):
-    def machine(self, missing=(), user=0, sudo=True, micromamba=True):
+    def machine(self, missing=(), user=0, sudo=True, micromamba=True, gcc="16", cmake="4.10.1"):
         """Fake programs of such a machine. apt-get and sudo write a journal."""
         scratch = tempfile.TemporaryDirectory()
         self.addCleanup(scratch.cleanup)
@@ -21,6 +21,8 @@ class InstallDeps(unittest.TestCase):
         absent = "|".join(missing) or "none-missing"
         programs = {
             "dpkg-query": f'case "$3" in {absent}) exit 1 ;; esac\necho installed',
+            "g++": f"echo {gcc}",
+            "cmake": f"echo cmake version {cmake}",
             "id": f"echo {user}",
             "apt-get": f'echo "apt-get $*" >>"{self.journal}"\n'
                        '[ "$1" != download ] || touch "$3"_1_all.deb',
@@ -32,7 +34,7 @@ class InstallDeps(unittest.TestCase):
         }
         if not micromamba:
             del programs["micromamba"]
-        for name in ("bash", "cat", "cp", "env", "grep", "mkdir", "mv", "paste", "rm", "touch"):
+        for name in "bash cat chmod cp env grep mkdir mv paste rm sort touch".split():
             (folder / name).symlink_to(shutil.which(name))
         for name, text in programs.items():
             (folder / name).write_text(f"#!/bin/sh\n{text}\n", encoding="utf-8")
@@ -64,25 +66,25 @@ class InstallDeps(unittest.TestCase):
         self.assertTrue(install.endswith("--no-install-recommends cppzmq-dev libspectra-dev"))
 
     def test_a_user_with_sudo_becomes_root_only_for_apt(self):
-        done = self.install(self.machine(missing=["cmake"], user=1000))
+        done = self.install(self.machine(missing=["ccache"], user=1000))
         self.assertEqual(done.returncode, 0, done.stderr)
         self.assertEqual(
             [line.split()[0] for line in self.journal_lines()], ["sudo", "apt-get"] * 2
         )
 
     def test_without_root_and_sudo_it_prints_the_command_for_root(self):
-        done = self.install(self.machine(missing=["cmake"], user=1000, sudo=False))
+        done = self.install(self.machine(missing=["ccache"], user=1000, sudo=False))
         self.assertEqual((done.returncode, self.journal_lines()), (1, []))
-        self.assertIn("apt-get install -y --no-install-recommends cmake\n", done.stderr)
+        self.assertIn("apt-get install -y --no-install-recommends ccache\n", done.stderr)
 
     def test_a_dry_run_prints_the_commands_and_runs_none(self):
-        done = self.install(self.machine(missing=["clang-14"], user=1000), "--fuzz", "--dry-run")
+        done = self.install(self.machine(missing=["clang-22"], user=1000), "--fuzz", "--dry-run")
         self.assertEqual((done.returncode, self.journal_lines()), (0, []))
-        self.assertRegex(done.stdout, r"sudo env .*apt-get install .* clang-14\n")
+        self.assertRegex(done.stdout, r"sudo env .*apt-get install .* clang-22\n")
 
     def test_each_optional_group_has_an_option(self):
         groups = {"--tests": "graphviz", "--packages": "lowdown", "--benchmarks": "openmpi-bin",
-                  "--fuzz": "clang-14", "--browser": "chromium", "--servers": "prometheus",
+                  "--fuzz": "clang-22", "--browser": "chromium", "--servers": "prometheus",
                   "--pytorch": "lightning", "--slow-tests": "python3-torch",
                   "--newest": "statsmodels"}
         absent = list(groups.values())
@@ -122,6 +124,21 @@ class InstallDeps(unittest.TestCase):
                          ["update", "download", "download", "create"])
         self.assertEqual(sorted(path.name for path in (folder / "starling").iterdir()),
                          ["openssh-server", "prometheus", "pytorch"])
+
+    def test_an_old_compiler_and_cmake_are_replaced_once_and_only_for_starling(self):
+        folder = self.machine(gcc="12", cmake="3.25.1", user=1000, sudo=False)
+        for _ in range(2):
+            done = self.install(folder)
+            self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertEqual([line.split()[-1][:5] for line in self.journal_lines()],
+                         ["gxx_i", "cmake"])
+        self.assertEqual(sorted(path.name for path in (folder / "starling/bin").iterdir()),
+                         ["c++", "cc", "cmake", "cpack", "ctest", "g++", "gcc"])
+
+    def test_an_old_compiler_without_micromamba_is_named(self):
+        done = self.install(self.machine(gcc="14.2", micromamba=False))
+        self.assertEqual(done.returncode, 1)
+        self.assertRegex(done.stderr, r"needs GCC 16 .* no such g\+\+.* micromamba")
 
     def test_an_unknown_option_is_a_usage_error(self):
         self.assertEqual(self.install(self.machine(), "--dryrun").returncode, 2)

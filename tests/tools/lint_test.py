@@ -17,7 +17,7 @@ BAD_CPP = "inline double half(int n) { return 1.5 * (n / 2); }\n"
 BAD_PYTHON = "import os\n"
 PROJECT = {
     "CMakeLists.txt": """
-        cmake_minimum_required(VERSION 3.25)
+        cmake_minimum_required(VERSION 4.4)
         project(small CXX)
         set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
         set(CMAKE_UNITY_BUILD ON)

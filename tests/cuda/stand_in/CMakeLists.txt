@@ -12,7 +12,7 @@ set_target_properties(stand_in_runtime PROPERTIES CXX_VISIBILITY_PRESET default)
 # Compiles sources of cuda/ with the options of the product, but kernels only to readable PTX.
 function(stand_in_objects target)
   add_library(${target} OBJECT ${ARGN})
-  set_target_properties(${target} PROPERTIES CUDA_STANDARD 17 CUDA_ARCHITECTURES 90-virtual
+  set_target_properties(${target} PROPERTIES CUDA_STANDARD 20 CUDA_ARCHITECTURES 90-virtual
     CUDA_VISIBILITY_PRESET hidden CUDA_RUNTIME_LIBRARY None)
   target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR})
   if(ARGN MATCHES "\\.cu$")

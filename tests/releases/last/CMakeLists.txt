@@ -1,5 +1,5 @@
 # The process tests of the last release, in the tree that run.py has made. Nothing is compiled.
-cmake_minimum_required(VERSION 3.22...3.25)
+cmake_minimum_required(VERSION 4.4)
 project(last_release LANGUAGES NONE)
 enable_testing()
 
