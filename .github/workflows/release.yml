@@ -73,6 +73,13 @@ jobs:
           pattern: packages-*
           merge-multiple: true
           path: packages
+      - if: matrix.options == ''
+        run: apt-get update && apt-get install -y --no-install-recommends bzip2 ca-certificates
+      - if: matrix.options == ''
+        uses: mamba-org/setup-micromamba@v3  # for the compiler of the sdist
+        with:
+          init-shell: none
+          micromamba-binary-path: /usr/local/bin/micromamba
       - run: tools/try-packages ${{ matrix.options }} packages
 
   # PyPI trusts this file and these environments, so no token is stored (CONTRIBUTING.md).

@@ -47,7 +47,8 @@ class Confirmation {
     if (!std::isfinite(here_.value)) co_return fail(fit_.note.empty() ? kNotFinite : fit_.note);
     fit_.value_before_check = value_of(here_);
     if (!has_ended) fit_.findings = nullptr;
-    bool is_confirmed = !is_known && has_proof(here_) && (!problem_.validates || arrival_ == Arrival::newton);
+    bool is_confirmed =
+        !is_known && has_proof(here_) && (!problem_.validates || arrival_ == Arrival::newton);
     if (!is_confirmed && problem_.affords_hessian) {
       if (arrival_ != Arrival::newton || !has_ended) is_confirmed = co_await continue_by_newton();
     } else if (!is_confirmed && !has_equal_models() &&
@@ -57,7 +58,7 @@ class Confirmation {
     Finding finding = Finding::optimum;
     if (!is_confirmed) finding = co_await probe();
     if (finding == Finding::wrong_gradient && fit_.verdict != Fit::Verdict::failed)
- co_return fail(kWrongGradient);
+      co_return fail(kWrongGradient);
     const bool survives_rounding = co_await round();
     if (finding == Finding::optimum && survives_rounding) co_return succeed();
     if (fit_.verdict == Fit::Verdict::failed && !problem_.linear) co_return false;
@@ -199,8 +200,11 @@ class Confirmation {
     if (note_.empty() && !meets_target(here_))
       fit_.note = "the fit is as precise as rounding allows (gradient norm " +
                   with_digits(slope_of(here_), 2) + "); the target of shared.stop is smaller";
-    if (!fit_.findings && problem_.linear && has_equal_models())
-      fit_.findings = std::make_shared<Findings>(Findings{.value = here_.value});
+    if (!fit_.findings && problem_.linear && has_equal_models()) {
+      Findings found;
+      found.value = here_.value;
+      fit_.findings = std::make_shared<Findings>(std::move(found));
+    }
     return true;
   }
 

@@ -232,7 +232,7 @@ auto Probes<Real>::examine(Iterate& here, Direction& way) -> Task<Finding> {
     bends &= count < most && !(count > kFewDirections && model.gain() > energy() && has_slowed);
   }
   if (has_wrong_gradient_) co_return Finding::wrong_gradient;
-  way = {.step = model.step(), .decrement = 2 * model.gain()};
+  way = {.step = model.step(), .ranges = {}, .decrement = 2 * model.gain()};
   if (model.gain() > negligible_) co_return Finding::descent;
   // In float32, the rounding of x may cost more than the target, although F is far from 0.
   const bool is_too_coarse = problem_.precision == Precision::float32 && size_ > negligible_ &&

@@ -1,4 +1,4 @@
-// What follows the last step of an algorithm: the check of the optimum, and the word that ends a run.
+// What follows the last step of an algorithm: the check of the optimum, and the word to end.
 
 #include "consensus/descent/confirmation.h"
 #include "consensus/execution/runner.h"
@@ -47,10 +47,12 @@ Task<bool> Runner<Real>::check_optimum() {
   keep_ = nullptr;  // the algorithm has ended
   piggyback = {.table = piggyback.table};
   context_.set_monitors(!algorithm_->uses_sums());
-  context_.before_sum = [this] {
+  context_.before_sum = [this, sums_before] {
     if (round_.piggyback.requests & Piggyback::kInterruptions) throw Interrupted();
     if (own_steps()) round_.requests = context_.timed(round_.requests);
     round_.enter_requests();
+    read_fit();
+    round_.progress.check.sums = context_.fit().sums - sums_before;
     context_.attach_piggyback(&round_.piggyback);
   };
   try {

@@ -54,6 +54,7 @@ class Runner {
 
   RunStatus status() const { return status_; }
   bool ended() const { return status_ != RunStatus::running && program_.done() && has_concluded_; }
+  bool is_checking() const { return checks_ && !has_concluded_; }
   // Whether the algorithm has returned before the agreed stop. This is a bug in the algorithm; the
   // other nodes wait forever.
   bool returned_early() const {

@@ -33,7 +33,7 @@ class SumsByMeans {
   Request request(std::span<const std::byte> limbs, std::uint64_t view, bool is_over, bool stops) {
     values_.assign(limbs.size() / sizeof(double), 0);
     if (!is_over) std::memcpy(values_.data(), limbs.data(), limbs.size());
-    for (int bit = 0; bit < kBitsOfView; ++bit) values_.push_back(view >> bit & 1);
+    for (int bit = 0; bit < kBitsOfView; ++bit) values_.push_back(view >> bit & 1 ? 1 : 0);
     values_.insert(values_.end(), {is_over ? 1.0 : 0.0, stops ? 1.0 : 0.0});
     return {{Kind::mean, 0, 0, values_.size(), ValueType::float64},
             std::as_bytes(std::span(values_))};

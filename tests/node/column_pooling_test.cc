@@ -64,7 +64,9 @@ class Pooling : public ::testing::TestWithParam<Files> {
     for (NodeId i = 0; i < kNodes; ++i) objectives.push_back(&cluster->objective(i));
     SimOutcome outcome = SimCluster(config, cluster->experiment, objectives, plan, {}).run();
     for (const SimEnding& end : outcome.nodes)
-      EXPECT_TRUE(end.code == 0 || end.code == SimEnding::kKilled || (GetParam() == Files::own && end.result.status == RunStatus::incomplete)) << end.reason << end.log;
+      EXPECT_TRUE(end.code == 0 || end.code == SimEnding::kKilled ||
+                  (GetParam() == Files::own && end.result.status == RunStatus::incomplete))
+          << end.reason << end.log;
     return outcome;
   }
 

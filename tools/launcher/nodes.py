@@ -109,7 +109,7 @@ class Nodes:
         if report.get("evaluates"):
             node.evaluates = True
             return
-        if report.get("step") != node.progress.get("step"):
+        if any(report.get(key) != node.progress.get(key) for key in ("step", "check_sums")):
             node.step_changed = time.monotonic()
         self.started = self.started or bool(report.get("step"))
         node.progress = report

@@ -244,7 +244,10 @@ bool ViewRun<Real>::serve_network(bool stops) {
   switching_.poll(lock);
   if (row_pace_) publish_pace();
   const CostShares before = std::exchange(data_bytes_, network_.data_bytes());
-  if (data_bytes_.algorithm != before.algorithm) name_long_step();
+  if (runner_.is_checking())
+    name_long_check();
+  else if (data_bytes_.algorithm != before.algorithm)
+    name_long_step();
   control_bytes_ = network_.control_bytes();
   if (!executor_.advance()) return wait_for_frames();
   watch_.reset();
@@ -297,6 +300,14 @@ void ViewRun<Real>::name_long_step() {
   named_step_ = node_.step;
   options_.log("step " + std::to_string(node_.step) +
                " takes long, but the nodes are still exchanging its vectors");
+}
+
+template <class Real>
+void ViewRun<Real>::name_long_check() {
+  if (has_named_check_ || member_.now() - std::max(began_at_, node_.last_step) <= kNotableWait)
+    return;
+  has_named_check_ = true;
+  options_.log("the steps have ended, and the nodes are checking the optimum by exact sums");
 }
 
 template <class Real>

@@ -48,6 +48,7 @@ class ViewRun {
   bool finished();
   void name_pause();
   void name_long_step();
+  void name_long_check();
   bool excludes_broken_member();
   std::span<const std::byte> model_bytes();
   void publish_pace();
@@ -70,7 +71,7 @@ class ViewRun {
   const Instant began_at_ = member_.now();
   Instant reported_at_{0};
   std::optional<std::uint64_t> named_step_;  // the last one whose length the log explains
-  bool is_halted_ = false;
+  bool is_halted_ = false, has_named_check_ = false;
   std::uint64_t reported_step_ = UINT64_MAX, control_bytes_ = 0;
   CostShares data_bytes_;
 };

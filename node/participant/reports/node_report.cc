@@ -93,6 +93,7 @@ Json progress_json(NodeId self, const ParticipantReport& report) {
             {"control_bytes_sent", report.control_bytes_sent},
             {"gradient_age", report.gradient_age},
             {"elapsed", report.elapsed_s}};
+  if (p.check.sums > 0) json["check_sums"] = p.check.sums;
   if (report.job_progress) json["progress"] = *report.job_progress;
   if (const auto& transfers = report.transfers)
     json["transfers"] = {{"completed", transfers->completed},
