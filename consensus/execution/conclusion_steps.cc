@@ -64,6 +64,7 @@ Task<bool> Runner<Real>::check_optimum() {
     fit.verdict = Fit::Verdict::running;
     fit.findings = nullptr;
     fit.note.clear();
+    if (!own_steps()) round_.progress.step = step_;  // not that of the model which had the vote
     status_ = piggyback.requests & Piggyback::kOutOfTime ? status_without_budget()
               : piggyback.requests & Piggyback::kStop    ? RunStatus::stopped
                                                          : RunStatus::left;

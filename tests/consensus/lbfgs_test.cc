@@ -64,7 +64,6 @@ void expect_dense(int history, double tolerance) {
   Alone<Real> alone(lbfgs_of(history));
   DenseBfgs dense(static_cast<std::size_t>(history));
   const Eigen::VectorXd scale = drawn(99).cwiseAbs().array() + 0.1;
-  std::size_t kept = 0;
   for (std::uint32_t t = 0; t < 40; ++t) {
     const Eigen::VectorXd x = drawn(t).cast<Real>().template cast<double>();
     const Eigen::VectorXd g = (t % 5 == 4 ? -1 : 1) * scale.cwiseProduct(x);
@@ -73,7 +72,6 @@ void expect_dense(int history, double tolerance) {
     const auto to = descend(alone.context, at, along);
     const Eigen::VectorXd rounded = along.template cast<double>();
     const Eigen::VectorXd wanted = x - kEta * dense.direction(x, rounded);
-    kept += dense.pairs();
     const double size = 1 + wanted.norm();
     EXPECT_LT((to.template cast<double>() - wanted).norm() / size, tolerance)
         << "step " << t << " history " << history;

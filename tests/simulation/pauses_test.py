@@ -91,16 +91,16 @@ class LastCalls(unittest.TestCase):
                     faults=faults, code=1)
 
     def test_the_node_that_is_cut_off_learns_of_the_end(self):
-        found = self.logs_after("at 1.13 node 5 kill")
+        found = self.logs_after("at 1.55 node 5 kill")
         self.assertIn("node 4 has ended the run", found[6])
         self.assertNotIn("could not tell", "".join(found))
 
     def test_calls_without_an_answer_explain_the_late_exit(self):
-        found = self.logs_after("at 1.13 node 5 kill; at 1.13 node 6 kill")
+        found = self.logs_after("at 1.55 node 5 kill; at 1.55 node 6 kill")
         self.assertIn("could not tell node 6 that the run has ended", found[4])
 
     def test_varied_timings_move_that_exit_and_repeat_with_the_seed(self):
-        faults = "at 1.13 node 5 kill; at 1.13 node 6 kill"
+        faults = "at 1.55 node 5 kill; at 1.55 node 6 kill"
         usual, varied, again = (self.logs_after(faults, *more)[4]
                                 for more in ((), ["--vary-timings"], ["--vary-timings"]))
         self.assertNotEqual(varied, usual)

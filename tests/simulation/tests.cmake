@@ -399,7 +399,9 @@ simulation_bug(checkpoints_not_compared outages)
 simulation_bug(states_not_restored outages)
 simulation_bug(tracker_not_restarted crashes 3..10 1..500 --set shared.stop.steps=500)
 simulation_bug(both_halves_run ${simulation}/two_halves.faults 6..6 1..100)
+# With weight decay, no check of the optimum follows that would mend the result.
 simulation_bug(late_gradients_trusted none 3..10 1..500 --slow 0:100
+  --set shared.optimizer.weight_decay=1e-12
   --set shared.synchrony.mode=ssp --set shared.synchrony.bound=1000)
 foreach(bug parcel_taken_twice parcel_not_subtracted)
   simulation_bug(${bug} cuts 3..10 1..500 ${async}
