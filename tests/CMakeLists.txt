@@ -90,6 +90,15 @@ function(starling_tests name)
   endif()
 endfunction()
 
+# For tests that build a project: the tools that a user has on the PATH (runner/cases.py).
+set(build_tools ${CMAKE_CURRENT_BINARY_DIR}/build_tools)
+file(MAKE_DIRECTORY ${build_tools})
+foreach(tool cmake ctest cpack c++ g++ cc gcc)
+  find_program(STARLING_TOOL_${tool} ${tool} PATHS ENV PATH NO_DEFAULT_PATH)
+  if(STARLING_TOOL_${tool})
+    file(CREATE_LINK ${STARLING_TOOL_${tool}} ${build_tools}/${tool} SYMBOLIC)
+  endif()
+endforeach()
 include(runner/scripts.cmake)
 
 # Real data beside the checkout; tests that need what is not committed skip, loudly, where it is absent.

@@ -51,7 +51,7 @@ void Probes<Real>::set_limits(const Iterate& here) {
     first_size_ = size_ = size_ > 0                 ? size_
                           : here.gradient.isZero(0) ? 1
                                                     : length_of(here.gradient);
-  rounding_ = kRoundings * problem_.rounding(here.x, scales_.diagonal);
+  rounding_ = kRoundings * problem_.rounding(here.x, units_.size() > 0 ? bends_ : scales_.diagonal);
   negligible_ = std::max({problem_.by_precision(1e-9, 1e-6) * size_, rounding_,
                           problem_.epsilon() * problem_.epsilon() * first_size_});
 }
@@ -108,10 +108,10 @@ Task<bool> Probes<Real>::find_units(Iterate& here) {
   constexpr double kMostSlope = 1e8;
   const auto d = static_cast<double>(problem_.dimension);
   const bool is_first = units_.size() == 0;
-  if (is_first) {
-    units_ = kFirstUnit * (here.x.array() != 0).select(here.x.cwiseAbs(), 1);
-    scales_.diagonal.setZero(problem_.dimension);
-  }
+  if (is_first) units_ = kFirstUnit * (here.x.array() != 0).select(here.x.cwiseAbs(), 1);
+  // Since the last call, x may have grown so much that a probe would not move it.
+  units_ = units_.cwiseMax(kRoundings * problem_.epsilon() * here.x.cwiseAbs());
+  bends_.setZero(problem_.dimension);
   for (int round = 0;; ++round) {
     set_limits(here);
     if (f_.use_units(units_, kRangeOfSum)) here = co_await f_.at(here.x, Order::gradient);
@@ -147,6 +147,7 @@ Task<bool> Probes<Real>::find_units(Iterate& here) {
       unsettled += factor > kBand || factor < 1 / kBand;
     }
     scales_.diagonal = (std::sqrt(energy() / d) * units_.cwiseInverse()).cwiseAbs2();
+    bends_ = (shares.array() > 0).select(scales_.diagonal, 0);
     if (unsettled > kToleratedShare * d && round < kMostRounds) continue;
     set_limits(here);
     if (f_.use_units(units_, kRangeOfSum)) here = co_await f_.at(here.x, Order::gradient);

@@ -52,6 +52,7 @@ class Probes {
   const starling_data data_;
   ColumnScales scales_;
   Column units_;  // how far each variable moves in a probe of all; only without a linear model
+  Column bends_;  // the diagonal of the scales, but 0 where these probes have met no curvature
   SplitMix64 signs_{0};
   double size_ = 0, first_size_ = 0, rounding_ = 0, negligible_ = 0;
   double stretch_ = 1;  // of the latest probe, beyond what the scales suggest

@@ -130,8 +130,8 @@ void StoppingRule::converge(const Iterate& here, const Direction& direction, std
   if (problem_.linear) fit_.findings = std::make_shared<Findings>(std::move(findings));
 }
 
-// Least squares is its own quadratic model. Other losses can owe their curvature to one extreme row,
-// which each step pushes further out. The decrement then falls at a linear rate.
+// Least squares is its own quadratic model. Other losses can owe their curvature to one extreme
+// row, which each step pushes further out. The decrement then falls at a linear rate.
 bool StoppingRule::is_clean(const Iterate& here, const Direction& direction) const {
   constexpr double kQuadraticRate = 1e-2, kNegligibleShare = 1e-10;
   return newton_ && problem_.linear && problem_.precision == Precision::float64 &&

@@ -170,8 +170,8 @@ double late_step_factor(const Settings& settings, const AlgorithmEntry& algorith
 // Sets the mix and the step size of the parameters. If no step size is stable with that mix, it
 // gets more gossip steps, unless the user has chosen their number for this graph. The check assumes
 // the worst curvatures that the constants allow, so such a run may well converge. It gets the step
-// size of the algorithm's rule and a warning, and fails if the nodes fly apart. Late gradients would
-// make it fly apart, so they get the gossip steps.
+// size of the algorithm's rule and a warning, and fails if the nodes fly apart. Late gradients
+// would make it fly apart, so they get the gossip steps.
 void plan_steps(const Settings& settings, RunParameters& parameters, int steps, bool checks) {
   constexpr int kMostTried = 1024;
   const AlgorithmEntry& algorithm = *find_algorithm(settings.algorithm.kind);

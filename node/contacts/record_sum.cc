@@ -165,9 +165,14 @@ bool RecordSum::is_flat(Direction next) const {
   constexpr double kTarget = 1e-6;
   if (next.undetermined == 0) return true;
   double square = 0;
-  for (Index k = 0; k < model_.x.size(); ++k)
-    if (const double curvature = model_.hessian[packed_at(k, k)]; curvature > 0)
-      square += model_.gradient[k] * model_.gradient[k] / curvature;
+  const Column slopes = problem_->subgradient(model_.x, model_.gradient);
+  for (Index k = 0; k < model_.x.size(); ++k) {
+    const double curvature = model_.hessian[packed_at(k, k)];
+    if (curvature > 0)
+      square += slopes[k] * slopes[k] / curvature;
+    else if (slopes[k] != 0)
+      return false;
+  }
   next.decrement = gap_by_digits(*problem_, square);
   return is_negligible(model_, next, kTarget);
 }

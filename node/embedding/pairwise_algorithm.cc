@@ -189,7 +189,7 @@ class PairwiseAlgorithm final : public InnerProgram, Executor<Real> {
 
   void begin_check(std::span<const std::byte> mean) {
     if (next_parameters_) follow_view();
-    // The hosts of an open job differ most in rows and speed, so its steps end far off after any time.
+    // The hosts of an open job differ most in rows and speed, so its steps always end far off.
     if (!(options_.settings.stop.to_optimum || options_.join) || !parameters_->fit.confirms)
       return program_->end.say_goodbye();
     ++num_checks_;

@@ -48,7 +48,7 @@ struct Experiment {
   // known, any of them with their values.
   std::optional<Dataset> outline;
   std::function<Dataset(std::span<const std::uint64_t>)> rows_at;
-  // If `data` has the parts that were dealt to one node: those of any nodes, once the scaling is known.
+  // If `data` has the parts dealt to one node: those of any nodes, once the scaling is known.
   std::function<Dataset(std::span<const NodeId>)> parts_of;
   std::vector<std::vector<std::uint64_t>> rows;  // of each node, ascending
   std::shared_ptr<const ClassPresence> classes;  // null: no classifier with an intercept

@@ -34,7 +34,9 @@ def target_of(keys):
         return 1e-2
     if keys["precision"] == "float32":
         return 1e-4
-    return 1e-6 if keys.get("synchrony.mode") == "contacts" else keys.get("stop.gradient_norm", 1e-8)
+    if keys.get("synchrony.mode") == "contacts":
+        return 1e-6
+    return keys.get("stop.gradient_norm", 1e-8)
 
 
 def read_model(path):
@@ -93,7 +95,8 @@ class DrawnFit:
     def simulate(self, folder):
         (folder / "run.toml").write_text(toml(self.config(folder)), "utf-8")
         words = ["--config", folder / "run.toml", "--out", folder / "run", "--json"]
-        if self.event != "nothing" or self.keys.get("synchrony.mode") in ("ssp", "async", "pairwise"):
+        mode = self.keys.get("synchrony.mode")
+        if self.event != "nothing" or mode in ("ssp", "async", "pairwise"):
             at, node = 1 + 0.5 * self.step, f"node {self.victim}"
             faults = {"nothing": "none", "death": f"at {at} {node} kill",
                       "restart": f"at {at} {node} kill restart 5"}[self.event]
@@ -199,7 +202,8 @@ class DrawnFunctions(unittest.TestCase):
                     successes += miss is not None
                     self.assertLessEqual(miss or 0, 1)
             print(f"{mode}: {successes} of {len(seeds)} succeed", file=sys.stderr)
-            self.assertGreaterEqual(successes, (0.8 if mode == "float32" else 0.99) * len(seeds), mode)
+            share = 0.8 if mode == "float32" else 0.99
+            self.assertGreaterEqual(successes, share * len(seeds), mode)
 
     def test_a_sample_has_no_wrong_success(self):
         self.check(range(5))
@@ -207,6 +211,21 @@ class DrawnFunctions(unittest.TestCase):
     @label("slow")
     def test_three_hundred_have_none_in_any_mode(self):
         self.check(range(300))
+
+    def test_a_function_without_a_minimum_is_no_success(self):
+        funs = {"plane": lambda x: (x.sum(), np.ones(2)),
+                "trough": lambda x: (x[0] + x[1] ** 2, x * [0, 2] + [1, 0]),
+                "slight slope": lambda x: (1 + 1e-9 * x[0] + x[1] ** 2, x * [0, 2] + [1e-9, 0]),
+                "oblique": lambda x: (x[0] + (x[0] - x[1]) ** 2,
+                                      2 * (x[0] - x[1]) * np.array([1, -1]) + [1, 0]),
+                "logarithm": lambda x: (x[1] ** 2 - np.log(x[0]) if x[0] > 0 else np.inf,
+                                        np.array([-1 / x[0], 2 * x[1]]))}
+        for name, fun in funs.items():
+            for mode in "sums", "gossip", "contacts":
+                with self.subTest(name, mode=mode), np.errstate(all="ignore"):
+                    keys = MODES[mode] | ({"shared.stop.seconds": 2} if mode == "contacts" else {})
+                    found = minimize_on_nodes(scratch(self), [fun] * 3, np.ones(2), keys)
+                    self.assertFalse(getattr(found, "success", False), found)
 
     def test_a_gradient_of_another_function_is_no_success(self):
         def fun(x):

@@ -207,7 +207,7 @@ class Restarts(unittest.TestCase):
         until(lambda: all(map(newest_checkpoint, self.folders)), 60, "checkpoints",
               self.cluster.messages)
         self.cluster.nodes[1].popen.terminate()
-        self.cluster.finish()
+        self.cluster.finish(code=143)
         step = newest_checkpoint(self.folders[0])
         self.cluster.write_config("config.toml", self.cluster.addresses,
                                   **{"shared.stop.steps": step + 10})

@@ -222,11 +222,12 @@ class Cluster:
             raise AssertionError(message) from None
         return {node.id: node.poll() for node in awaited}
 
-    def finish(self, seconds: float = 120) -> "Cluster":
-        """Waits for all nodes and expects an orderly end from each."""
+    def finish(self, seconds: float = 120, code: int | None = None) -> "Cluster":
+        """Waits for all nodes and expects this code from each, or else an orderly end."""
         codes = self.wait(seconds)
         for i, node in self.nodes.items():
-            self.case.assertIn(codes[i], orderly_codes(getattr(node, "out", self.out) / f"node-{i}"),
+            folder = getattr(node, "out", self.out) / f"node-{i}"
+            self.case.assertIn(codes[i], orderly_codes(folder) if code is None else (code,),
                                f"{codes}\n{self.messages()}")
         return self
 

@@ -276,7 +276,7 @@ class TwoJobs(unittest.TestCase):
             cluster.reach(cluster.nodes[0].step() + 5)
             self.assertIn("shares its run with tasks of another job", cluster.nodes[1].errors())
             cluster.nodes[0].signal(signal.SIGINT)
-            cluster.finish()
+            cluster.finish(code=130)
 
     def test_programs_of_a_larger_job_join_a_run_but_not_its_start(self):
         cluster = self.begin()

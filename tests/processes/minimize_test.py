@@ -64,9 +64,10 @@ class Minimize(unittest.TestCase):
         self.assertTrue(found.success)
         np.testing.assert_allclose(found.x, units, rtol=1e-5)
 
-    def test_a_function_without_a_minimum_is_an_error(self):
-        with self.assertRaisesRegex(RuntimeError, "bounded below"):
-            self.on_three_nodes(lambda x: x[0] + x[1] ** 2, lambda x: x * [0, 2] + [1, 0], [1, 1])
+    def test_a_function_without_a_minimum_is_unconfirmed(self):
+        found = self.on_three_nodes(lambda x: x[0] + x[1] ** 2, lambda x: x * [0, 2] + [1, 0],
+                                    [1, 1])
+        self.assertEqual((found.success, found.status), (False, "unconfirmed"))
 
     def test_a_budget_is_no_success(self):
         found = self.on_three_nodes(optimize.rosen, optimize.rosen_der, [-1.2, 1.0],

@@ -43,7 +43,7 @@ class Pairwise(unittest.TestCase):
         cluster.nodes[1].signal(signal.SIGINT)
         summary = cluster.finish().summarize()
         self.assertEqual((summary["members"], summary["outcome"]),
-                         ([0, 1, 2, 3], "stopped on request"))
+                         ([0, 1, 2, 3], "stopped on request; no optimum was confirmed"))
         self.assertEqual(len({tuple(model) for model in cluster.models()}), 1)
         self.assertAlmostEqual(summary["objective_worst"], self.optimum(cluster)["objective"],
                                delta=0.02)

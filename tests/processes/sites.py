@@ -4,7 +4,8 @@ import json
 import subprocess
 
 import oracles
-from harness import Node, TcpAddresses, as_they_end, end, orderly_codes, patience, programs, run, scratch, until
+from harness import (Node, TcpAddresses, as_they_end, end, orderly_codes, patience, programs, run,
+                     scratch, until)
 from own_rows_test import heart, write_table
 
 

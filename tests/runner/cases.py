@@ -113,7 +113,9 @@ def main():
         os.environ.update(ENDLESS_SILENCE)
     # Tests start thousands of Pythons. A shim on the PATH, or compiling each module anew, would
     # cost more than many a case.
-    os.environ["PATH"] = os.pathsep.join([os.path.dirname(sys.executable), *os.get_exec_path()])
+    # The folder of that Python may have an old compiler and CMake, so those of the build win.
+    os.environ["PATH"] = os.pathsep.join([*filter(None, [os.environ.get("STARLING_BUILD_TOOLS")]),
+                                          os.path.dirname(sys.executable), *os.get_exec_path()])
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     sys.dont_write_bytecode = False
     return run_script(given.command, given.part, given.parts.split(","))

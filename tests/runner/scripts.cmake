@@ -13,6 +13,7 @@ function(starling_script name script)
   cmake_parse_arguments(T "" "" "LABELS;PARTS;ARGUMENTS;ENVIRONMENT" ${ARGN})
   list(JOIN T_PARTS "," parts)
   set(environment "STARLING_BIN=${CMAKE_RUNTIME_OUTPUT_DIRECTORY}"
+    "STARLING_BUILD_TOOLS=${build_tools}"
     "STARLING_DATA_DIR=${STARLING_DATA_DIR}" ${test_environment} ${T_ENVIRONMENT})
   foreach(part "" ${T_PARTS})
     set(test ${name})

@@ -228,7 +228,8 @@ class Failure(ClusterCase):
     def test_the_cluster_ends_with_the_largest_exit_code_of_its_nodes(self):
         done = self.run_cluster(behaviors={"0": "fail:5:3", "1": "deaf", "2": "deaf"})
         self.assertEqual(done.returncode, 3, done.stderr)
-        self.assertIn("node 0: exit 3 (target not reached or not confirmed): no space left", done.stderr)
+        self.assertIn("node 0: exit 3 (target not reached or not confirmed): no space left",
+                      done.stderr)
 
     def test_a_node_that_somebody_else_killed_is_a_failure(self):
         process = self.start_cluster(behaviors={str(i): "steady" for i in range(3)})

@@ -107,7 +107,9 @@ def _spectral_gap(summary: dict) -> list[tuple[str, str]]:
 def _monitor(summary: dict) -> list[tuple[str, str]]:
     """What the checks of the target cost, in addition to the algorithm."""
     steps, sent = summary.get("monitor_gossip_steps"), summary.get("monitor_bytes_sent")
-    table = [("checks of the target", f"{count(steps)} gossip steps, {size(sent)}")] if steps else []
+    table = []
+    if steps:
+        table.append(("checks of the target", f"{count(steps)} gossip steps, {size(sent)}"))
     if check := summary.get("check"):
         before = number(check["objective_before"], 12)
         table.append(("check of the optimum", f"{count(check['sums'])} exact sums, from {before}"))

@@ -19,7 +19,7 @@ class PrivateRows {
   bool holds_view(const View& view, std::span<const Prepared> records);
   bool protects_rows() const { return !reported_lost_.empty(); }
   void begin_view(const View& view, std::uint64_t step);
-  // The view has ended without rows that the result needs. Returns whether it still waits for a lost node.
+  // The view has ended without rows that the result needs. Returns whether it still waits.
   bool holds_result();
 
  private:
