@@ -16,7 +16,10 @@ constexpr double kToleranceOfPart = 1e-8;
 // The error of a record is about the square of the decrement at its point.
 constexpr double kNear = 1e-10;
 constexpr double kOfValue = 1e-9, kNearby = 1e-2;
-constexpr int kMostSteps = 30, kMostHalvings = 60;
+constexpr int kMostSteps = 30;
+// Where the curvature has died away, Newton's step is too long by hundreds of orders of magnitude.
+constexpr int kHalvings = 30, kMostCuts = 130;
+constexpr double kDeepCut = 1e3;
 constexpr double kLeastGain = 1e-4, kNoise = 1e-12;
 
 class LocalProblem {
@@ -25,14 +28,20 @@ class LocalProblem {
       : own_(own),
         sum_(sum),
         self_(sum.member(own.self())),
-        others_(sum.sum_at(sum.model().x, own.self())) {}
+        others_(sum.sum_at(sum.problem().linear ? sum.model().x : self_.point, own.self())) {
+    const auto is_positive = [](const RecordSum::Member& one) { return one.record.value > 0; };
+    if (!sum.problem().linear && std::ranges::all_of(sum.members(), is_positive))
+      floor_ = std::min(others_.value, 0.0) - others_.size / 2;
+  }
 
   struct Point {
     Iterate own, whole;  // the value of the whole includes l1
+    bool is_credible = true;
   };
   Point at(const Column& x, bool with_hessian) const {
     Point point{own_.at(self_.rescaling.forward(x), with_hessian), sum_.moved(others_, x)};
     Iterate& whole = point.whole;
+    point.is_credible = whole.value >= floor_;
     whole.value += self_.share * point.own.value + sum_.problem().penalty(x);
     whole.size += self_.share * std::abs(point.own.value);
     whole.gradient += self_.share * self_.rescaling.pull(point.own.gradient);
@@ -43,10 +52,12 @@ class LocalProblem {
   // Nothing: no point along this direction is lower.
   std::optional<Point> descend(const Iterate& here, const Direction& direction) const {
     double length = 1;
-    for (int halvings = 0; halvings < kMostHalvings; ++halvings, length /= 2) {
+    for (int cuts = 0; cuts < kMostCuts; length /= ++cuts <= kHalvings ? 2 : kDeepCut) {
       const Column x = sum_.problem().feasible(here.x + length * direction.step);
-      if (!(at(x, false).whole.value <=
-            here.value - kLeastGain * length * direction.decrement + kNoise * here.size))
+      if (cuts > kHalvings && x == here.x) break;
+      const double enough =
+          here.value - kLeastGain * length * direction.decrement + kNoise * here.size;
+      if (const Point trial = at(x, false); !trial.is_credible || !(trial.whole.value <= enough))
         continue;
       if (Point point = at(x, true); std::isfinite(point.own.value)) return point;
     }
@@ -58,6 +69,9 @@ class LocalProblem {
   const RecordSum& sum_;
   const RecordSum::Member& self_;
   const Iterate others_;
+  // Records from a straight part of a function promise a gain without end. Most functions with
+  // positive values stay positive, so one step trusts such records only to a little below 0.
+  double floor_ = -HUGE_VAL;
 };
 
 }  // namespace
@@ -65,7 +79,8 @@ class LocalProblem {
 std::optional<std::string> better_record(const OwnLoss& own, const RecordSum& sum) {
   if (own.is_quadratic() || (sum.members().size() == 1 && !sum.is_complete())) return std::nullopt;
   const LocalProblem problem(own, sum);
-  const Iterate at_model = problem.at(sum.model().x, false).whole;
+  const LocalProblem::Point model = problem.at(sum.model().x, false);
+  const Iterate& at_model = model.whole;
   Iterate worst = sum.model();
   worst.gradient += std::ssize(sum.members()) * (at_model.gradient - worst.gradient);
   const double tolerance = sum.is_complete() ? kTolerance : kToleranceOfPart;
@@ -81,7 +96,8 @@ std::optional<std::string> better_record(const OwnLoss& own, const RecordSum& su
 
   const Column last = sum.problem().feasible(sum.member(own.self()).point);
   const Iterate at_last = problem.at(last, false).whole;
-  const bool from_model = at_model.value <= at_last.value + kNear * at_last.size;
+  const bool from_model =
+      model.is_credible && at_model.value <= at_last.value + kNear * at_last.size;
   LocalProblem::Point point = problem.at(from_model ? at_model.x : last, true);
   if (!std::isfinite(point.own.value))
     throw RunError(

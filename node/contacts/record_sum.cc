@@ -163,7 +163,7 @@ void RecordSum::find_model() {
 // amount.
 bool RecordSum::is_flat(Direction next) const {
   constexpr double kTarget = 1e-6;
-  if (next.undetermined == 0) return true;
+  if (model_.hessian.size() == 0) return true;
   double square = 0;
   const Column slopes = problem_->subgradient(model_.x, model_.gradient);
   for (Index k = 0; k < model_.x.size(); ++k) {
@@ -173,6 +173,7 @@ bool RecordSum::is_flat(Direction next) const {
     else if (slopes[k] != 0)
       return false;
   }
+  if (next.undetermined == 0) return true;
   next.decrement = gap_by_digits(*problem_, square);
   return is_negligible(model_, next, kTarget);
 }

@@ -56,7 +56,7 @@ class Packages(unittest.TestCase):
         folder = tempfile.TemporaryDirectory(prefix="starling-packages-")
         cls.addClassCleanup(folder.cleanup)
         packages = pathlib.Path(folder.name)
-        output_of("cpack", "--config", BUILD / "CPackConfig.cmake", "-B", packages)
+        output_of(shutil.which("cpack"), "--config", BUILD / "CPackConfig.cmake", "-B", packages)
         cls.deb, = packages.glob("*.deb")
         cls.archive, = packages.glob("*.tar.gz")
         cls.root = packages / "root"
