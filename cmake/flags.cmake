@@ -10,6 +10,15 @@ if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${oldest_${CMAKE_CXX_COMPILER_ID}}")
     "compiler, and remove ${CMAKE_BINARY_DIR}. See docs/reference/install.md.")
 endif()
 
+# By itself, clang would take the older C++ library of the system.
+find_program(STARLING_GXX g++)
+if(CMAKE_CXX_COMPILER_ID STREQUAL "Clang" AND STARLING_GXX)
+  execute_process(COMMAND ${STARLING_GXX} -print-libgcc-file-name OUTPUT_VARIABLE libgcc)
+  cmake_path(GET libgcc PARENT_PATH gcc_folder)
+  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:--gcc-install-dir=${gcc_folder}>)
+  add_link_options(--gcc-install-dir=${gcc_folder})
+endif()
+
 # starling::flags carries what every target of ours is compiled with.
 # Equal bits: no contraction into fused multiply-adds, on any target
 # (docs/internals/architecture.md).

@@ -135,6 +135,10 @@ Task<bool> Probes<Real>::find_units(Iterate& here) {
       units_ /= kMostGrowth;
       continue;
     }
+    // Where a variable is missing from the gradient, its unit soon grows beyond what shows that.
+    if (round < kRoundsForUnused && (shares.array() == 0).any() &&
+        std::abs(probe->energy()) <= kBand * energy())
+      co_await compare_with_values(here, *probe);
     double unsettled = 0;
     for (Index k = 0; k < shares.size(); ++k) {
       // A variable that hardly bends must not take all digits in the sum of the gradients.
@@ -152,6 +156,7 @@ Task<bool> Probes<Real>::find_units(Iterate& here) {
     set_limits(here);
     if (f_.use_units(units_, kRangeOfSum)) here = co_await f_.at(here.x, Order::gradient);
     co_await compare_with_values(here, *probe);
+    bends_down_ = probe->energy() < -energy() / kBand;
     co_return std::isfinite(here.value);
   }
 }
@@ -238,7 +243,8 @@ auto Probes<Real>::examine(Iterate& here, Direction& way) -> Task<Finding> {
   // In float32, the rounding of x may cost more than the target, although F is far from 0.
   const bool is_too_coarse = problem_.precision == Precision::float32 && size_ > negligible_ &&
                              rounding_ > kRoundings * problem_.tolerance * size_;
-  co_return is_confirmed() && !is_too_coarse ? Finding::optimum : Finding::undecided;
+  co_return is_confirmed() && !is_too_coarse && !bends_down_ ? Finding::optimum
+                                                             : Finding::undecided;
 }
 
 template class Probes<float>;

@@ -56,7 +56,7 @@ class Probes {
   SplitMix64 signs_{0};
   double size_ = 0, first_size_ = 0, rounding_ = 0, negligible_ = 0;
   double stretch_ = 1;  // of the latest probe, beyond what the scales suggest
-  bool has_wrong_gradient_ = false;
+  bool has_wrong_gradient_ = false, bends_down_ = false;
 };
 
 }  // namespace starling::descent

@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 
 #include <algorithm>
+#include <charconv>
 #include <filesystem>
 #include <set>
 #include <string_view>
@@ -75,18 +76,82 @@ void refuse_packed_copies(const std::string& path, const std::vector<std::string
                           " and its unpacked copy: remove one, or leave it out with a pattern");
 }
 
+bool names_partition(const fs::path& folder) {
+  const std::size_t sign = folder.filename().string().find('=');
+  return sign > 0 && sign != std::string::npos;
+}
+
+void add_files(const fs::path& entry, std::vector<fs::path>& files) {
+  if (!names_partition(entry) || !is_folder(entry)) return files.push_back(entry);
+  std::vector<fs::path> inside;
+  add_matches(entry, "*", inside);
+  for (const fs::path& next : inside) add_files(next, files);
+}
+
+// Such a table keeps the files of rows that were deleted or replaced.
+void refuse_logged_table(const std::string& path, const fs::path& start) {
+  if (start.filename() == kDeltaLog) return;
+  for (fs::path folder = fs::absolute(start.empty() ? "." : start).lexically_normal();
+       folder.has_relative_path(); folder = folder.parent_path()) {
+    if (is_delta_table(folder))
+      throw ConfigError(path + ": names files of a Delta table, which keeps deleted rows: name " +
+                        printable(folder.string()) + " itself");
+    std::vector<fs::path> iceberg;
+    add_matches(folder / "metadata", "*.metadata.json*", iceberg);
+    if (!iceberg.empty() || is_folder(folder / ".hoodie"))
+      throw ConfigError(path + ": belongs to " + (iceberg.empty() ? "a Hudi" : "an Iceberg") +
+                        " table, which keeps deleted rows: export its rows as Parquet");
+  }
+}
+
+std::string without_percent_codes(std::string_view text) {
+  constexpr int kHex = 16;
+  std::string plain;
+  for (std::size_t k = 0; k < text.size(); ++k) {
+    const std::string_view digits = text.substr(k + 1, 2);
+    unsigned char byte = 0;
+    const bool is_code =
+        text[k] == '%' && digits.size() == 2 &&
+        std::from_chars(digits.begin(), digits.end(), byte, kHex).ptr == digits.end();
+    plain += is_code ? static_cast<char>(byte) : text[k];
+    if (is_code) k += digits.size();
+  }
+  return plain;
+}
+
 }  // namespace
+
+bool is_delta_table(const std::string& path) { return is_folder(fs::path(path) / kDeltaLog); }
+
+Partition partition_of(const std::string& path, const std::string& part) {
+  if (path == part) return {};
+  fs::path top = path;
+  while (top.has_relative_path() && !is_present(top)) top = top.parent_path();
+  Partition partition;
+  for (const fs::path& folder : fs::path(part).lexically_relative(top).parent_path()) {
+    if (!names_partition(folder)) continue;
+    const std::string name = folder, value = name.substr(name.find('=') + 1);
+    partition.emplace_back(
+        without_percent_codes(name.substr(0, name.find('='))),
+        value == "__HIVE_DEFAULT_PARTITION__" ? "" : without_percent_codes(value));
+  }
+  return partition;
+}
 
 bool names_parts(const std::string& path) {
   return is_folder(path) || (path.find_first_of(kWildcards) != path.npos && !is_present(path));
 }
 
 std::vector<std::string> parts_of(const std::string& path) {
-  if (!names_parts(path)) return {path};
+  if (!names_parts(path) || is_delta_table(path)) return {path};
   const bool whole_folder = is_folder(path);
   std::vector<fs::path> found(1);
   for (const fs::path& step : whole_folder ? fs::path(path) / "*" : fs::path(path))
     for (const fs::path& folder : std::exchange(found, {})) add_matches(folder, step, found);
+  for (const fs::path& entry : std::exchange(found, {})) add_files(entry, found);
+  std::set<fs::path> folders;
+  for (const fs::path& part : found)
+    if (folders.insert(part.parent_path()).second) refuse_logged_table(path, part.parent_path());
   if (found.empty())
     throw ConfigError(path + (whole_folder ? ": is a folder without data files"
                                            : ": no file matches this pattern"));

@@ -65,8 +65,8 @@ void complete_steps(Config& config) {
   }
   const bool has_own_end = ends_by_itself(config.shared) && !stop.uses_whole_budget;
   if (has_own_end || stop.gradient_norm > 0) stop.steps = kMostFitSteps;
-  stop.to_optimum = stop.seconds == 0 && (has_own_end || confirms(config.shared));
-  if (has_own_end || stop.to_optimum) return;  // the word stays: a number is a budget of the user
+  stop.to_optimum = ends_by_itself(config.shared) ? has_own_end : confirms(config.shared);
+  if (stop.to_optimum) return;  // the word stays: a number is a budget of the user
   steps.text = steps.toml = std::to_string(config.shared.stop.steps);
 }
 

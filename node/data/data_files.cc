@@ -9,6 +9,7 @@
 #include "node/cli/error.h"
 #include "node/cli/invariant.h"
 #include "node/data/loaders/column_source.h"
+#include "node/data/loaders/parquet.h"
 
 namespace starling::data {
 namespace {
@@ -20,26 +21,22 @@ std::optional<std::uint64_t> size_on_disk(const std::string& file) {
   return size;
 }
 
-struct Deal {
-  std::vector<std::uint32_t> owners;  // of each part
-  std::vector<std::uint64_t> loads;   // bytes of each node
-};
-
-// The largest part first, each to the node that has the least so far.
-Deal deal(const DataFiles& all, std::uint32_t nodes) {
+// The owner of each part: the largest first, each to the node that has the least so far.
+std::vector<std::uint32_t> deal(const DataFiles& all, std::uint32_t nodes) {
   std::vector<std::uint64_t> sizes;
   sizes.reserve(all.rows.size());
   for (const std::string& part : all.rows) sizes.push_back(size_on_disk(part).value_or(0) + 1);
   std::vector<std::size_t> order(sizes.size());
   std::iota(order.begin(), order.end(), std::size_t{0});
   std::ranges::stable_sort(order, [&](auto a, auto b) { return sizes[a] > sizes[b]; });
-  Deal dealt{std::vector<std::uint32_t>(sizes.size()), std::vector<std::uint64_t>(nodes)};
+  std::vector<std::uint32_t> owners(sizes.size());
+  std::vector<std::uint64_t> loads(nodes);
   for (const std::size_t part : order) {
-    const auto least = std::ranges::min_element(dealt.loads);
+    const auto least = std::ranges::min_element(loads);
     *least += sizes[part];
-    dealt.owners[part] = static_cast<std::uint32_t>(least - dealt.loads.begin());
+    owners[part] = static_cast<std::uint32_t>(least - loads.begin());
   }
-  return dealt;
+  return owners;
 }
 
 }  // namespace
@@ -61,14 +58,19 @@ DataFiles files_of(const std::string& data, const std::string& labels) {
 bool divide_evenly(const DataFiles& all, std::uint32_t nodes) {
   constexpr std::uint64_t kMostBelowMean = 4;
   if (all.rows.size() < nodes) return false;
-  const std::vector<std::uint64_t> loads = deal(all, nodes).loads;
+  const std::vector<std::uint32_t> owners = deal(all, nodes);
+  std::vector<std::uint64_t> loads(nodes);
+  for (std::size_t part = 0; part < owners.size(); ++part) {
+    const auto size = size_on_disk(all.rows[part]);
+    loads[owners[part]] += 1 + (size ? without_footer(all.rows[part], *size) : 0);
+  }
   return std::ranges::min(loads) * kMostBelowMean * nodes >=
          std::reduce(loads.begin(), loads.end());
 }
 
 DataFiles dealt_to(const DataFiles& all, std::uint32_t node, std::uint32_t nodes) {
   require(node < nodes && nodes <= all.rows.size(), "each node gets a part");
-  const std::vector<std::uint32_t> owners = deal(all, nodes).owners;
+  const std::vector<std::uint32_t> owners = deal(all, nodes);
   DataFiles dealt{all.name, {}, {}};
   for (std::size_t part = 0; part < owners.size(); ++part) {
     if (owners[part] != node) continue;

@@ -2,6 +2,7 @@
 
 #include <filesystem>
 #include <numeric>
+#include <ranges>
 
 #include "consensus/execution/requirements.h"
 #include "node/cli/data_parts.h"
@@ -65,6 +66,20 @@ Dataset checked_common_rows(const Config& config, const Experiment& experiment, 
   return rows;
 }
 
+// The columns that have no value in the parts of one node, and text in those of others.
+using Names = std::vector<std::string>;
+Names categories_elsewhere(const Config& config, const Experiment& experiment, const Dataset& own) {
+  const auto is_empty = [&](const Variable& variable) {
+    return variable.role == Variable::Role::number && variable.missing >= own.rows() + own.dropped;
+  };
+  if (std::ranges::none_of(own.form.variables, is_empty)) return {};
+  const Dataset all = read_outline(config, experiment);
+  Names names;
+  for (const auto& [here, there] : std::views::zip(own.form.variables, all.form.variables))
+    if (is_empty(here) && there.has_levels()) names.push_back(here.name);
+  return names;
+}
+
 }  // namespace
 
 bool classifies(const Experiment& experiment) {
@@ -122,8 +137,13 @@ Dataset read_own_rows(const Config& config, const Experiment& experiment, std::u
     options.site = with_id(local.site.empty() ? "{id}" : local.site, node);
   Dataset rows =
       load_dataset(files, kind_of_labels(experiment), DataStore(local.data_store), options);
-  require_usable(config, experiment, rows, files.name);
   const bool is_private = !local.data.empty();
+  if (const auto names = is_private ? Names() : categories_elsewhere(config, experiment, rows);
+      !names.empty()) {
+    options.categorical.append_range(names);
+    rows = load_dataset(files, kind_of_labels(experiment), DataStore(local.data_store), options);
+  }
+  require_usable(config, experiment, rows, files.name);
   refuse_identifiers(rows, files.name, !is_private || local.min_level_rows > 0);
   rows.form.open_index =
       !is_private && !rows.dense() && !rows.form.is_matrix && !rows.form.from_zero;

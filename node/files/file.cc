@@ -123,7 +123,7 @@ std::string data_digest(const std::string& path, const std::string& key) {
   if (!names_parts(path)) return file_digest(path, key);
   std::vector<std::string> parts;
   try {
-    parts = parts_of(path);
+    parts = parts_of(is_delta_table(path) ? path + "/" + kDeltaLog + "/*.json" : path);
   } catch (const ConfigError& error) {
     throw ConfigError(key + ": cannot read " + error.what());
   }

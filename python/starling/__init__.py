@@ -869,6 +869,8 @@ def minimize(fun, x0, config=None, *, jac=True, bounds=None, smoothness=None, co
                 shared.stop.gradient_norm, by default 1e-8 (float32: 1e-4).
     convexity   with smoothness: mu >= 0, f(x) - mu/2 |x|^2 is convex
     Others      as for Node
+
+    Raises RuntimeError if the run diverges, or if the gradient does not belong to the function.
     """
     import numpy
 

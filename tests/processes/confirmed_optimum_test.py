@@ -154,6 +154,17 @@ class DrawnFits(unittest.TestCase):
     def test_a_sample_has_no_wrong_success(self):
         self.check(range(30))
 
+    def test_a_limit_of_time_is_no_limit_of_steps(self):
+        fit = DrawnFit(0)
+        fit.event, fit.problem.l1, fit.problem.bound = "nothing", 0, np.inf
+        fit.keys = {key: fit.keys[key] for key in (
+            "objective.kind", "objective.l2", "objective.intercept", "topology.nodes")}
+        fit.keys |= {"precision": "float64", "algorithm.kind": "gradient_tracking",
+                     "stop.seconds": 3600}
+        code, said, miss = fit.outcome(self)
+        self.assertEqual(code, 0, said)
+        self.assertLessEqual(miss, 1)
+
     @label("slow")
     def test_a_thousand_have_none(self):
         self.check(range(1000))
@@ -170,7 +181,8 @@ def minimize_on_nodes(folder, funs, start, keys, smoothness=None):
             return starling.minimize(
                 funs[i], start, id=i, meet=folder / "meet", out=folder / "run",
                 smoothness=smoothness and smoothness(i),
-                set={"shared.topology.nodes": len(funs), "local.hold_limit": 2, **keys})
+                set={"shared.topology.nodes": len(funs), "local.hold_limit": 2,
+                     "local.bind": "tcp://127.0.0.1:*", **keys})
         except (RuntimeError, starling.Lost) as error:
             return error
 
@@ -215,6 +227,7 @@ class DrawnFunctions(unittest.TestCase):
 
     def test_a_function_without_a_minimum_is_no_success(self):
         funs = {"plane": lambda x: (x.sum(), np.ones(2)),
+                "summit": lambda x: (1 - ((x - 1) ** 2).sum(), 2 - 2 * x),
                 "valley": lambda x: (x[0] + x[1] ** 2, x * [0, 2] + [1, 0]),
                 "slight slope": lambda x: (1 + 1e-9 * x[0] + x[1] ** 2, x * [0, 2] + [1e-9, 0]),
                 "oblique": lambda x: (x[0] + (x[0] - x[1]) ** 2,
@@ -222,11 +235,19 @@ class DrawnFunctions(unittest.TestCase):
                 "logarithm": lambda x: (x[1] ** 2 - np.log(x[0]) if x[0] > 0 else np.inf,
                                         np.array([-1 / x[0], 2 * x[1]]))}
         for name, fun in funs.items():
-            for mode in "sums", "gossip", "contacts":
+            for mode in ("sums", "gossip", "contacts")[:2 if name == "summit" else 3]:
                 with self.subTest(name, mode=mode), np.errstate(all="ignore"):
                     keys = MODES[mode] | ({"shared.stop.seconds": 2} if mode == "contacts" else {})
                     found = minimize_on_nodes(scratch(self), [fun] * 3, np.ones(2), keys)
                     self.assertFalse(getattr(found, "success", False), found)
+
+    def test_a_gradient_that_lacks_a_variable_is_no_success(self):
+        def fun(x):
+            return ((x - 3) ** 2).sum() + 1, 2 * (x - 3) * [1, 1, 0]
+
+        for mode in "sums", "gossip":
+            found = minimize_on_nodes(scratch(self), [fun, fun], np.zeros(3), MODES[mode])
+            self.assertRegex(str(found), "gradient must belong to its value", mode)
 
     def test_a_gradient_of_another_function_is_no_success(self):
         def fun(x):

@@ -215,6 +215,15 @@ class Parquet(Formats):
         self.assertEqual(self.fit("table.parquet", partition="sorted"),
                          self.fit(CSV, partition="sorted"))
 
+    def test_a_category_of_numbers_is_one(self):
+        table = TABLE.assign(c=pd.Categorical(RANDOM.choice([1, 2, 7], 90)))
+        self.assertEqual(self.fit(saved(table.to_parquet)),
+                         self.fit(table.to_csv(index=False).encode(), categorical="c"))
+
+    def test_spans_of_time_have_no_unit_and_are_refused(self):
+        for spans in pd.to_timedelta(range(90), "s"), pd.period_range("2020", periods=90, freq="D"):
+            self.assertIn("spans of time", self.refusal(saved(TABLE.assign(c=spans).to_parquet)))
+
     def test_a_column_of_lists_must_be_left_out(self):
         content = saved(TABLE.assign(tags=[[1, 2]] * 90).to_parquet)
         self.assertIn('"tags" has lists', self.refusal(content, label="y"))

@@ -1,6 +1,7 @@
 // Joins the parts of NPY, IDX or NPZ, and their labels, to a data set.
 
 #include <algorithm>
+#include <ranges>
 
 #include "node/cli/error.h"
 #include "node/data/loaders/scipy_matrix.h"
@@ -78,7 +79,10 @@ class ArrayJoiner {
     if (rows == 0 || !options_.labels || (key.empty() && !options_.needs_label)) return;
     const std::string name =
         choose(archive, "label", key, [&](const auto& other, const auto& array) {
-          return array.shape == std::vector{rows} && !(sparse && ScipyMatrix::owns(other));
+          const bool is_column =
+              array.shape == std::vector<std::uint64_t>{rows, 1} && (sparse || data_.columns > 1);
+          return (is_column || array.shape == std::vector{rows}) &&
+                 !(sparse && ScipyMatrix::owns(other));
         });
     if (has_labels_.value_or(!name.empty()) == name.empty())
       parts_.fail_unlike(name.empty() ? "has no labels" : "has labels",
@@ -112,9 +116,15 @@ class ArrayJoiner {
   }
 
   std::uint64_t append_dense(const Npz& archive) {
+    const auto is_wide = [](const StoredArray& array) {
+      return array.shape.size() > 2 || (array.shape.size() == 2 && array.shape[1] > 1);
+    };
+    const bool has_wide = std::ranges::any_of(archive.arrays() | std::views::values, is_wide);
     const std::string name =
         choose(archive, "columns", options_.columns.size() == 1 ? options_.columns[0] : "",
-               [](const auto&, const auto& array) { return array.shape.size() > 1; });
+               [&](const auto&, const auto& array) {
+                 return has_wide ? is_wide(array) : array.shape.size() > 1;
+               });
     if (name.empty())
       archive.fail("has no array with rows and columns; the arrays are " + list_of_arrays(archive));
     data_.description = "the rows are the array " + double_quoted(name);

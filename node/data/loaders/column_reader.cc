@@ -81,7 +81,7 @@ void ColumnReader::refuse(std::string_view field, const std::string& why) const 
   if (field == kNestedField)
     table_.records.fail(
         column +
-        " has lists, records or bytes: write one column for each number, or set ignore = " +
+        " has lists, records, bytes or spans of time: write plain numbers, or set ignore = " +
         toml_quoted(variable_.name));
   table_.records.fail(column + ": " + in_quotes(to_utf8(field)) + " " + why);
 }

@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "node/cli/data_parts.h"
 #include "node/data/loaders/column_source.h"
 #include "node/data/loaders/decoders.h"
 #include "node/data/loaders/parquet.h"
@@ -120,6 +121,7 @@ void refuse_expansion(const Source& source, std::uint64_t packed, std::uint64_t 
 
 std::unique_ptr<Source> Source::open(const std::string& file) {
   if (auto table = OfferedTable::open(file)) return table;
+  if (is_delta_table(file)) return open_parquet(file, UINT64_MAX);
   auto source = std::make_unique<FileSource>(file);
   if (auto decoder = Decoder::of(source->peek()))
     return std::make_unique<UnpackedSource>(std::move(source), std::move(decoder));

@@ -13,6 +13,7 @@ struct Format {
   std::string_view start, name;
 };
 
+constexpr std::size_t kTarMagic = 257;  // its place
 constexpr std::string_view kSaveAsCsv = ": save the table as CSV";
 
 constexpr Format kFormats[] = {
@@ -46,6 +47,10 @@ constexpr Format kCompressions[] = {{"BZh"sv, "bzip2"},
                                      "7zXZ"sv,
                                      "xz"},
                                     {"\x28\xB5\x2F\xFD"sv, "zstd"},
+                                    {"\x04\x22\x4D\x18"sv, "LZ4"},
+                                    {"\x5D\0\0"sv, "LZMA"},
+                                    {"\x78\x9C"sv, "deflate"},
+                                    {"\xFF\x06\0\0sNaPpY"sv, "Snappy"},
                                     {"7z\xBC\xAF"sv, "7-Zip"}};
 
 // The name of the first file in a ZIP archive shows what the archive is.
@@ -69,10 +74,13 @@ std::string foreign_format(std::string_view start) {
     return std::string("looks like ") + (is_npz(start) ? "NPZ" : "Parquet") +
            ", which must be a plain file: unpack it, and use no pipe";
   if (start.starts_with("PK\3\4")) return "looks like " + std::string(kind_of_archive(start));
-  if (is_utf16(start)) return "looks like UTF-16: save it as UTF-8 (in Excel: \"CSV UTF-8\")";
+  if (start.size() > kTarMagic && start.substr(kTarMagic).starts_with("ustar") &&
+      start.contains('\0'))
+    return "looks like a tar archive: unpack it";
   for (const Format& format : kCompressions)
     if (start.starts_with(format.start))
       return "looks like " + std::string(format.name) + ": unpack it";
+  if (is_utf16(start)) return "looks like UTF-16: save it as UTF-8 (in Excel: \"CSV UTF-8\")";
   const auto text = start.substr(std::min(start.find_first_not_of(" \t\r\n"), start.size()));
   for (const Format& format : kFormats)
     if (text.starts_with(format.start))

@@ -19,6 +19,7 @@ class RowChoice;
 struct DataFiles;
 
 inline constexpr std::size_t kSourceBufferBytes = 256 * 1024;
+inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
 
 // Reads a data file from its begin to its end: from disk, plain or compressed, or from memory.
 //
@@ -40,6 +41,8 @@ class Source {
   // The size, if fetch() reads at offset(), wherever that is.
   virtual std::optional<std::uint64_t> seekable_size() const { return {}; }
   virtual bool has_names() const { return false; }  // surely a table, with names in its first line
+  virtual bool has_added_columns() const { return false; }  // whose place in the table is unknown
+  virtual std::vector<std::string> categories() const { return {}; }  // that the file declares
   void show_progress_as(std::string file) { shown_name_ = std::move(file); }  // empty: not at all
 
   std::string_view peek();                           // the next bytes in the buffer, not consumed

@@ -1,6 +1,7 @@
 // Debian 12 has no library for Parquet, and Arrow is too large to become a part of every node. So
 // pyarrow reads the file in a child process, and writes its table as CSV into a pipe. Every rule of
-// tables then holds here, too, and none exists twice.
+// tables then holds here, too, and none exists twice. In front of the table stand the names of its
+// categories, each on a line, and a byte 0.
 //
 // The end of the pipe does not tell whether the child has finished or died. Its exit code may be
 // lost, because a program around the library can reap all children. So the child says so itself, as
@@ -20,6 +21,7 @@
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
+#include <fstream>
 
 namespace starling::data {
 namespace {
@@ -45,11 +47,12 @@ except ImportError as error:
     end(f"is Parquet, which needs pyarrow 13 or newer in {sys.executable} ({error}): "
         "run `pip install pyarrow`, or name another Python in STARLING_PYTHON")
 
-def fields(column):
+def fields(column, of_pandas):
     if pa.types.is_dictionary(column.type):
         column = column.dictionary_decode()
     kind = str(column.type)
-    if pa.types.is_nested(column.type) or "binary" in kind or kind.startswith("extension"):
+    if (pa.types.is_nested(column.type) or "binary" in kind or of_pandas.startswith("period")
+            or kind.startswith(("extension", "duration"))):
         return pa.repeat(nested, len(column))
     if pa.types.is_floating(column.type):
         column = column.cast(pa.float64())
@@ -64,18 +67,43 @@ def write(out, columns):
     out.write(pc.binary_join(pa.ListArray.from_arrays([0, len(lines)], lines), "\n")[0].as_buffer())
     out.write(b"\n")
 
-try:
+def delta_table():
+    try:
+        import deltalake
+    except ImportError:
+        end(f"is a Delta table, which needs `pip install deltalake` in {sys.executable}")
+    table = deltalake.DeltaTable(file).to_pyarrow_dataset()
+    parts = sorted(table.get_fragments(), key=lambda part: part.path)  # one order on all nodes
+    return table.schema, lambda rows: (batch for part in parts for batch in part.to_batches(
+        schema=table.schema, batch_size=rows, use_threads=False))
+
+def parquet_table():
     table = pq.ParquetFile(pa.OSFile(file), page_checksum_verification=True, buffer_size=1 << 16)
-    names = table.schema_arrow.names
+    return table.schema_arrow, lambda rows: table.iter_batches(rows, use_threads=False)
+
+try:
+    schema, batches = delta_table() if os.path.isdir(file) else parquet_table()
+    names, pandas = schema.names, schema.pandas_metadata or {}
+    index = pandas.get("index_columns", [])
+    unnamed = ("__index_level_", "__null_dask_index__")
+    order = [j for j, name in enumerate(names) if not name.startswith(unnamed)]
+    if (pandas.get("creator") or {}).get("library") == "fastparquet" and index == ["index"]:
+        order.remove(names.index("index"))
     # pandas stores its index last, where it would pass for the label.
-    index = (table.schema_arrow.pandas_metadata or {}).get("index_columns", [])
-    order = [j for j, name in enumerate(names) if not name.startswith("__index_level_")]
     order.sort(key=lambda j: names[j] not in index)
+    declared = {column.get("field_name"): column for column in pandas.get("columns", [])}
+    declared = [declared.get(name, {}) for name in names]
     with open(1, "wb", closefd=False) as out:
+        for j in order:
+            is_text = "string" in str(schema.types[j])
+            if declared[j].get("pandas_type") == "categorical" and not is_text:
+                out.write(names[j].encode() + b"\n")
+        out.write(b"\0")
         out.write(",".join('"' + names[j].replace('"', '""') + '"' for j in order).encode() + b"\n")
-        for batch in table.iter_batches(2**19 // len(names) + 64, use_threads=False):
+        for batch in batches(2**19 // len(names) + 64):
             if batch.num_rows:
-                write(out, [fields(batch.column(j)) for j in order])
+                write(out, [fields(batch.column(j), declared[j].get("numpy_type") or "")
+                            for j in order])
 except Exception as error:
     end(f"pyarrow cannot read this Parquet file: {error or type(error).__name__}")
 end(complete)
@@ -104,6 +132,15 @@ class ParquetSource final : public Source {
     output.number = ends[1];
     start(output.number);
   }
+  // Apart from the constructor, so that an error ends the child.
+  void read_categories() {
+    std::string name;
+    for (char letter = 0; fetch(&letter, 1) == 1 && letter != 0;)
+      if (letter == '\n')
+        categories_.push_back(std::exchange(name, {}));
+      else
+        name += letter;
+  }
   ~ParquetSource() override {
     if (child_ == 0) return;
     kill(child_, SIGKILL);
@@ -111,6 +148,7 @@ class ParquetSource final : public Source {
   }
 
   bool has_names() const override { return true; }
+  std::vector<std::string> categories() const override { return categories_; }
 
  private:
   void start(int output) {
@@ -175,6 +213,7 @@ class ParquetSource final : public Source {
   }
 
   std::uint64_t bytes_;
+  std::vector<std::string> categories_;
   Descriptor table_, messages_;
   pid_t child_ = 0;  // 0: it has ended
 };
@@ -182,7 +221,21 @@ class ParquetSource final : public Source {
 }  // namespace
 
 std::unique_ptr<Source> open_parquet(const std::string& file, std::uint64_t bytes) {
-  return std::make_unique<ParquetSource>(file, bytes);
+  auto source = std::make_unique<ParquetSource>(file, bytes);
+  source->read_categories();
+  return source;
+}
+
+std::uint64_t without_footer(const std::string& file, std::uint64_t bytes) {
+  struct {
+    std::uint32_t footer = 0;
+    std::array<char, 4> magic{};
+  } end;
+  std::ifstream stream(file, std::ios::binary);
+  stream.seekg(-std::streamoff{sizeof end}, std::ios::end);
+  stream.read(reinterpret_cast<char*>(&end), sizeof end);
+  if (std::string_view(end.magic) != "PAR1") return bytes;
+  return bytes - std::min<std::uint64_t>(bytes, end.footer);
 }
 
 }  // namespace starling::data

@@ -7,12 +7,15 @@
 
 namespace starling::data {
 
-// In the place of each value of a column with lists, records or bytes.
+// In the place of each value of a column with lists, records, bytes or spans of time.
 inline constexpr std::string_view kNestedField = "#NESTED!";
 
-// The table of a Parquet file as CSV.
+// The table of a Parquet file as CSV, or that of the folder of a Delta table.
 //
 // Errors  ConfigError with the file: no Python, no pyarrow, or what pyarrow has refused.
 std::unique_ptr<Source> open_parquet(const std::string& file, std::uint64_t bytes);
+
+// The size of a file, but without the footer of Parquet, which an empty part has, too.
+std::uint64_t without_footer(const std::string& file, std::uint64_t bytes);
 
 }  // namespace starling::data

@@ -1,6 +1,7 @@
 #include "node/data/loaders/parts.h"
 
 #include "node/cli/error.h"
+#include "node/data/loaders/partitioned.h"
 #include "node/data/loaders/read_progress.h"
 
 namespace starling::data {
@@ -13,7 +14,6 @@ bool is_empty_part(std::string_view start) {
 
 // Also skips the byte order mark that Excel writes.
 Parts::Format begin_part(Source& source) {
-  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
   const std::string_view start = source.peek();
   if (start.empty()) source.fail("is empty");
   if (is_npy(start) || is_idx(start)) return Parts::Format::array;
@@ -62,11 +62,18 @@ std::string Parts::labels() const {
   return files_.labels.empty() ? "" : files_.labels[opened_ - 1];
 }
 
+std::vector<std::string> Parts::categories() const {
+  std::vector<std::string> names = source_->categories();
+  if (source_->has_added_columns()) names.append_range(keys_with_words(name()));
+  return names;
+}
+
 bool Parts::open_next() {
   while (opened_ < files_.rows.size()) {
-    auto part = Source::open(files_.rows[opened_++]);
+    const std::string& file = files_.rows[opened_++];
+    auto part = Source::open(file);
     if (several() && is_empty_part(part->peek())) continue;
-    open_ = std::move(part);
+    open_ = with_partition(std::move(part), partition_of(name(), file));
     source_ = open_.get();
     return true;
   }

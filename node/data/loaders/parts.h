@@ -72,6 +72,7 @@ class Parts {
 
   Source& source() const { return *source_; }
   std::string labels() const;  // of the open part; may be empty
+  std::vector<std::string> categories() const;  // columns that are surely none of numbers
   bool next();                 // false at the end, or if a share has all its rows
 
   [[noreturn]] void fail(const std::string& why) const;  // with name()

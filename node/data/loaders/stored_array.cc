@@ -210,7 +210,7 @@ void append_rows(Source& source, const StoredArray& array, Runs runs, Array<doub
 }
 
 Array<double> read_labels(Source& source, const StoredArray& array, const DataStore& store) {
-  if (array.shape.size() != 1)
+  if (array.shape.size() != 1 && array.shape != std::vector<std::uint64_t>{array.rows(), 1})
     source.fail(std::string(array.format) + " of " + std::to_string(array.shape.size()) +
                 " dimensions: labels have one");
   Array<double> labels(store);
