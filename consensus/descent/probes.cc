@@ -240,11 +240,22 @@ auto Probes<Real>::examine(Iterate& here, Direction& way) -> Task<Finding> {
   if (has_wrong_gradient_) co_return Finding::wrong_gradient;
   way = {.step = model.step(), .ranges = {}, .decrement = 2 * model.gain()};
   if (model.gain() > negligible_) co_return Finding::descent;
-  // In float32, the rounding of x may cost more than the target, although F is far from 0.
-  const bool is_too_coarse = problem_.precision == Precision::float32 && size_ > negligible_ &&
-                             rounding_ > kRoundings * problem_.tolerance * size_;
-  co_return is_confirmed() && !is_too_coarse && !bends_down_ ? Finding::optimum
-                                                             : Finding::undecided;
+  if (!is_confirmed() || bends_down_) co_return Finding::undecided;
+  const bool is_coarse = co_await is_too_coarse();
+  co_return is_coarse ? Finding::undecided : Finding::optimum;
+}
+
+// The rounding of x may cost more than the target. That is no fault where F is almost 0. But huge
+// coefficients that cancel also make F look small, so a linear model compares with F at 0.
+template <class Real>
+Task<bool> Probes<Real>::is_too_coarse() {
+  constexpr double kTarget = 1e-8, kOfEmptyModel = 1e-14;
+  if (problem_.precision == Precision::float32)
+    co_return size_ > negligible_ && rounding_ > kRoundings * problem_.tolerance * size_;
+  if (!problem_.linear || rounding_ <= kTarget * size_) co_return false;
+  const Column zero = Column::Zero(problem_.dimension);
+  const Iterate empty = co_await f_.at(zero, Order::gradient);
+  co_return rounding_ > kOfEmptyModel * empty.size;
 }
 
 template class Probes<float>;

@@ -46,6 +46,7 @@ class Probes {
   Task<std::optional<Probe>> measure(const Iterate& here, Column s);
   Task<bool> compare_with_values(const Iterate& here, const Probe& probe);
   Task<bool> follow(const Iterate& here, ConjugateSteps& model);
+  Task<bool> is_too_coarse();
 
   GlobalObjective<Real>& f_;
   const Problem& problem_ = f_.problem();

@@ -165,6 +165,24 @@ class DrawnFits(unittest.TestCase):
         self.assertEqual(code, 0, said)
         self.assertLessEqual(miss, 1)
 
+    def test_columns_that_differ_in_their_last_digits_are_fitted_or_unconfirmed(self):
+        a, z, noise = np.random.default_rng(0).normal(size=(3, 400))
+        labels, folder = a + z + noise, scratch(self)
+        for digits in range(8, 15):
+            twin = a + z / 10**digits
+            np.savetxt(folder / "rows.csv", np.c_[a, twin, labels], "%.17g", ",")
+            (folder / "run.toml").write_text(toml({
+                "shared.objective.kind": "least_squares", "shared.objective.l2": 0,
+                "shared.objective.data": "rows.csv", "shared.topology.nodes": 3}), "utf-8")
+            done = run("starling-sim", "--config", folder / "run.toml", "--out", folder / "run")
+            self.assertIn(done.returncode, (0, 3) if digits > 9 else (0,), done.stderr)
+            if done.returncode == 0:
+                weights, intercepts = read_model(folder / "run/node-0/model.safetensors")
+                errors = np.c_[a, twin].astype(np.longdouble) @ weights[:, 0] + intercepts - labels
+                apart = np.c_[a, (twin - a) * 10**digits, np.ones(len(a))]
+                best = np.linalg.lstsq(apart, labels, None)[1][0]
+                self.assertLess(errors @ errors, best * (1 + 1e-8), digits)
+
     @label("slow")
     def test_a_thousand_have_none(self):
         self.check(range(1000))

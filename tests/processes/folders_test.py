@@ -2,7 +2,6 @@
 """A folder gives the model of the same rows in one file, whoever wrote it, on any nodes."""
 
 import importlib
-import io
 import os
 import sys
 import unittest
@@ -49,7 +48,7 @@ class Folders(unittest.TestCase):
         done = run("starling", "predict", self.folder / "run/node-0/model.safetensors",
                    self.folder / "rows.csv")
         self.assertEqual(done.returncode, 0, done.stderr)
-        return pd.read_csv(io.StringIO(done.stdout)).to_numpy(float)[:, -1]
+        return np.array(done.stdout.split(), float)
 
     def expect_table(self, data, nodes=(1, 2, 5)):
         design = pd.get_dummies(TABLE.drop(columns="y")).to_numpy(float)

@@ -67,12 +67,16 @@ def write(out, columns):
     out.write(pc.binary_join(pa.ListArray.from_arrays([0, len(lines)], lines), "\n")[0].as_buffer())
     out.write(b"\n")
 
+partition_keys = []  # the rows are sorted by these, so the first ones do not show their kind
+
 def delta_table():
     try:
         import deltalake
     except ImportError:
         end(f"is a Delta table, which needs `pip install deltalake` in {sys.executable}")
-    table = deltalake.DeltaTable(file).to_pyarrow_dataset()
+    delta = deltalake.DeltaTable(file)
+    table = delta.to_pyarrow_dataset()
+    partition_keys.extend(delta.metadata().partition_columns)
     parts = sorted(table.get_fragments(), key=lambda part: part.path)  # one order on all nodes
     return table.schema, lambda rows: (batch for part in parts for batch in part.to_batches(
         schema=table.schema, batch_size=rows, use_threads=False))
@@ -95,8 +99,8 @@ try:
     declared = [declared.get(name, {}) for name in names]
     with open(1, "wb", closefd=False) as out:
         for j in order:
-            is_text = "string" in str(schema.types[j])
-            if declared[j].get("pandas_type") == "categorical" and not is_text:
+            if (names[j] in partition_keys if "string" in str(schema.types[j])
+                    else declared[j].get("pandas_type") == "categorical"):
                 out.write(names[j].encode() + b"\n")
         out.write(b"\0")
         out.write(",".join('"' + names[j].replace('"', '""') + '"' for j in order).encode() + b"\n")
