@@ -182,8 +182,8 @@ class Confirmation {
         problem_.intercept;
     co_await move_to(rounded);
     const double loss = value_of(here_) - best;
-    co_return loss <= problem_.tolerance / 2 * best || best <= kExactFit* loss || is_exact ||
-        (problem_.classifies && here_.value <= kRoomToEscape * kSeparatedLoss);
+    co_return (loss <= problem_.tolerance / 2 * best || best <= kExactFit * loss || is_exact ||
+               (problem_.classifies && here_.value <= kRoomToEscape * kSeparatedLoss));
   }
 
   bool fail(std::string why) {

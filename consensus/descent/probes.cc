@@ -204,7 +204,7 @@ Task<bool> Probes<Real>::follow(const Iterate& here, ConjugateSteps& model) {
   stretch_ = 1;
   if (too_short && (!too_long || std::abs(model.slope(too_short->s)) > negligible_))
     co_return model.advance(std::move(*too_short), false);
-  co_return too_long&& model.advance(std::move(*too_long), true);
+  co_return (too_long && model.advance(std::move(*too_long), true));
 }
 
 template <class Real>
@@ -251,11 +251,11 @@ template <class Real>
 Task<bool> Probes<Real>::is_too_coarse() {
   constexpr double kTarget = 1e-8, kOfEmptyModel = 1e-14;
   if (problem_.precision == Precision::float32)
-    co_return size_ > negligible_ && rounding_ > kRoundings * problem_.tolerance * size_;
+    co_return (size_ > negligible_ && rounding_ > kRoundings * problem_.tolerance * size_);
   if (!problem_.linear || rounding_ <= kTarget * size_) co_return false;
   const Column zero = Column::Zero(problem_.dimension);
   const Iterate empty = co_await f_.at(zero, Order::gradient);
-  co_return rounding_ > kOfEmptyModel * empty.size;
+  co_return (rounding_ > kOfEmptyModel * empty.size);
 }
 
 template class Probes<float>;

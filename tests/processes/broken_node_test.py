@@ -80,7 +80,7 @@ class BrokenNodes(unittest.TestCase):
             "shared.objective.options": f"nodes={mask} part={part} first={first} last={last}",
             "shared.topology.nodes": len(NODES), "shared.topology.kind": "complete",
             "shared.algorithm.kind": method, "shared.stop.gradient_norm": 1e-9,
-            **more}, keys=True)
+            "shared.membership.on_death": "drop", **more}, keys=True)
 
     def expect_optimum_without(self, cluster: Cluster, broken, said: str = "") -> None:
         codes = cluster.start().wait(120)
@@ -104,6 +104,11 @@ class BrokenNodes(unittest.TestCase):
                     cluster = self.cluster(method, [2], part, first)
                     self.expect_optimum_without(cluster, [2], "not finite on this node")
                     self.assertTrue(cluster.summary(0)["mixing"]["sums"]["masked"])
+
+    def test_by_default_a_broken_node_leaves_no_success(self):
+        keys = {"shared.membership.on_death": "auto", "local.hold_limit": 1.0}
+        cluster = self.cluster("newton", [2], VALUE, 3, **keys).start()
+        self.assertEqual(cluster.wait(120), {0: 4, 1: 4, 2: 1, 3: 4}, cluster.messages())
 
     def test_sums_continue_without_half_of_the_nodes(self):
         cluster = self.cluster("newton", [1, 3], VALUE, 3)

@@ -142,7 +142,7 @@ class Digits(Fits):
             found = self.fit(rows, labels * factor, method, stop__gradient_norm=1e-7, warns=warns)
             np.testing.assert_allclose(found / factor, exact_least_squares(rows, labels), rtol=1e-4)
 
-    def test_polynomials_keep_their_digits_or_get_a_warning(self):
+    def test_polynomials_keep_their_digits_or_are_unconfirmed(self):
         random = np.random.default_rng(4)
         points = random.uniform(-9, -3, 80)
         labels = np.tanh(points + 6) + 0.01 * random.normal(size=80)
@@ -151,7 +151,10 @@ class Digits(Fits):
             expected = exact_least_squares(rows, labels)
             np.testing.assert_allclose(self.fit(rows, labels), expected, rtol=tolerance)
         np.testing.assert_allclose(self.fit(rows, labels, "lbfgs"), expected, rtol=tolerance)
-        self.fit(points[:, None] ** np.arange(1, 17), labels, warns="too ill-conditioned")
+        file = scratch(self) / "rows.csv"
+        np.savetxt(file, np.c_[points[:, None] ** np.arange(1, 17), labels], "%.17g", ",")
+        summary = self.simulate(data=file, kind="least_squares", code=3)
+        self.assertEqual(summary["status"], "unconfirmed")
 
     def test_the_certified_values_of_nist(self):
         for name, degree in dict(Longley=1, Pontius=2, Wampler1=5, Wampler3=5, Filip=10).items():

@@ -71,9 +71,9 @@ class Parts {
   void mark_sparse() { sparse_ = true; }
 
   Source& source() const { return *source_; }
-  std::string labels() const;  // of the open part; may be empty
+  std::string labels() const;                   // of the open part; may be empty
   std::vector<std::string> categories() const;  // columns that are surely none of numbers
-  bool next();                 // false at the end, or if a share has all its rows
+  bool next();                                  // false at the end, or if a share has all its rows
 
   [[noreturn]] void fail(const std::string& why) const;  // with name()
   // The open part is not like the first one.
