@@ -110,7 +110,7 @@ Dataset load_text(Parts& parts, LabelKind kind, const DataStore& store, TableOpt
   if (parts.source().has_added_columns() && options.label.empty() && options.needs_label &&
       !trained)
     parts.fail("has columns in the names of its folders, so none is the last: set the key `label`");
-  if (!trained) options.categorical.append_range(parts.categories());
+  if (!trained && parts.source().has_names()) options.categorical.append_range(parts.categories());
   if (table) return parse_csv(parts, options, kind, store, trained);
   if (!trained) refuse_columns(parts, options);
   return parse_libsvm(parts, store, trained);

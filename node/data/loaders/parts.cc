@@ -64,7 +64,7 @@ std::string Parts::labels() const {
 
 std::vector<std::string> Parts::categories() const {
   std::vector<std::string> names = source_->categories();
-  if (source_->has_added_columns()) names.append_range(keys_with_words(name()));
+  if (!partition_of(name(), source_->name()).empty()) names.append_range(keys_with_words(name()));
   return names;
 }
 
