@@ -106,6 +106,26 @@ TEST(ASnapshot, HoldsTheCopiesOfCompressedVectors) {
   expect_exact_resume(scenario, 15);
 }
 
+TEST(ASnapshot, CarriesTheWatchForDivergence) {
+  Scenario<double> scenario(settings_of("gradient_tracking"), graph_of("ring", 4), kQuadratic);
+  scenario.settings.stop.steps = 40;
+  const auto run_from = [&](const std::vector<std::vector<Snapshot>>& earlier) {
+    const auto executor = scenario.start();
+    std::vector<std::vector<Snapshot>> kept(4);
+    for (NodeId i = 0; i < 4; ++i) {
+      if (!earlier.empty()) executor->runner(i).resume(earlier[i].front());
+      executor->runner(i).keep_snapshots(10, [&, i](const Snapshot& s) { kept[i].push_back(s); });
+    }
+    executor->run();
+    return kept;
+  };
+  const auto whole = run_from({}), resumed = run_from(whole);
+  ASSERT_FALSE(resumed[0].empty());
+  const Snapshot::State& watches = resumed[0].back().states.back();
+  EXPECT_EQ(watches.name, "watches.1");
+  EXPECT_EQ(watches.values, whole[0].back().states.back().values);
+}
+
 TEST(ASnapshot, WithAnotherNumberOfScalarsOrValuesIsRefused) {
   Scenario<double> from(settings_of("gradient_tracking"), graph_of("ring", 4), kQuadratic);
   from.settings.stop.steps = 20;

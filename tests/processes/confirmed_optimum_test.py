@@ -183,6 +183,18 @@ class DrawnFits(unittest.TestCase):
                 best = np.linalg.lstsq(apart, labels, None)[1][0]
                 self.assertLess(errors @ errors, best * (1 + 1e-8), digits)
 
+    def test_a_file_without_a_node_is_refused(self):
+        folder = scratch(self)
+        for node in range(3):
+            (folder / f"{node}.csv").write_text("a,y\n1,2\n2,3\n4,4\n", "utf-8")
+        (folder / "run.toml").write_text(toml({
+            "shared.objective.kind": "least_squares", "local.data": "{id}.csv",
+            "shared.topology.nodes": 2}), "utf-8")
+        for command in "run", "sim":
+            done = run("starling", command, "--config", folder / "run.toml", "--out", folder / "o")
+            self.assertEqual(done.returncode, 2, done.stderr)
+            self.assertRegex(done.stderr, r"also matches \S*2\.csv")
+
     @label("slow")
     def test_a_thousand_have_none(self):
         self.check(range(1000))

@@ -247,6 +247,11 @@ class Proposals(NewUser):
         self.assertEqual((objective["missing"], objective["event"]), ("drop", "yes"))
         self.assertEqual(set(self.fit()), {"intercept", "Größe", "pain[mild]", "pain[severe]"})
 
+    def test_many_gaps_are_left_to_the_user(self):
+        data = patients()
+        ages = ["" if row % 4 == 0 else age for row, age in enumerate(data["age"])]
+        self.assertNotIn("missing", self.propose({"age": ages, "died": data["died"]}))
+
     def test_the_event_does_not_depend_on_its_coding(self):
         data, estimates = patients(), []
         for name, codes in (("died", (0, 1)), ("status", (1, 2)), ("censored", (1, 0)),

@@ -529,6 +529,11 @@ set_tests_properties(simulation.first_to_follow PROPERTIES LABELS simulation)
 
 # Random configurations.
 add_test(NAME simulation.soak COMMAND starling-sim --soak 60 --seeds 1..40)
+foreach(seed 200723382 200729251)  # these are close to divergence
+  add_test(NAME simulation.soak_${seed} COMMAND starling-sim --soak 60 --seeds ${seed}..${seed})
+  set_tests_properties(simulation.soak_${seed} PROPERTIES LABELS simulation
+    WORKING_DIRECTORY ${PROJECT_SOURCE_DIR})
+endforeach()
 add_test(NAME simulation.soak_long COMMAND starling-sim --soak 60 --seeds 41..1500)
 add_test(NAME simulation.soak_shrinks_a_finding
   COMMAND sh -c [[found=$("$0" --soak 60 --seeds 1..600 --first-failure) ||
