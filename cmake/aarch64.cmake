@@ -7,7 +7,6 @@ if(NOT "$ENV{XDG_CACHE_HOME}" STREQUAL "")
   set(cache $ENV{XDG_CACHE_HOME}/starling)
 endif()
 set(CMAKE_CXX_COMPILER ${cache}/cross/bin/aarch64-conda-linux-gnu-g++)
-set(CMAKE_CXX_FLAGS_INIT -Wno-psabi)  # notes on a change in g++ 10, which no library here predates
 if(NOT CMAKE_SYSROOT)
   set(CMAKE_SYSROOT ${cache}/aarch64)
 endif()
@@ -15,6 +14,16 @@ if(NOT IS_DIRECTORY ${CMAKE_SYSROOT}/usr/lib/aarch64-linux-gnu)
   message(FATAL_ERROR "${CMAKE_SYSROOT} has no libraries for arm64; "
     "run tools/install-deps --aarch64")
 endif()
+# This compiler does not know Debian's folders for each processor. The notes of psabi are on a
+# change in g++ 10, which no library here predates.
+set(CMAKE_LIBRARY_ARCHITECTURE aarch64-linux-gnu)
+set(own lib/${CMAKE_LIBRARY_ARCHITECTURE})
+set(CMAKE_CXX_FLAGS_INIT "-Wno-psabi -B${CMAKE_SYSROOT}/usr/${own} \
+-idirafter ${CMAKE_SYSROOT}/usr/include/${CMAKE_LIBRARY_ARCHITECTURE}")
+foreach(kind EXE SHARED MODULE)
+  set(CMAKE_${kind}_LINKER_FLAGS_INIT
+    "-Wl,-rpath-link,${CMAKE_SYSROOT}/${own}:${CMAKE_SYSROOT}/usr/${own}")
+endforeach()
 set(STARLING_ARM_ROOT ${CMAKE_SYSROOT} CACHE INTERNAL "For cmake/licenses.sh")
 set(CMAKE_CROSSCOMPILING_EMULATOR qemu-aarch64 -L ${CMAKE_SYSROOT})
 set(STARLING_CUDA OFF CACHE STRING "The cuBLAS of this machine is for another processor")
