@@ -54,8 +54,8 @@ elseif(STARLING_CUDA)
         COMMAND_ERROR_IS_FATAL ANY)
     endif()
     enable_language(CUDA)
-    # The libstdc++ of the host compiler would hide the newer one that the other code needs.
-    list(FILTER CMAKE_CUDA_IMPLICIT_LINK_DIRECTORIES EXCLUDE REGEX "/gcc/")
+    # The libraries of the host compiler would hide those that the other code needs.
+    list(FILTER CMAKE_CUDA_IMPLICIT_LINK_DIRECTORIES EXCLUDE REGEX "/gcc/|-conda-linux-gnu/")
     find_package(CUDAToolkit)
     if(TARGET CUDA::cublas)
       set(STARLING_CUDA_BUILT TRUE)
