@@ -97,7 +97,7 @@ void refuse_logged_table(const std::string& path, const fs::path& start) {
       throw ConfigError(path + ": names files of a Delta table, which keeps deleted rows: name " +
                         printable(folder.string()) + " itself");
     std::vector<fs::path> iceberg;
-    add_matches(folder / "metadata", "*.metadata.json*", iceberg);
+    if (is_folder(folder / "data")) add_matches(folder / "metadata", "*.metadata.json*", iceberg);
     if (!iceberg.empty() || is_folder(folder / ".hoodie"))
       throw ConfigError(path + ": belongs to " + (iceberg.empty() ? "a Hudi" : "an Iceberg") +
                         " table, which keeps deleted rows: export its rows as Parquet");

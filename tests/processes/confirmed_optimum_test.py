@@ -245,8 +245,7 @@ class DrawnFunctions(unittest.TestCase):
                     self.assertLessEqual(miss or 0, 1)
             print(f"{mode}: {successes} of {len(seeds)} succeed", file=sys.stderr)
             share = 0.8 if mode == "float32" else 0.99
-            least = share * len(seeds)  # in contacts, the order of the records may cost one
-            self.assertGreaterEqual(successes, int(least) if mode == "contacts" else least, mode)
+            self.assertGreaterEqual(successes, share * len(seeds), mode)
 
     def test_a_sample_has_no_wrong_success(self):
         self.check(range(5))

@@ -33,12 +33,12 @@ class Folders(unittest.TestCase):
         self.folder = scratch(self)
         self.enterContext(mock.patch.dict(os.environ, STARLING_PYTHON=sys.executable))
 
-    def fit(self, data, nodes=2, code=0, program=("starling", "run"), **keys):
+    def fit(self, data, nodes=2, code=0, **keys):
         keys = {"kind": "least_squares", "data": str(data), "label": "y"} | keys
         config = {f"shared.objective.{key}": value for key, value in keys.items() if value}
         config["shared.topology.nodes"] = nodes
         (self.folder / "run.toml").write_text(toml(config), "utf-8")
-        done = run(*program, "--config", self.folder / "run.toml", "--out", self.folder / "run")
+        done = run("starling", "run", self.folder / "run.toml", "--out", self.folder / "run")
         self.assertEqual(done.returncode, code, done.stderr)
         return done.stderr
 
@@ -78,6 +78,14 @@ class Folders(unittest.TestCase):
     def test_partitions_need_a_label(self):
         table = self.write_csv(["year", "city"])
         self.assertIn("set the key `label`", self.fit(table, code=2, label=""))
+
+    def test_a_row_of_nulls_in_a_partition_is_a_row_and_a_blank_line_is_none(self):
+        table = self.write_csv(["year", "city"])
+        part = min(table.glob("*/*/part.csv"))
+        part.write_text(part.read_text("utf-8") + "  \n", "utf-8")
+        self.expect_table(table, [1])
+        part.write_text(part.read_text("utf-8") + ",,\n", "utf-8")
+        self.assertIn("3 missing values", self.fit(table, 1, code=2))
 
     def test_partitions_need_names(self):
         table = self.write_csv(["city", "year"], header=False)

@@ -71,6 +71,13 @@ class Formats(unittest.TestCase):
         return self.fit(data, 2, **keys)
 
 
+class ColumnOfLabels(Formats):
+    def test_it_serves_as_a_vector_but_a_vector_comes_first(self):
+        expected = self.fit(saved(np.savez, x=X, y=Y))
+        self.assertEqual(self.fit(saved(np.savez, x=X, y=Y[:, None])), expected)
+        self.assertEqual(self.fit(saved(np.savez, x=X, y=Y, ids=X[:, :1]), columns="x"), expected)
+
+
 class Compressions(Formats):
     def check(self, name, pack):
         self.assertEqual(self.fit(pack(CSV[:999]) + pack(b"") + pack(CSV[999:])), self.fit(CSV))

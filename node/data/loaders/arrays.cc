@@ -77,13 +77,13 @@ class ArrayJoiner {
       archive.fail("has its labels in the file of the key `labels`: remove the key `label`");
     if (has_file) return append_label_file(rows);
     if (rows == 0 || !options_.labels || (key.empty() && !options_.needs_label)) return;
-    const std::string name =
-        choose(archive, "label", key, [&](const auto& other, const auto& array) {
-          const bool is_column =
-              array.shape == std::vector<std::uint64_t>{rows, 1} && (sparse || data_.columns > 1);
-          return (is_column || array.shape == std::vector{rows}) &&
-                 !(sparse && ScipyMatrix::owns(other));
-        });
+    const auto with_shape = [&](const std::vector<std::uint64_t>& shape) {
+      return choose(archive, "label", key, [&](const auto& other, const auto& array) {
+        return array.shape == shape && !(sparse && ScipyMatrix::owns(other));
+      });
+    };
+    std::string name = with_shape({rows});
+    if (name.empty() && (sparse || data_.columns > 1)) name = with_shape({rows, 1});
     if (has_labels_.value_or(!name.empty()) == name.empty())
       parts_.fail_unlike(name.empty() ? "has no labels" : "has labels",
                          name.empty() ? "has some" : "has none");

@@ -54,7 +54,7 @@ class PartitionedSource final : public Source {
 
   std::size_t fetch(char* target, std::size_t size) override {
     for (std::string_view line; text_.size() < size && part_->line(line);) {
-      const bool is_blank = line.find_first_not_of(",;|\t \r") == line.npos;
+      const bool is_blank = line.find_first_not_of(" \r") == line.npos;  // "," is a row of nulls
       if (!is_quoted_ && !is_blank) text_ += front_;
       is_quoted_ ^= std::ranges::count(line, '"') % 2 != 0;
       text_.append(line) += '\n';
