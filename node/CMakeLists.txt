@@ -11,7 +11,7 @@ starling_module(shares SMALL USES files)
 starling_module(transport IN network USES addressing
   LIBRARIES cppzmq PkgConfig::sodium OpenSSL::Crypto starling::beast)
 starling_module(cluster IN network USES transport config shares
-  LIBRARIES nlohmann_json::nlohmann_json starling::xxhash)
+  LIBRARIES nlohmann_json::nlohmann_json starling::xxhash starling::zstd)
 
 starling_module(data EXCEPT experiment USES cli objectives
   LIBRARIES ZLIB::ZLIB starling::bzip2 starling::lzma starling::zstd starling::zip starling::csv)

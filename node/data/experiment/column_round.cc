@@ -22,6 +22,28 @@ std::uint64_t name_in_round(std::uint64_t id, std::string_view what) {
   return XXH3_64bits_withSeed(what.data(), what.size(), id);
 }
 
+// A column without any value has no sums that travel. The first one has, so that no block is empty.
+bool has_sums(std::span<const std::int16_t> exponents, std::size_t column) {
+  return column == 0 || exponents[column] != kNoValue;
+}
+
+void drop_empty_columns(Words& words, std::span<const std::int16_t> exponents) {
+  std::size_t kept = 0;
+  for (std::size_t k = 0; k < words.size(); ++k)
+    if (k >= kSumWords * exponents.size() || has_sums(exponents, k / kSumWords))
+      words[kept++] = words[k];
+  words.resize(kept);
+}
+
+void restore_empty_columns(Words& words, std::span<const std::int16_t> exponents) {
+  std::size_t kept = words.size(), empty = 0;
+  for (std::size_t j = 0; j < exponents.size(); ++j) empty += !has_sums(exponents, j);
+  words.resize(kept + kSumWords * empty);
+  for (std::size_t k = words.size(); k-- > 0;)
+    words[k] =
+        k >= kSumWords * exponents.size() || has_sums(exponents, k / kSumWords) ? words[--kept] : 0;
+}
+
 }  // namespace
 
 Words ColumnTotals::words_for(const Statistics& statistics, bool with_missing,
@@ -101,6 +123,7 @@ Words ColumnRound::words_of(const Dataset& rows) const {
     const Words census = rows_.census(rows, statistics_of(words, exponents, rows.rows()));
     words.insert(words.end(), census.begin(), census.end());
   }
+  drop_empty_columns(words, exponents);
   if (rows_.mask) rows_.mask(words);
   return words;
 }
@@ -132,9 +155,11 @@ Words ColumnRound::conclusion(Words combined, std::span<const NodeId> members) c
       combine(more, combined.data());
     });
   if (!adds_sums()) return combined;
+  const std::vector<std::int16_t> exponents = unpacked();
+  restore_empty_columns(combined, exponents);
   const bool with_missing = rows_.own.fills_missing;
   const auto sums = std::span(combined).first((kSumWords + with_missing) * rows_.own.columns);
-  const Statistics statistics = statistics_of(sums, unpacked(), rows_.all);
+  const Statistics statistics = statistics_of(sums, exponents, rows_.all);
   const Words census(combined.begin() + std::ssize(sums), combined.end());
   combined = Words();
   return ColumnTotals::words_for(statistics, with_missing, census);

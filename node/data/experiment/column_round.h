@@ -34,7 +34,7 @@ ColumnTotals no_totals(std::uint64_t round);
 // Adds up the columns of all members, in these phases:
 //
 //   exponents   the largest of each column, which sets the unit of its sums (statistics.h)
-//   sums        over the rows, behind masks that cancel; they become the ColumnTotals
+//   sums        of the columns with values, behind masks that cancel; they become the ColumnTotals
 //
 // Both are exact, so a conclusion depends only on the rows, and not on the way of the words.
 class ColumnRound final : public Round {

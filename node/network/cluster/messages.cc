@@ -544,16 +544,15 @@ std::optional<PartBody> decode_part(std::span<const std::byte> bytes) {
 std::string encode(const ColumnsBody& body) {
   std::string out;
   for (const std::uint64_t word : {body.name, body.offset, body.end}) put_word(out, word);
-  out.append(reinterpret_cast<const char*>(body.words.data()), body.words.size());
+  out.append(reinterpret_cast<const char*>(body.packed.data()), body.packed.size());
   return out;
 }
 
 std::optional<ColumnsBody> decode_columns(std::span<const std::byte> bytes) {
-  if (bytes.size() < 24 || bytes.size() % 8 != 0 || bytes.size() > kMaxControlBytes)
-    return std::nullopt;
+  if (bytes.size() < 24 || bytes.size() > kMaxControlBytes) return std::nullopt;
   const ColumnsBody body{word_at(bytes, 0), word_at(bytes, 1), word_at(bytes, 2),
                          bytes.subspan(24)};
-  if (body.offset > body.end || body.words.size() / 8 > body.end - body.offset) return std::nullopt;
+  if (body.offset > body.end) return std::nullopt;
   return body;
 }
 

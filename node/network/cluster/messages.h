@@ -203,8 +203,8 @@ struct PartBody {
 // request for no word withdraws the earlier ones.
 struct ColumnsBody {
   std::uint64_t name = 0, offset = 0;
-  std::uint64_t end = 0;                  // with words: the size of the block
-  std::span<const std::byte> words = {};  // empty: a request
+  std::uint64_t end = 0;                   // with words: the size of the block
+  std::span<const std::byte> packed = {};  // the words as a frame of zstd; empty: a request
 };
 
 std::string encode(const ColumnsBody& body);

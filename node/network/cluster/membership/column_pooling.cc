@@ -2,6 +2,8 @@
 
 #include <xxhash.h>
 
+#include <deque>
+
 #include "node/network/cluster/model_transfer.h"
 #include "node/network/cluster/network/network.h"
 #include "node/network/cluster/rare_branch.h"
@@ -13,16 +15,21 @@ namespace {
 
 constexpr const char* kWrongColumns = "its sums of the columns are unreadable";
 
-// By rank, in a breadth-first search from rank 0, which is its own parent.
-std::vector<NodeId> parents_in(const Graph& graph) {
-  std::vector<NodeId> parent(graph.nodes(), graph.nodes()), order{0};
-  parent[0] = 0;
-  for (std::size_t next = 0; next < order.size(); ++next)
-    for (const NodeId j : graph.neighbors(order[next]))
-      if (parent[j] == graph.nodes()) {
-        parent[j] = order[next];
-        order.push_back(j);
-      }
+// By rank, in a search from rank 0, which is its own parent. The children of a node share its line.
+// So long blocks take a depth-first tree, which has few branches, and short ones a flat tree.
+std::vector<NodeId> parents_in(const Graph& graph, std::size_t words) {
+  constexpr std::size_t kWordsPerHop = 1
+                                       << 14;  // on a thin line, they take as long as a round trip
+  const bool goes_deep = words > kWordsPerHop * graph.nodes();
+  std::vector<NodeId> parent(graph.nodes(), graph.nodes());
+  for (std::deque<Arc> open{{0, 0}}; !open.empty();) {
+    const auto [from, node] = goes_deep ? open.back() : open.front();
+    goes_deep ? open.pop_back() : open.pop_front();
+    if (parent[node] < graph.nodes()) continue;
+    parent[node] = from;
+    for (const NodeId j : graph.neighbors(node))
+      if (parent[j] == graph.nodes()) open.push_back({node, j});
+  }
   return parent;
 }
 
@@ -117,7 +124,7 @@ void ColumnPooling::begin_ascent(Lock& lock, Round& round, const View& view) {
                 {},
                 self == 0,
                 round.adds_sums()};
-  const std::vector<NodeId> parents = parents_in(view.graph);
+  const std::vector<NodeId> parents = parents_in(view.graph, ascent.words->size());
   for (const NodeId rank : view.graph.neighbors(self))
     if (parents[rank] == self)
       ascent.children[view.members[rank]] = name_of_subtree(round, view, view.members[rank]);

@@ -1,9 +1,11 @@
 #include "node/network/cluster/network/column_transfer.h"
 
+#include <zstd.h>
+
 #include <algorithm>
 #include <bit>
-#include <cstring>
 
+#include "node/cli/invariant.h"
 #include "node/network/cluster/network/neighbor.h"
 #include "node/network/cluster/rare_branch.h"
 #include "node/network/cluster/timings.h"
@@ -21,6 +23,25 @@ constexpr std::uint64_t kPartsPerModelPart = 4, kProbesPerPart = 8;
 constexpr std::uint64_t kLeastWindowParts = 4, kMostWindowParts = 512;
 constexpr std::size_t kMostNames = 16;              // of one neighbor; an honest one has four
 constexpr std::uint64_t kUncountedWords = 1 << 20;  // that a neighbor may fetch again and again
+
+std::vector<std::byte> pack_words(std::span<const std::uint64_t> words) {
+  constexpr int kFastestLevel = 1;
+  std::vector<std::byte> packed(ZSTD_compressBound(words.size_bytes()));
+  const std::size_t size =
+      ZSTD_compress(packed.data(), packed.size(), words.data(), words.size_bytes(), kFastestLevel);
+  require(ZSTD_isError(size) == 0, "any words can be packed");
+  packed.resize(size);
+  return packed;
+}
+
+// Empty if these are not the bytes of one part.
+ColumnTransfer::Block unpack_words(std::span<const std::byte> packed) {
+  const std::uint64_t size = ZSTD_getFrameContentSize(packed.data(), packed.size());
+  if (size > kMaxControlBytes || size % kWordBytes != 0) return {};  // an error is huge, too
+  ColumnTransfer::Block words(size / kWordBytes);
+  if (ZSTD_decompress(words.data(), size, packed.data(), packed.size()) != size) return {};
+  return words;
+}
 
 }  // namespace
 
@@ -104,7 +125,7 @@ void ColumnTransfer::serve(Neighbor& n, Requests& requests) {
     while (range.next < end && n.session == requests.session) {
       const auto part = ready.subspan(range.next, std::min(part_words(), end - range.next));
       sessions_.send(n, FrameType::COLUMNS,
-                     encode(ColumnsBody{name, range.next, total, std::as_bytes(part)}));
+                     encode(ColumnsBody{name, range.next, total, pack_words(part)}));
       range.next += part.size();
       if ((requests.sent += part.size()) < std::max(total, kUncountedWords)) continue;
       requests.sent = 0;
@@ -123,23 +144,22 @@ const char* ColumnTransfer::take_request(const Neighbor& from, const ColumnsBody
 }
 
 const char* ColumnTransfer::receive(Neighbor& from, const ColumnsBody& body) {
-  if (body.words.empty()) return take_request(from, body);
+  if (body.packed.empty()) return take_request(from, body);
   const auto found = fetches_.find(body.name);
   if (found == fetches_.end() || !found->second.asked_.contains(from.id)) return nullptr;
   Fetch& fetch = found->second;
   if (body.end > fetch.most_ || (fetch.total > 0 && body.end != fetch.total))
     return "columns of a wrong size";
-  const std::uint64_t end = body.offset + body.words.size() / kWordBytes;
+  const Block words = unpack_words(body.packed);
+  if (words.empty() || words.size() > body.end - body.offset) return "unreadable columns";
+  const std::uint64_t end = body.offset + words.size();
   if (body.offset > fetch.received || end <= fetch.received) return nullptr;  // another was faster
   if (has_stalled(fetch)) {
     rare<"a fetch of columns changes its donor">(fetch.donor && fetch.donor != from.id);
     fetch.donor = from.id;
   }
   if (!fetch.only_) fetch.words.reserve(body.end);
-  const auto fresh = body.words.last((end - fetch.received) * kWordBytes);
-  const std::size_t at = fetch.words.size();
-  fetch.words.resize(at + fresh.size() / kWordBytes);
-  std::memcpy(&fetch.words[at], fresh.data(), fresh.size());
+  fetch.words.append_range(std::span(words).last(end - fetch.received));
   fetch.received = end;
   fetch.total = body.end;
   fetch.heard_at = sessions_.transport.now();

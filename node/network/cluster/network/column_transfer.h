@@ -12,6 +12,7 @@ namespace starling::cluster {
 
 // Moves blocks of words between neighbors: what the members add up over their columns
 // (membership/column_pooling.h). A block may have a gigabyte, so it travels only to who asks.
+// Its parts are compressed, because the columns that no node uses are all alike.
 //
 // A name stands for one content, whoever has it. So a fetch survives the loss of a connection or of
 // its donor: it asks the other neighbors for a few words, and goes on with the first that answers.
