@@ -21,8 +21,8 @@ set_source_files_properties(optimizers/optimizer.cc objectives/network/unweighte
   COMPILE_OPTIONS "-O3;-fno-math-errno;-fno-trapping-math" SKIP_PRECOMPILE_HEADERS ON)
 
 # The same holds for the codecs. Nobody reads floating-point flags, so min and max need no branch.
-set_source_files_properties(mixing/codec.cc PROPERTIES COMPILE_OPTIONS "-O3;-fno-trapping-math"
-  SKIP_PRECOMPILE_HEADERS ON)
+set_source_files_properties(mixing/codec.cc program/short_mix.cc PROPERTIES
+  COMPILE_OPTIONS "-O3;-fno-trapping-math" SKIP_PRECOMPILE_HEADERS ON)
 
 # The inner loops, once per instruction set. g++ vectorizes them only with -O3.
 set(simd kernels/mix_simd.cc kernels/product_simd.cc kernels/row_blocks_simd.cc)

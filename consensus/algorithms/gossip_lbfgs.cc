@@ -18,17 +18,18 @@ namespace {
 //
 // Invariant  mean over nodes of s_t = mean over nodes of grad f_i(z_t), in every step.
 // Mixes      2 vectors of d per step, at the same time; with gradients at x, one after the other.
-// Keeps      x, z, s, the node's own gradient, the best x, and the pairs: at most 64 d.
+// Keeps      x, z, s, the node's own gradient, the best x, the pairs and the copies: at most 72 d.
 // Source     [LiuNocedal1989] on the tracker of [QuLi2018]. No proof of convergence is known.
 template <class Real>
 Program gossip_lbfgs(Context<Real>& self) {
   auto& x = self.state("x");
+  co_await find_used_columns(self, self.fresh());
   TrackedFit<Real> fit(self);
   co_await fit.begin();
-  x = fit.here.x.template cast<Real>();
+  fit.problem().widen(fit.here.x, x);
   while (co_await self.next_step()) {
     co_await fit.step();
-    x = fit.here.x.template cast<Real>();
+    fit.problem().widen(fit.here.x, x);
   }
 }
 
@@ -47,7 +48,7 @@ extern const AlgorithmEntry gossip_lbfgs_entry = {
     .nonsmooth = true,
     .step_schedules = false,
     .mixes_in_flight = 2,
-    .keeps = 64,
+    .keeps = 72,
     .gradient_at = {},
 };
 

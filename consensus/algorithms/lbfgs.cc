@@ -19,17 +19,18 @@ namespace {
 template <class Real>
 Program global_lbfgs(Context<Real>& self) {
   auto& x = self.state("x");
+  co_await find_used_columns(self, self.fresh());
   LbfgsFit<Real> fit(self, self.fit(), problem_of(self));
   if (self.fresh()) {
-    Column start = x.template cast<double>();
+    Column start = fit.f.problem().narrowed(x);
     co_await fit.begin(std::move(start));
   } else {
     fit.resume();
   }
-  x = fit.here.x.template cast<Real>();
+  fit.f.problem().widen(fit.here.x, x);
   while (co_await self.next_step()) {
     co_await fit.step();
-    x = fit.here.x.template cast<Real>();
+    fit.f.problem().widen(fit.here.x, x);
   }
 }
 

@@ -24,7 +24,8 @@ template <class Real>
 Problem problem_of_check(const Context<Real>& self) {
   Problem problem = problem_of(self);
   if (problem.linear)
-    problem = Problem(self.parameters(), self.data(), problem.dimension, Precision::float64);
+    problem = Problem(self.parameters(), self.data(), problem.full_dimension, Precision::float64,
+                      self.fit().used_columns);
   problem.stop = {};
   return problem;
 }
@@ -36,7 +37,7 @@ class Confirmation {
 
   Task<bool> run() {
     const bool has_ended = fit_.verdict == Fit::Verdict::converged;
-    Column x = self_.state("x").template cast<double>();
+    Column x = problem_.narrowed(self_.state("x"));
     if (!has_equal_models()) x = co_await f_.mean(x);
     // L-BFGS has looked for a proof at this very point, and Newton's method evaluates it anyway.
     const bool is_known = arrival_ == Arrival::lbfgs && has_ended && problem_.affords_hessian &&
@@ -99,7 +100,7 @@ class Confirmation {
   void take(Iterate point) {
     here_ = std::move(point);
     if (!std::isfinite(here_.value)) return;
-    self_.state("x") = narrow_.feasible(here_.x).template cast<Real>();
+    problem_.widen(narrow_.feasible(here_.x), self_.state("x"));
     fit_.value = value_of(here_);
     fit_.gradient_norm = length_of(problem_.subgradient(here_.x, here_.gradient));
   }
@@ -131,9 +132,12 @@ class Confirmation {
         !problem_.linear && problem_.handover > 0 ? problem_.handover : kMostFitSteps;
     for (std::uint64_t steps = 0; steps < most && own.verdict == Fit::Verdict::running; ++steps) {
       co_await lbfgs.step();
+      if (has_proof(lbfgs.here)) co_await lbfgs.use_all_bits();
       take(lbfgs.here);
       if (has_proof(here_)) break;
     }
+    const bool was_rounded = co_await lbfgs.use_all_bits();
+    if (was_rounded) take(lbfgs.here);
     note_ = own.verdict == Fit::Verdict::converged ? own.note : "";
     co_return has_proof(here_);
   }

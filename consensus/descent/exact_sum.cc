@@ -5,6 +5,7 @@
 #include <bit>
 #include <optional>
 
+#include "consensus/mixing/sum_planner.h"
 #include "consensus/objectives/reproducible.h"
 #include "consensus/program/wide_number.h"
 
@@ -15,7 +16,17 @@ namespace {
 using Words = std::vector<std::uint64_t>;
 using WordSpan = std::span<std::uint64_t>;
 
-constexpr int kFractionBits = 62, kLeastBits = 46, kRoomToGrow = 5;
+// The bits of one value: below its exponent, that may stay empty, and that the next sum may gain.
+struct Digits {
+  int fraction, most_empty, room_to_grow;
+};
+int width_of(const Summand& part) { return 64 / part.per_word; }
+Digits digits_of(const Summand& part) {
+  return part.per_word == 1 ? Digits{62, 16, 5} : Digits{width_of(part) - 1, 6, 2};
+}
+std::size_t words_of(const Summand& part) {
+  return static_cast<std::size_t>((part.values.size() + part.per_word - 1) / part.per_word);
+}
 
 // The sum of the nodes' 2^e is one long number. A word has 44 of its bits, and room for 2^20 nodes.
 constexpr int kLeastExponent = -960, kBitsPerWord = 44;
@@ -65,9 +76,41 @@ double largest_or_nan(const Column& values) {
 // The least e with value < 2^e.
 int exponent_above(double value) { return std::max(std::ilogb(value) + 1, kLeastExponent); }
 
+void write_digits(Summand& part, double scale, std::uint64_t* word) {
+  constexpr double kRounder = 0x1.8p52;  // a sum with it ends in the nearest whole number
+  const int width = width_of(part);
+  const Index size = part.values.size();
+  const double unit = 1 / scale;
+  part.sent.resize(size);
+  for (Index k = 0; k < size; ++word) {
+    std::uint64_t digits = 0;
+    for (int place = 0; place < part.per_word && k < size; ++place, ++k) {
+      const double whole = (part.values[k] * scale + kRounder) - kRounder;
+      part.sent[k] = whole * unit;
+      digits += static_cast<std::uint64_t>(static_cast<std::int64_t>(whole)) << place * width;
+    }
+    *word = digits;
+  }
+}
+
+void read_digits(const std::uint64_t* word, double unit, Summand& part) {
+  const int width = width_of(part), above = 64 - width;
+  for (Index k = 0, size = part.values.size(); k < size; ++word) {
+    std::uint64_t rest = *word;
+    for (int place = 0; place < part.per_word && k < size; ++place, ++k) {
+      const std::int64_t digit = static_cast<std::int64_t>(rest << above) >> above;
+      part.values[k] = unit * static_cast<double>(digit);
+      rest = (rest - static_cast<std::uint64_t>(digit)) >> width % 64;
+    }
+  }
+}
+
 // Returns false if a value does not fit.
-bool write_part(const Summand& part, std::size_t index, std::size_t at, WordSpan words) {
-  const auto write_zeros = [&] { std::fill_n(words.data() + at, part.values.size(), 0); };
+bool write_part(Summand& part, std::size_t index, std::size_t at, WordSpan words) {
+  const auto write_zeros = [&] {
+    std::fill_n(words.data() + at, words_of(part), 0);
+    if (part.per_word > 1) part.sent.setZero(part.values.size());
+  };
   const double largest = largest_or_nan(part.values);
   if (!std::isfinite(largest)) {
     write_zeros();
@@ -84,7 +127,11 @@ bool write_part(const Summand& part, std::size_t index, std::size_t at, WordSpan
     write_zeros();
     return false;
   }
-  const double scale = std::ldexp(1.0, kFractionBits - static_cast<int>(part.exponent));
+  const double scale = std::ldexp(1.0, digits_of(part).fraction - static_cast<int>(part.exponent));
+  if (part.per_word > 1) {
+    write_digits(part, scale, words.data() + at);
+    return true;
+  }
   std::ranges::transform(part.values, words.data() + at, [scale](double value) {
     // Without a branch, because the zeros of a sparse gradient come at random.
     const auto whole = static_cast<std::uint64_t>(
@@ -104,8 +151,7 @@ void write_parts(const std::vector<Summand*>& parts, std::uint64_t digest, const
   std::fill_n(words.begin(), at, 0);
   words[kDigestWord] = digest;
   bool fit = true;
-  for (std::size_t k = 0; k < parts.size();
-       at += static_cast<std::size_t>(parts[k++]->values.size()))
+  for (std::size_t k = 0; k < parts.size(); at += words_of(*parts[k++]))
     fit &= write_part(*parts[k], k, at, words);
   if (!fit && masks) masks->spoil(number, words.subspan(magnitude_at(parts.size())));
 }
@@ -130,15 +176,14 @@ bool read_parts(WordSpan words, const std::vector<Summand*>& parts) {
     used.push_back(static_cast<int>(parts[k]->exponent));
     const std::optional<int> total = total_exponent(words, k);
     if (!total) continue;
-    usable &= *total <= used[k] && *total >= used[k] - (kFractionBits - kLeastBits);
-    parts[k]->exponent = *total + kRoomToGrow;
+    const Digits digits = digits_of(*parts[k]);
+    usable &= *total <= used[k] && *total >= used[k] - digits.most_empty;
+    parts[k]->exponent = *total + digits.room_to_grow;
   }
   std::size_t at = magnitude_at(parts.size());
-  for (std::size_t k = 0; usable && k < parts.size(); ++k) {
-    const double unit = std::ldexp(1.0, used[k] - kFractionBits);
-    for (double& value : parts[k]->values)
-      value = unit * static_cast<double>(static_cast<std::int64_t>(words[at++]));
-  }
+  for (std::size_t k = 0; usable && k < parts.size(); at += words_of(*parts[k++]))
+    read_digits(words.data() + at, std::ldexp(1.0, used[k] - digits_of(*parts[k]).fraction),
+                *parts[k]);
   return usable;
 }
 
@@ -154,9 +199,20 @@ Task<bool> sum_message(Context<Real>& self, WordSpan message) {
   const WordSpan words = message.first(message.size() - 1);
   message.back() = checksum_of(words) + 1;  // a vector of zeros must not pass
   if (self.masks()) self.masks()->mask(self.sums_begun(), message);
-  auto adding = self.sum(message);
-  const auto& added = co_await adding;
-  route.read(added.data(), message);
+  self.begin_sum();
+  const std::span<const MixPlan> ways =
+      splits_sum(route, message.size()) ? route.trees : std::span(&self.sum_plan(), 1);
+  const auto piece = [&](std::size_t k) {
+    const std::size_t begin = k * message.size() / ways.size();
+    return message.subspan(begin, (k + 1) * message.size() / ways.size() - begin);
+  };
+  std::vector<Pending<Real>> adding;
+  for (std::size_t k = 0; k < ways.size(); ++k) adding.push_back(self.sum(piece(k), ways[k]));
+  for (std::size_t k = 0; k < ways.size(); ++k) {
+    Pending<Real>& one = adding[k];
+    const auto& added = co_await one;
+    route.read(added.data(), piece(k));
+  }
   if (message.back() != checksum_of(words) + route.nodes)
     throw_wrong_sum(route, "has a wrong checksum");
   co_return true;
@@ -186,9 +242,8 @@ template <class Real>
 Task<SumOutcome> exact_sum(Context<Real>& self, const std::vector<Summand*>& parts,
                            std::uint64_t digest) {
   auto& route = *self.sum_plan().sum;
-  std::size_t values = 0;
-  for (const Summand* part : parts) values += static_cast<std::size_t>(part->values.size());
-  const std::size_t size = words_of_sum(values, parts.size());
+  std::size_t size = words_of_sum(0, parts.size());
+  for (const Summand* part : parts) size += words_of(*part);
   const Buffer buffer = self.pool().take(size * sizeof(std::uint64_t));
   const WordSpan message(reinterpret_cast<std::uint64_t*>(buffer.data()), size);
   const WordSpan words = message.first(size - 1);

@@ -37,7 +37,15 @@ Task<std::vector<double>> sum_wide(Context<Real>& self, std::vector<double> valu
 struct Summand {
   Column values;        // of this node, and then the sum
   double exponent = 6;  // the next sum is expected below 2^exponent
+  int per_word = 1;     // values that share the 64 bits of a word
+  Column sent = {};     // with several per word: the values of this node, as they were rounded
 };
+
+// How many values a short sum puts into a word. The rounding errors of all nodes add up, so a
+// larger cluster needs more bits.
+constexpr int short_values_per_word(NodeId nodes) {
+  return nodes <= 32 ? 4 : nodes <= 1024 ? 3 : 2;
+}
 
 struct SumOutcome {
   bool finite = true;       // false: some node had a value that is not, and there is no sum
@@ -51,6 +59,10 @@ struct SumOutcome {
 // Values travel as multiples of 2^(exponent - 62). Beside them travels the sum of the nodes' orders
 // of magnitude, which sets the next exponent. If the values did not fit, or kept fewer than 46 bits
 // below that sum, the nodes add them a second time. A value other than 0 is never rounded to 0.
+//
+// Several values in a word are its signed digits. So words still add up modulo 2^64, and masks,
+// checksum and routes know nothing of it. Such values are rounded to the nearest digit, and added a
+// second time if their sum has left more than 6 of its bits empty.
 //
 // digest    of something that should be equal on all nodes
 // Errors    WrongSum.

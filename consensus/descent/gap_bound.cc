@@ -19,7 +19,7 @@ double gap_by_penalty(const Problem& problem, const starling_data& data, const I
   for (Index k = 0; k < coefficients; ++k) {
     const double slope = std::max(std::abs(g[k]), rounding);
     if (slope == 0) continue;
-    const double curvature = problem.l2 * (data.penalty ? data.penalty[k / problem.outputs] : 1);
+    const double curvature = problem.l2 * (data.penalty ? data.penalty[problem.column_of(k)] : 1);
     flattest = std::min(flattest, curvature);
     by_l2 += slope * slope / (2 * curvature);
     moved += std::abs(g[k] * here.x[k]);

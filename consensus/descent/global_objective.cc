@@ -16,16 +16,24 @@ double share_without(const Context<Real>& self, std::optional<NodeId> without) {
   return !without ? share : without == self.rank() ? 0 : share / (1 - self.share(*without));
 }
 
+void require_same_model(bool is_same, std::uint64_t step) {
+  if (!is_same)
+    throw WrongSum("the nodes have computed different models in step " + std::to_string(step) +
+                   "; use the same version of Starling on all hosts");
+}
+
 }  // namespace
 
 template <class Real>
 GlobalObjective<Real>::GlobalObjective(Context<Real>& self, Fit& fit, Problem problem,
                                        std::optional<NodeId> without)
     : self_(self), problem_(std::move(problem)), share_(share_without(self, without)) {
+  change_.per_word = short_values_per_word(self.parameters().matrix.graph.nodes());
   fit.keep("exponent.value", value_.exponent);
   fit.keep("exponent.gradient", gradient_.exponent);
   fit.keep("exponent.hessian", hessian_.exponent);
   fit.keep("exponent.basis_gradient", basis_gradient_.exponent);
+  if (problem_.has_short_messages) fit.keep("exponent.change", change_.exponent);
   fit.keep("units", units_);
   fit.keep("first_size", first_size_);
 }
@@ -46,13 +54,17 @@ Task<Column> GlobalObjective<Real>::mean(const Column& model) {
 }
 
 template <class Real>
-Task<Iterate> GlobalObjective<Real>::start(Column model, Order order) {
+Task<Iterate> GlobalObjective<Real>::start(Column model, Order order, bool shortens) {
   Iterate point;
   point.x = problem_.feasible(std::move(model));
-  const bool same = co_await evaluate(point, order);
+  const bool same = co_await evaluate(point, order, shortens);
   if (!same) {
     const Column common = co_await mean(point.x);
-    if (outcome_.finite) point = co_await at(problem_.feasible(common), order);
+    if (outcome_.finite) {
+      point.x = problem_.feasible(common);
+      const bool is_common = co_await evaluate(point, order, shortens);
+      require_same_model(is_common, self_.step());
+    }
   }
   co_await drop_broken_nodes(self_, outcome_);
   first_size_ = point.size;
@@ -68,12 +80,12 @@ Task<Iterate> GlobalObjective<Real>::at(const Column& x, Order order) {
 }
 
 template <class Real>
-Task<bool> GlobalObjective<Real>::complete(Iterate& point, Order order) {
-  auto& self = self_;
-  const bool same = co_await evaluate(point, order);
-  if (!same)
-    throw WrongSum("the nodes have computed different models in step " +
-                   std::to_string(self.step()) + "; use the same version of Starling on all hosts");
+Task<bool> GlobalObjective<Real>::complete(Iterate& point, Order order, const Iterate* earlier) {
+  auto evaluating = earlier && earlier->sent.size() > 0 && order == Order::gradient
+                        ? evaluate_change(point, *earlier)
+                        : evaluate(point, order);
+  const bool same = co_await evaluating;
+  require_same_model(same, self_.step());
   co_return true;
 }
 
@@ -93,14 +105,14 @@ Task<bool> GlobalObjective<Real>::evaluate_locally(const Column& x, Iterate& own
   if (!problem_.linear || share_ == 0) own.gradient.setZero();  // a linear model writes all of it
   starling_derivatives wanted = {x.data(), nullptr, &own.value, own.gradient.data(), nullptr};
   if (has_basis()) {
-    if (share_ > 0) co_await self_.derivatives(wanted);
+    if (share_ > 0) co_await own_objective_.derivatives(wanted);
     own.basis_gradient.setZero(d);
     wanted.basis = basis_->data();
     wanted.gradient = own.basis_gradient.data();
   }
   if (order == Order::hessian) wanted.hessian = square.data();
   if (share_ > 0)
-    co_await self_.derivatives(wanted);
+    co_await own_objective_.derivatives(wanted);
   else
     square.setZero();
   const double share = share_;
@@ -114,12 +126,14 @@ Task<bool> GlobalObjective<Real>::evaluate_locally(const Column& x, Iterate& own
 
 // Returns whether all nodes have evaluated the same x.
 template <class Real>
-Task<bool> GlobalObjective<Real>::evaluate(Iterate& point, Order order) {
+Task<bool> GlobalObjective<Real>::evaluate(Iterate& point, Order order, bool shortens) {
   auto& x = point.x;
-  constexpr int kMostSums = 8;  // each one reaches 2^56 further down the diagonal
+  constexpr int kMostSums = 8;             // each one reaches 2^56 further down the diagonal
+  constexpr int kSmallerThanGradient = 4;  // the first change, in bits; a guess
   Iterate own;
   own.gradient.swap(point.gradient);
   co_await evaluate_locally(x, own, order);
+  point.sent = shortens ? own.gradient : Column();
   std::vector<Summand*> parts;
   parts.push_back(&value_);
   parts.push_back(&gradient_);
@@ -137,10 +151,8 @@ Task<bool> GlobalObjective<Real>::evaluate(Iterate& point, Order order) {
     if (units_.size() > 0) gradient_.values.array() *= units_.array();
     if (plain_hessian) scale_packed(hessian_.values, units_);
     outcome_ = co_await exact_sum(self_, parts, digest_of_values(x));
-    point.value = std::numeric_limits<double>::infinity();
-    if (!outcome_.finite || !outcome_.same_digest) co_return outcome_.same_digest;
-    point.value = value_.values[0];
-    point.size = value_.values[1];
+    if (!take_value(point)) co_return outcome_.same_digest;
+    if (shortens) change_.exponent = gradient_.exponent - kSmallerThanGradient;
     point.gradient.swap(gradient_.values);
     point.hessian.swap(hessian_.values);
     point.basis_gradient.swap(basis_gradient_.values);
@@ -148,6 +160,39 @@ Task<bool> GlobalObjective<Real>::evaluate(Iterate& point, Order order) {
     if (plain_hessian) scale_packed(point.hessian, units_.cwiseInverse());
     if (!plain_hessian || update_units(point.hessian) || sums == kMostSums) co_return true;
   }
+}
+
+// The same by a short sum.
+template <class Real>
+Task<bool> GlobalObjective<Real>::evaluate_change(Iterate& point, const Iterate& earlier) {
+  auto& change = change_.values;
+  Iterate own;
+  own.gradient.swap(change);
+  co_await evaluate_locally(point.x, own, Order::gradient);
+  value_.values = Eigen::Vector2d(own.value, std::abs(own.value));
+  change.swap(own.gradient);
+  change -= earlier.sent;
+  if (units_.size() > 0) change.array() *= units_.array();
+  const std::vector<Summand*> parts{&value_, &change_};
+  outcome_ = co_await exact_sum(self_, parts, digest_of_values(point.x));
+  if (!take_value(point)) co_return outcome_.same_digest;
+  if (units_.size() > 0) {
+    change.array() /= units_.array();
+    change_.sent.array() /= units_.array();
+  }
+  point.gradient = earlier.gradient + change;
+  point.sent = earlier.sent + change_.sent;
+  co_return true;
+}
+
+// Of the latest sum. Returns false if there is none.
+template <class Real>
+bool GlobalObjective<Real>::take_value(Iterate& point) const {
+  point.value = std::numeric_limits<double>::infinity();
+  if (!outcome_.finite || !outcome_.same_digest) return false;
+  point.value = value_.values[0];
+  point.size = value_.values[1];
+  return true;
 }
 
 // Returns whether the old units have left enough digits to each row of the Hessian.
@@ -172,6 +217,10 @@ Task<ColumnScales> GlobalObjective<Real>::column_scales() {
   auto& problem = problem_;
   Summand sum;
   sum.values = share_ * ColumnScales::figures_of(problem, self_.data());
+  if (problem.has_short_messages && problem.intercept) {  // the means are below 1
+    sum.per_word = change_.per_word;
+    sum.exponent = 3;
+  }
   if (sum.values.size() > 0) {
     const std::vector<Summand*> parts(1, &sum);
     const SumOutcome outcome = co_await exact_sum(self_, parts);

@@ -3,7 +3,7 @@
 #include <optional>
 
 #include "consensus/descent/exact_sum.h"
-#include "consensus/descent/problem.h"
+#include "consensus/descent/used_columns.h"
 
 namespace starling::descent {
 
@@ -16,10 +16,15 @@ inline constexpr const char* kNotFiniteAtStart =
 template <class Real>
 Problem problem_of(const Context<Real>& self) {
   return {self.parameters(), self.data(), static_cast<Index>(self.dimension()),
-          sizeof(Real) == sizeof(float) ? Precision::float32 : Precision::float64};
+          sizeof(Real) == sizeof(float) ? Precision::float32 : Precision::float64,
+          self.fit().used_columns};
 }
 
 // f = sum_i pi_i f_i as if one machine had all the data. An evaluation costs one exact sum.
+//
+// A short sum has only the change of each node's gradient since an earlier point, with 16 bits per
+// value. A node remembers what it has sent, so the next change makes up for the rounding. The error
+// of such a gradient is about a thousandth of the latest change, and no proof may rest on it.
 //
 // Errors    WrongSum, also if the nodes evaluate different points.
 template <class Real>
@@ -37,11 +42,13 @@ class GlobalObjective {
   // Of the nodes' models. A coordinate that each node holds at the same bound stays there.
   Task<Column> mean(const Column& model);
   // At the model of the nodes. After a change of members their models may differ; then at the mean.
-  Task<Iterate> start(Column model, Order order);
+  // shortens: whether short sums may continue from there.
+  Task<Iterate> start(Column model, Order order, bool shortens = false);
   // At a trial point, where f need not be finite.
   Task<Iterate> at(const Column& x, Order order);
-  // The same at point.x, in the memory that the point already has.
-  Task<bool> complete(Iterate& point, Order order);
+  // The same at point.x, in the memory that the point already has. The sum is a short one if
+  // there is an earlier point with Iterate::sent.
+  Task<bool> complete(Iterate& point, Order order, const Iterate* earlier = nullptr);
   // At a point that the fit has accepted. As in start(), nodes whose f_i alone is not finite end
   // (drop_broken_nodes).
   Task<Iterate> at_accepted(const Column& x, Order order);
@@ -62,7 +69,9 @@ class GlobalObjective {
 
  private:
   Task<bool> evaluate_locally(const Column& x, Iterate& own, Order order);
-  Task<bool> evaluate(Iterate& point, Order order);
+  Task<bool> evaluate(Iterate& point, Order order, bool shortens = false);
+  Task<bool> evaluate_change(Iterate& point, const Iterate& earlier);
+  bool take_value(Iterate& point) const;
   bool update_units(const Column& hessian);
   bool has_basis() const { return basis_ && basis_->size() > 0; }
 
@@ -70,7 +79,8 @@ class GlobalObjective {
   const Problem problem_;
   const double share_;  // of this node
   const Column* basis_ = nullptr;
-  Summand value_, gradient_, hessian_, basis_gradient_;
+  OwnObjective<Real> own_objective_{self_, problem_};
+  Summand value_, gradient_, hessian_, basis_gradient_, change_;
   // Powers of two that bring the diagonal of the Hessian near 1. Gradient and Hessian travel in
   // these units, so that small columns keep their digits. Empty: 1.
   Column units_;

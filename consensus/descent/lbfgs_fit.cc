@@ -19,7 +19,7 @@ template <class Real>
 Task<bool> LbfgsFit<Real>::begin(Column x) {
   ColumnScales scales = co_await f.column_scales();
   pairs.set_scales(std::move(scales));
-  here = co_await f.start(std::move(x), Order::gradient);
+  here = co_await f.start(std::move(x), Order::gradient, f.problem().has_short_messages);
   pairs.find_direction(here, next);
   stop.judge(here, next);
   look_for_proof(false);
@@ -33,6 +33,8 @@ Task<bool> LbfgsFit<Real>::step() {
   if (moved) {
     pairs.advance(here, before_, next);
     stop.judge(here, next);
+  } else if (is_short() && std::isfinite(here.value)) {
+    co_await use_all_bits();
   } else if (pairs.empty() || !std::isfinite(here.value) || stop.near_optimum(here, next)) {
     stop.give_up(here, next);
   } else {
@@ -40,7 +42,21 @@ Task<bool> LbfgsFit<Real>::step() {
     pairs.find_direction(here, next);
   }
   look_for_proof(moved);
+  if (fit.verdict != Fit::Verdict::running && moved && is_short()) {
+    go_on();
+    co_await use_all_bits();
+    stop.judge(here, next);
+    look_for_proof(moved);
+  }
   co_return moved;
+}
+
+template <class Real>
+Task<bool> LbfgsFit<Real>::use_all_bits() {
+  if (!is_short()) co_return false;
+  here = co_await f.at_accepted(here.x, Order::gradient);
+  if (std::isfinite(here.value)) pairs.find_direction(here, next);
+  co_return true;
 }
 
 template <class Real>
@@ -51,7 +67,13 @@ void LbfgsFit<Real>::look_for_proof(bool has_moved) {
   if (fit.is_confirmed || !has_moved || stop.stagnates() ||
       !is_proven(f.problem(), data_, here, kNear))
     return;
+  go_on();
+}
+
+template <class Real>
+void LbfgsFit<Real>::go_on() {
   fit.verdict = Fit::Verdict::running;
+  fit.is_confirmed = false;
   fit.note.clear();
   fit.findings = nullptr;
 }

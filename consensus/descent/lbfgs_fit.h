@@ -9,6 +9,9 @@ namespace starling::descent {
 //
 // L-BFGS knows the curvature only along its steps, so its own end confirms nothing. But its steps
 // cost less than that check. So it goes on while they bring a proof by the penalty nearer.
+//
+// A wide model takes short sums (global_objective.h) until it seems to end, or a step fails. From
+// then on all bits travel, so that no verdict rests on a rounded gradient.
 template <class Real>
 struct LbfgsFit {
   LbfgsFit(Context<Real>& self, Fit& shared, Problem problem);
@@ -16,6 +19,7 @@ struct LbfgsFit {
   Task<bool> begin(Column x);
   void resume() { pairs.find_direction(here, next); }  // instead of begin(), after a restore
   Task<bool> step();
+  Task<bool> use_all_bits();  // for the gradient of `here`, and all later ones
 
   Fit& fit;
   GlobalObjective<Real> f;
@@ -25,7 +29,9 @@ struct LbfgsFit {
   Direction next;
 
  private:
+  bool is_short() const { return here.sent.size() > 0; }
   void look_for_proof(bool has_moved);
+  void go_on();
 
   const starling_data data_;
   Iterate before_;

@@ -115,7 +115,7 @@ Task<bool> line_search(GlobalObjective<Real>& f, Iterate& here, Direction& direc
     segment.first_slope = slope_along(direction, here.x, there.x, here.gradient) + move.penalty;
     there.value = INFINITY;
     if (segment.first_slope < 0 && std::isfinite(segment.first_slope)) {
-      co_await f.complete(there, order);
+      co_await f.complete(there, order, &here);
       last_sum_finite = std::isfinite(there.value);
     }
     if (!std::isfinite(there.value)) {

@@ -10,14 +10,16 @@ namespace starling::descent {
 namespace {
 
 // The mean of each column, or of its squares.
-Column column_means(const starling_data& data, bool squares) {
+Column column_means(const Problem& problem, const starling_data& data, bool squares) {
   const DataRows rows(&data, "lbfgs");
   Column sums = Column::Zero(static_cast<Index>(rows.columns()));
   for (std::uint64_t row = 0; row < rows.count(); ++row)
     rows.for_each(row, [&](std::uint64_t j, double a) {
       sums[static_cast<Index>(j)] += squares ? a * a : a;
     });
-  return sums / static_cast<double>(rows.count());
+  return Column::NullaryExpr(problem.columns(), [&](Index j) {
+    return sums[problem.column_of(j * problem.outputs)] / static_cast<double>(rows.count());
+  });
 }
 
 void round_to(Precision precision, Column& x) {
@@ -47,13 +49,15 @@ void Iterate::keep_in(Fit& fit) {
   fit.keep("size", size);
   fit.keep("hessian", hessian);
   fit.keep("basis_gradient", basis_gradient);
+  fit.keep("sent", sent);
 }
 
 // With an intercept, the columns already have a mean square of 1, penalty included.
 Column ColumnScales::figures_of(const Problem& problem, const starling_data& data) {
   if (!problem.linear || (problem.intercept && (!data.column || data.shift))) return {};
-  if (problem.intercept) return column_means(data, false);
-  return (column_means(data, true).array() + problem.l2).sqrt();  // a root needs half the bits
+  if (problem.intercept) return column_means(problem, data, false);
+  return (column_means(problem, data, true).array() + problem.l2)
+      .sqrt();  // a root needs half the bits
 }
 
 ColumnScales ColumnScales::of(const Problem& problem, const Column& figures) {
@@ -99,20 +103,31 @@ double ColumnScales::inverse_square(const Column& v) const {
 }
 
 Problem::Problem(const RunParameters& parameters, const starling_data& data, Index size,
-                 Precision type)
+                 Precision type, const Column& used)
     : FitSettings(parameters.fit),
       dimension(size),
+      full_dimension(size),
       precision(type),
       intercept(linear && data.penalty),
       row_terms(data.offset || data.weight),
       costly_hessian(parameters.constants.size.hessian_work >= std::uint64_t{1} << 30) {
   constexpr double kFree = std::numeric_limits<double>::infinity();
   if (linear) outputs = dimension / static_cast<Index>(data.columns);
+  if (used.size() > 0) {
+    dimension = used.size() * outputs;
+    affords_hessian = false;  // also if a switch has made it cheaper since
+    std::vector<Index> places;
+    for (Index k = 0; k < dimension; ++k)
+      places.push_back(static_cast<Index>(used[k / outputs]) * outputs + k % outputs);
+    places_ = std::make_shared<const std::vector<Index>>(std::move(places));
+  }
+  has_short_messages =
+      linear && dimension >= kLeastShortValues && parameters.matrix.graph.nodes() > 1;
   const Nonsmooth& terms = parameters.nonsmooth;
   if (!terms.any()) return;
   l1 = lower = upper = Column::Zero(dimension);
   for (Index k = 0; k < dimension; ++k) {
-    const double unit = linear && data.penalty ? std::sqrt(data.penalty[k / outputs]) : 1;
+    const double unit = linear && data.penalty ? std::sqrt(data.penalty[column_of(k)]) : 1;
     l1[k] = terms.l1 * unit;
     lower[k] = unit > 0 ? terms.least(k) / unit : -kFree;
     upper[k] = unit > 0 ? terms.most(k) / unit : kFree;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <memory>
 #include <vector>
 
 #include "consensus/descent/columns.h"
@@ -17,6 +18,7 @@ struct Iterate {
   double size = 0;        // sum_i pi_i |f_i|, on which the rounding error of the value depends
   Column hessian;         // packed; with a basis B, of B^T H B
   Column basis_gradient;  // B^T gradient
+  Column sent;            // this node's part of a gradient that short sums may continue; or empty
 
   void keep_in(Fit& fit);
 };
@@ -61,16 +63,40 @@ struct ColumnScales {
 // A linear model with an intercept scales its columns inside. The terms here undo that, so that
 // they apply to the user's coefficients. The intercept has none.
 struct Problem : FitSettings {
-  Problem(const RunParameters& parameters, const starling_data& data, Index size, Precision type);
+  // A shorter vector takes less time on a thin line than its frame does on the way.
+  static constexpr Index kLeastShortValues = 2048;
 
-  Index dimension, outputs = 1;
+  // size  of the model
+  // used  the columns that have variables (used_columns.h); empty: all
+  Problem(const RunParameters& parameters, const starling_data& data, Index size, Precision type,
+          const Column& used = {});
+
+  Index dimension, full_dimension, outputs = 1;
   Precision precision;
   bool intercept;           // of a linear model: its last column
   bool row_terms;           // its rows have offsets or weights
   bool costly_hessian;      // it takes longer than a further sum between sites
+  bool has_short_messages;  // of 16 bits per value, while L-BFGS is on its way
   Column l1, lower, upper;  // empty for a smooth problem
 
   Index columns() const { return dimension / outputs; }
+  bool is_narrowed() const { return dimension < full_dimension; }
+  // Where variable k stands in the model, and the column of the data that it belongs to.
+  Index place_of(Index k) const {
+    return is_narrowed() ? (*places_)[static_cast<std::size_t>(k)] : k;
+  }
+  Index column_of(Index k) const { return place_of(k) / outputs; }
+  // From the model to the variables, and back.
+  Column narrowed(const auto& model) const {
+    if (!is_narrowed()) return model.template cast<double>();
+    return Column::NullaryExpr(dimension, [&](Index k) { return double{model[place_of(k)]}; });
+  }
+  template <class Model>
+  void widen(const auto& x, Model& model) const {
+    if (is_narrowed()) model.setZero();
+    for (Index k = 0; k < dimension; ++k)
+      model[place_of(k)] = static_cast<typename Model::Scalar>(x[k]);
+  }
   bool penalized() const { return l2 > 0 || !smooth(); }
   // Of a linear model other than Cox's.
   RowLoss loss() const {
@@ -108,6 +134,9 @@ struct Problem : FitSettings {
   std::pair<double, double> smooth_range(Index k, double x, double slope) const;
   // Direction::rounding for a Hessian with this diagonal.
   double rounding(const Column& x, const Column& diagonal) const;
+
+ private:
+  std::shared_ptr<const std::vector<Index>> places_;  // null: all variables
 };
 
 }  // namespace starling::descent

@@ -125,15 +125,17 @@ void StoppingRule::converge(const Iterate& here, const Direction& direction, std
   fit_.note = std::move(note);
   Findings findings;
   findings.value = here.value;
-  if (escapes)
-    findings.escape = newton_ ? direction.step : here.x;  // that explains any doubt, too
-  else if (direction.undetermined > 0)
+  if (escapes) {  // that explains any doubt, too
+    findings.escape.resize(problem_.full_dimension);
+    problem_.widen(newton_ ? direction.step : here.x, findings.escape);
+  } else if (direction.undetermined > 0) {
     fit_.note = findings.doubt = named_warning(
         "collinear",
         "the data do not determine the coefficients in " + std::to_string(direction.undetermined) +
             (direction.undetermined > 1 ? " directions" : " direction") +
             ": columns are collinear, or the problem is too ill-conditioned; leave columns "
             "out, or use a larger shared.objective.l2");
+  }
   if (problem_.linear) fit_.findings = std::make_shared<Findings>(std::move(findings));
 }
 

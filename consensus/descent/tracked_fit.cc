@@ -55,7 +55,7 @@ Task<bool> TrackedFit<Real>::begin() {
   }
   ColumnScales scales = co_await f_.column_scales();
   pairs_.set_scales(std::move(scales));
-  co_await start_at(model.template cast<double>());
+  co_await start_at(problem_.narrowed(model));
   best_x_ = here.x;
   co_return true;
 }

@@ -28,6 +28,7 @@ class TrackedFit {
 
   Task<bool> begin();  // at the model of this node, or from a snapshot
   Task<bool> step();   // one gradient; sets the verdict of the Fit
+  const Problem& problem() const { return problem_; }
   Iterate here;
 
  private:

@@ -71,7 +71,7 @@ Task<std::uint32_t> TrackedNewton<Real>::mix(Column& x, Column& model, double& v
   news.requests = flags;
   news.probe = value;
   news.bound = decrement_;
-  co_await tracking_mix(self_, model, &news, 0, &x);
+  co_await tracking_mix(self_, {&model}, &news, 0, {&x});
   x = problem.feasible(std::move(x));
   value = news.probe;
   decrement_ = news.bound;

@@ -17,6 +17,8 @@ TrackedObjective<Real>::TrackedObjective(Context<Real>& self, const Problem& pro
   self.fit().keep("own.gradient", own_.gradient);
   self.fit().keep("largest", largest_);
   self.fit().keep("doublings", doublings_);
+  self.fit().keep("model.copy", short_model_->copy);
+  self.fit().keep("model.apart", short_model_->apart);
 }
 
 // A snapshot without y is of a step with y = x.
@@ -33,23 +35,54 @@ bool TrackedObjective<Real>::mixes_at_once() const {
   const ProblemSize& size = self_.constants().size;
   const int hops = std::max(self_.plan().steps(), self_.parameters().tracking_rounds);
   return problem_.linear && doublings() == 0 &&
-         size.gradient_work + kWorkOfValue * size.dimension <=
+         size.gradient_work + kWorkOfValue * static_cast<std::uint64_t>(problem_.dimension) <=
              kWorkOfHop * static_cast<std::uint64_t>(hops);
+}
+
+template <class Real>
+bool TrackedObjective<Real>::mixes_short() const {
+  return problem_.has_short_messages && doublings() == 0 && !self_.plan().relay;
+}
+
+template <class Real>
+Tracked TrackedObjective<Real>::as_model(Column& x) const {
+  if (!mixes_short() || self_.parameters().schedule) return {&x};
+  return {&x, short_model_, ShortMix::Copy::kept};
+}
+
+template <class Real>
+Tracked TrackedObjective<Real>::as_tracker(Column& s) const {
+  if (!mixes_short()) return {&s};
+  return {&s, short_tracker_,
+          self_.parameters().schedule ? ShortMix::Copy::none : ShortMix::Copy::new_in_each_mix};
+}
+
+// After a switch, or from a snapshot without a copy. The first mix would move x by far more than
+// the steps do, so it mixes a spare one.
+template <class Real>
+Task<bool> TrackedObjective<Real>::renew_copy_of_model() {
+  auto& copy = short_model_->copy;
+  if (std::exchange(graph_of_copy_, &self_.parameters()) != &self_.parameters()) copy.resize(0);
+  Column spare;
+  if (copy.size() > 0 || !as_model(spare).rounded) co_return false;
+  spare = own_.x;
+  co_await mix(as_model(spare), nullptr);
+  co_return true;
 }
 
 // Mixes until no v moves by more than this share of its length. The number travels with it.
 template <class Real>
-Task<bool> TrackedObjective<Real>::settle(Column& v, double& number, double tolerance,
+Task<bool> TrackedObjective<Real>::settle(Tracked tracked, double& number, double tolerance,
                                           bool is_slope) {
-  auto& mixed = v;
+  auto& v = *tracked.values;
   const auto size = [&](const Column& u) { return is_slope ? length(u) : length_of(u); };
   bool has_moved = true;
   for (int k = 0; k < kMostSettlingMixes; ++k) {
     Piggyback news;
     news.requests = has_moved;
     news.probe = number;
-    const Column before = mixed;
-    co_await mix(mixed, &news);
+    const Column before = v;
+    co_await mix(tracked, &news);
     number = news.probe;
     if (news.requests == 0) break;
     has_moved = size(v - before) > tolerance * size(v);
@@ -62,8 +95,8 @@ Task<bool> TrackedObjective<Real>::evaluate(const Column& x, Iterate& own) {
   auto& scales = self_.parameters().objective_scale;
   own.x = x;
   own.gradient.setZero(x.size());
-  const starling_derivatives wanted = {x.data(), nullptr, &own.value, own.gradient.data(), nullptr};
-  co_await self_.derivatives(wanted);
+  co_await own_objective_.derivatives(
+      {x.data(), nullptr, &own.value, own.gradient.data(), nullptr});
   if (!std::isfinite(own.value)) own.gradient.setConstant(NAN);
   if (scales.empty()) co_return true;
   own.value *= scales[self_.rank()];
@@ -78,7 +111,9 @@ Task<ColumnScales> TrackedObjective<Real>::column_scales() {
   Column figures = ColumnScales::figures_of(problem_, self_.data());
   if (!scales.empty()) figures *= scales[self_.rank()];
   double unused = 0;
-  if (figures.size() > 0) co_await settle(figures, unused, kTolerance);
+  // Without an intercept, neighboring columns may have very different units.
+  const Tracked tracked = problem_.intercept ? as_tracker(figures) : Tracked{&figures};
+  if (figures.size() > 0) co_await settle(tracked, unused, kTolerance);
   co_return ColumnScales::of(problem_, figures);
 }
 
@@ -87,7 +122,7 @@ Task<Iterate> TrackedObjective<Real>::start(Column model) {
   auto& problem = problem_;
   constexpr double kTolerance = 1e-5;
   Iterate here;
-  co_await settle(model, here.value, kTolerance);
+  co_await settle(as_model(model), here.value, kTolerance);
   here.x = problem.feasible(std::move(model));
   co_await evaluate(here.x, own_);
   co_await renew(here);
@@ -101,7 +136,7 @@ Task<bool> TrackedObjective<Real>::renew(Iterate& here) {
   tracker = own_.gradient;
   here.value = own_.value;
   largest_ = length(tracker);
-  co_await settle(tracker, here.value, kTolerance, true);
+  co_await settle(as_tracker(tracker), here.value, kTolerance, true);
   if (!tracker.allFinite()) here.value = INFINITY;
   here.size = std::abs(here.value);
   co_return true;
@@ -117,7 +152,8 @@ bool TrackedObjective<Real>::needs_renewal(const Iterate& here) const {
 template <class Real>
 Task<double> TrackedObjective<Real>::try_point(Column& z) {
   auto& problem = problem_;
-  if (!mixes_at_once()) co_await mix(z, nullptr);
+  co_await renew_copy_of_model();
+  if (!mixes_at_once()) co_await mix(as_model(z), nullptr);
   z = problem.feasible(std::move(z));
   co_await evaluate(z, tried_);
   constexpr double kLargest = std::numeric_limits<Real>::max() / 1e3;  // that a mix can add up
@@ -141,7 +177,8 @@ Task<std::uint32_t> TrackedObjective<Real>::track(const Iterate& here, Iterate& 
   }
   const double entered = length(tracker);
   const bool with_x = mixes_at_once();
-  co_await tracking_mix(self_, tracker, &news, doublings(), with_x ? &there.x : nullptr);
+  const Tracked beside = with_x ? as_model(there.x) : Tracked();
+  co_await tracking_mix(self_, as_tracker(tracker), &news, doublings(), beside);
   if (with_x) there.x = problem_.feasible(std::move(there.x));
   if (!(news.requests & kVeto)) largest_ = std::max(largest_, entered);
   steepest_ = news.bound;

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "consensus/descent/problem.h"
 #include "consensus/descent/tracking_mix.h"
+#include "consensus/descent/used_columns.h"
 
 namespace starling::descent {
 
@@ -12,6 +12,8 @@ namespace starling::descent {
 //
 // W is that of tracking_mix(). The mix of the tracker also carries flags. With y' = z, both mixes
 // travel at once. With y' = x', they follow each other, and the fit needs fewer steps.
+//
+// Long vectors travel with 16 bits per value (short_mix.h), unless x does so on a changing graph.
 //
 // Invariant  mean over nodes of s = mean over nodes of grad f_i(y_i), up to rounding.
 // Requires   all nodes make the same calls in the same order.
@@ -46,7 +48,7 @@ class TrackedObjective {
   double steepest() const { return steepest_; }  // the largest slope of any node at that `here`
   void accept() { std::swap(own_, tried_); }     // without it, the invariant holds for `here`
 
-  // Each call doubles the gossip steps of W. From the first one on, y is x.
+  // Each call doubles the gossip steps of W. From the first one on, y is x, and all bits travel.
   void mix_better() { ++doublings_; }
   int doublings() const { return static_cast<int>(doublings_); }
 
@@ -54,12 +56,22 @@ class TrackedObjective {
   double length(const Column& slope) const { return std::sqrt(scales_.inverse_square(slope)); }
   bool mixes_at_once() const;
   Task<bool> evaluate(const Column& x, Iterate& own);
-  Task<bool> mix(Column& v, Piggyback* news) { return tracking_mix(self_, v, news, doublings()); }
-  Task<bool> settle(Column& v, double& number, double tolerance, bool is_slope = false);
+  bool mixes_short() const;
+  Tracked as_model(Column& x) const;
+  Tracked as_tracker(Column& s) const;
+  Task<bool> renew_copy_of_model();
+  Task<bool> mix(Tracked v, Piggyback* news) {
+    return tracking_mix(self_, std::move(v), news, doublings());
+  }
+  Task<bool> settle(Tracked v, double& number, double tolerance, bool is_slope = false);
 
   Context<Real>& self_;
   const Problem& problem_;
   const ColumnScales& scales_;
+  OwnObjective<Real> own_objective_{self_, problem_};
+  const std::shared_ptr<ShortMix> short_model_ = std::make_shared<ShortMix>(),
+                                  short_tracker_ = std::make_shared<ShortMix>();
+  const RunParameters* graph_of_copy_ = &self_.parameters();
   Iterate own_, tried_;  // f_i with its gradient, at y and at the trial point
   double largest_ = 0;   // of the vectors that have entered the tracker
   double doublings_ = 0, steepest_ = 0;

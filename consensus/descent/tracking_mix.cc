@@ -20,8 +20,17 @@ int repeats_of(const MixPlan& plan) {
 }
 
 template <class Real>
-void take_mixed(Column& v, const Vector<Real>& mixed) {
-  if constexpr (sizeof(Real) == sizeof(double))
+Pending<Real> start_mixing(Context<Real>& self, const Tracked& v, int steps) {
+  return v.rounded ? self.mix_short(*v.values, steps, v.rounded, v.copy)
+                   : self.mix(v.values->cast<Real>(), steps);
+}
+
+template <class Real>
+void take_mixed(const Tracked& tracked, const Vector<Real>& mixed) {
+  Column& v = *tracked.values;
+  if (tracked.rounded)
+    std::ranges::copy(tracked.rounded->values(), v.data());
+  else if constexpr (sizeof(Real) == sizeof(double))
     v = mixed;
   else  // keeps the digits that have not traveled
     v += mixed.template cast<double>() - v.cast<Real>().template cast<double>();
@@ -36,8 +45,8 @@ int rounds_for_tracking(const Schedule& schedule) {
 }
 
 template <class Real>
-Task<bool> tracking_mix(Context<Real>& self, Column& v, Piggyback* news, int doublings,
-                        Column* beside) {
+Task<bool> tracking_mix(Context<Real>& self, Tracked v, Piggyback* news, int doublings,
+                        Tracked beside) {
   auto& run = self.parameters();
   const int reach = news ? rounds_across(run, self.round()) : 0;
   int steps = self.plan().steps(), repeats = 1;
@@ -48,12 +57,12 @@ Task<bool> tracking_mix(Context<Real>& self, Column& v, Piggyback* news, int dou
   }
   for (int k = 0; k < repeats; ++k) {
     std::optional<Pending<Real>> first;
-    if (beside) first.emplace(self.mix(beside->cast<Real>(), steps));
+    if (beside.values) first.emplace(start_mixing(self, beside, steps));
     if (news) self.attach_piggyback(news, false);
-    auto mixing = self.mix(v.cast<Real>(), steps);
+    auto mixing = start_mixing(self, v, steps);
     if (first) {
       const auto& mixed = co_await *first;
-      take_mixed(*beside, mixed);
+      take_mixed(beside, mixed);
     }
     const auto& mixed = co_await mixing;
     take_mixed(v, mixed);
@@ -65,7 +74,7 @@ Task<bool> tracking_mix(Context<Real>& self, Column& v, Piggyback* news, int dou
   co_return true;
 }
 
-template Task<bool> tracking_mix(Context<float>&, Column&, Piggyback*, int, Column*);
-template Task<bool> tracking_mix(Context<double>&, Column&, Piggyback*, int, Column*);
+template Task<bool> tracking_mix(Context<float>&, Tracked, Piggyback*, int, Tracked);
+template Task<bool> tracking_mix(Context<double>&, Tracked, Piggyback*, int, Tracked);
 
 }  // namespace starling::descent

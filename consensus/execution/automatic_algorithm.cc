@@ -26,7 +26,7 @@ bool strongly_convex(const ObjectiveSettings& objective) {
 std::string why_not_accelerated(const Settings& settings) {
   const AlgorithmSettings& algorithm = settings.algorithm;
   if (algorithm.batch > 0) return "mini-batches";
-  if (algorithm.local_steps > 1) return "several local steps";
+  if (algorithm.has_local_steps()) return "several local steps";
   if (settings.optimizer.kind != "sgd") return "optimizer " + settings.optimizer.kind;
   if (!settings.step_schedule.constant()) return "a step-size schedule";
   if (!strongly_convex(settings.objective)) return "no known strong convexity";

@@ -1,6 +1,7 @@
 // What follows the last step of an algorithm: the check of the optimum, and the word to end.
 
 #include "consensus/descent/confirmation.h"
+#include "consensus/descent/used_columns.h"
 #include "consensus/execution/runner.h"
 #include "consensus/monitoring/final_value.h"
 
@@ -59,6 +60,7 @@ Task<bool> Runner<Real>::check_optimum() {
     context_.attach_piggyback(&round_.piggyback);
   };
   try {
+    if (!algorithm_->ends_by_itself) co_await find_used_columns(context_, true);
     co_await confirm_optimum(context_, arrival);
     status_ = fit.verdict == Fit::Verdict::converged ? RunStatus::converged
               : fit.verdict == Fit::Verdict::failed  ? RunStatus::failed

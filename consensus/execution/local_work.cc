@@ -88,7 +88,7 @@ void require_nonsmooth(const Settings& settings) {
   const auto require_also = [&](bool met, const char* expected) {
     if (!met) throw SettingsError(key + ": needs " + expected);
   };
-  require_also(settings.algorithm.local_steps == 1, "shared.algorithm.local_steps = 1");
+  require_also(!settings.algorithm.has_local_steps(), "shared.algorithm.local_steps = 1");
   require_also(settings.optimizer.kind == "sgd" && settings.optimizer.weight_decay == 0,
                "shared.optimizer.kind = \"sgd\" without weight_decay");
   require_also(settings.stop.relative_error == 0,
@@ -152,6 +152,9 @@ Demands local_work_demands(const Settings& settings) {
     demand(takes_local_steps, demands, setting("algorithm.pull", std::to_string(pull)),
            "takes one gradient step between two mixes");
   const auto federated = [](const AlgorithmEntry& entry) { return entry.federated; };
+  if (settings.algorithm.adapts_local_steps)
+    demand(federated, demands, setting("algorithm.local_steps", in_quotes("auto")),
+           "needs the same number of gradient steps between all mixes");
   if (outer.kind != "none")
     demand(federated, demands, setting("outer.kind", in_quotes(outer.kind)),
            "takes no outer steps");
@@ -176,6 +179,12 @@ Demands local_work_demands(const Settings& settings) {
 
 void require_local_work(const Settings& settings) {
   require_nonsmooth(settings);
+  const SynchronySettings& synchrony = settings.synchrony;
+  const std::string adapts = setting("algorithm.local_steps", in_quotes("auto"));
+  if (settings.algorithm.adapts_local_steps && synchrony.mode != "bsp")
+    throw SettingsError(adapts + " needs shared.synchrony.mode = \"bsp\"; set a number");
+  if (settings.algorithm.adapts_local_steps && settings.stop.relative_error > 0)
+    throw SettingsError(adapts + ": shared.stop.relative_error counts mixes; set a number");
   const StepScheduleSettings schedule = local_work(settings, settings.topology.nodes).step_schedule;
   if (!find_step_schedule(schedule.kind))
     throw SettingsError(setting("step_schedule.kind", in_quotes(schedule.kind)) +

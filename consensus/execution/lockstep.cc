@@ -229,8 +229,8 @@ void Lockstep<Real>::mix(std::uint32_t stream) {
   for (std::uint32_t k = 0; !packs && k < static_cast<std::uint32_t>(first.steps); ++k) {
     if (robust)
       robust_->step(gossip_, k, mixes_);
-    else if (first.sum())
-      sum_step(k);
+    else if (first.has_words())
+      step_on_words(k);
     else
       gossip_step(k);
     if (first.piggyback) merge_piggybacks(k);
@@ -267,15 +267,15 @@ void Lockstep<Real>::gossip_step(std::uint32_t k) {
 }
 
 template <class Real>
-void Lockstep<Real>::sum_step(std::uint32_t k) {
+void Lockstep<Real>::step_on_words(std::uint32_t k) {
   std::vector<const void*> sources;
   for (NodeId i = 0; i < nodes_.size(); ++i) {
     MixOperation<Real>& own = *mixes_[i];
     const GossipRow row = gossip_.row(own.round, k, own.plan, i);
     sources.clear();
     for (const NodeId j : row.sources) sources.push_back(mixes_[j]->at(k).data());
-    own.sum()->step(k, row.weights, own.at(k).data(), sources,
-                    static_cast<std::size_t>(own.y[0].size()) * sizeof(Real), own.at(k + 1).data());
+    own.step_on_words(k, row.weights, own.at(k).data(), sources, 0,
+                      static_cast<std::size_t>(own.y[0].size()), own.at(k + 1).data());
   }
 }
 

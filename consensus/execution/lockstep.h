@@ -90,7 +90,7 @@ class Lockstep {
   struct Node;
   void mix(std::uint32_t stream);
   void gossip_step(std::uint32_t k);
-  void sum_step(std::uint32_t k);
+  void step_on_words(std::uint32_t k);
   void merge_piggybacks(std::uint32_t k);
   template <class Targets>
   void count_frames(Targets targets_of);

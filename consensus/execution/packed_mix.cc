@@ -38,7 +38,7 @@ auto flags_of(const Piggyback& p) {
 template <class Real>
 bool PackedMix<Real>::suits(Mixes mixes) {
   const MixOperation<Real>& first = *mixes[0];
-  if (first.steps < kLeastPackedSteps || first.sum() || first.compressed ||
+  if (first.steps < kLeastPackedSteps || first.has_words() || first.compressed ||
       static_cast<std::size_t>(first.y[0].size()) * sizeof(Real) > kMostPackedBytes)
     return false;
   return std::ranges::all_of(mixes, [&](const MixOperation<Real>* mix) {

@@ -56,7 +56,7 @@ Program Runner<Real>::run_main_loop() {
   co_await begin_mixing();
   if (resumed_) restore();
   start_program();
-  for (; status_ == RunStatus::running; ++step_) {
+  for (; status_ == RunStatus::running; step_ += static_cast<std::uint64_t>(context_.stride())) {
     co_await Parked{*this};
     round_.progress.step = step_;
     if (algorithm_->ends_by_itself) read_fit();
@@ -87,6 +87,7 @@ Program Runner<Real>::run_main_loop() {
     }
     if (!relative() && step_ == round_end_) {
       keep_snapshot();
+      if (settings_.algorithm.adapts_local_steps) co_await weigh_stride();
       if (stop.monitors() && !algorithm_->ends_by_itself && round_.check_is_due(step_)) {
         const bool is_exact = round_.needs_exact_check() || !settings_.synchrony.late_gradients() ||
                               context_.parameters().sampling.batch > 0;
@@ -153,14 +154,39 @@ void Runner<Real>::restart_program() {
 template <class Real>
 void Runner<Real>::begin_round() {
   const int mixing_steps = context_.plan().steps();
-  const int steps = (watch_.reach() + mixing_steps - 1) / mixing_steps;
+  round_mixes_ = (watch_.reach() + mixing_steps - 1) / mixing_steps;
+  const std::uint64_t steps_left = settings_.stop.steps - step_;
+  round_stride_ = stride_within(context_.stride(), round_mixes_, steps_left);
+  context_.set_stride(round_stride_);
+  const int steps = round_mixes_ * round_stride_;
   round_end_ = step_ + static_cast<std::uint64_t>(steps);
   if (watch_.is_broken()) round_.requests |= Piggyback::kDiverged;
   watch_.observe_objective(round_.piggyback);
   round_.begin(own_steps() ? 0 : steps);
   enter_clock();
   enter_switch();
-  watch_.enter(round_.piggyback, relative() ? 1 : steps);
+  watch_.enter(round_.piggyback, relative() ? 1 : round_mixes_);
+  if (!settings_.algorithm.adapts_local_steps) return;
+  constexpr std::uint32_t kUnit = Piggyback::kNoLongerStride;  // a timed value is small
+  const std::uint32_t wish =
+      stride_wish_.flags(round_stride_, step_, static_cast<double>(steps_left) / steps);
+  round_.piggyback.requests |= kUnit * context_.timed(wish / kUnit);
+}
+
+// Between two rounds. A private gradient has no value, and would cost privacy.
+template <class Real>
+Task<bool> Runner<Real>::weigh_stride() {
+  auto& wish = stride_wish_;
+  wish.take_times(context_.mixing_time(), round_mixes_ * round_stride_, round_mixes_);
+  if (!context_.has_value() || settings_.privacy.on() || !context_.timed(wish.affords_gradient()))
+    co_return false;
+  const double before = context_.last_value();
+  context_.set_monitors(true);
+  auto evaluating = context_.gradient_of_same_rows(context_.state("x"));
+  co_await evaluating;
+  context_.set_monitors(false);
+  wish.take_losses(before, context_.last_value(), round_stride_);
+  co_return true;
 }
 
 // All nodes hold the same values now. Returns whether the run ends.
@@ -183,6 +209,8 @@ bool Runner<Real>::end_round() {
     context_.fit().note = watch_.why_it_fails(false);
     end(RunStatus::failed);
   }
+  if (settings_.algorithm.adapts_local_steps)
+    context_.set_stride(next_stride(context_.stride(), round_.piggyback.requests));
   if (status_ == RunStatus::running) make_switch();
   return status_ != RunStatus::running;
 }

@@ -2,6 +2,7 @@
 
 #include "consensus/execution/agreement_round.h"
 #include "consensus/execution/divergence.h"
+#include "consensus/execution/stride.h"
 
 namespace starling::execution {
 
@@ -12,6 +13,7 @@ namespace starling::execution {
 //
 //   own steps    With parcels, each node counts its own steps. Agreement rounds are then mixes of
 //                their own, beside the algorithm (own_steps.cc).
+//   strides      With local_steps = "auto", the program takes several steps at once (stride.h).
 //   exact sums   All nodes hold the same x, and the algorithm itself tells when it has converged.
 //                Each step is an agreement round (sum_steps.cc).
 //
@@ -101,6 +103,7 @@ class Runner {
   void restart_program();
   void begin_round();
   bool end_round();
+  Task<bool> weigh_stride();
   void enter_switch();
   void make_switch();
   void restore();
@@ -130,6 +133,8 @@ class Runner {
   bool checks_ = false, evaluates_ = false, has_concluded_ = false;
   std::uint64_t first_step_, step_ = first_step_;
   std::uint64_t round_end_ = step_;  // the step at which the nodes decide
+  int round_mixes_ = 0, round_stride_ = 1;
+  StrideWish stride_wish_;
   NextSwitch next_switch_;
   std::shared_ptr<const PlannedSwitch> entered_switch_, switched_;
   std::function<void(const Snapshot&)> keep_;

@@ -48,10 +48,28 @@ Search search_from_center(const Graph& graph) {
 
 }  // namespace
 
-Relay::Relay(const MixingMatrix& matrix) : height_(matrix.graph.nodes(), 0) {
+Relay::Relay(const MixingMatrix& matrix) {
   auto [order, parent, depth] = search_from_center(matrix.graph);
-  center_ = order.front();
   depth_ = std::move(depth);
+  build(matrix, order, parent);
+}
+
+Relay::Relay(const MixingMatrix& matrix, NodeId center, std::vector<std::size_t>& load) {
+  auto [order, parent, depth] = search_from(matrix.graph, center);
+  for (const NodeId i : std::span(order).subspan(1)) {
+    for (const NodeId j : matrix.graph.neighbors(i))
+      if (depth[j] < depth[i] && load[j] < load[parent[i]]) parent[i] = j;
+    ++load[i];
+    ++load[parent[i]];
+  }
+  depth_ = std::move(depth);
+  build(matrix, order, parent);
+}
+
+void Relay::build(const MixingMatrix& matrix, const std::vector<NodeId>& order,
+                  const std::vector<NodeId>& parent) {
+  center_ = order.front();
+  height_.assign(matrix.graph.nodes(), 0);
   std::vector<Arc> arcs;
   std::vector<double> mass = matrix.stationary;
   for (std::size_t k = order.size(); k-- > 1;) {  // the center has no parent

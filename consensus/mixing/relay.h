@@ -25,6 +25,10 @@ class Relay {
   //
   // Requires  a connected graph.
   explicit Relay(const MixingMatrix& matrix);
+  // One of several trees. Among its shortest paths, it prefers the nodes with the least load.
+  //
+  // load      the edges of each node in the other trees; it adds its own
+  Relay(const MixingMatrix& matrix, NodeId center, std::vector<std::size_t>& load);
 
   int rounds() const { return 2 * static_cast<int>(height_[center_]); }
   std::size_t largest_degree() const;  // in the tree
@@ -32,6 +36,9 @@ class Relay {
   GossipRow row(std::uint32_t k, NodeId i) const;
 
  private:
+  void build(const MixingMatrix& matrix, const std::vector<NodeId>& order,
+             const std::vector<NodeId>& parent);
+
   NodeId center_ = 0;
   Digraph up_;                          // from each node to its parent
   std::vector<double> shares_;          // m_j / m_i, aligned with the sources

@@ -112,13 +112,50 @@ bool plan_schedule(const Mixing& mixing, SumRoute& route) {
   return false;
 }
 
-std::uint64_t busiest_vectors(const Mixing& mixing, const MixPlan& plan) {
-  if (plan.relay) return plan.relay->largest_degree();
+std::uint64_t busiest_vectors(const Mixing& mixing, int steps) {
   Gossip gossip(mixing);
   std::vector<std::uint64_t> sent(mixing.matrix.graph.nodes());
-  for (std::uint64_t k = 0; k < plan.omega.size(); ++k)
+  for (std::uint64_t k = 0; k < static_cast<std::uint64_t>(steps); ++k)
     for (NodeId i = 0; i < sent.size(); ++i) sent[i] += gossip.row(k, i).targets.size();
   return std::ranges::max(sent);
+}
+
+MixPlan plan_of(SumRoute route, std::shared_ptr<const Relay> relay) {
+  MixPlan plan;
+  plan.omega.assign(static_cast<std::size_t>(route.steps), 0.0);
+  plan.relay = std::move(relay);
+  plan.sum = std::make_shared<const SumRoute>(std::move(route));
+  return plan;
+}
+
+void plan_trees(const MixingMatrix& matrix, SumRoute& route) {
+  constexpr std::uint64_t kMostTrees = 8;  // a link carries so many mixes at once
+  const std::uint64_t n = route.nodes, count = std::min(n, kMostTrees);
+  if (matrix.graph.edges() < n) return;  // the graph is its only tree
+  std::vector<std::size_t> load(n);
+  for (std::uint64_t k = 0; k < count; ++k) {
+    auto tree = std::make_shared<const Relay>(matrix, static_cast<NodeId>(k * n / count), load);
+    SumRoute piece;
+    piece.kind = RouteKind::relay;
+    piece.nodes = route.nodes;
+    piece.steps = tree->rounds();
+    route.trees.push_back(plan_of(std::move(piece), std::move(tree)));
+  }
+  route.busiest_pieces = std::ranges::max(load);
+}
+
+// On a tree, a node passes a chunk on only after it has received it.
+double seconds_of_route(const SumRoute& route, std::uint64_t words, bool is_split,
+                        const AssumedLink& link) {
+  constexpr double kChunkBytes = 256 * 1024;
+  const double piece = static_cast<double>(route.bytes(words)) /
+                       static_cast<double>(is_split ? route.trees.size() : 1);
+  const int steps =
+      is_split ? std::ranges::max(route.trees, {}, &MixPlan::steps).steps() : route.steps;
+  const auto pieces = static_cast<double>(is_split ? route.busiest_pieces : route.busiest_vectors);
+  const double waits =
+      route.kind == RouteKind::relay ? (steps - 1) * std::min(piece, kChunkBytes) : 0;
+  return steps * link.latency_s + (pieces * piece + waits) / link.bytes_per_s;
 }
 
 }  // namespace
@@ -129,7 +166,7 @@ std::optional<MixPlan> plan_sum(const Mixing& mixing, RouteKind kind) {
   if ((kind == RouteKind::schedule || kind == RouteKind::flood) != (mixing.schedule != nullptr))
     return std::nullopt;
   const bool polynomials = n > 1 && n <= kMostPolynomialNodes;
-  MixPlan plan;
+  std::shared_ptr<const Relay> relay;
   SumRoute route;
   route.kind = kind;
   route.nodes = graph.nodes();
@@ -154,14 +191,13 @@ std::optional<MixPlan> plan_sum(const Mixing& mixing, RouteKind kind) {
       break;
     }
     case RouteKind::relay:
-      plan.relay = std::make_shared<const Relay>(mixing.matrix);
-      route.steps = std::max(plan.relay->rounds(), 1);
+      relay = std::make_shared<const Relay>(mixing.matrix);
+      route.steps = std::max(relay->rounds(), 1);
+      plan_trees(mixing.matrix, route);
   }
   if (!possible) return std::nullopt;
-  plan.omega.assign(static_cast<std::size_t>(route.steps), 0.0);
-  route.busiest_vectors = busiest_vectors(mixing, plan);
-  plan.sum = std::make_shared<const SumRoute>(std::move(route));
-  return plan;
+  route.busiest_vectors = relay ? relay->largest_degree() : busiest_vectors(mixing, route.steps);
+  return plan_of(std::move(route), std::move(relay));
 }
 
 std::vector<MixPlan> sum_plans(const Mixing& mixing, std::string_view acceleration) {
@@ -189,15 +225,21 @@ std::optional<MixPlan> plain_sum_plan(const Mixing& mixing) {
   return std::nullopt;
 }
 
-// On a tree, a node passes a chunk on only after it has received it.
-double sum_seconds(const SumRoute& route, std::uint64_t words, const AssumedLink& link) {
-  constexpr double kChunkBytes = 256 * 1024;
-  if (route.nodes == 1) return 0;
+bool splits_sum(const SumRoute& route, std::uint64_t words) {
+  constexpr std::size_t kLeastPieceBytes = 32 * 1024;  // a shorter one is not worth its frames
+  return !route.trees.empty() && route.bytes(words) >= kLeastPieceBytes * route.trees.size() &&
+         seconds_of_route(route, words, true, {}) <= seconds_of_route(route, words, false, {});
+}
+
+double busiest_bytes(const SumRoute& route, std::uint64_t words) {
   const auto vector = static_cast<double>(route.bytes(words));
-  const double waits =
-      route.kind == RouteKind::relay ? (route.steps - 1) * std::min(vector, kChunkBytes) : 0;
-  return route.steps * link.latency_s +
-         (static_cast<double>(route.busiest_vectors) * vector + waits) / link.bytes_per_s;
+  if (!splits_sum(route, words)) return static_cast<double>(route.busiest_vectors) * vector;
+  return static_cast<double>(route.busiest_pieces) * vector /
+         static_cast<double>(route.trees.size());
+}
+
+double sum_seconds(const SumRoute& route, std::uint64_t words, const AssumedLink& link) {
+  return route.nodes == 1 ? 0 : seconds_of_route(route, words, splits_sum(route, words), link);
 }
 
 const MixPlan& fastest_sum(const std::vector<MixPlan>& plans, std::uint64_t words,

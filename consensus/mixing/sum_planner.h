@@ -26,6 +26,11 @@ std::vector<MixPlan> sum_plans(const Mixing& mixing, std::string_view accelerati
 // A route for a few sums, which is quick to plan. Every graph that is connected has one.
 std::optional<MixPlan> plain_sum_plan(const Mixing& mixing);
 
+// Whether a sum of this length takes SumRoute::trees.
+bool splits_sum(const SumRoute& route, std::uint64_t words);
+// What the busiest node sends in it.
+double busiest_bytes(const SumRoute& route, std::uint64_t words);
+
 // The predicted time of one sum: the latency of its steps, and the bytes of the busiest node.
 double sum_seconds(const SumRoute& route, std::uint64_t words, const AssumedLink& link = {});
 

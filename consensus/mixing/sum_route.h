@@ -22,7 +22,9 @@ namespace starling::mixing {
 // Two routes add the words themselves, and so send half of the bytes.
 //
 //   direct        on a complete graph, where finite time is one step
-//   relay         up a spanning tree, and the sum back down
+//   relay         up a spanning tree, and the sum back down. The pieces of a long sum take trees
+//                 with different centers at once, so that no single line limits it. On a small ring
+//                 or complete graph, each node then sends what it would in a ring all-reduce.
 //
 // One works on every schedule, but sends n times as much.
 //
@@ -35,6 +37,8 @@ struct SumRoute {
   int steps = 1;
   std::vector<double> weight, omega;  // of a polynomial, for each gossip step (MixPlan)
   std::uint64_t busiest_vectors = 0;  // the most vectors that one node sends
+  std::vector<MixPlan> trees;         // of a relay, for the pieces of a long sum; may be empty
+  std::uint64_t busiest_pieces = 0;   // the most of those that one node sends
 
   std::string_view name() const;
   bool uses_limbs() const {

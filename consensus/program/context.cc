@@ -81,6 +81,7 @@ MixOperation<Real>& Context<Real>::begin_mix(Eigen::Index size, int steps) {
   operation.piggyback = nullptr;
   operation.monitors = monitors_;
   operation.compressed.end();
+  operation.rounded.reset();
   const bool keeps_all = parameters_->schedule && executor_.repeats_rounds();
   operation.y.resize(keeps_all ? static_cast<std::size_t>(steps) + 1 : 2);
   for (auto& y : operation.y)
@@ -141,17 +142,37 @@ Pending<Real> Context<Real>::mix_scalars(int steps, Piggyback& piggyback, const 
 }
 
 template <class Real>
-Pending<Real> Context<Real>::sum(std::span<const std::uint64_t> words) {
+Pending<Real> Context<Real>::mix_short(const Column& v, int steps,
+                                       std::shared_ptr<ShortMix> rounded, ShortMix::Copy copy) {
+  const std::size_t size = rounded->begin(v, copy) * sizeof(std::uint64_t) / sizeof(Real);
+  MixOperation<Real>& operation = begin_mix(static_cast<Eigen::Index>(size), steps);
+  operation.plan = &plan();
+  operation.piggyback = std::exchange(piggyback_, nullptr);
+  if (operation.piggyback && shows_drift_) drift_meter_.before(operation.stream, rounded->values());
+  rounded->write_first(operation.y[0].data());
+  operation.rounded = std::move(rounded);
+  Pending<Real> pending(operation);
+  executor_.start_mix(operation);
+  executor_.filled(operation, size);
+  return pending;
+}
+
+template <class Real>
+void Context<Real>::begin_sum() {
   if (before_sum) before_sum();
-  const SumRoute& route = *sum_plan().sum;
+  ++fit_.sums;
+  ++sums_begun_;
+}
+
+template <class Real>
+Pending<Real> Context<Real>::sum(std::span<const std::uint64_t> words, const MixPlan& way) {
+  const SumRoute& route = *way.sum;
   const std::size_t size = route.bytes(words.size()) / sizeof(Real);
   MixOperation<Real>& operation = begin_mix(static_cast<Eigen::Index>(size), route.steps);
   operation.round = 0;
-  operation.plan = &sum_plan();
+  operation.plan = &way;
   operation.piggyback = std::exchange(piggyback_, nullptr);
   route.write(words, rank_, operation.y[0].data());
-  ++fit_.sums;
-  ++sums_begun_;
   Pending<Real> pending(operation);
   executor_.start_mix(operation);
   executor_.filled(operation, size);
@@ -177,7 +198,8 @@ double Context<Real>::share(NodeId rank) const {
 template <class Real>
 void Context<Real>::finish(MixOperation<Real>& operation) {
   if (operation.result.size() > 0) --open_mixes_;
-  if (operation.result.size() > 0 && !operation.sum()) {
+  if (operation.rounded) drift_meter_.after(operation.stream, operation.rounded->values());
+  if (operation.result.size() > 0 && !operation.has_words()) {
     recorder_.after(operation.stream, span_of(operation.result));
     if (operation.compressed) operation.compressed.finish(operation.y[0], operation.result);
     drift_meter_.after(operation.stream, span_of(operation.result));
@@ -205,7 +227,7 @@ void Context<Real>::park(std::coroutine_handle<> program) {
   parked_ = program;
   if (fresh_ || std::exchange(restored_, false)) return;
   round_ += static_cast<std::uint64_t>(plan().steps());
-  ++step_;
+  step_ += static_cast<std::uint64_t>(stride_);
 }
 
 template <class Real>

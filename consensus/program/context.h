@@ -54,7 +54,7 @@ class Context {
   double start_step_size() const {
     return expects_late_ ? step_size_ * parameters_->late_step_factor : step_size_;
   }
-  int local_steps() const { return parameters_->local_steps; }
+  int local_steps() const { return parameters_->local_steps * stride_; }
   const Constants& constants() const { return parameters_->constants; }
   // Random numbers of this node and step, the same in every executor.
   RandomStream random(Purpose purpose) const {
@@ -70,6 +70,11 @@ class Context {
   // averages as promised.
   template <class Expression>
   Pending<Real> mix(const Eigen::MatrixBase<Expression>& v, int steps);
+  // The same with 16 bits per value. Afterwards, `rounded` has the result.
+  //
+  // Requires  no codec, robust rule, relay or parcels. On a changing graph, Copy::none.
+  Pending<Real> mix_short(const Column& v, int steps, std::shared_ptr<ShortMix> rounded,
+                          ShortMix::Copy copy);
   // grad f_i(v) of this node's objective; of the next mini-batch, if the run uses mini-batches.
   // With late gradients (shared.synchrony), it may be an earlier gradient, corrected for v.
   template <class Expression>
@@ -134,14 +139,17 @@ class Context {
   // --- for algorithms on exact sums, which use these through consensus/descent/
 
   const MixPlan& sum_plan() const { return plan().sum ? plan() : parameters_->sums; }
-  // Sends words along the route of that plan, which also reads the result.
-  Pending<Real> sum(std::span<const std::uint64_t> words);
+  // Counts a sum. Each of its pieces then travels by sum(), along the route of that plan or one of
+  // its trees. The route also reads the result.
+  void begin_sum();
+  Pending<Real> sum(std::span<const std::uint64_t> words, const MixPlan& way);
   const SumMasks* masks() const { return masks_; }  // null: the run has no keys
   // f_i with its derivatives. What `wanted` points to must live until the operation has finished.
   Pending<Real> derivatives(const starling_derivatives& wanted);
   double share(NodeId rank) const;  // pi_i, the weight of f_i in the global objective
   NodeId rank() const { return rank_; }
   Fit& fit() { return fit_; }
+  const Fit& fit() const { return fit_; }
 
   // --- for executors
 
@@ -149,12 +157,16 @@ class Context {
   const RunParameters& parameters() const { return *parameters_; }
   Pool& pool() { return pool_; }
   unsigned timed(unsigned value) { return executor_.timed(value); }
+  MixingTime mixing_time() const { return executor_.mixing_time(); }
+  // With local_steps = "auto", a step is one gradient step, and the program takes so many at once.
+  int stride() const { return stride_; }
+  void set_stride(int stride) { stride_ = stride; }
   // Mixes an empty vector over `steps` gossip steps, so that only the piggyback travels. plan: how
   // its probe is mixed; null: the probe does not change.
   Pending<Real> mix_scalars(int steps, Piggyback& piggyback, const MixPlan* plan = nullptr);
   // Sets the number of the first step, so that no mini-batch is drawn twice in two views.
   void begin_at(std::uint64_t step);
-  std::function<void()> before_sum;  // if set, sum() calls it first
+  std::function<void()> before_sum;  // if set, begin_sum() calls it first
   void set_rank(NodeId rank) { rank_ = rank; }
   void set_masks(const SumMasks* masks) { masks_ = masks; }
   // How vectors are mixed from now on: by the run parameters, or by the latest tuning.
@@ -269,6 +281,7 @@ class Context {
   std::uint32_t next_stream_ = 0, sums_begun_ = 0;
   std::uint64_t round_ = 0;
   std::uint64_t step_ = 0;
+  int stride_ = 1;
   int open_mixes_ = 0;
   int compressed_mixes_ = 0;  // begun in this step
   CostShares gossip_steps_;

@@ -28,6 +28,7 @@ class Fit {
   double value_before_check = std::numeric_limits<double>::quiet_NaN();
   std::uint64_t sums = 0, remedies = 0;  // in this view; the second against divergence
   std::shared_ptr<const Findings> findings;
+  Eigen::VectorXd used_columns;  // ascending (descent/used_columns.h); empty: all
 
   // Makes a variable of the program part of every snapshot, in double whatever the precision of
   // the run. After restore(), the variable first receives its saved value.

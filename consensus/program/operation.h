@@ -3,6 +3,7 @@
 #include <coroutine>
 #include <cstdint>
 #include <exception>
+#include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -12,6 +13,7 @@
 #include "consensus/program/compressed_mix.h"
 #include "consensus/program/piggyback.h"
 #include "consensus/program/run_parameters.h"
+#include "consensus/program/short_mix.h"
 #include "consensus/program/vector.h"
 
 namespace starling::program {
@@ -41,8 +43,9 @@ struct MixOperation : Operation<Real> {
   const MixPlan* plan = nullptr;  // null: only the piggyback travels. Valid until the mix finishes.
   bool monitors = false;          // belongs to the monitor, not to the algorithm
   std::vector<Vector<Real>> y;
-  CompressedMix<Real> compressed;  // with a codec; y[0] is then what its neighbors read
-  Piggyback* piggyback = nullptr;  // may be null
+  CompressedMix<Real> compressed;     // with a codec; y[0] is then what its neighbors read
+  Piggyback* piggyback = nullptr;     // may be null
+  std::shared_ptr<ShortMix> rounded;  // not null: it has the values, and y has only their words
 
   // Not null: an exact sum, whose y hold words or limbs instead of Real values.
   const SumRoute* sum() const { return plan ? plan->sum.get() : nullptr; }
@@ -52,6 +55,20 @@ struct MixOperation : Operation<Real> {
     return plan && k < plan->omega.size() ? plan->omega[k] : 0;
   }
   Vector<Real>& at(std::uint32_t k) { return y[k % y.size()]; }  // y_k
+
+  // Gossip step k of an exact sum or a short mix, on `count` entries of y from `first` on. Returns
+  // false if a word of a short mix is not finite.
+  bool has_words() const { return sum() || rounded; }
+  bool step_on_words(std::uint32_t k, std::span<const double> weights, const Real* own,
+                     const std::vector<const void*>& sources, std::size_t first, std::size_t count,
+                     Real* out) const {
+    constexpr std::size_t kPerWord = sizeof(std::uint64_t) / sizeof(Real);
+    if (rounded)
+      return rounded->step(scale(), omega(k), weights, own, sources, first / kPerWord,
+                           count / kPerWord, std::cmp_equal(k + 1, steps) ? nullptr : out);
+    sum()->step(k, weights, own, sources, count * sizeof(Real), out);
+    return true;
+  }
 };
 
 // A gradient. If the objective takes the local steps itself, the result is where they end.
@@ -98,6 +115,11 @@ void evaluate(Function& objective, double scale, GradientOperation<Real>& operat
   operation.result *= static_cast<Real>(scale);
 }
 
+// Seconds since the start of a view: all, and those in which a mix of the algorithm was under way.
+struct MixingTime {
+  double all = 0, mixing = 0;
+};
+
 // What an executor does for the context of one node.
 //
 // Threads   the one that runs the program makes all calls.
@@ -119,6 +141,7 @@ class Executor {
   virtual CellLimits cell_limits() const { return {}; }
   // A value below 64 that depends on the time. A node records it, and a replay returns it again.
   virtual unsigned timed(unsigned value) { return value; }
+  virtual MixingTime mixing_time() const { return {}; }
 };
 
 // An operation in flight. Await it when the value is needed. The value lives as long as the

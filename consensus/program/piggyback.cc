@@ -46,7 +46,7 @@ void merge(Piggyback& own, std::span<const Piggyback* const> neighbors,
 
 namespace {
 
-// vote u16 | ninth bit of requests u16 | its other bits u8 | stopper u24 | bound, objective,
+// vote u16 | high bits of requests u16 | its low bits u8 | stopper u24 | bound, objective,
 // disagreement, probe_size, _high, _low, probe: f64 | switch_least, _most: u64 | slow, log_pace,
 // drift: f64
 constexpr std::size_t kFixed = 104;
@@ -89,10 +89,10 @@ std::vector<std::byte> encode(const Piggyback& piggyback) {
 bool decode(std::span<const std::byte> bytes, std::size_t table_size, Piggyback& piggyback) {
   if (bytes.size() != kFixed + 8 * table_size) return false;
   const auto vote = get<std::uint16_t>(&bytes[0]);
-  const std::uint32_t ninth_bit = get<std::uint16_t>(&bytes[2]);
-  if (vote > 1 || ninth_bit > 1) return false;
+  const std::uint32_t high_bits = get<std::uint16_t>(&bytes[2]);
+  if (vote > 1 || high_bits > Piggyback::kAllRequests >> 8) return false;
   piggyback.vote = vote == 1;
-  piggyback.requests = ninth_bit << 8 | get<std::uint8_t>(&bytes[4]);
+  piggyback.requests = high_bits << 8 | get<std::uint8_t>(&bytes[4]);
   piggyback.stopper = get<std::uint32_t>(&bytes[4]) >> 8;
   piggyback.bound = get<double>(&bytes[8]);
   piggyback.objective = get<double>(&bytes[16]);

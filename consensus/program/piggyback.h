@@ -51,6 +51,9 @@ struct Piggyback {
   static constexpr std::uint32_t kTogether = 64;   // this node does not see the run explode
   static constexpr std::uint32_t kModest = 128;    // its objective has not grown a thousandfold
   static constexpr std::uint32_t kNotDue = 256;    // its clock calls for no checkpoint yet
+  // For execution/stride.h.
+  static constexpr std::uint32_t kNoLongerStride = 512, kShorterStride = 1024, kNoLeap = 2048;
+  static constexpr std::uint32_t kAllRequests = 4095;
   // After these, the nodes may start again, and must not repeat steps.
   static constexpr std::uint32_t kInterruptions = kStop | kOutOfTime | kLeave;
 

@@ -30,6 +30,7 @@ namespace starling::program {
 //     .literal()                            a text that may be written as a number, true or false
 //     .list()                               such texts with commas between them, or a TOML list
 //     .or_auto()                            "auto" is accepted and keeps the initializer
+//     .auto_sets(flag)                      the same, but "auto" is not the default
 //     .optional()                           no value unless given; keeps the initializer
 //     .own()                                only some objectives have this key
 
@@ -245,8 +246,11 @@ struct AlgorithmSettings {
   bool by_size = false;       // no key: auto has chosen lbfgs, or newton if the data favor it
   double step_size = 0;       // 0: auto
   int local_steps = 1;
+  bool adapts_local_steps = false;  // that key is "auto"
   std::uint64_t batch = 0;
   double pull = 0, participation = 1;
+
+  bool has_local_steps() const { return local_steps > 1 || adapts_local_steps; }
 
   template <class Keys>
   void list_keys(Keys& key) {
@@ -259,7 +263,10 @@ struct AlgorithmSettings {
         "step size; auto: the rule of the algorithm, from the constants of objective and graph")
         .above(0)
         .or_auto();
-    key("local_steps", local_steps, "gradient steps between two mixes").from(1, 1e6);
+    key("local_steps", local_steps,
+        "gradient steps between two mixes; auto: as many as keep mixing cheap and the models close")
+        .from(1, 1e6)
+        .auto_sets(adapts_local_steps);
     key("batch", batch, "rows in a mini-batch of each node; 0: all rows").from(0, 1e12);
     key("pull", pull,
         "adds this multiple of the distance to the latest mix to each gradient, against drift "

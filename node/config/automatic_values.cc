@@ -93,7 +93,8 @@ void choose_synchrony(Config& config) {
   SynchronySettings& synchrony = config.shared.synchrony;
   synchrony.mode = "ssp";
   if (config.values.at("shared.synchrony.patience").origin == "default") synchrony.patience = 2;
-  if (synchrony_refusal(config.shared, *find_algorithm(config.shared.algorithm.kind)))
+  if (config.shared.algorithm.adapts_local_steps ||
+      synchrony_refusal(config.shared, *find_algorithm(config.shared.algorithm.kind)))
     synchrony.mode = "bsp";
 }
 

@@ -222,7 +222,9 @@ Config load_config(const ConfigSources& sources) {
                                      option.standard, true};
     } else if (option.path && value->second.text.empty()) {
       config.values.erase(value);  // "" removes the file that a weaker source gives
-    } else if (option.store && !(option.automatic && value->second.text == "auto")) {
+    } else if (option.automatic && value->second.text == "auto") {
+      if (option.is_auto) *option.is_auto = true;
+    } else if (option.store) {
       option.store(value->second.text);
     }
   }

@@ -80,6 +80,11 @@ Option& Option::or_auto() {
   standard = "auto";
   return *this;
 }
+Option& Option::auto_sets(bool& flag) {
+  automatic = true;
+  is_auto = &flag;
+  return *this;
+}
 Option& Option::optional() {
   standard.clear();
   return *this;

@@ -36,6 +36,7 @@ struct Option {
   double least = 0, most = kUnlimited;
   bool above_least = false;  // `least` itself is not accepted
   bool automatic = false;    // "auto" is accepted
+  bool* is_auto = nullptr;   // it sets this member
   bool path = false;
   bool takes_literal = false, takes_list = false;  // TOML types that stand for a text
   bool objective_only = false;                     // only for objectives that read the key
@@ -48,6 +49,7 @@ struct Option {
   Option& literal();
   Option& list();
   Option& or_auto();
+  Option& auto_sets(bool& flag);
   Option& optional();
   Option& own();
 };

@@ -169,7 +169,7 @@ class UnreadKeys {
   }
 
   void of_local_work() {
-    if (s_.algorithm.local_steps == 1)
+    if (!s_.algorithm.has_local_steps())
       add("algorithm.pull", "it acts only from the second local step on",
           "algorithm.local_steps above 1");
     if (algorithm_.name == "gt_hsgd" && s_.algorithm.batch == 0)

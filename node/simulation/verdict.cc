@@ -116,7 +116,7 @@ bool left_behind(const SimEnding& end, const SimOutcome& outcome, const SimRefer
 bool timing_decides(const Config& config) {
   const SynchronySettings& synchrony = config.shared.synchrony;
   return synchrony.late_gradients() || synchrony.parcels() || synchrony.balances_rows() ||
-         mixes_in_place(config);
+         config.shared.algorithm.adapts_local_steps || mixes_in_place(config);
 }
 
 // The optimizer L-BFGS has no line search, so no step size is known to be safe here.

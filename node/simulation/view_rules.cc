@@ -189,7 +189,8 @@ void repeat_view(const BegunByMembers& view, const std::vector<const SimEnding*>
     ++rank;
   }
   lockstep.plan_switches(switches_in(first, *ended[0]));
-  if (settings.synchrony.late_gradients() || settings.synchrony.parcels()) {
+  if (settings.synchrony.late_gradients() || settings.synchrony.parcels() ||
+      settings.algorithm.adapts_local_steps) {
     std::vector<std::string> events(members.size());
     for (const SimEnding* end : ended)
       if (ended_with_all(*end)) events[view.rank(end->node)] = end->result.events;

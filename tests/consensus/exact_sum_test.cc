@@ -110,6 +110,56 @@ TEST(ExactSum, EveryRouteGivesTheIntegerSumOnAllNodes) {
   for (const Route route : kRoutes) EXPECT_GE(tried[route], 5) << static_cast<int>(route);
 }
 
+TEST(ExactSum, AShortOneIsTheSumOfWhatTheNodesHaveSent) {
+  for (std::uint64_t seed = 1; seed <= 100; ++seed) {
+    RandomStream draw(seed, Purpose::test, 2);
+    const Mixing mixing = random_mixing(draw);
+    const int exponent = static_cast<int>(draw.below(1800)) - 900;
+    const int per_word = 2 + static_cast<int>(seed % 3);
+    const auto count = static_cast<Index>(1 + draw.below(30));
+    const bool is_extreme = seed % 4 == 0;  // each value is just below a power of two
+    std::vector<Part> given(mixing.matrix.graph.nodes());
+    double size = 0;
+    for (Part& part : given) {
+      part.reals = {Column(count), exponent + static_cast<double>(seed % 12), per_word};
+      for (double& value : part.reals.values)
+        value = std::ldexp(is_extreme ? (seed % 8 == 0 ? 1 : -1) * (1 - 1e-9) : draw.normal(),
+                           exponent);
+      size += largest_entry(part.reals.values);
+    }
+    std::vector<Part> parts = given;
+    add(mixing, sum_plans(mixing).back(), parts);
+    Column sent = Column::Zero(count);
+    for (std::size_t i = 0; i < parts.size(); ++i) {
+      sent += parts[i].reals.sent;
+      EXPECT_LE(largest_entry(parts[i].reals.sent - given[i].reals.values),
+                std::ldexp(size, 8 - 64 / per_word))
+          << seed;
+    }
+    for (const Part& part : parts) ASSERT_EQ(part.reals.values, sent) << seed;
+  }
+}
+
+TEST(ExactSum, ALongOneTakesSeveralTreesAndTheBytesOfARingAllReduce) {
+  constexpr std::size_t kWords = 40'001;
+  for (const char* kind : {"ring", "complete"})
+    for (NodeId nodes = 3; nodes <= 8; ++nodes) {
+      const Mixing mixing = fixed(kind, nodes);
+      const MixPlan plan = *plan_sum(mixing, Route::relay);
+      EXPECT_FALSE(splits_sum(*plan.sum, 1000));
+      EXPECT_LE(busiest_bytes(*plan.sum, kWords), 1.1 * 2 * (nodes - 1) / nodes * 8 * kWords)
+          << kind << nodes;
+      RandomStream draw(nodes, Purpose::test);
+      std::vector<Part> parts(nodes);
+      Words expected(kWords);
+      for (Part& part : parts)
+        for (std::uint64_t& sum : expected) sum += part.words.emplace_back(draw.bits());
+      nodes % 2 == 0 ? add<float>(mixing, plan, parts) : add<double>(mixing, plan, parts);
+      for (const Part& part : parts) ASSERT_EQ(part.words, expected) << kind << nodes;
+      EXPECT_EQ(parts[0].sums, 1u);
+    }
+}
+
 TEST(ExactSum, AddsRealsOfEveryMagnitudeToTheSameBitsOnEveryRoute) {
   for (std::uint64_t seed = 1; seed <= 100; ++seed) {
     RandomStream draw(seed, Purpose::test, 1);

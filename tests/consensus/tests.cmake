@@ -7,6 +7,7 @@ starling_tests(consensus_tests MODULE consensus FOLDER consensus LABELS consensu
     objective_test optimizers_test own_steps_test parcels_test reference_counts_test relay_test
     requirements_test robust_lockstep_test robust_reference_test row_blocks_test snapshot_test
     spectrum_estimate_test stopping_test switch_test weights_setting_test methods_test privacy_test
+    rounded_mix_test
     exact_sum_test fits_test tracked_fits_test short_mixes_test stability_test wide_fits_test
     team_test
   SWEEPS "*"

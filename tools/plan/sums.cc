@@ -40,9 +40,7 @@ std::vector<PlannedSum> planned_sums(const PlanQuestion& question, const PlanRan
       const SumCosts costs = predict_sums(method, {question.parameters, 0, 0}, plans);
       const SumRoute& route = *costs.plan.sum;
       sums.push_back({std::string(method.name), graph.name, std::string(route.name()), route.steps,
-                      static_cast<double>(route.bytes(costs.words)) *
-                          static_cast<double>(route.busiest_vectors),
-                      sum_seconds(route, costs.words, slowest)});
+                      busiest_bytes(route, costs.words), sum_seconds(route, costs.words, slowest)});
     }
   }
   std::ranges::stable_sort(sums, {}, &PlannedSum::seconds);

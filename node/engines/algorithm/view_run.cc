@@ -228,11 +228,12 @@ bool ViewRun<Real>::may_have_ended(const DoneBody& done) {
   const RunStatus status = status_of(done.status);
   if (status == RunStatus::converged || status == RunStatus::unconfirmed) return known.vote;
   if (status == RunStatus::failed) return (known.requests & Piggyback::kDiverged) != 0;
-  // Common steps of two members differ by less than the number of members.
+  // With common steps, two members are fewer mixes apart than there are members.
+  const std::uint64_t mixes_apart = member_.view.size();
   const bool last_step =
       settings_.synchrony.parcels()
           ? runner_.progress().step >= stop.steps && !(known.requests & Piggyback::kStepsLeft)
-          : node_.step + member_.view.size() >= stop.steps;
+          : node_.step + mixes_apart * static_cast<std::uint64_t>(context_.stride()) >= stop.steps;
   return last_step || is_out_of_time() || options_.is_asked_to_end() ||
          (known.requests & (Piggyback::kStop | Piggyback::kOutOfTime)) != 0;
 }

@@ -1,6 +1,7 @@
 #include "node/engines/algorithm/executor/mix_stream.h"
 
 #include <algorithm>
+#include <cstring>
 
 #include "consensus/kernels/mix.h"
 
@@ -101,16 +102,14 @@ bool MixStream<Real>::advance() {
       const double omega = operation_->omega(k);
       const Real* own = operation_->at(k).data() + begin;
       Real* out = operation_->at(k + 1).data() + begin;
-      if (const SumRoute* route = operation_->sum()) {
-        route->step(rows_differ_ ? now.k : k, now.piggyback_weights, own,
-                    {values_.begin(), values_.end()}, count * sizeof(Real), out);
+      if (operation_->has_words()) {
+        if (!operation_->step_on_words(rows_differ_ ? now.k : k, now.piggyback_weights, own,
+                                       {values_.begin(), values_.end()}, begin, count, out))
+          trace_nan<double>(now, own, count);
       } else if (!mix_row<Real>(own, omega != 0 ? out : nullptr, values_, now.weights.data(),
                                 static_cast<Real>(omega), static_cast<Real>(now.excess), count,
                                 out)) {
-        if (setup_.stops_at_nan) throw_at_lone_nan(now, own, count);
-        setup_.check_finite(setup_.id, own, count);
-        for (std::size_t j = 0; j < values_.size(); ++j)
-          setup_.check_finite(setup_.links[now.sources[j]]->peer(), values_[j], count);
+        trace_nan<Real>(now, own, count);
       }
     }
     for (const std::size_t slot : now.sources) setup_.links[slot]->consume(number());
@@ -121,17 +120,24 @@ bool MixStream<Real>::advance() {
   return moved;
 }
 
+// Notes whose values are not finite. The words of a short mix show that if they are read as doubles.
 template <class Real>
-void MixStream<Real>::throw_at_lone_nan(const Step& now, const Real* own, std::size_t count) const {
-  const auto below = [count](const Real* values, Real limit) {
-    return std::all_of(values, values + count, [=](Real v) { return std::abs(v) < limit; });
+template <class Value>
+void MixStream<Real>::trace_nan(const Step& now, const Real* own, std::size_t count) const {
+  const auto below = [count](const Real* chunk, Value limit) {
+    std::vector<Value> values(count * sizeof(Real) / sizeof(Value));
+    std::memcpy(values.data(), chunk, count * sizeof(Real));
+    return std::ranges::all_of(values, [=](Value v) { return std::abs(v) < limit; });
   };
-  const auto finite = [&](const Real* values) { return below(values, INFINITY); };
-  const auto moderate = [&](const Real* values) { return below(values, Real(1e12)); };
-  if (!finite(own) && !values_.empty() && std::ranges::all_of(values_, moderate))
-    throw LoneNan{setup_.id};
+  const auto moderate = [&](const Real* chunk) { return below(chunk, Value(1e12)); };
+  const auto note = [&](NodeId from, const Real* chunk, bool has_sound_neighbors) {
+    if (below(chunk, INFINITY)) return;
+    if (setup_.stops_at_nan && has_sound_neighbors) throw LoneNan{from};
+    if (!setup_.first_non_finite) setup_.first_non_finite = from;
+  };
+  note(setup_.id, own, !values_.empty() && std::ranges::all_of(values_, moderate));
   for (std::size_t j = 0; j < values_.size(); ++j)
-    if (!finite(values_[j]) && moderate(own)) throw LoneNan{setup_.links[now.sources[j]]->peer()};
+    note(setup_.links[now.sources[j]]->peer(), values_[j], moderate(own));
 }
 
 // The last y, or a copy if neighbors still need it.

@@ -65,7 +65,8 @@ class MixStream final : public NodeStream<Real> {
                         std::uint32_t chunk);
   void mix_piggyback(const Step& step, std::uint32_t k);
   void make_writable(std::uint32_t k, std::uint32_t chunk);
-  void throw_at_lone_nan(const Step& now, const Real* own, std::size_t count) const;
+  template <class Value>
+  void trace_nan(const Step& now, const Real* own, std::size_t count) const;
   void hand_over_result();
 
   Chunks chunks_;

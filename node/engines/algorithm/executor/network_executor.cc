@@ -90,7 +90,7 @@ void NetworkExecutor<Real>::start_mix(MixOperation<Real>& operation) {
     else
       spare.push_back(std::make_unique<MixStream<Real>>(setup_));
   }
-  active_.push_back({std::move(spare.back())});
+  active_.push_back({std::move(spare.back()), driver_.now()});
   spare.pop_back();
   active_.back().stream->begin(operation);
 }
@@ -106,6 +106,12 @@ void NetworkExecutor<Real>::filled(MixOperation<Real>& operation, std::size_t co
     network_.poll(Instant(0));
   else
     network_.flush();
+}
+
+template <class Real>
+MixingTime NetworkExecutor<Real>::mixing_time() const {
+  using Seconds = std::chrono::duration<double>;
+  return {Seconds(driver_.now() - created_).count(), Seconds(mixing_).count()};
 }
 
 template <class Real>
@@ -251,6 +257,7 @@ bool NetworkExecutor<Real>::advance() {
     if (stream.ready_to_compute()) compute(stream);
     if (!stream.finished()) continue;
     active_[s].finished = any_finished = true;
+    if (!stream.operation().monitors) mixing_ += driver_.now() - active_[s].began;
     context_->finish(stream.operation());
   }
   recycle();

@@ -42,6 +42,7 @@ class NetworkExecutor final : public Executor<Real> {
     record_event(events_, Event::round, value);
     return value;
   }
+  MixingTime mixing_time() const override;
 
   // At the start of a step, before its first mix, which carries the piggyback.
   void begin_step(Piggyback& piggyback) {
@@ -98,6 +99,7 @@ class NetworkExecutor final : public Executor<Real> {
   // A stream is active until all neighbors have its frames.
   struct Active {
     std::unique_ptr<NodeStream<Real>> stream;
+    Instant began{0};
     bool finished = false;  // the context knows that the mix has finished
   };
   std::deque<Active> active_;     // by stream number
@@ -110,6 +112,8 @@ class NetworkExecutor final : public Executor<Real> {
   std::optional<NodeId> first_non_finite_, source_of_nan_;
   std::unique_ptr<ParcelStream<Real>> parcels_;  // null: mixes wait for all neighbors
   std::uint32_t num_common_mixes_ = 0;
+  const Instant created_ = driver_.now();
+  Instant mixing_{0};
 
   const bool robust_;  // vectors need a robust mix
   RobustMix<Real> rule_;
