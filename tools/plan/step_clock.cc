@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <queue>
 
+#include "consensus/mixing/sum_planner.h"
+
 namespace starling::tools {
 namespace {
 
@@ -13,23 +15,27 @@ constexpr std::size_t kPlayedSteps = 3;
 
 class StepClock {
  public:
-  StepClock(const Links& links, const Mixing& mixing, const MixPlan& plan, const StepLoad& load)
+  // ways  one for all pieces, or one for each
+  StepClock(const Links& links, const Mixing& mixing, std::span<const MixPlan> ways,
+            const StepLoad& load)
       : links_(links),
         load_(load),
         n_(links.nodes),
-        rounds_(static_cast<std::size_t>(plan.steps())),
-        pieces_(std::min(static_cast<std::size_t>(load.pieces), kMostPieces)),
+        rounds_(static_cast<std::size_t>(std::ranges::max(ways, {}, &MixPlan::steps).steps())),
+        ways_(ways.size()),
+        pieces_(ways_ > 1 ? ways_ : std::min(static_cast<std::size_t>(load.pieces), kMostPieces)),
         lines_(links),
         free_s_(std::size_t{n_} * n_),
         next_(n_ * pieces_),
         arrived_(n_ * pieces_ * rounds_ * kPlayedSteps),
         done_(n_) {
     Gossip gossip(mixing);
-    for (std::uint32_t k = 0; k < rounds_; ++k)
-      for (NodeId i = 0; i < n_; ++i) {
-        const GossipRow row = gossip.row(0, k, &plan, i);
-        rows_.push_back({row.sources.size(), {row.targets.begin(), row.targets.end()}});
-      }
+    for (const MixPlan& plan : ways)
+      for (std::uint32_t k = 0; k < rounds_; ++k)
+        for (NodeId i = 0; i < n_; ++i) {
+          const GossipRow row = gossip.row(0, k, &plan, i);
+          rows_.push_back({row.sources.size(), {row.targets.begin(), row.targets.end()}});
+        }
   }
 
   double run() {
@@ -68,7 +74,9 @@ class StepClock {
     bool has_sent = false;
   };
 
-  const Row& row(NodeId i, std::size_t round) const { return rows_[round % rounds_ * n_ + i]; }
+  const Row& row(NodeId i, std::size_t piece, std::size_t round) const {
+    return rows_[(piece % ways_ * rounds_ + round % rounds_) * n_ + i];
+  }
   std::size_t& arrived(NodeId i, std::size_t piece, std::size_t round) {
     return arrived_[(round * n_ + i) * pieces_ + piece];
   }
@@ -77,7 +85,7 @@ class StepClock {
     Place& place = next_[i * pieces_ + piece];
     place.has_sent = true;
     const double bytes = load_.bytes / static_cast<double>(pieces_);
-    for (const NodeId j : row(i, place.round).targets) {
+    for (const NodeId j : row(i, piece, place.round).targets) {
       double& free_s = free_s_[std::size_t{i} * n_ + j];
       free_s = std::max(std::max(free_s, now_s_) + bytes / links_.bandwidth_of(i, j),
                         lines_.carry(i, j, bytes, now_s_));
@@ -88,7 +96,7 @@ class StepClock {
 
   void advance(NodeId i, std::size_t piece) {
     Place& place = next_[i * pieces_ + piece];
-    while (place.has_sent && arrived(i, piece, place.round) == row(i, place.round).sources) {
+    while (place.has_sent && arrived(i, piece, place.round) == row(i, piece, place.round).sources) {
       place = {place.round + 1, false};
       if (place.round % rounds_ != 0) {
         send(i, piece);
@@ -103,7 +111,7 @@ class StepClock {
   const Links& links_;
   const StepLoad load_;
   const NodeId n_;
-  const std::size_t rounds_, pieces_;
+  const std::size_t rounds_, ways_, pieces_;
   LineQueues lines_;
   std::vector<double> free_s_;  // of each connection
   std::vector<Row> rows_;
@@ -117,7 +125,9 @@ class StepClock {
 
 double step_seconds(const Links& links, const Mixing& mixing, const MixPlan& plan,
                     const StepLoad& load) {
-  return StepClock(links, mixing, plan, load).run();
+  const auto words = static_cast<std::uint64_t>(load.bytes) / sizeof(std::uint64_t);
+  const bool is_split = plan.sum && splits_sum(*plan.sum, words);
+  return StepClock(links, mixing, is_split ? plan.sum->trees : std::span(&plan, 1), load).run();
 }
 
 }  // namespace starling::tools

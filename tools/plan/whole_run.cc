@@ -11,6 +11,8 @@
 #include <cmath>
 #include <set>
 
+#include "consensus/descent/exact_sum.h"
+#include "consensus/descent/problem.h"
 #include "consensus/execution/derive_parameters.h"
 #include "consensus/execution/sum_method.h"
 #include "node/config/configured_graph.h"
@@ -177,6 +179,20 @@ class RunPlanner {
             static_cast<double>(Chunks::of(bytes, settings.chunk, 1).count())};
   }
 
+  // L-BFGS sends 16 bits of each value of a wide linear model. A changing graph gets all of x.
+  void shorten(StepLoad& load, const RunParameters& parameters, const Settings& settings) const {
+    const MixPlan& mix = parameters.mix;
+    if (!parameters.fit.linear || std::cmp_less(size_.dimension, Problem::kLeastShortValues) ||
+        (mix.relay && !mix.sum))
+      return;
+    const double of_gossip = 2.0 / static_cast<double>(question_.value_bytes());
+    load.bytes *= mix.sum               ? 1.0 / short_values_per_word(question_.nodes)
+                  : parameters.schedule ? (1 + of_gossip) / 2
+                                        : of_gossip;
+    load.pieces = static_cast<double>(
+        Chunks::of(static_cast<std::size_t>(load.bytes), settings.chunk, 1).count());
+  }
+
   void predict(PlannedRun& run, const Config& config) const {
     constexpr double kConvexity = 1e-3;  // only the step size depends on it
     Settings settings = config.shared;
@@ -191,6 +207,7 @@ class RunPlanner {
     if (const Codec& codec = parameters.codec; codec)
       load.bytes *= static_cast<double>(codec.entry->bytes(codec, question_.parameters)) /
                     static_cast<double>(question_.parameters * question_.value_bytes());
+    if (algorithm.ends_by_itself && !algorithm.needs_hessian()) shorten(load, parameters, settings);
     run.route = mix.sum ? mix.sum->name() : mixer_of(settings, nature_of(parameters)).name;
     run.step_s = step_seconds(question_.links, parameters, mix, load);
     run.seconds = run.step_s * (algorithm.uses_sums() ? sum_work(algorithm, size_).sums : 1);
