@@ -16,10 +16,11 @@ TEST(SoakCases, HaveEveryFeature) {
   std::string commands;
   for (std::uint64_t seed = 1; seed <= 100; ++seed) commands += draw_case(seed, data).command();
   for (const char* feature :
-       {"'growth'", "local.data=", "privacy.noise=", "min_nodes=", "on_death=adopt", "mode=async",
-        "checkpoint_every=", "balance=", "aggregator=", "codec=", "kind=newton", "intercept=true",
-        "relative_error=", "objective.scale=", "objective.upper=", "topology.weights=",
-        "--programs", "mode=pairwise"})
+       {"'growth'",        "local.data=",      "privacy.noise=",    "min_nodes=",
+        "on_death=adopt",  "mode=async",       "checkpoint_every=", "balance=",
+        "aggregator=",     "codec=",           "kind=newton",       "intercept=true",
+        "relative_error=", "objective.scale=", "objective.upper=",  "topology.weights=",
+        "--programs",      "mode=pairwise",    "wide.libsvm",       "local_steps=auto"})
     EXPECT_NE(commands.find(feature), std::string::npos) << feature;
 }
 

@@ -42,6 +42,8 @@ class CaseDraw {
                      !case_.changes_book();
     if (case_.programs) {
       draw_way_of_programs();
+    } else if (is_wide()) {
+      draw_wide_fit(data);
     } else {
       draw_problem(data);
       draw_method();
@@ -58,6 +60,7 @@ class CaseDraw {
   using Values = std::vector<std::string>;
   static constexpr std::uint64_t kSeedsPerProgram = 4, kSeedsPerLongRun = 7, kSeedsPerCalmRun = 50;
   static constexpr std::uint64_t kSeedsPerRewiring = 13, kSlowSteps = 6;
+  static constexpr std::uint64_t kSeedsPerWideFit = 29, kSeedsPerStride = 17;
   // These take minutes of virtual time, and take turns.
   static constexpr const char* kLongPresets[] = {"slow",  "latecomers", "backups",
                                                  "flaps", "hangs",      "fetches"};
@@ -71,6 +74,7 @@ class CaseDraw {
   }
 
   bool is_slow() const { return case_.preset == "slow"; }
+  bool is_wide() const { return case_.seed % kSeedsPerWideFit == 0 && !is_slow(); }
   bool has_story() const { return find_fault_recipe(case_.preset)->story != Story::none; }
 
   std::string one_of(const Values& values) { return values[stream_.below(values.size())]; }
@@ -118,6 +122,17 @@ class CaseDraw {
                                                                                 : steps));
   }
 
+  void draw_wide_fit(const SoakData& data) {
+    case_.problem = {"shared.objective.data=" + data.wide_table(),
+                     "shared.objective.kind=" + one_of({"logistic", "least_squares", "softmax"}),
+                     "shared.objective.features=" + std::to_string(SoakData::kWideColumns),
+                     "shared.objective.l2=0.05", "shared.stop.steps=40"};
+    draw_graph();
+    maybe(0.6, "shared.algorithm.kind", {"gossip"});
+    maybe(0.3, "shared.objective.intercept", {"false"});
+    draw_objective();
+  }
+
   void draw_graph() {
     maybe(0.9, "shared.topology.kind",
           {"path", "star", "complete", "exponential", "tree", "grid", "barbell", "base_graph",
@@ -135,6 +150,7 @@ class CaseDraw {
   // These settings exclude many others, so they come first.
   void draw_method() {
     draw_graph();
+    if (case_.seed % kSeedsPerStride == 0) add({"shared.algorithm.local_steps=auto"});
     if (stream_.uniform() < 0.15) draw_privacy();
     if (maybe(0.3, "shared.synchrony.mode",
               {"ssp", "ssp", "ssp", "async", "async", "auto", "pairwise"})) {
@@ -198,7 +214,7 @@ class CaseDraw {
   }
 
   void draw_links() {
-    maybe(0.3, "shared.chunk", {"64"});
+    maybe(0.3, "shared.chunk", {is_wide() ? "16384" : "64"});
     maybe(0.5, "local.link_window", {"64", "256"});
     maybe(0.3, "local.grace", {"1.5", "2"});
     maybe(0.1, "local.grace_max", {"10"});

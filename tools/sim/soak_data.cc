@@ -7,6 +7,7 @@
 #include "node/cli/error.h"
 #include "node/data/experiment/node_rows.h"
 #include "node/files/file.h"
+#include "topology/random.h"
 
 namespace starling::tools {
 namespace {
@@ -22,6 +23,19 @@ std::string example_table() {
   throw RunError("--soak needs data/heart_scale.libsvm; start it in the folder of Starling");
 }
 
+std::string wide_rows() {
+  constexpr std::uint32_t kRows = 96, kWords = 256, kStretch = SoakData::kWideColumns / kWords;
+  RandomStream draw(1, Purpose::simulation, 0, 0);
+  std::string text;
+  for (std::uint32_t row = 0; row < kRows; ++row) {
+    text += draw.below(2) == 0 ? "-1" : "1";
+    for (std::uint32_t word = 0; word < kWords; ++word)
+      text += " " + std::to_string(1 + word * kStretch + draw.below(kStretch)) + ":0.25";
+    text += "\n";
+  }
+  return text;
+}
+
 }  // namespace
 
 SoakData::SoakData() : table_(example_table()) {
@@ -33,6 +47,7 @@ SoakData::SoakData() : table_(example_table()) {
   std::string large = rows.str();
   while (large.size() < kLargeFileBytes) large += comment;
   write_file_atomically(large_table(), large);
+  write_file_atomically(wide_table(), wide_rows());
   for (std::uint32_t site = 0; site < kSites; ++site) {
     const std::uint32_t count = 20 + 12 * (site % 3);  // unequal, so that the weights matter
     std::string part;

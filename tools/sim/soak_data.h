@@ -23,6 +23,9 @@ class SoakData {
   const std::string& table() const { return table_; }
   // The same rows, with so many comments that each node reads only its share.
   std::string large_table() const { return folder_ / "large.libsvm"; }
+  // Rows like hashed text. They use enough columns for short messages and for sums in pieces.
+  static constexpr std::uint32_t kWideColumns = 1 << 16;
+  std::string wide_table() const { return folder_ / "wide.libsvm"; }
   std::string parts() const { return folder_ / "site-*.libsvm"; }
   std::string sites() const { return folder_ / "site-{id}.libsvm"; }  // for local.data
   // Leaves the folder behind if this command reads from it.
