@@ -1,6 +1,7 @@
 #include "consensus/descent/global_objective.h"
 
 #include <limits>
+#include <numbers>
 
 namespace starling::descent {
 
@@ -33,7 +34,10 @@ GlobalObjective<Real>::GlobalObjective(Context<Real>& self, Fit& fit, Problem pr
   fit.keep("exponent.gradient", gradient_.exponent);
   fit.keep("exponent.hessian", hessian_.exponent);
   fit.keep("exponent.basis_gradient", basis_gradient_.exponent);
-  if (problem_.has_short_messages) fit.keep("exponent.change", change_.exponent);
+  if (problem_.has_short_messages) {
+    fit.keep("exponent.change", change_.exponent);
+    fit.keep("last_move", last_move_);
+  }
   fit.keep("units", units_);
   fit.keep("first_size", first_size_);
 }
@@ -166,6 +170,7 @@ Task<bool> GlobalObjective<Real>::evaluate(Iterate& point, Order order, bool sho
 template <class Real>
 Task<bool> GlobalObjective<Real>::evaluate_change(Iterate& point, const Iterate& earlier) {
   auto& change = change_.values;
+  constexpr double kLargestExponent = 960;
   Iterate own;
   own.gradient.swap(change);
   co_await evaluate_locally(point.x, own, Order::gradient);
@@ -173,6 +178,11 @@ Task<bool> GlobalObjective<Real>::evaluate_change(Iterate& point, const Iterate&
   change.swap(own.gradient);
   change -= earlier.sent;
   if (units_.size() > 0) change.array() *= units_.array();
+  // The change grows with the move. A good guess of its size spares a second sum.
+  const double move = length_of(point.x - earlier.x);
+  if (const double growth = move / std::exchange(last_move_, move); std::isnormal(growth))
+    change_.exponent = std::clamp(change_.exponent + std::ilogb(std::numbers::sqrt2 * growth),
+                                  -kLargestExponent, kLargestExponent);
   const std::vector<Summand*> parts{&value_, &change_};
   outcome_ = co_await exact_sum(self_, parts, digest_of_values(point.x));
   if (!take_value(point)) co_return outcome_.same_digest;

@@ -85,7 +85,8 @@ class GlobalObjective {
   // these units, so that small columns keep their digits. Empty: 1.
   Column units_;
   double first_size_ = 0;
-  SumOutcome outcome_;  // of the latest evaluation
+  double last_move_ = 0;  // of x, in the latest short sum
+  SumOutcome outcome_;    // of the latest evaluation
 };
 
 }  // namespace starling::descent

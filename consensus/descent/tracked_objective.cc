@@ -39,9 +39,11 @@ bool TrackedObjective<Real>::mixes_at_once() const {
              kWorkOfHop * static_cast<std::uint64_t>(hops);
 }
 
+// With l1 or bounds, rounding would push x off its kinks, and the tracker does not tend to 0.
 template <class Real>
 bool TrackedObjective<Real>::mixes_short() const {
-  return problem_.has_short_messages && doublings() == 0 && !self_.plan().relay;
+  return problem_.has_short_messages && problem_.smooth() && doublings() == 0 &&
+         !self_.plan().relay;
 }
 
 template <class Real>

@@ -43,6 +43,7 @@ std::vector<AlgorithmChoice> candidates(const Settings& settings, GraphNature na
              own_steps = settings.objective.kind == "program";
   std::vector<AlgorithmChoice> list;
   if (own_steps) list = {{"dgd_atc", "the program makes its own steps"}};
+  if (settings.algorithm.adapts_local_steps) list = {{"dgd_atc", "automatic local steps"}};
   if (settings.synchrony.pairwise() && !vectors) return {{"dgd_atc", "pairwise gossip"}};
   if (obstacle.empty())
     list = {{"mudag", "strongly convex, full gradients, static graph"},

@@ -41,15 +41,20 @@ void StrideWish::take_losses(double before, double after, int stride) {
 // A doubling halves the overhead and doubles the waste. So no change undoes the last one.
 std::uint32_t StrideWish::flags(int stride, std::uint64_t step, double rounds) const {
   constexpr double kLeastWaste = 0.04;  // less cannot be measured, and is not worth a longer stride
+  constexpr double kMostWaste = 2;      // more would end the budget of steps with a poor model
   constexpr double kFewRounds = 5, kLastRounds = 3;
   if (rounds < kLastRounds) return Piggyback::kShorterStride;
   if (mixing_ == 0) return Piggyback::kNoLongerStride;
   const double overhead = mixing_ / mixes_ / (computing_ / steps_ * stride);
-  const double waste = std::max({kLeastWaste, stride / static_cast<double>(step),
-                                 loss_ > 0 ? stride * rise_per_step_ / loss_ : 0});
-  if (2 * overhead < waste) return Piggyback::kShorterStride;
-  if (overhead < 2 * waste || rounds < kFewRounds) return Piggyback::kNoLongerStride;
-  return overhead < 2 * kLeap * waste || rounds < 2 * kFewRounds ? Piggyback::kNoLeap : 0;
+  const double measured = loss_ > 0 ? stride * rise_per_step_ / loss_ : 0;
+  const double waste = std::max({kLeastWaste, stride / static_cast<double>(step), measured});
+  if (2 * overhead < waste || measured > kMostWaste) return Piggyback::kShorterStride;
+  const auto may_grow = [&](int factor, double rounds_needed) {
+    return overhead >= 2 * (factor - 1) * waste && factor * measured <= kMostWaste &&
+           rounds >= rounds_needed;
+  };
+  if (!may_grow(2, kFewRounds)) return Piggyback::kNoLongerStride;
+  return may_grow(kLeap, 2 * kFewRounds) ? 0 : Piggyback::kNoLeap;
 }
 
 int next_stride(int stride, std::uint32_t flags) {

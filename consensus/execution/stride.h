@@ -19,7 +19,7 @@ namespace starling::execution {
 //
 // The time to a given loss is about (1 + overhead) (1 + waste), which is least if both are equal.
 // The distance between the models would not do: noise makes it as large as unlike rows, and does
-// far less harm. Near the end of the budget the stride falls, so the last mixes come ever more often.
+// far less harm. A large waste, and the near end of the budget, shorten the stride on any link.
 class StrideWish {
  public:
   // At the start of each round: the times so far, and the steps and mixes of the last round.

@@ -22,7 +22,7 @@ namespace starling::program {
 //
 // What one node gains its neighbors lose, however q was rounded. So rounding only leaves the nodes
 // apart, by 1e-4 of y - copy. A vector that tends to 0 can begin each mix with an empty copy. Any
-// other one must keep it. If W changes from step to step, there is no copy, and y itself is rounded.
+// other one must keep it. If W changes from step to step, y itself is rounded instead.
 //
 // A word holds four values of 13 bits below the exponent of a double. So read as a double, it has
 // the order of magnitude of the largest one, and is not finite if one of them is not.

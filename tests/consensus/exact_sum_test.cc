@@ -273,7 +273,7 @@ TEST(SumMethod, IsNewtonUnlessTheHessianCostsTooMuch) {
   };
   EXPECT_EQ(method({31, 1 << 12, 1 << 16}), "newton");
   EXPECT_EQ(method({31, 1 << 12, ProblemSize::kNoHessian}), "lbfgs");
-  EXPECT_EQ(method({3000, 1 << 20, 1 << 30}), "lbfgs");
+  EXPECT_EQ(method({3600, 1 << 20, 1 << 30}), "lbfgs");
   EXPECT_EQ(method({20'000, std::uint64_t{1} << 50, 1 << 20}), "lbfgs");
 }
 

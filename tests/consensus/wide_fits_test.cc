@@ -104,7 +104,9 @@ struct Cluster {
     settings.objective.l1 = l1;
     settings.stop.steps = 1000;
     const std::string config = "{\"l2\":" + std::to_string(l2) + "}";
-    std::vector<NodeRecord> records(nodes);
+    const MixingMatrix matrix =
+        make_mixing_matrix("metropolis", graph_of(nodes > 2 ? "ring" : "path", nodes));
+    std::vector<NodeRecord> records(nodes, propose(settings, matrix, {1, 1, 1, 1}));
     for (NodeId i = 0; i < nodes; ++i) {
       const starling_data data = shards[i].view();
       objectives.push_back(std::make_unique<Objective>(
@@ -114,8 +116,7 @@ struct Cluster {
       pointers.push_back(objectives.back().get());
       records[i].constants.size = size_of(*objectives.back());
     }
-    const Graph graph = graph_of(nodes > 2 ? "ring" : "path", nodes);
-    parameters = agree(settings, make_mixing_matrix("metropolis", graph), records);
+    parameters = agree(settings, matrix, records);
   }
 
   std::unique_ptr<Lockstep<double>> start() {
@@ -173,6 +174,7 @@ std::size_t states_named(const Snapshot& snapshot, std::string_view prefix) {
 TEST(WideFit, KeepsFewWholePairsAndResumesToTheSameBits) {
   for (const double l1 : {0.0, 0.002}) {
     Cluster cluster(shards_of(1, 2000, kWide), "lbfgs", l1 > 0 ? 0 : 0.003, l1);
+    cluster.parameters.constants.size.sparse = false;  // so that the unused columns stay
     const auto [kept, model] = snapshots_of(cluster);
     EXPECT_LT(cluster.violation(model), 1e-6);
     EXPECT_EQ(states_named(kept.at(1), "fit.s."), l1 > 0 ? 0U : 5U);
@@ -184,9 +186,30 @@ TEST(WideFit, KeepsFewWholePairsAndResumesToTheSameBits) {
   }
 }
 
+TEST(WideFit, ResumesToTheSameBitsWithShortMessagesAndWithoutUnusedColumns) {
+  for (const char* method : {"lbfgs", "gossip_lbfgs"}) {
+    Cluster cluster(shards_of(4, 2000, 50'000), method, 0.003);
+    const auto first = cluster.start();
+    std::vector<std::optional<Snapshot>> kept(4);
+    for (NodeId i = 0; i < 4; ++i)
+      first->runner(i).keep_snapshots(6, [&, i](const Snapshot& snapshot) {
+        if (!kept[i]) kept[i] = snapshot;
+      });
+    EXPECT_EQ(first->run(), RunStatus::converged);
+    EXPECT_LT(cluster.violation(first->model(0)), 1e-6);
+    EXPECT_EQ(states_named(kept[0].value(), "fit.used_columns"), 1U);
+    EXPECT_EQ(states_named(*kept[0], "fit.sent") + states_named(*kept[0], "fit.model.copy"), 1U);
+    const auto again = cluster.start();
+    for (NodeId i = 0; i < 4; ++i) again->runner(i).resume(kept[i].value());
+    again->run();
+    EXPECT_TRUE(again->model(0) == first->model(0)) << method;
+  }
+}
+
 TEST(WideFit, ResumesFromMorePairsThanItKeeps) {
   for (const double l1 : {0.0, 0.002}) {
     Cluster cluster(shards_of(1, 2000, kWide), "lbfgs", l1 > 0 ? 0 : 0.003, l1);
+    cluster.parameters.constants.size.sparse = false;  // so that the unused columns stay
     const std::uint64_t work =
         std::exchange(cluster.parameters.constants.size.gradient_work, std::uint64_t{1} << 40);
     cluster.settings.stop.steps = 9;

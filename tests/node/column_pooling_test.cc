@@ -21,14 +21,14 @@ enum class Files { own, parts, common };
 class Pooling : public ::testing::TestWithParam<Files> {
  protected:
   // The columns differ in size between the nodes, and the first is far from 0.
-  void write_rows(std::uint64_t columns) {
+  void write_rows(std::uint64_t columns, std::uint64_t entries = 8) {
     std::mt19937_64 random(columns);
     std::string all;
     for (NodeId node = 0; node < kNodes; ++node) {
       std::string part;
       for (std::uint64_t row = 0; row < kRowsPerNode; ++row) {
         std::set<std::uint64_t> used{1, columns};
-        while (used.size() < 8) used.insert(1 + random() % columns);
+        while (used.size() < entries) used.insert(1 + random() % columns);
         part += std::to_string(row % 2);
         for (const std::uint64_t j : used)
           part += " " + std::to_string(j) + ":" +
@@ -73,11 +73,11 @@ class Pooling : public ::testing::TestWithParam<Files> {
 };
 INSTANTIATE_TEST_SUITE_P(Files, Pooling, testing::Values(Files::own, Files::parts, Files::common));
 
-// Up the tree go 2 + 40 bytes for each column, and down 2 + 16.
+// Up the tree go 2 + 40 bytes for each column, and down 2 + 16, before they are compressed.
 TEST_P(Pooling, TheColumnsCrossEachEdgeOfATreeOnceAndLaterOnlyReachANodeThatReturns) {
   constexpr double kColumns = 20'000, kRound = 60 * (kNodes - 1) * kColumns,
                    kTotals = 16 * kColumns;
-  write_rows(static_cast<std::uint64_t>(kColumns));
+  write_rows(static_cast<std::uint64_t>(kColumns), 2000);
   const Config config = config_with({"shared.algorithm.kind=dgd_atc", "shared.stop.steps=150",
                                      "shared.mixing.steps=1", "shared.topology.kind=complete"});
   FaultPlan plan = plain_plan(kNodes);
@@ -88,20 +88,27 @@ TEST_P(Pooling, TheColumnsCrossEachEdgeOfATreeOnceAndLaterOnlyReachANodeThatRetu
     return static_cast<double>(outcome.wire.column_bytes);
   };
   const double calm = bytes_with("", kNodes);
-  EXPECT_GT(calm, kRound);
-  EXPECT_LT(calm, 1.05 * kRound);
+  EXPECT_GT(calm, kRound / 3);
+  EXPECT_LT(calm, 0.55 * kRound);  // without masks, about half is left
   EXPECT_EQ(bytes_with("at 0.8 node 2 change-graph", kNodes), calm);
   EXPECT_EQ(bytes_with("at 0.8 edge 1-2 reset", kNodes), calm);
   EXPECT_EQ(bytes_with("at 0.8 node 3 kill", kNodes - 1), calm);
   const double returned = bytes_with("at 0.8 node 3 kill restart 1.5", kNodes);
-  EXPECT_GT(returned, calm + kTotals);
+  EXPECT_GT(returned, calm + kTotals / 2);
   EXPECT_LT(returned, calm + 1.1 * kTotals);
 }
 
+TEST_P(Pooling, AColumnThatNoNodeUsesCostsAlmostNothing) {
+  constexpr std::uint64_t kColumns = 200'000;
+  write_rows(kColumns);
+  const SimOutcome outcome = run(config_with({"shared.stop.steps=1"}), plain_plan(kNodes), "");
+  EXPECT_LT(outcome.wire.column_bytes, (kNodes - 1) * kColumns / 5);
+}
+
 TEST_P(Pooling, ARoundThatTakesLongerThanTheStartLimitGoesOn) {
-  write_rows(20'000);
+  write_rows(20'000, 2000);
   FaultPlan plan = plain_plan(kNodes);
-  plan.link.bandwidth = 100e3;
+  plan.link.bandwidth = 50e3;
   const SimOutcome outcome =
       run(config_with({"shared.stop.steps=1", "local.start_limit=3"}), plan, "");
   EXPECT_GT(outcome.nodes[0].views.at(0).at_s, 9);

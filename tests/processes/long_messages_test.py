@@ -15,6 +15,8 @@ from convex_problems import GRAPHS
 from gossip_lbfgs_test import simulate
 from harness import DATA, label, run, scratch, toml
 
+PARTITIONS = "iid", "sorted", "sizes:powerlaw"
+
 
 class Texts:
     """Sparse rows whose words have unequal frequencies and units, among columns that stay empty."""
@@ -22,7 +24,8 @@ class Texts:
     def __init__(self, seed, folder, words=2600, columns=None):
         draw = np.random.default_rng(seed)
         self.kind = str(draw.choice(["least_squares", "logistic", "poisson", "softmax"]))
-        self.columns, count = columns or int(draw.choice([3500, 20000])), int(draw.integers(600, 1200))
+        self.columns = columns or int(draw.choice([3500, 20000]))
+        count = int(draw.integers(600, 1200))
         self.places = np.sort(draw.choice(self.columns, words, replace=False))
         word = np.r_[np.arange(words), (words ** draw.random(8 * count)).astype(int) - 1]
         units = 10 ** (draw.choice([0, 0.5]) * draw.uniform(-1, 1, words))
@@ -30,10 +33,11 @@ class Texts:
             (draw.uniform(0.1, 0.5, len(word)) * units[word], (np.arange(len(word)) % count, word)))
         scores = self.rows @ (draw.normal(size=(words, 3)) / units[:, None])
         scores /= scores.std(0)
-        self.labels = 1.0 * {"least_squares": scores[:, 0] + draw.normal(size=count),
-                             "logistic": scores[:, 0] + draw.logistic(size=count) > 0,
-                             "poisson": draw.poisson(np.exp(np.minimum(scores[:, 0], 2))),
-                             "softmax": np.argmax(scores + draw.gumbel(size=(count, 3)), 1)}[self.kind]
+        self.labels = 1.0 * {
+            "least_squares": scores[:, 0] + draw.normal(size=count),
+            "logistic": scores[:, 0] + draw.logistic(size=count) > 0,
+            "poisson": draw.poisson(np.exp(np.minimum(scores[:, 0], 2))),
+            "softmax": np.argmax(scores + draw.gumbel(size=(count, 3)), 1)}[self.kind]
         self.l2, self.intercept = float(draw.choice([1e-2, 1e-3, 1e-4])), draw.random() < 0.7
         term = draw.choice(["", "", "", "l1", "bound"])
         self.l1, self.bound = 3e-4 * (term == "l1"), 0.3 if term == "bound" else np.inf
@@ -45,19 +49,21 @@ class Texts:
         self.problem = {"objective.kind": self.kind, "objective.data": str(file),
                         "objective.features": self.columns, "objective.l2": self.l2,
                         "objective.intercept": json.dumps(bool(self.intercept))}
+        self.smooth = dict(self.problem)
         if self.l1:
             self.problem["objective.l1"] = self.l1
         if term == "bound":
             self.problem |= {"objective.lower": -self.bound, "objective.upper": self.bound}
         self.cluster = {"topology.nodes": int(draw.choice([6, 8, 8, 16, 40])),
                         "topology.kind": str(draw.choice(GRAPHS)),
-                        "objective.partition": str(draw.choice(["iid", "sorted", "sizes:powerlaw"])),
+                        "objective.partition": str(draw.choice(PARTITIONS)),
                         "precision": "float32" if draw.random() < 0.15 else "float64"}
 
     def optimum(self):
         """By scipy, with each coefficient as the difference of two positive ones."""
-        a, count = self.rows, len(self.labels)
-        y = np.equal.outer(self.labels, range(3)) if self.kind == "softmax" else self.labels[:, None]
+        a, count, y = self.rows, len(self.labels), self.labels[:, None]
+        if self.kind == "softmax":
+            y = y == range(3)
         outputs = y.shape[1]
 
         def objective(v):
@@ -108,13 +114,29 @@ class Bytes(unittest.TestCase):
     def test_a_used_column_costs_two_bytes_and_an_empty_one_almost_none(self):
         texts = Texts(1, scratch(self), columns=100_000)
         values = len(texts.places) * (3 if texts.kind == "softmax" else 1)
-        keys = {**texts.problem, "objective.l2": 1e-5, "topology.nodes": 4}
+        keys = {**texts.smooth, "objective.l2": 1e-5, "topology.nodes": 4}
         sums = simulate({**keys, "algorithm.kind": "lbfgs"})
-        self.assertLess(sums["bytes_sent"], 3.2 * values * 6 * sums["mixing"]["sums"]["count"])  # on a tree
+        count = sums["mixing"]["sums"]["count"]
+        self.assertLess(sums["bytes_sent"], 3.2 * values * 6 * count)  # a tree has 3 edges
         gossip = simulate({**keys, "algorithm.kind": "gossip"})
         self.assertLess(gossip["bytes_sent"], 2.3 * 2 * values * 8 * gossip["gossip_steps"])
         # One mix has both vectors of a step.
         self.assertLess(gossip["gossip_steps"], 1.3 * gossip["mixing_steps"] * gossip["steps"])
+
+
+class Steps(unittest.TestCase):
+    def test_rounding_costs_few_steps_and_few_second_sums_with_every_penalty(self):
+        texts = Texts(1, scratch(self), columns=20_000)
+        for term in {}, {"objective.l1": 1e-4}, {"objective.lower": -0.2, "objective.upper": 0.2}:
+            keys = {**texts.smooth, "objective.l2": 1e-4, **term}
+            alone = simulate({**keys, "topology.nodes": 1})["steps"]  # it rounds nothing
+            sums = simulate({**keys, "topology.nodes": 5})
+            self.assertLess(sums["mixing"]["sums"]["count"], 1.3 * alone + 8, term)
+            for graph in "ring", "base_graph":
+                gossip = simulate({**keys, "topology.nodes": 5, "topology.kind": graph,
+                                   "algorithm.kind": "gossip"})
+                self.assertLess(gossip["steps"], 1.5 * alone + 5, (term, graph))
+                self.assertNotIn("remedies", gossip["mixing"], (term, graph))
 
 
 class RealNodes(unittest.TestCase):
@@ -122,14 +144,15 @@ class RealNodes(unittest.TestCase):
         keys = {**keys, "objective.intercept": json.loads(keys["objective.intercept"])}
         (self.folder / "run.toml").write_text(toml({f"shared.{k}": v for k, v in keys.items()}))
         out = self.folder / keys["algorithm.kind"]
-        done = run("starling", "run", self.folder / "run.toml", "--keys", "--json", "--out", out, *words)
+        done = run("starling", "run", self.folder / "run.toml", "--keys", "--json", "--out", out,
+                   *words)
         self.assertEqual(done.returncode, code, done.stderr)
         return json.loads(done.stdout)
 
     def setUp(self):
         self.folder = scratch(self)
         self.texts = Texts(1, self.folder, words=40_000, columns=100_000)
-        self.keys = {**self.texts.problem, "topology.nodes": 4}
+        self.keys = {**self.texts.smooth, "topology.nodes": 4}
 
     def test_they_have_the_bits_of_a_simulation(self):
         for kind in "auto", "gossip":
@@ -166,7 +189,7 @@ class AutomaticLocalSteps(unittest.TestCase):
         fast, slow = self.mixes("0.05ms"), self.mixes("30ms")
         self.assertLess(slow, 60)
         self.assertGreater(fast, 4 * slow)
-        self.assertGreater(self.mixes("30ms", **{"objective.partition": "sorted"}), 1.5 * slow)
+        self.assertGreater(self.mixes("30ms", **{"objective.partition": "sorted"}), 2 * slow)
 
     def test_what_cannot_adapt_is_refused_by_name(self):
         for key, value in ("algorithm.kind", "k_gt"), ("synchrony.mode", "async"):

@@ -41,13 +41,15 @@ class PlannedRun(unittest.TestCase):
         self.config, self.table = self.folder / "run.toml", self.folder / "links.csv"
         self.planned = self.folder / "plan/run.toml"
         shutil.copy(MEASURED, self.table)
-        draw = random.Random(1)
-        (self.folder / "rows.svm").write_text("".join(
-            f"{k % 2} " + " ".join(f"{j}:1" for j in sorted(draw.sample(range(1, 3000), 9))) + "\n"
-            for k in range(200)), "utf-8")
         self.configure()
 
     def configure(self, nodes=8, more="", **keys):
+        """The rows use all columns, as a plan assumes."""
+        draw, columns = random.Random(1), range(1, (FIT | keys)["shared.objective.features"] + 1)
+        (self.folder / "rows.svm").write_text("".join(
+            f"{k % 2} " + " ".join(f"{j}:1" for j in sorted({*draw.sample(columns, 9),
+                                                             *columns[k::200]})) + "\n"
+            for k in range(200)), "utf-8")
         self.config.write_text(toml(FIT | {"shared.topology.nodes": nodes} | keys) + more, "utf-8")
 
     def plan(self, *words):

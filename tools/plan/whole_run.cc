@@ -183,7 +183,7 @@ class RunPlanner {
   void shorten(StepLoad& load, const RunParameters& parameters, const Settings& settings) const {
     const MixPlan& mix = parameters.mix;
     if (!parameters.fit.linear || std::cmp_less(size_.dimension, Problem::kLeastShortValues) ||
-        (mix.relay && !mix.sum))
+        (!mix.sum && (mix.relay || parameters.nonsmooth.any())))
       return;
     const double of_gossip = 2.0 / static_cast<double>(question_.value_bytes());
     load.bytes *= mix.sum               ? 1.0 / short_values_per_word(question_.nodes)

@@ -174,7 +174,9 @@ template <class Real>
 void ViewRun<Real>::before_step(std::uint64_t step) {
   if (options_.kill_at && *options_.kill_at == step) std::raise(SIGKILL);
   const Instant now = member_.now();
-  if (step > 0) node_.result.step_times.add(seconds_between(node_.last_step, now));
+  const bool has_stridden = settings_.algorithm.adapts_local_steps && step > node_.step;
+  const double steps = has_stridden ? static_cast<double>(step - node_.step) : 1;
+  if (step > 0) node_.result.step_times.add(seconds_between(node_.last_step, now) / steps);
   node_.last_step = now;
   node_.step = step;
   member_.set_step(step);

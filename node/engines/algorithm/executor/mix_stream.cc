@@ -120,7 +120,7 @@ bool MixStream<Real>::advance() {
   return moved;
 }
 
-// Notes whose values are not finite. The words of a short mix show that if they are read as doubles.
+// Notes whose values are not finite. The words of a short mix show that when read as doubles.
 template <class Real>
 template <class Value>
 void MixStream<Real>::trace_nan(const Step& now, const Real* own, std::size_t count) const {
