@@ -13,7 +13,8 @@ namespace starling::descent {
 // W is that of tracking_mix(). The mix of the tracker also carries flags. With y' = z, both mixes
 // travel at once. With y' = x', they follow each other, and the fit needs fewer steps.
 //
-// Long vectors travel with 16 bits per value (short_mix.h), unless x does so on a changing graph.
+// Long vectors travel with 16 bits per value (short_mix.h), unless there are l1 terms or bounds.
+// On a changing graph, only s does.
 //
 // Invariant  mean over nodes of s = mean over nodes of grad f_i(y_i), up to rounding.
 // Requires   all nodes make the same calls in the same order.

@@ -22,7 +22,7 @@ struct Part {
   Words words;
   Summand reals;
   SumOutcome outcome;
-  std::uint64_t digest = 0, sums = 0;
+  std::uint64_t digest = 0, sums = 0, mixes = 0;
   const SumMasks* masks = nullptr;
 };
 std::map<const void*, Part*> part_of;  // by context
@@ -38,6 +38,7 @@ Program add_once(Context<Real>& self) {
     part.words = co_await adding;
   }
   part.sums = self.fit().sums;
+  part.mixes = self.streams();
   co_await self.next_step();
 }
 
@@ -157,6 +158,7 @@ TEST(ExactSum, ALongOneTakesSeveralTreesAndTheBytesOfARingAllReduce) {
       nodes % 2 == 0 ? add<float>(mixing, plan, parts) : add<double>(mixing, plan, parts);
       for (const Part& part : parts) ASSERT_EQ(part.words, expected) << kind << nodes;
       EXPECT_EQ(parts[0].sums, 1u);
+      EXPECT_EQ(parts[0].mixes, nodes);  // one on each tree
     }
 }
 
