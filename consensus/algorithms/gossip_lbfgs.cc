@@ -1,5 +1,6 @@
 #include "consensus/algorithms/registry.h"
 #include "consensus/descent/tracked_fit.h"
+#include "consensus/descent/used_columns.h"
 
 namespace starling::algorithms {
 

@@ -1,5 +1,6 @@
 #include "consensus/algorithms/registry.h"
-#include "consensus/descent/lbfgs_fit.h"
+#include "consensus/descent/used_columns.h"
+#include "consensus/descent/working_set_fit.h"
 
 namespace starling::algorithms {
 
@@ -15,23 +16,15 @@ namespace {
 // Invariant  all nodes hold the same bits of x.
 // Mixes      one sum of d values for each trial point.
 // Keeps      x, g and the pairs: at most 62 d.
-// Source     [LiuNocedal1989]. Departure: l1 and bounds (curvature_pairs.h).
+// Source     [LiuNocedal1989]. Departures: l1 and bounds (curvature_pairs.h), a sampled
+//            Hessian (hessian_guess.h), and working sets (working_set_fit.h).
 template <class Real>
 Program global_lbfgs(Context<Real>& self) {
-  auto& x = self.state("x");
-  co_await find_used_columns(self, self.fresh());
-  LbfgsFit<Real> fit(self, self.fit(), problem_of(self));
-  if (self.fresh()) {
-    Column start = fit.f.problem().narrowed(x);
-    co_await fit.begin(std::move(start));
-  } else {
-    fit.resume();
-  }
-  fit.f.problem().widen(fit.here.x, x);
-  while (co_await self.next_step()) {
-    co_await fit.step();
-    fit.f.problem().widen(fit.here.x, x);
-  }
+  auto finding = find_used_columns(self, self.fresh());
+  co_await finding;
+  WorkingSetFit<Real> fit(self);
+  co_await fit.begin();
+  while (co_await self.next_step()) co_await fit.step();
 }
 
 }  // namespace

@@ -72,7 +72,7 @@ inline Column packed_diagonal(const Column& matrix, Index d) {
 }
 
 // The lower triangle of a d x d matrix that is stored row by row.
-inline Column packed_from(const Column& square, Index d) {
+inline Column packed_from(const Eigen::Ref<const Column>& square, Index d) {
   Column packed(packed_size(d));
   for (Index i = 0; i < d; ++i)
     packed.segment(packed_size(i), i + 1) = square.segment(i * d, i + 1);

@@ -112,7 +112,7 @@ bool CurvaturePairs::add(const Iterate& here, Iterate& before) {
       y = here.gradient.segment(first, count) - y;
       return inner(s, y);
     });
-    y_square = scales_.inverse_square(pair.y);
+    y_square = has_guess() ? guess_->inverse_square(pair.y) : scales_.inverse_square(pair.y);
   }
   if (!std::isnormal(pair.product) || pair.product < 0) return false;
   factor_ = pair.product / y_square;
@@ -203,7 +203,9 @@ void CurvaturePairs::find_direction(const Iterate& here, const Column& awake,
   if (problem_.smooth()) {
     direction.step = -here.gradient;
     two_loops(
-        pairs_, [&](Column& v) { scales_.solve(factor, v); }, direction.step);
+        pairs_,
+        [&](Column& v) { has_guess() ? guess_->solve(factor, v) : scales_.solve(factor, v); },
+        direction.step);
     direction.decrement = -inner(here.gradient, direction.step);
   } else {
     step_within_ranges(here, awake, factor, direction);

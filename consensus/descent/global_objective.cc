@@ -30,16 +30,21 @@ GlobalObjective<Real>::GlobalObjective(Context<Real>& self, Fit& fit, Problem pr
                                        std::optional<NodeId> without)
     : self_(self), problem_(std::move(problem)), share_(share_without(self, without)) {
   change_.per_word = short_values_per_word(self.parameters().matrix.graph.nodes());
-  fit.keep("exponent.value", value_.exponent);
-  fit.keep("exponent.gradient", gradient_.exponent);
-  fit.keep("exponent.hessian", hessian_.exponent);
-  fit.keep("exponent.basis_gradient", basis_gradient_.exponent);
+  keep_in(fit, "");
+}
+
+template <class Real>
+void GlobalObjective<Real>::keep_in(Fit& fit, const std::string& prefix) {
+  fit.keep(prefix + "exponent.value", value_.exponent);
+  fit.keep(prefix + "exponent.gradient", gradient_.exponent);
+  fit.keep(prefix + "exponent.hessian", hessian_.exponent);
+  fit.keep(prefix + "exponent.basis_gradient", basis_gradient_.exponent);
   if (problem_.has_short_messages) {
-    fit.keep("exponent.change", change_.exponent);
-    fit.keep("last_move", last_move_);
+    fit.keep(prefix + "exponent.change", change_.exponent);
+    fit.keep(prefix + "last_move", last_move_);
   }
-  fit.keep("units", units_);
-  fit.keep("first_size", first_size_);
+  fit.keep(prefix + "units", units_);
+  fit.keep(prefix + "first_size", first_size_);
 }
 
 template <class Real>
@@ -109,14 +114,14 @@ Task<bool> GlobalObjective<Real>::evaluate_locally(const Column& x, Iterate& own
   if (!problem_.linear || share_ == 0) own.gradient.setZero();  // a linear model writes all of it
   starling_derivatives wanted = {x.data(), nullptr, &own.value, own.gradient.data(), nullptr};
   if (has_basis()) {
-    if (share_ > 0) co_await own_objective_.derivatives(wanted);
+    if (share_ > 0) co_await self_.derivatives(wanted, problem_.some_columns());
     own.basis_gradient.setZero(d);
     wanted.basis = basis_->data();
     wanted.gradient = own.basis_gradient.data();
   }
   if (order == Order::hessian) wanted.hessian = square.data();
   if (share_ > 0)
-    co_await own_objective_.derivatives(wanted);
+    co_await self_.derivatives(wanted, problem_.some_columns());
   else
     square.setZero();
   const double share = share_;

@@ -3,7 +3,7 @@
 #include <optional>
 
 #include "consensus/descent/exact_sum.h"
-#include "consensus/descent/used_columns.h"
+#include "consensus/descent/problem.h"
 
 namespace starling::descent {
 
@@ -36,6 +36,9 @@ class GlobalObjective {
                   std::optional<NodeId> without = {});
   GlobalObjective(const GlobalObjective&) = delete;
   GlobalObjective& operator=(const GlobalObjective&) = delete;
+
+  // The constructor has done so without a prefix. A second objective of one Fit needs its own.
+  void keep_in(Fit& fit, const std::string& prefix);
 
   const Problem& problem() const { return problem_; }
 
@@ -79,7 +82,6 @@ class GlobalObjective {
   const Problem problem_;
   const double share_;  // of this node
   const Column* basis_ = nullptr;
-  OwnObjective<Real> own_objective_{self_, problem_};
   Summand value_, gradient_, hessian_, basis_gradient_, change_;
   // Powers of two that bring the diagonal of the Hessian near 1. Gradient and Hessian travel in
   // these units, so that small columns keep their digits. Empty: 1.

@@ -11,8 +11,12 @@ LbfgsFit<Real>::LbfgsFit(Context<Real>& self, Fit& shared, Problem problem)
       f(self, shared, std::move(problem)),
       pairs(f.problem(), self.constants().size, shared),
       stop(f.problem(), shared, Order::gradient),
-      data_(self.data()) {
+      self_(self),
+      data_(self.data()),
+      timer_(f.problem(), self.parameters(), shared) {
   here.keep_in(shared);
+  guess_.keep_in(shared);
+  pairs.use_guess(guess_);
 }
 
 template <class Real>
@@ -48,7 +52,20 @@ Task<bool> LbfgsFit<Real>::step() {
     stop.judge(here, next);
     look_for_proof(moved);
   }
+  if (moved && fit.verdict == Fit::Verdict::running && timer_.is_due(here, next))
+    co_await renew_guess();
   co_return moved;
+}
+
+template <class Real>
+Task<bool> LbfgsFit<Real>::renew_guess() {
+  auto renewing = guess_.renew(self_, f.problem(), here.x);
+  const bool is_new = co_await renewing;
+  if (!is_new) co_return false;
+  pairs.trust_guess();
+  pairs.find_direction(here, next);
+  if (guess_.needs_all_bits()) co_await use_all_bits();
+  co_return true;
 }
 
 template <class Real>
@@ -61,11 +78,20 @@ Task<bool> LbfgsFit<Real>::use_all_bits() {
 
 template <class Real>
 void LbfgsFit<Real>::look_for_proof(bool has_moved) {
-  constexpr double kNear = 1e5;  // times the target
-  if (!f.problem().confirms || fit.verdict != Fit::Verdict::converged) return;
-  fit.is_confirmed = is_proven(f.problem(), data_, here);
-  if (fit.is_confirmed || !has_moved || stop.stagnates() ||
-      !is_proven(f.problem(), data_, here, kNear))
+  constexpr double kNear = 1e5;       // times the target
+  constexpr double kWorthALook = 10;  // the decrement, in the same unit
+  const Problem& problem = f.problem();
+  if (!problem.confirms) return;
+  if (fit.verdict == Fit::Verdict::running && !problem.is_small && !problem.stop.names_target() &&
+      problem.penalized() && next.decrement <= kWorthALook * problem.tolerance * fit.value &&
+      is_proven(problem, data_, here)) {
+    stop.accept(here, next);
+    fit.is_confirmed = true;
+    return;
+  }
+  if (fit.verdict != Fit::Verdict::converged) return;
+  fit.is_confirmed = is_proven(problem, data_, here);
+  if (fit.is_confirmed || !has_moved || stop.stagnates() || !is_proven(problem, data_, here, kNear))
     return;
   go_on();
 }

@@ -8,7 +8,8 @@ namespace starling::descent {
 // The steps of L-BFGS on exact sums (algorithms/lbfgs.cc). The check of an optimum takes them, too.
 //
 // L-BFGS knows the curvature only along its steps, so its own end confirms nothing. But its steps
-// cost less than that check. So it goes on while they bring a proof by the penalty nearer.
+// cost less than that check. So it goes on while they bring a proof by the penalty nearer. Unless
+// the problem is small or has a target for the gradient, it ends as soon as it has that proof.
 //
 // A wide model takes short sums (global_objective.h) until it seems to end, or a step fails. From
 // then on all bits travel, so that no verdict rests on a rounded gradient.
@@ -21,6 +22,8 @@ struct LbfgsFit {
   Task<bool> step();
   Task<bool> use_all_bits();  // for the gradient of `here`, and all later ones
 
+  void go_on();  // takes its verdict back
+
   Fit& fit;
   GlobalObjective<Real> f;
   CurvaturePairs pairs;
@@ -31,9 +34,12 @@ struct LbfgsFit {
  private:
   bool is_short() const { return here.sent.size() > 0; }
   void look_for_proof(bool has_moved);
-  void go_on();
+  Task<bool> renew_guess();
 
+  Context<Real>& self_;
   const starling_data data_;
+  HessianGuess guess_;
+  GuessTimer timer_;
   Iterate before_;
 };
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <limits>
 
+#include "consensus/descent/costs.h"
 #include "consensus/objectives/rows.h"
 
 namespace starling::descent {
@@ -11,7 +12,7 @@ namespace {
 
 // The mean of each column, or of its squares.
 Column column_means(const Problem& problem, const starling_data& data, bool squares) {
-  const DataRows rows(&data, "lbfgs");
+  const DataRows rows(data);
   Column sums = Column::Zero(static_cast<Index>(rows.columns()));
   for (std::uint64_t row = 0; row < rows.count(); ++row)
     rows.for_each(row, [&](std::uint64_t j, double a) {
@@ -110,16 +111,14 @@ Problem::Problem(const RunParameters& parameters, const starling_data& data, Ind
       precision(type),
       intercept(linear && data.penalty),
       row_terms(data.offset || data.weight),
-      costly_hessian(parameters.constants.size.hessian_work >= std::uint64_t{1} << 30) {
+      costly_hessian(parameters.constants.size.hessian_work >= std::uint64_t{1} << 30),
+      is_small(size < kLeastShortValues && !has_costly_passes(parameters.constants.size)) {
   constexpr double kFree = std::numeric_limits<double>::infinity();
   if (linear) outputs = dimension / static_cast<Index>(data.columns);
   if (used.size() > 0) {
     dimension = used.size() * outputs;
     affords_hessian = false;  // also if a switch has made it cheaper since
-    std::vector<Index> places;
-    for (Index k = 0; k < dimension; ++k)
-      places.push_back(static_cast<Index>(used[k / outputs]) * outputs + k % outputs);
-    places_ = std::make_shared<const std::vector<Index>>(std::move(places));
+    columns_ = std::make_shared<const std::vector<std::uint32_t>>(used.begin(), used.end());
   }
   has_short_messages =
       linear && dimension >= kLeastShortValues && parameters.matrix.graph.nodes() > 1;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <span>
 #include <vector>
 
 #include "consensus/descent/columns.h"
@@ -76,16 +77,24 @@ struct Problem : FitSettings {
   bool intercept;           // of a linear model: its last column
   bool row_terms;           // its rows have offsets or weights
   bool costly_hessian;      // it takes longer than a further sum between sites
+  bool is_small;            // the steps of L-BFGS cost less than it is worth to save some
   bool has_short_messages;  // of 16 bits per value, while L-BFGS is on its way
   Column l1, lower, upper;  // empty for a smooth problem
 
   Index columns() const { return dimension / outputs; }
   bool is_narrowed() const { return dimension < full_dimension; }
-  // Where variable k stands in the model, and the column of the data that it belongs to.
-  Index place_of(Index k) const {
-    return is_narrowed() ? (*places_)[static_cast<std::size_t>(k)] : k;
+  // The columns of the data that have variables; empty: all.
+  std::span<const std::uint32_t> some_columns() const {
+    return columns_ ? std::span(*columns_) : std::span<const std::uint32_t>();
   }
-  Index column_of(Index k) const { return place_of(k) / outputs; }
+  // The column of the data that variable k belongs to, and where it stands in the model.
+  Index column_of(Index k) const {
+    const Index j = outputs == 1 ? k : k / outputs;
+    return columns_ ? (*columns_)[static_cast<std::size_t>(j)] : j;
+  }
+  Index place_of(Index k) const {
+    return outputs == 1 ? column_of(k) : column_of(k) * outputs + k % outputs;
+  }
   // From the model to the variables, and back.
   Column narrowed(const auto& model) const {
     if (!is_narrowed()) return model.template cast<double>();
@@ -136,7 +145,7 @@ struct Problem : FitSettings {
   double rounding(const Column& x, const Column& diagonal) const;
 
  private:
-  std::shared_ptr<const std::vector<Index>> places_;  // null: all variables
+  std::shared_ptr<const std::vector<std::uint32_t>> columns_;  // null: all
 };
 
 }  // namespace starling::descent

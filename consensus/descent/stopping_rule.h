@@ -30,6 +30,8 @@ class StoppingRule {
   // After each step, and once before the first. Newton's last direction is too short to need a
   // line search, so `here` may move once more.
   void judge(Iterate& here, const Direction& next);
+  // For a fit that has a proof.
+  void accept(const Iterate& here, const Direction& next) { converge(here, next); }
   // After a line search that has found nothing.
   void give_up(const Iterate& here, const Direction& tried);
 

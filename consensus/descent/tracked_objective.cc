@@ -97,8 +97,8 @@ Task<bool> TrackedObjective<Real>::evaluate(const Column& x, Iterate& own) {
   auto& scales = self_.parameters().objective_scale;
   own.x = x;
   own.gradient.setZero(x.size());
-  co_await own_objective_.derivatives(
-      {x.data(), nullptr, &own.value, own.gradient.data(), nullptr});
+  co_await self_.derivatives({x.data(), nullptr, &own.value, own.gradient.data(), nullptr},
+                             problem_.some_columns());
   if (!std::isfinite(own.value)) own.gradient.setConstant(NAN);
   if (scales.empty()) co_return true;
   own.value *= scales[self_.rank()];

@@ -1,7 +1,7 @@
 #pragma once
 
+#include "consensus/descent/problem.h"
 #include "consensus/descent/tracking_mix.h"
-#include "consensus/descent/used_columns.h"
 
 namespace starling::descent {
 
@@ -69,7 +69,6 @@ class TrackedObjective {
   Context<Real>& self_;
   const Problem& problem_;
   const ColumnScales& scales_;
-  OwnObjective<Real> own_objective_{self_, problem_};
   const std::shared_ptr<ShortMix> short_model_ = std::make_shared<ShortMix>(),
                                   short_tracker_ = std::make_shared<ShortMix>();
   const RunParameters* graph_of_copy_ = &self_.parameters();

@@ -1,7 +1,6 @@
 #include "consensus/descent/used_columns.h"
 
 #include <bit>
-#include <stdexcept>
 
 #include "consensus/descent/exact_sum.h"
 #include "consensus/objectives/rows.h"
@@ -9,13 +8,6 @@
 namespace starling::descent {
 
 namespace {
-
-bool may_leave_columns_out(const RunParameters& run) {
-  const Nonsmooth& terms = run.nonsmooth;
-  const bool has_sums = run.mix.sum || run.fit.confirms;
-  return has_sums && run.fit.linear && !run.fit.survival && run.constants.size.sparse &&
-         !run.fit.affords_hessian && terms.lower <= 0 && terms.upper >= 0 && !terms.box;
-}
 
 std::vector<bool> own_columns(const starling_data& data) {
   std::vector<bool> uses(data.columns, !data.column);
@@ -29,12 +21,21 @@ std::vector<bool> own_columns(const starling_data& data) {
 
 }  // namespace
 
+bool may_leave_columns_out(const RunParameters& run) {
+  const Nonsmooth& terms = run.nonsmooth;
+  return (run.mix.sum || run.fit.confirms) && run.fit.linear && !run.fit.survival &&
+         terms.lower <= 0 && terms.upper >= 0 && !terms.box;
+}
+
 template <class Real>
 Task<bool> find_used_columns(Context<Real>& self, bool searches) {
   constexpr std::size_t kColumnsPerUnused = 32;  // with fewer unused ones, the copies cost more
   auto& fit = self.fit();
   fit.keep("used_columns", fit.used_columns);
-  if (!searches || !may_leave_columns_out(self.parameters())) co_return false;
+  const RunParameters& run = self.parameters();
+  if (!searches || !may_leave_columns_out(run) || !run.constants.size.sparse ||
+      run.fit.affords_hessian)
+    co_return false;
   // The digits of a word count the nodes that use a column.
   const std::vector<bool> uses = own_columns(self.data());
   const auto width = static_cast<std::size_t>(std::bit_width(self.sum_plan().sum->nodes));
@@ -53,28 +54,7 @@ Task<bool> find_used_columns(Context<Real>& self, bool searches) {
   co_return true;
 }
 
-template <class Real>
-Task<bool> OwnObjective<Real>::derivatives(starling_derivatives wanted) {
-  auto& problem = problem_;
-  if (!problem.is_narrowed()) {
-    co_await self_.derivatives(wanted);
-    co_return true;
-  }
-  if (wanted.hessian || wanted.basis) throw std::logic_error("a Hessian has all columns");
-  Eigen::Map<Column> gradient(wanted.gradient, problem.dimension);
-  wide_x_.resize(problem.full_dimension);
-  wide_gradient_.resize(problem.full_dimension);
-  problem.widen(Eigen::Map<const Column>(wanted.x, problem.dimension), wide_x_);
-  wanted.x = wide_x_.data();
-  wanted.gradient = wide_gradient_.data();
-  co_await self_.derivatives(wanted);
-  gradient = problem.narrowed(wide_gradient_);
-  co_return true;
-}
-
 template Task<bool> find_used_columns(Context<float>&, bool);
 template Task<bool> find_used_columns(Context<double>&, bool);
-template class OwnObjective<float>;
-template class OwnObjective<double>;
 
 }  // namespace starling::descent

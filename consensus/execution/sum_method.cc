@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 
+#include "consensus/descent/costs.h"
 #include "consensus/descent/curvature_pairs.h"
 #include "consensus/descent/exact_sum.h"
 #include "consensus/execution/mixing_way.h"
@@ -12,21 +13,21 @@ namespace starling::execution {
 
 namespace {
 
-// Typical counts on real tables, and the products per second of one core.
+// Typical counts on real tables.
 constexpr double kNewtonSums = 10, kLbfgsSums = 150;
 // Sparse columns hardly correlate, so with a penalty lbfgs needs far fewer sums.
 constexpr double kEasyLbfgsSums = 50;
-constexpr double kGradientRate = 2e9, kHessianRate = 1.6e10, kCholeskyRate = 4e9;
-constexpr double kSparseSlowdown = 16;
+constexpr double kSparseSlowdown = 16, kProductsOfLoss = 50;
 
 // No run measures its links. Far ones favor the few sums of Newton's method, and thin ones the
-// short sums of L-BFGS.
+// short sums of L-BFGS. The choice assumes a local network, which lies between them.
+constexpr AssumedLink kNearLink{.latency_s = 0.0005, .bytes_per_s = 125e6};
 constexpr AssumedLink kFarLink{.latency_s = 0.025, .bytes_per_s = 12.5e6};
 constexpr AssumedLink kThinLink{.latency_s = 0.001, .bytes_per_s = 2.5e6};
 constexpr std::uint64_t kSmallModel = 256;  // its Hessian has 256 KiB
 
 // Newton's method is more precise and its count more certain, which is worth this time.
-constexpr double kNewtonBonusSeconds = 1;
+constexpr double kNewtonBonusSeconds = 0.05, kNewtonBonusFactor = 1.1;
 // Only it gives standard errors, and whoever fits a linear model without a penalty wants them.
 constexpr double kErrorsBonusSeconds = 60;
 constexpr double kMostAutomaticBytes = 1 << 30;
@@ -79,23 +80,44 @@ std::uint64_t handover_of_function(const RunParameters& parameters) {
   return parameters.fit.linear || d > kMostVariables ? 0 : kLeastSteps + kStepsPerVariable * d;
 }
 
-AlgorithmChoice choose_by_size(const ObjectiveSettings& objective, bool linear,
+// Of whole fits. Least squares has only one Hessian, and Newton's method reuses the last ones of
+// other models. With a sampled Hessian, the steps of lbfgs no longer depend on the columns.
+struct FitSeconds {
+  FitSeconds(const ObjectiveSettings& objective, const FitSettings& fit, const ProblemSize& size,
+             const std::vector<MixPlan>& plans) {
+    constexpr double kHessians = 6, kQuadraticSums = 4, kGuidedSums = 25;
+    const BothCosts typical(size, plans, kNearLink);
+    const double with_hessian = typical.newton.seconds / typical.newton.sums;
+    const double without = typical.lbfgs.seconds / typical.lbfgs.sums;
+    const double factoring = cholesky_seconds(static_cast<double>(size.dimension));
+    const double hessians = fit.quadratic() ? 1 : kHessians;
+    newton = hessians * with_hessian + factoring +
+             ((fit.quadratic() ? kQuadraticSums : kNewtonSums) - hessians) * (without + factoring);
+    lbfgs = without * (looks_easy(objective, fit.linear, size) ? kEasyLbfgsSums : kLbfgsSums);
+    const double nodes = typical.lbfgs.plan.sum->nodes;
+    if (fit.linear && !fit.survival && !objective.nonsmooth() && affords_guess(size, 1, nodes))
+      lbfgs = std::min(lbfgs, kGuidedSums * without + guess_seconds(size, 1, nodes));
+  }
+  double newton, lbfgs;
+};
+
+AlgorithmChoice choose_by_size(const ObjectiveSettings& objective, const FitSettings& fit,
                                const ProblemSize& size, const std::vector<MixPlan>& plans) {
   const std::string full = "full gradients; ";
   if (size.hessian_work >= ProblemSize::kNoHessian) return {"lbfgs", full + "no Hessian"};
   const std::string hessian =
       full + "a Hessian of " + std::to_string(size.dimension) + " parameters ";
-  const auto [newton, lbfgs] = BothCosts(size, plans, kFarLink);
-  if (newton.memory_bytes > kMostAutomaticBytes)
+  if (BothCosts(size, plans, kFarLink).newton.memory_bytes > kMostAutomaticBytes)
     return {"lbfgs", hessian + "needs too much memory"};
   AlgorithmChoice too_costly{"lbfgs", hessian + "costs more time than it saves"};
-  if (looks_easy(objective, linear, size) && !objective.validate &&
+  if (looks_easy(objective, fit.linear, size) && !objective.validate &&
       BothCosts(size, plans, kThinLink).break_even() > kEasyLbfgsSums)
     return too_costly;
-  const double longer = newton.seconds - lbfgs.seconds;
+  const FitSeconds seconds(objective, fit, size, plans);
+  const double longer = seconds.newton - kNewtonBonusFactor * seconds.lbfgs;
   if (longer <= kNewtonBonusSeconds) return {"newton", hessian + "saves time"};
   if (objective.validate) return {"newton", hessian + "serves the validation"};
-  if (linear && objective.l2 == 0 && !objective.nonsmooth() &&
+  if (fit.linear && objective.l2 == 0 && !objective.nonsmooth() &&
       (longer <= kErrorsBonusSeconds || objective.errors != "auto" || !objective.cluster.empty()))
     return {"newton", hessian + "gives standard errors"};
   return too_costly;
@@ -133,7 +155,7 @@ ProblemSize size_of(const Objective& objective) {
     const auto rows = static_cast<double>(data.rows), columns = static_cast<double>(data.columns);
     const double outputs = std::max(d / columns, 1.0),
                  entries = data.time ? columns : static_cast<double>(stored_values(data)) / rows;
-    gradient = 2 * rows * entries * outputs;
+    gradient = rows * outputs * (2 * entries + kProductsOfLoss);
     hessian = rows * outputs * (outputs + 1) / 4 *
               std::min(columns * columns, kSparseSlowdown * entries * entries);
     sparse = kSparseSlowdown * entries * entries < columns * columns;
@@ -148,11 +170,10 @@ SumWork sum_work(const AlgorithmEntry& method, const ProblemSize& size) {
   const auto d = static_cast<double>(size.dimension);
   const auto values =
       static_cast<std::uint64_t>(std::min(2 + d + (newton ? d * (d + 1) / 2 : 0), 0x1p56));
-  return {
-      words_of_sum(values, newton ? 3 : 2), newton ? kNewtonSums : kLbfgsSums,
-      static_cast<double>(size.gradient_work) / kGradientRate,
-      newton ? static_cast<double>(size.hessian_work) / kHessianRate + d * d * d / 6 / kCholeskyRate
-             : 2 * values_of_pairs(size) / kGradientRate};
+  return {words_of_sum(values, newton ? 3 : 2), newton ? kNewtonSums : kLbfgsSums,
+          pass_seconds(size),
+          newton ? static_cast<double>(size.hessian_work) / kHessianRate + cholesky_seconds(d)
+                 : 2 * values_of_pairs(size) / kVectorRate};
 }
 
 SumCosts predict_sums(const AlgorithmEntry& method, const ProblemSize& size,
@@ -180,7 +201,8 @@ void plan_sums(const Settings& settings, RunParameters& parameters) {
   const ProblemSize& size = parameters.constants.size;
   const ObjectiveSettings& keys = settings.objective;
   const bool linear = parameters.fit.linear;
-  if (settings.algorithm.by_size) parameters.algorithm = choose_by_size(keys, linear, size, plans);
+  if (settings.algorithm.by_size)
+    parameters.algorithm = choose_by_size(keys, parameters.fit, size, plans);
   FitSettings& fit = parameters.fit;
   const bool is_newton = parameters.algorithm.kind == "newton";
   fit.affords_hessian = is_newton || (linear && affords_check(size, plans));

@@ -14,6 +14,11 @@ inline constexpr std::size_t kRowBlock = 8;
 // The length of a stored row in `gram`: a multiple of every tile.
 constexpr std::size_t gram_stride(std::size_t columns) { return (columns + 7) / 8 * 8; }
 
+// The sums of RowBlockKernels::limbs for one column. With q = h + m + l, which are multiples of
+// 2^42, 2^21 and 1, they are those of  h + m,  l,  h h,  h m,  2 h l + m m,  m l  and  l l.
+inline constexpr std::size_t kLimbSums = 7;
+inline constexpr std::size_t kExactLimbRows = 2048;  // whose sums need no rounding
+
 // The inner loops of the linear models, over up to kRowBlock dense rows at a time. Values that the
 // rows share (x, W, a gradient) are then read and written once per block, not once per row.
 //
@@ -46,6 +51,24 @@ struct RowBlockKernels {
   // Shapes    A: count x columns; scratch: count x 8; H: columns x gram_stride(columns).
   void (*gram)(const double* a, std::size_t count, std::size_t columns, const double* weights,
                double* scratch, double* h);
+
+  // dots and add for rows in float32. Each value is widened, and then loses the mean of its column.
+  void (*narrow_dots)(const float* const* rows, std::size_t count, std::size_t columns,
+                      const double* mean, const double* x, double* out);
+  void (*narrow_add)(const float* const* rows, std::size_t count, std::size_t columns,
+                     const double* mean, const double* factors, double* y);
+  // out = (row - mean) factor, entry by entry
+  void (*widen)(const float* row, std::size_t columns, const double* mean, const double* factor,
+                double* out);
+
+  // Adds the limbs of the whole numbers q = round(A[r][j] units[j]), with |q| <= 2^62.
+  //
+  // Shapes    A: count x columns, in rows that are `stride` apart; sums: kLimbSums x columns.
+  template <class Stored>
+  using Limbs = void (*)(const Stored* a, std::size_t count, std::size_t columns,
+                         std::size_t stride, const double* units, double* sums);
+  Limbs<double> limbs;
+  Limbs<float> narrow_limbs;
 };
 
 // All versions that this processor runs, the fastest last.

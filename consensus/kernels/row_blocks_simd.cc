@@ -12,6 +12,7 @@ namespace {
 template <std::size_t kLanes>
 struct Vector {
   using Type __attribute__((vector_size(8 * kLanes))) = double;
+  using Narrow __attribute__((vector_size(4 * kLanes))) = float;
 };
 template <std::size_t kLanes>
 using Lanes = typename Vector<kLanes>::Type;
@@ -35,6 +36,21 @@ Lanes<kWidth> at(const double* p) {
   return lanes;
 }
 template <std::size_t kWidth>
+Lanes<kWidth> at(const float* p) {
+  typename Vector<kWidth>::Narrow lanes;
+  std::memcpy(&lanes, p, sizeof lanes);
+  return __builtin_convertvector(lanes, Lanes<kWidth>);
+}
+// Entries of a row from k on. Only those in float32 still have their mean.
+template <std::size_t kWidth>
+Lanes<kWidth> centered(const double* row, const double*, std::size_t k) {
+  return at<kWidth>(row + k);
+}
+template <std::size_t kWidth>
+Lanes<kWidth> centered(const float* row, const double* mean, std::size_t k) {
+  return at<kWidth>(row + k) - at<kWidth>(mean + k);
+}
+template <std::size_t kWidth>
 void store(double* p, Lanes<kWidth> lanes) {
   std::memcpy(p, &lanes, sizeof lanes);
 }
@@ -47,48 +63,76 @@ void in_blocks(std::size_t count, Visit visit) {
   for (; r < count; ++r) visit.template operator()<1>(r);
 }
 
-template <std::size_t kRows>
-void dot_rows(const double* const* rows, std::size_t columns, const double* x, double* out) {
+template <std::size_t kRows, class Stored>
+void dot_rows(const Stored* const* rows, std::size_t columns, const double* mean, const double* x,
+              double* out) {
   // g++ would keep a vector that is wider than a register in memory.
   Lanes<kLanes> lane[kRows][kDotLanes / kLanes] = {};
   std::size_t k = 0;
   for (; k + kDotLanes <= columns; k += kDotLanes)
     for (std::size_t r = 0; r < kRows; ++r)
       for (std::size_t l = 0; l < kDotLanes; l += kLanes)
-        lane[r][l / kLanes] += at<kLanes>(rows[r] + k + l) * at<kLanes>(x + k + l);
+        lane[r][l / kLanes] += centered<kLanes>(rows[r], mean, k + l) * at<kLanes>(x + k + l);
   for (std::size_t r = 0; r < kRows; ++r) {
     double sum[kDotLanes];
     for (std::size_t l = 0; l < kDotLanes; ++l) sum[l] = lane[r][l / kLanes][l % kLanes];
     for (std::size_t rest = k, l = 0; rest < columns; ++rest, ++l)
-      sum[l] += rows[r][rest] * x[rest];
+      sum[l] += centered<1>(rows[r], mean, rest)[0] * x[rest];
     out[r] = ((sum[0] + sum[1]) + (sum[2] + sum[3])) + ((sum[4] + sum[5]) + (sum[6] + sum[7]));
   }
 }
 
-void dots(const double* const* rows, std::size_t count, std::size_t columns, const double* x,
-          double* out) {
+template <class Stored>
+void centered_dots(const Stored* const* rows, std::size_t count, std::size_t columns,
+                   const double* mean, const double* x, double* out) {
   in_blocks<kDotRows>(count, [&]<std::size_t kRows>(std::size_t r) {
-    dot_rows<kRows>(rows + r, columns, x, out + r);
+    dot_rows<kRows>(rows + r, columns, mean, x, out + r);
   });
 }
 
-template <std::size_t kRows>
-void add_rows(const double* const* rows, std::size_t columns, const double* factors, double* y) {
+void dots(const double* const* rows, std::size_t count, std::size_t columns, const double* x,
+          double* out) {
+  centered_dots(rows, count, columns, nullptr, x, out);
+}
+
+// These rows are in the cache by now, so the memory has time for those behind them.
+template <std::size_t kRows, class Stored>
+void add_rows(const Stored* const* rows, std::size_t columns, const double* mean,
+              const double* factors, double* y) {
+  constexpr std::size_t kLineBytes = 64, kBytes = kRows * kLanes * sizeof(Stored);
+  const char* later = reinterpret_cast<const char*>(rows[kRows - 1] + columns);
+  const Stored* own[kRows];  // which no store can change
+  double factor[kRows];
+  for (std::size_t r = 0; r < kRows; ++r) own[r] = rows[r], factor[r] = factors[r];
   std::size_t k = 0;
   for (; k + kLanes <= columns; k += kLanes) {
+    if constexpr (kRows > 1)
+      for (std::size_t line = 0; line < kBytes; line += kLineBytes)
+        __builtin_prefetch(later + k * kRows * sizeof(Stored) + line, 0, 2);
     Lanes<kLanes> sum = at<kLanes>(y + k);
-    for (std::size_t r = 0; r < kRows; ++r) sum += factors[r] * at<kLanes>(rows[r] + k);
+    for (std::size_t r = 0; r < kRows; ++r) sum += factor[r] * centered<kLanes>(own[r], mean, k);
     store<kLanes>(y + k, sum);
   }
   for (; k < columns; ++k)
-    for (std::size_t r = 0; r < kRows; ++r) y[k] += factors[r] * rows[r][k];
+    for (std::size_t r = 0; r < kRows; ++r) y[k] += factor[r] * centered<1>(own[r], mean, k)[0];
+}
+
+template <class Stored>
+void centered_add(const Stored* const* rows, std::size_t count, std::size_t columns,
+                  const double* mean, const double* factors, double* y) {
+  in_blocks<kRowBlock>(count, [&]<std::size_t kRows>(std::size_t r) {
+    add_rows<kRows>(rows + r, columns, mean, factors + r, y);
+  });
 }
 
 void add(const double* const* rows, std::size_t count, std::size_t columns, const double* factors,
          double* y) {
-  in_blocks<kRowBlock>(count, [&]<std::size_t kRows>(std::size_t r) {
-    add_rows<kRows>(rows + r, columns, factors + r, y);
-  });
+  centered_add(rows, count, columns, nullptr, factors, y);
+}
+
+void widen(const float* row, std::size_t columns, const double* mean, const double* factor,
+           double* out) {
+  for (std::size_t j = 0; j < columns; ++j) out[j] = (row[j] - mean[j]) * factor[j];
 }
 
 // Calls visit for strips of classes: as wide as a register, then half as wide, and so on.
@@ -197,9 +241,48 @@ void gram(const double* a, std::size_t count, std::size_t columns, const double*
   }
 }
 
+// Adding 1.5 2^52 times a power of two rounds to a multiple of that power.
+template <std::size_t kWidth, class Stored>
+void limb_strip(const Stored* a, std::size_t count, std::size_t columns, std::size_t stride,
+                const double* units, double* sums) {
+  constexpr double kToLow = 0x1.8p52, kToMiddle = 0x1p21 * kToLow, kToHigh = 0x1p42 * kToLow;
+  Lanes<kWidth> sum[kLimbSums] = {};
+  for (std::size_t r = 0; r < count; ++r) {
+    const Lanes<kWidth> scaled = at<kWidth>(a + r * stride) * at<kWidth>(units);
+    const Lanes<kWidth> h = (scaled + kToHigh) - kToHigh,
+                        m = ((scaled - h) + kToMiddle) - kToMiddle;
+    const Lanes<kWidth> l = ((scaled - h - m) + kToLow) - kToLow;
+    const Lanes<kWidth> terms[] = {h + m, l, h * h, h * m, (h + h) * l + m * m, m * l, l * l};
+    for (std::size_t k = 0; k < kLimbSums; ++k) sum[k] += terms[k];
+  }
+  for (std::size_t k = 0; k < kLimbSums; ++k)
+    store<kWidth>(sums + k * columns, at<kWidth>(sums + k * columns) + sum[k]);
+}
+
+template <class Stored>
+void limbs(const Stored* a, std::size_t count, std::size_t columns, std::size_t stride,
+           const double* units, double* sums) {
+  for (std::size_t r = 0; r < count; r += kRowBlock)
+    in_strips(columns, [&]<std::size_t kWidth>(std::size_t j) {
+      limb_strip<kWidth>(a + r * stride + j, count - r < kRowBlock ? count - r : kRowBlock, columns,
+                         stride, units + j, sums + j);
+    });
+}
+
 }  // namespace
 
-const RowBlockKernels kRowBlocks = {STARLING_SIMD_NAME, dots,        add, scores, outer,
-                                    entry_scores,       entry_outer, gram};
+const RowBlockKernels kRowBlocks = {STARLING_SIMD_NAME,
+                                    dots,
+                                    add,
+                                    scores,
+                                    outer,
+                                    entry_scores,
+                                    entry_outer,
+                                    gram,
+                                    centered_dots<float>,
+                                    centered_add<float>,
+                                    widen,
+                                    limbs<double>,
+                                    limbs<float>};
 
 }  // namespace starling::kernels::STARLING_SIMD

@@ -187,8 +187,10 @@ RowObjective::RowObjective(const starling_objective_request& request, const Obje
       has_derivatives_(entry.has_hessian && !entry.survival) {}
 
 double RowObjective::gradient(const double* x, double* gradient) {
-  const bool is_wide = has_derivatives_ && has_wide_rows(rows_) && dimension() == rows_.columns();
-  if (!rows_.data().shift && !is_wide) return gradient_over({nullptr, rows_.count()}, x, gradient);
+  const bool has_own_pass = has_derivatives_ && (has_wide_rows(rows_) || rows_.narrow()) &&
+                            dimension() == rows_.columns();
+  if (!rows_.data().shift && !has_own_pass)
+    return gradient_over({nullptr, rows_.count()}, x, gradient);
   std::vector<double> unused(gradient ? 0 : dimension());
   double value = 0;
   derivatives({x, nullptr, &value, gradient ? gradient : unused.data(), nullptr});
@@ -196,6 +198,9 @@ double RowObjective::gradient(const double* x, double* gradient) {
 }
 
 DataRows RowObjective::rows_to_predict(const starling_data& data) const {
+  if (data.value == rows_.data().value && data.label == rows_.data().label &&
+      data.rows == rows_.count() && data.columns == rows_.columns())
+    return DataRows(data);
   const DataRows rows(&data, name_);
   if (rows.columns() != rows_.columns())
     throw ObjectiveError(name_ + ": the rows to predict have " + std::to_string(rows.columns()) +

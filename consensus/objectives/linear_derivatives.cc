@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <stdexcept>
 
 #include "consensus/kernels/product.h"
 #include "consensus/objectives/row_basis.h"
@@ -16,8 +17,9 @@ class RowPass {
  public:
   // wide  of `wanted`, if that is a basis with few mixed columns; else null
   RowPass(const DataRows& rows, RowLoss loss, SecondOrder order, const starling_derivatives& wanted,
-          const RowBasis* wide)
+          const RowBasis* wide, const Batch& batch)
       : rows_(rows),
+        batch_(batch),
         loss_(loss),
         order_(order),
         wanted_(wanted),
@@ -27,15 +29,17 @@ class RowPass {
         pairs_(wanted.hessian ? triangle(outputs_) : 0),
         by_entries_(rows.sparse() && (!wanted.basis || (wide && !wide->mixes(columns_ - 1))) &&
                     (!wanted.hessian || mostly_zeros(rows))),
+        stays_narrow_(rows.narrow() && outputs_ == 1 && !wanted.hessian && !wanted.basis),
         block_(block_rows(rows, wanted)),
-        shifted_x_(by_entries_ && rows.data().shift ? rows.for_entries(wanted.x, outputs_)
-                                                    : std::vector<double>()),
         sums_(columns_, outputs_, wanted.hessian != nullptr),
         scores_(kBlock * outputs_),
         second_(kBlock * pairs_),
         strip_(kBlock * gram_stride(1)),
-        dense_(rows.sparse() && !by_entries_ ? kBlock * columns_ : 0),
+        dense_(by_entries_ || stays_narrow_ || is_in_place() ? 0 : block_ * columns_),
         in_basis_(wanted.basis ? kBlock * columns_ : 0) {
+    if (stays_narrow_ || (by_entries_ && rows.data().shift))
+      stored_x_ = rows.for_entries(wanted.x, outputs_);
+    if (stays_narrow_) apply_factors(stored_x_);
     for (std::size_t k = 0; wide && k < wide->mixed().size(); ++k)
       mixed_shift_.push_back(
           rows.data().shift ? dot_in_order(rows.data().shift, wide->mixed_column(k), columns_) : 0);
@@ -44,8 +48,11 @@ class RowPass {
   void add(std::uint64_t begin, std::uint64_t end) {
     for (std::uint64_t first = begin; first < end; first += block_) {
       const std::size_t count = std::min<std::uint64_t>(block_, end - first);
-      by_entries_ ? add_sparse(first, count) : add_dense(first, count);
+      by_entries_     ? add_sparse(first, count)
+      : stays_narrow_ ? add_narrow(first, count)
+                      : add_dense(first, count);
     }
+    if (stays_narrow_) apply_factors(sums_.gradient);
     if (by_entries_ && rows_.data().shift) subtract_shift();
   }
   RowSums& sums() { return sums_; }
@@ -63,11 +70,13 @@ class RowPass {
   static bool mostly_zeros(const DataRows& rows) {
     return 4 * rows.stored() < rows.count() * rows.columns();
   }
+  bool is_in_place() const { return !rows_.sparse() && !rows_.narrow() && !batch_.rows; }
   double* block(std::size_t pair) { return &sums_.blocks[pair * columns_ * gram_stride(columns_)]; }
 
   void add_losses(std::uint64_t first, std::size_t count) {
     SplitLoss sum;
-    for (std::size_t r = 0, row = first; r < count; ++r, ++row) {
+    for (std::size_t r = 0; r < count; ++r) {
+      const std::uint64_t row = batch_.row(first + r);
       double* const z = &scores_[r * outputs_];
       double* const second = pairs_ > 0 ? &second_[r] : nullptr;
       if (!rows_.has_row_terms()) {
@@ -90,7 +99,7 @@ class RowPass {
   }
 
   void add_sparse(std::uint64_t first, std::size_t count) {
-    const double* const x = shifted_x_.empty() ? wanted_.x : shifted_x_.data();
+    const double* const x = stored_x_.empty() ? wanted_.x : stored_x_.data();
     for (std::size_t r = 0; r < count; ++r) {
       const DataRows::Entries a = rows_.entries(first + r);
       if (outputs_ == 1)
@@ -158,14 +167,32 @@ class RowPass {
     }
   }
 
+  // The factors of narrow rows apply to x and to the gradient, and not to each value.
+  void apply_factors(std::vector<double>& v) const {
+    for (std::size_t j = 0; j + 1 < columns_; ++j) v[j] *= rows_.data().factor[j];
+  }
+
+  void add_narrow(std::uint64_t first, std::size_t count) {
+    const std::size_t last = columns_ - 1;
+    const double* const mean = rows_.data().mean;
+    const float* a[kBlock];
+    for (std::size_t r = 0; r < count; ++r) a[r] = rows_.narrow_values(batch_.row(first + r));
+    row_blocks().narrow_dots(a, count, last, mean, stored_x_.data(), scores_.data());
+    for (std::size_t r = 0; r < count; ++r) scores_[r] += stored_x_[last];
+    add_losses(first, count);
+    row_blocks().narrow_add(a, count, last, mean, scores_.data(), sums_.gradient.data());
+    for (std::size_t r = 0; r < count; ++r) sums_.gradient[last] += scores_[r];
+  }
+
   const double* dense_block(std::uint64_t first, std::size_t count) {
-    if (!rows_.sparse()) {
+    if (is_in_place()) {
       // The kernels read several short rows at once, which the processor does not foresee.
       for (std::size_t k = 0; columns_ <= kShortRow && k < count * columns_; k += 8)
         __builtin_prefetch(rows_.values(first) + k, 0, 2);
       return rows_.values(first);
     }
-    for (std::size_t r = 0; r < count; ++r) write_dense(rows_, first + r, &dense_[r * columns_]);
+    for (std::size_t r = 0; r < count; ++r)
+      write_dense(rows_, batch_.row(first + r), &dense_[r * columns_]);
     return dense_.data();
   }
 
@@ -196,14 +223,15 @@ class RowPass {
   }
 
   const DataRows& rows_;
+  const Batch batch_;
   const RowLoss loss_;
   const SecondOrder order_;
   const starling_derivatives& wanted_;
   const RowBasis* const wide_;
   const std::size_t columns_, outputs_, pairs_;
-  const bool by_entries_;
+  const bool by_entries_, stays_narrow_;
   const std::size_t block_;
-  const std::vector<double> shifted_x_;  // for the entries, if the rows have a shift
+  std::vector<double> stored_x_;  // for the values as they are stored; empty: x itself
   RowSums sums_;
   std::vector<double> scores_, second_, strip_, dense_, in_basis_, mixed_shift_;
   std::vector<std::uint32_t> entry_columns_;
@@ -234,11 +262,11 @@ void add_penalty(const DataRows& rows, std::size_t outputs, double l2,
 }
 
 // A Hessian has a product for each pair of entries in a row, and each pair of outputs.
-PartsOfSum parts_of_pass(const DataRows& rows, std::uint64_t outputs, bool has_hessian) {
-  const std::uint64_t m = rows.count(), d = rows.columns(),
-                      pairs = has_hessian ? triangle(outputs) : 0;
+PartsOfSum parts_of_pass(const DataRows& rows, std::uint64_t m, std::uint64_t outputs,
+                         bool has_hessian) {
+  const std::uint64_t d = rows.columns(), pairs = has_hessian ? triangle(outputs) : 0;
   const std::uint64_t work =
-      rows.work(m) * (outputs + pairs * (rows.stored() / m) / kProductsPerWork);
+      rows.work(m) * (outputs + pairs * (rows.stored() / rows.count()) / kProductsPerWork);
   return {m, work, d * (outputs + pairs * d), rows.stored()};
 }
 
@@ -286,20 +314,24 @@ void finish_derivatives(const DataRows& rows, const RowSums& sums, double l2,
 }
 
 void linear_derivatives(const DataRows& rows, RowLoss loss, double l2,
-                        const starling_derivatives& wanted, SecondOrder order) {
+                        const starling_derivatives& wanted, SecondOrder order,
+                        std::span<const std::uint64_t> sample) {
+  if (rows.sparse() && !sample.empty()) throw std::logic_error("only dense rows are sampled");
+  const Batch batch =
+      sample.empty() ? Batch{nullptr, rows.count()} : Batch{sample.data(), sample.size()};
   const std::uint64_t outputs = loss == RowLoss::cross_entropy ? rows.classes() : 1;
   if (has_wide_rows(rows) && outputs == 1 && !wanted.hessian && !wanted.basis)
     return wide_gradient(rows, loss, l2, wanted);
   std::optional<RowBasis> wide;
   if (wanted.basis && rows.columns() > kMostFullBasisColumns)
     wide.emplace(wanted.basis, rows.columns());
-  const PartsOfSum parts = parts_of_pass(rows, outputs, wanted.hessian != nullptr);
+  const PartsOfSum parts = parts_of_pass(rows, batch.size, outputs, wanted.hessian != nullptr);
   const RowSums none(0, 0, false);
   std::vector<RowSums> sums(parts.slots(), none);
   RowSums total = none;
   parts.in_waves(
       [&](std::uint64_t begin, std::uint64_t end, std::size_t slot) {
-        RowPass pass(rows, loss, order, wanted, wide ? &*wide : nullptr);
+        RowPass pass(rows, loss, order, wanted, wide ? &*wide : nullptr, batch);
         pass.add(begin, end);
         sums[slot] = std::move(pass.sums());
       },

@@ -5,6 +5,8 @@
 #include <cstddef>
 #include <cstring>
 
+#include "consensus/objectives/column_parts.h"
+
 namespace starling::objectives {
 namespace {
 
@@ -87,7 +89,12 @@ double Objective::stochastic_gradient(const Real* x, std::uint64_t seed, std::ui
 }
 
 template <class Real>
-void Objective::derivatives(const starling_derivatives& wanted) {
+void Objective::derivatives(const starling_derivatives& wanted,
+                            std::span<const std::uint32_t> columns) {
+  if (!columns.empty()) {
+    if (!parts_) parts_ = std::make_shared<ColumnParts>();
+    return parts_->derivatives<Real>(*this, wanted, columns);
+  }
   if (wanted.hessian) std::fill_n(wanted.hessian, dimension_ * dimension_, 0.0);
   if (vtable_.derivatives) return check(vtable_.derivatives(instance_.get(), &wanted));
   if (wanted.basis || (wanted.hessian && !vtable_.hessian))
@@ -97,6 +104,10 @@ void Objective::derivatives(const starling_derivatives& wanted) {
   *wanted.value = gradient(x.data(), slope.data());
   std::copy(slope.begin(), slope.end(), wanted.gradient);
   if (wanted.hessian) check(vtable_.hessian(instance_.get(), x.data(), wanted.hessian));
+}
+
+void Objective::allow_copies(const starling_objective_request& request) {
+  parts_ = std::make_shared<ColumnParts>(vtable_, request);
 }
 
 template <class Real>
@@ -177,8 +188,10 @@ template double Objective::stochastic_gradient<double>(const double*, std::uint6
                                                        std::uint64_t, double*);
 template double Objective::local_steps<float>(const starling_local_steps&, float*);
 template double Objective::local_steps<double>(const starling_local_steps&, double*);
-template void Objective::derivatives<float>(const starling_derivatives&);
-template void Objective::derivatives<double>(const starling_derivatives&);
+template void Objective::derivatives<float>(const starling_derivatives&,
+                                            std::span<const std::uint32_t>);
+template void Objective::derivatives<double>(const starling_derivatives&,
+                                             std::span<const std::uint32_t>);
 template void Objective::initial<float>(float*);
 template void Objective::initial<double>(double*);
 template std::uint64_t Objective::correct<float>(const float*, const starling_data&);

@@ -21,6 +21,8 @@ class ObjectiveError : public std::runtime_error {
   using std::runtime_error::runtime_error;
 };
 
+class ColumnParts;
+
 // The objective f_i of one node, behind the C interface of starling_objective.h.
 //
 // Requires  `vtable` and the data in the request outlive this object. `Real` is the precision in
@@ -62,9 +64,13 @@ class Objective {
   template <class Real>
   double stochastic_gradient(const Real* x, std::uint64_t seed, std::uint64_t step,
                              std::uint64_t batch, Real* gradient);
+  // columns   of a linear model, ascending, and with the last one. If there are any, x and the
+  //           gradient have only their coefficients, all others are 0, and there is no Hessian.
   // Requires  the values of x fit into Real.
   template <class Real>
-  void derivatives(const starling_derivatives& wanted);
+  void derivatives(const starling_derivatives& wanted, std::span<const std::uint32_t> columns = {});
+  // Lets that function copy such columns, for faster passes. The request is that of this object.
+  void allow_copies(const starling_objective_request& request);
   // Makes all local steps in place. Returns f_i at the last gradient.
   template <class Real>
   double local_steps(const starling_local_steps& steps, Real* x);
@@ -103,6 +109,7 @@ class Objective {
   bool has_optimum_ = false, has_local_steps_ = false, has_lost_digits_ = false;
   std::vector<double> start_;  // empty: that of the objective
   std::optional<PrivateGradients> private_;
+  std::shared_ptr<ColumnParts> parts_;  // null until it is needed
 };
 
 // Which data [shared.objective] must name.

@@ -1,9 +1,13 @@
 #pragma once
 
+#include <bit>
 #include <cmath>
 #include <cstddef>
 #include <cstdint>
+#include <limits>
 #include <numbers>
+#include <span>
+#include <type_traits>
 
 #include "modules.h"
 
@@ -25,6 +29,17 @@ double dot_in_order(const Real* a, const Real* b, std::size_t size) {
 // y += factor * x
 inline void add_scaled(double* y, double factor, const double* x, std::size_t size) {
   for (std::size_t k = 0; k < size; ++k) y[k] += factor * x[k];
+}
+
+// Without a branch, so that the compiler uses vectors: only a full exponent carries into the sign.
+template <class Real>
+bool all_finite(std::span<const Real> numbers) {
+  using Bits = std::conditional_t<sizeof(Real) == sizeof(float), std::uint32_t, std::uint64_t>;
+  constexpr auto kExponent = std::bit_cast<Bits>(std::numeric_limits<Real>::infinity());
+  constexpr auto kOne = std::bit_cast<Bits>(std::numeric_limits<Real>::min());
+  Bits carries = 0;
+  for (const Real number : numbers) carries |= (std::bit_cast<Bits>(number) & kExponent) + kOne;
+  return carries >> (std::numeric_limits<Bits>::digits - 1) == 0;
 }
 
 // The random numbers of the reference problems. SplitMix64 takes five lines in any language, so

@@ -29,6 +29,10 @@ void RowBasis::combine(const double* v, double* result) const {
 }
 
 void write_dense(const DataRows& rows, std::uint64_t row, double* values) {
+  if (rows.narrow()) {
+    rows.values(row, values);
+    return;
+  }
   std::fill_n(values, rows.columns(), 0.0);
   rows.add(row, 1, values);
   if (rows.data().shift) add_scaled(values, -1, rows.data().shift, rows.columns());
@@ -41,7 +45,7 @@ DenseRows::DenseRows(const DataRows& rows, const double* basis)
 
 const double* DenseRows::at(std::uint64_t row) {
   if (rows_.sparse()) write_dense(rows_, row, dense_.data());
-  const double* const values = rows_.sparse() ? dense_.data() : rows_.values(row);
+  const double* const values = rows_.sparse() ? dense_.data() : rows_.values(row, dense_.data());
   if (basis_.empty()) return values;
   basis_[0].project(values, projected_.data());
   return projected_.data();
@@ -49,7 +53,7 @@ const double* DenseRows::at(std::uint64_t row) {
 
 void DenseRows::prefetch(std::uint64_t row) const {
   constexpr std::uint64_t kValuesPerLine = 8, kMostValues = 64;
-  if (rows_.sparse()) return;
+  if (rows_.sparse() || rows_.narrow()) return;
   const std::uint64_t count = std::min(rows_.columns(), kMostValues);
   for (std::uint64_t k = 0; k < count; k += kValuesPerLine)
     __builtin_prefetch(rows_.values(row) + k);

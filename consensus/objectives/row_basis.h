@@ -32,7 +32,7 @@ class RowBasis {
   std::vector<double> scales_, values_;
 };
 
-// Writes all values of a sparse row, with its shift.
+// Writes all values of a row, with its shift.
 void write_dense(const DataRows& rows, std::uint64_t row, double* values);
 
 // Single rows as dense vectors, in a basis unless that is null.

@@ -19,6 +19,7 @@ namespace {
 
 void require_finite(std::string_view objective, const char* name, const double* values,
                     std::uint64_t size) {
+  if (all_finite(std::span(values, size))) return;
   const auto* end = values + size;
   const auto* bad = std::find_if(values, end, [](double value) { return !std::isfinite(value); });
   if (bad != end)
@@ -53,7 +54,7 @@ DataRows::DataRows(const starling_data* data, std::string_view objective, bool l
   if (data_.columns == 0 || data_.columns > std::numeric_limits<std::uint32_t>::max())
     refuse_rows(objective, "the data has " + std::to_string(data_.columns) +
                                " columns; allowed are 1 to 4294967295");
-  if (!data_.value || (data_.column && !data_.row_begin))
+  if ((!data_.value && !narrow()) || (data_.column && !data_.row_begin))
     refuse_rows(objective, "the data has no values");
   if (labeled && !data_.label) refuse_rows(objective, "needs labels: set objective.labels = FILE");
   std::uint64_t values = data_.rows * data_.columns;
@@ -68,8 +69,14 @@ DataRows::DataRows(const starling_data* data, std::string_view objective, bool l
         refuse_rows(objective, "the data names column " + std::to_string(data_.column[k]) +
                                    " but has " + std::to_string(data_.columns) + " columns");
   }
-  require_finite(objective, "value", data_.value, values);
+  if (!narrow()) require_finite(objective, "value", data_.value, values);  // or their reader has
   if (labeled) require_finite(objective, "label", data_.label, data_.rows);
+}
+
+double* DataRows::room() const {
+  thread_local std::vector<double> values;
+  if (narrow()) values.resize(columns());
+  return values.data();
 }
 
 void require_classes(const DataRows& rows, std::string_view objective) {
@@ -95,13 +102,23 @@ std::vector<double> DataRows::for_entries(const double* x, std::uint64_t outputs
 std::vector<double> DataRows::scores(const double* x, std::uint64_t outputs) const {
   const std::vector<double> w = for_entries(x, outputs);
   std::vector<double> z(count() * outputs);
-  if (outputs == 1)
-    through({nullptr, count()}, w.data(), nullptr,
-            [&](std::uint64_t row, double score) { return z[row] = score; });
-  for (std::uint64_t row = 0; outputs > 1 && row < count(); ++row)
-    for_each(row, [&](std::uint64_t j, double value) {
-      add_scaled(&z[row * outputs], value, &w[j * outputs], outputs);
-    });
+  in_ranges(count(), work(count()) * outputs, [&](std::size_t begin, std::size_t end) {
+    const Batch part{nullptr, end - begin, begin};
+    if (outputs == 1) {
+      through(part, w.data(), nullptr,
+              [&](std::uint64_t row, double score) { return z[row] = score; });
+    } else if (sparse()) {
+      for (std::uint64_t row = begin; row < end; ++row) {
+        const auto [column, value, size] = entries(row);
+        row_blocks().entry_scores(column, value, size, w.data(), outputs, &z[row * outputs]);
+      }
+    } else {
+      for_each_block(part, [&](const double* const* rows, std::uint64_t size, std::uint64_t first) {
+        row_blocks().scores(rows, size, columns(), w.data(), outputs,
+                            &z[(begin + first) * outputs]);
+      });
+    }
+  });
   return z;
 }
 
@@ -138,10 +155,15 @@ DenseMatrix normal_matrix(const DataRows& rows) {
   DenseMatrix gram(d, d);
   rows.sum_over({nullptr, rows.count()}, rows.columns(), gram.data(),
                 [&](const Batch& part, double* into) {
-                  for (std::uint64_t row = part.first; row < part.first + part.size; ++row)
+                  std::vector<double> room(rows.columns());
+                  for (std::uint64_t row = part.first; row < part.first + part.size; ++row) {
+                    const double* const a = rows.sparse() ? nullptr : rows.values(row, room.data());
                     rows.for_each(row, [&](std::uint64_t j, double value) {
-                      rows.add(row, rows.weight(row) * value, into + j * rows.columns());
+                      double* const to = into + j * rows.columns();
+                      a ? add_scaled(to, rows.weight(row) * value, a, rows.columns())
+                        : rows.add(row, rows.weight(row) * value, to);
                     });
+                  }
                   return 0.0;
                 });
   return gram;

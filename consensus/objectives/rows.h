@@ -58,6 +58,8 @@ class DataRows {
  public:
   // `objective` is the name for error messages.
   DataRows(const starling_data* data, std::string_view objective, bool labeled = true);
+  // Without the checks, which cost a pass: for rows that an objective has accepted.
+  explicit DataRows(const starling_data& accepted) : data_(accepted) {}
 
   std::uint64_t count() const { return data_.rows; }
   std::uint64_t columns() const { return data_.columns; }
@@ -88,12 +90,24 @@ class DataRows {
     const std::uint64_t begin = data_.row_begin[row];
     return {data_.column + begin, data_.value + begin, data_.row_begin[row + 1] - begin};
   }
-  // The values of a dense row.
+  // Dense rows may stay in float32, without their scaling (starling_data).
+  bool narrow() const { return data_.narrow != nullptr; }
+  const float* narrow_values(std::uint64_t row) const {
+    return data_.narrow + row * (data_.columns - 1);
+  }
+  // The values of a dense row that is not narrow.
   const double* values(std::uint64_t row) const { return data_.value + row * data_.columns; }
+  // The same for any dense row. A narrow one needs this room for its columns.
+  const double* values(std::uint64_t row, double* room) const {
+    if (!narrow()) return values(row);
+    row_blocks().widen(narrow_values(row), columns() - 1, data_.mean, data_.factor, room);
+    room[columns() - 1] = 1;
+    return room;
+  }
 
   // a_row . x
   double dot(std::uint64_t row, const double* x) const {
-    if (!data_.column) return dot_in_order(data_.value + row * data_.columns, x, data_.columns);
+    if (!data_.column) return dot_in_order(values(row, room()), x, data_.columns);
     double sum = 0;
     for (std::uint64_t k = data_.row_begin[row]; k < data_.row_begin[row + 1]; ++k)
       sum += data_.value[k] * x[data_.column[k]];
@@ -101,8 +115,7 @@ class DataRows {
   }
   // y += factor * a_row
   void add(std::uint64_t row, double factor, double* y) const {
-    if (!data_.column)
-      return add_scaled(y, factor, data_.value + row * data_.columns, data_.columns);
+    if (!data_.column) return add_scaled(y, factor, values(row, room()), data_.columns);
     for (std::uint64_t k = data_.row_begin[row]; k < data_.row_begin[row + 1]; ++k)
       y[data_.column[k]] += factor * data_.value[k];
   }
@@ -142,15 +155,24 @@ class DataRows {
   template <class Visit>
   void for_each_block(const Batch& batch, Visit visit) const {
     const double* rows[kRowBlock];
+    std::vector<double> wide(narrow() ? std::min(kRowBlock, batch.size) * columns() : 0);
     for (std::uint64_t first = 0; first < batch.size; first += kRowBlock) {
       const std::uint64_t count = std::min<std::uint64_t>(kRowBlock, batch.size - first);
-      for (std::uint64_t r = 0; r < count; ++r) rows[r] = values(batch.row(first + r));
+      for (std::uint64_t r = 0; r < count; ++r)
+        rows[r] = values(batch.row(first + r), narrow() ? &wide[r * columns()] : nullptr);
       visit(rows, count, first);
     }
   }
   // Calls visit(column, value) for each nonzero of a row, by ascending column.
   template <class Visit>
   void for_each(std::uint64_t row, Visit visit) const {
+    if (narrow()) {
+      const float* const stored = narrow_values(row);
+      for (std::uint64_t j = 0; j + 1 < columns(); ++j)
+        if (const double a = (stored[j] - data_.mean[j]) * data_.factor[j]; a != 0) visit(j, a);
+      visit(columns() - 1, 1.0);
+      return;
+    }
     const bool dense = !data_.column;
     const std::uint64_t begin = dense ? row * data_.columns : data_.row_begin[row];
     const std::uint64_t end = dense ? begin + data_.columns : data_.row_begin[row + 1];
@@ -169,6 +191,8 @@ class DataRows {
   double regularize(double l2, std::uint64_t outputs, const double* x, double* gradient) const;
 
  private:
+  double* room() const;  // for one narrow row, on this thread
+
   starling_data data_;
 };
 

@@ -73,10 +73,16 @@ class Softmax final : public RowObjective {
     const DataRows rows = rows_to_predict(data);
     const std::vector<double> w = rows.for_entries(x, classes_);
     std::uint64_t correct = 0;
+    std::vector<double> room(rows.narrow() ? rows.columns() : 0);
     for (std::uint64_t row = 0; row < rows.count(); ++row) {
-      score(rows, row, w.data());
-      const auto best =
-          std::max_element(scores_.data(), scores_.data() + classes_) - scores_.data();
+      if (rows.sparse()) {
+        const auto [column, value, count] = rows.entries(row);
+        row_blocks().entry_scores(column, value, count, w.data(), classes_, scores_.data());
+      } else {
+        const double* const values = rows.values(row, room.data());
+        row_blocks().scores(&values, 1, rows.columns(), w.data(), classes_, scores_.data());
+      }
+      const auto best = std::ranges::max_element(scores_) - scores_.begin();
       correct += static_cast<double>(best) == rows.label(row);
     }
     return correct;
@@ -120,13 +126,6 @@ class Softmax final : public RowObjective {
     for (std::uint64_t c = 0; c < classes_; ++c) z[c] /= total * m;
     z[label] -= 1 / m;
     return weight * (std::log(total) + (highest - own));
-  }
-  // scores_ = W^T a_row
-  void score(const DataRows& rows, std::uint64_t row, const double* x) {
-    std::fill_n(scores_.begin(), classes_, 0.0);
-    rows.for_each(row, [&](std::uint64_t j, double value) {
-      add_scaled(scores_.data(), value, x + j * classes_, classes_);
-    });
   }
 
   std::uint64_t classes_;

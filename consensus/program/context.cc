@@ -180,10 +180,12 @@ Pending<Real> Context<Real>::sum(std::span<const std::uint64_t> words, const Mix
 }
 
 template <class Real>
-Pending<Real> Context<Real>::derivatives(const starling_derivatives& wanted) {
+Pending<Real> Context<Real>::derivatives(const starling_derivatives& wanted,
+                                         std::span<const std::uint32_t> columns) {
   GradientOperation<Real>& operation = begin_gradient(0, {}, nullptr);
   operation.may_be_late = false;
   operation.derivatives = wanted;
+  operation.columns = columns;
   Pending<Real> pending(operation);
   executor_.start_gradient(operation);
   return pending;

@@ -144,8 +144,9 @@ class Context {
   void begin_sum();
   Pending<Real> sum(std::span<const std::uint64_t> words, const MixPlan& way);
   const SumMasks* masks() const { return masks_; }  // null: the run has no keys
-  // f_i with its derivatives. What `wanted` points to must live until the operation has finished.
-  Pending<Real> derivatives(const starling_derivatives& wanted);
+  // As Objective::derivatives(). What the arguments point to must live until it has finished.
+  Pending<Real> derivatives(const starling_derivatives& wanted,
+                            std::span<const std::uint32_t> columns = {});
   double share(NodeId rank) const;  // pi_i, the weight of f_i in the global objective
   NodeId rank() const { return rank_; }
   Fit& fit() { return fit_; }

@@ -56,9 +56,9 @@ struct MixOperation : Operation<Real> {
   }
   Vector<Real>& at(std::uint32_t k) { return y[k % y.size()]; }  // y_k
 
+  bool has_words() const { return sum() || rounded; }
   // Gossip step k of an exact sum or a short mix, on `count` entries of y from `first` on. Returns
   // false if a word of a short mix is not finite.
-  bool has_words() const { return sum() || rounded; }
   bool step_on_words(std::uint32_t k, std::span<const double> weights, const Real* own,
                      const std::vector<const void*>& sources, std::size_t first, std::size_t count,
                      Real* out) const {
@@ -80,6 +80,7 @@ struct GradientOperation : Operation<Real> {
   double value = 0;                                 // f_i(at)
   std::optional<starling_local_steps> steps;        // evaluate() sets draw and scale
   std::optional<starling_derivatives> derivatives;  // replaces `at` and the result; not scaled
+  std::span<const std::uint32_t> columns;           // of these derivatives; empty: all
   bool monitors = false;                            // belongs to the monitor, not to the algorithm
   bool may_be_late = false;  // the executor may answer with an earlier gradient
   bool late = false;         // it has done so
@@ -89,7 +90,8 @@ struct GradientOperation : Operation<Real> {
 template <class Real, class Function>
 void evaluate(Function& objective, double scale, GradientOperation<Real>& operation) {
   const auto& [batch, seed] = operation.sampling;
-  if (operation.derivatives) return objective.template derivatives<Real>(*operation.derivatives);
+  if (operation.derivatives)
+    return objective.template derivatives<Real>(*operation.derivatives, operation.columns);
   if (operation.steps) {
     operation.steps->batch = batch;
     operation.steps->seed = seed;

@@ -318,6 +318,7 @@ Dataset load_share(const DataFiles& files, LabelKind kind, const DataStore& stor
   share.row_begin = std::move(values.row_begin);
   share.column = std::move(values.column);
   share.value = std::move(values.value);
+  share.narrow = std::move(values.narrow);
   share.label = picked(outline.label, rows);
   for (const auto term : Dataset::kRowTerms) share.*term = picked(outline.*term, rows);
   share.seal();
@@ -339,11 +340,18 @@ Dataset Dataset::subset(std::span<const std::uint64_t> chosen) const {
   result.shift = shift;
   result.lost_digits = lost_digits;
   result.mean_weight = mean_weight;
+  if (!narrow.empty()) {
+    result.mean = mean;
+    result.factor = factor;
+  }
   const bool share = consecutive(chosen) && (store().on_disk() || chosen.size() == rows());
   if (share) {
     const std::uint64_t first = row_begin[chosen.front()];
     const std::uint64_t count = row_begin[chosen.back() + 1] - first;
-    result.value = value.slice(first, count);
+    if (narrow.empty())
+      result.value = value.slice(first, count);
+    else
+      result.narrow = narrow.slice(first, count);
     if (!dense()) result.column = column.slice(first, count);
     if (!label.empty()) result.label = label.slice(chosen.front(), chosen.size());
   }
@@ -355,7 +363,10 @@ Dataset Dataset::subset(std::span<const std::uint64_t> chosen) const {
     for (const auto term : kRowTerms)
       if (!(this->*term).empty()) (result.*term).push_back((this->*term)[row]);
     if (share) continue;
-    result.value.append(value.data() + begin, count);
+    if (narrow.empty())
+      result.value.append(value.data() + begin, count);
+    else
+      result.narrow.append(narrow.data() + begin, count);
     if (!dense()) result.column.append(column.data() + begin, count);
     if (!label.empty()) result.label.push_back(label[row]);
   }
@@ -363,10 +374,17 @@ Dataset Dataset::subset(std::span<const std::uint64_t> chosen) const {
   return result;
 }
 
+void Dataset::widen() {
+  require(narrow.empty() || factor.empty(), "narrow rows are widened before their scaling");
+  if (!narrow.empty()) std::ranges::copy(narrow, value.extend(narrow.size()));
+  narrow.clear();
+}
+
 void Dataset::forget_rows() {
   row_begin.clear();
   column.clear();
   value.clear();
+  narrow.clear();
   label.clear();
   for (const auto term : kRowTerms) (this->*term).clear();
 }
@@ -375,6 +393,7 @@ void Dataset::seal() {
   row_begin.seal();
   column.seal();
   value.seal();
+  narrow.seal();
   label.seal();
   for (const auto term : kRowTerms) (this->*term).seal();
 }
@@ -401,6 +420,12 @@ starling_data Dataset::view() const {
   result.cluster = or_null(cluster);
   result.trials = or_null(trials);
   result.shift = or_null(shift);
+  if (narrow.empty()) return result;
+  require(intercept && factor.size() + 1 == columns, "narrow rows have a scaling and an intercept");
+  result.value = nullptr;
+  result.narrow = narrow.data();
+  result.mean = mean.data();
+  result.factor = factor.data();
   return result;
 }
 

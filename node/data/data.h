@@ -30,6 +30,7 @@ struct Dataset {
       : row_begin(store),
         column(store),
         value(store),
+        narrow(store),
         label(store),
         offset(store),
         weight(store),
@@ -43,6 +44,9 @@ struct Dataset {
   Array<std::uint64_t> row_begin;          // rows + 1
   Array<std::uint32_t> column;             // empty: dense, row-major
   Array<double> value;
+  // Instead of `value`: dense rows of a file in float32 or less. They stay as they are, without the
+  // scaling and the intercept, which only view() adds.
+  Array<float> narrow;
   Array<double> label;  // empty: no labels
   // Of each row; empty: none. Until scale_columns(), they are the last columns instead.
   Array<double> offset, weight;
@@ -74,6 +78,7 @@ struct Dataset {
   // The scaling: a value is (a - mean) / deviation, with one entry for each column of the file.
   // Empty: the values are those of the file.
   std::vector<double> mean, deviation;
+  std::vector<double> factor;   // of narrow rows: 1 / deviation
   bool intercept = false;       // one more column follows: it is 1 in every row
   std::vector<double> penalty;  // factor of l2 for each column; empty: 1
   std::vector<double> shift;    // of a sparse table, as in starling_data; empty: none
@@ -81,7 +86,11 @@ struct Dataset {
 
   std::uint64_t rows() const { return row_begin.empty() ? 0 : row_begin.size() - 1; }
   // A set without any value is sparse: a dense set has a value in every column.
-  bool dense() const { return column.empty() && value.size() == rows() * columns; }
+  bool dense() const {
+    return !narrow.empty() || (column.empty() && value.size() == rows() * columns);
+  }
+  double stored(std::uint64_t k) const { return narrow.empty() ? value[k] : narrow[k]; }
+  void widen();  // turns `narrow` into `value`; requires that they are not scaled yet
   const DataStore& store() const { return value.store(); }
   // The given rows, in the same store. Consecutive rows are shared instead of copied; in memory
   // only if they are all rows, because a share keeps all rows alive.
@@ -96,7 +105,7 @@ struct Dataset {
     const bool is_dense = dense();
     for (std::uint64_t row = 0; row < rows(); ++row)
       for (std::uint64_t k = row_begin[row]; k < row_begin[row + 1]; ++k)
-        visit(is_dense ? k - row_begin[row] : column[k], value[k]);
+        visit(is_dense ? k - row_begin[row] : column[k], stored(k));
   }
 };
 
@@ -120,6 +129,7 @@ struct TableOptions {
   bool survival = false;       // a label is 1 for an event, else 0
   bool two_classes = false;    // more are an error
   bool sparse_levels = false;  // as in Dataset
+  bool keeps_narrow = false;   // arrays may become Dataset::narrow
   std::string site;            // the level of the category `site` in all rows; empty: none
   bool counts = false;         // labels must not be negative
   bool all_levels = false;     // the first category has no reference, and replaces an intercept

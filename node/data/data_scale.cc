@@ -39,6 +39,7 @@ void make_dense(Dataset& data) {
 }
 
 void unit_rows(Dataset& data) {
+  data.widen();
   const auto values = data.value.writable();
   for (std::uint64_t row = 0; row < data.rows(); ++row) {
     double* begin = values.data() + data.row_begin[row];
@@ -127,6 +128,7 @@ void remove_rounding(Dataset& data, Statistics& statistics) {
     if (rounded[j]) statistics.deviation[j] = 0;
   }
   if (std::find(rounded.begin(), rounded.end(), true) == rounded.end()) return;
+  data.widen();
   const auto values = data.value.writable();
   for (std::size_t k = 0; k < values.size(); ++k)
     if (const std::uint64_t j = data.dense() ? k % data.columns : data.column[k]; rounded[j])
@@ -134,7 +136,7 @@ void remove_rounding(Dataset& data, Statistics& statistics) {
 }
 
 double value_at(const Dataset& data, std::uint64_t row, std::uint64_t column) {
-  if (data.dense()) return data.value[row * data.columns + column];
+  if (data.dense()) return data.stored(row * data.columns + column);
   const std::uint32_t* const all = data.column.data();
   const std::span entries(all + data.row_begin[row], all + data.row_begin[row + 1]);
   const auto at = std::ranges::lower_bound(entries, column);
@@ -165,7 +167,11 @@ bool centering_loses_digits(const Dataset& from, const Dataset& data) {
 void rescale(const Dataset& from, Dataset& data, std::string_view rule) {
   if (from.mean.empty()) return;
   data.lost_digits = centering_loses_digits(from, data);
-  if (!(data.dense() ? rescale_dense(from, data) : rescale_sparse(from, data)))
+  constexpr double kLeastDeviation = 1e-200;  // by which no float32 becomes infinite
+  if (!data.narrow.empty() && std::ranges::min(from.deviation) < kLeastDeviation) data.widen();
+  if (!data.narrow.empty())
+    for (const double deviation : from.deviation) data.factor.push_back(1 / deviation);
+  else if (!(data.dense() ? rescale_dense(from, data) : rescale_sparse(from, data)))
     throw ConfigError("scale = " + std::string(rule) + ": a value becomes infinite");
   data.columns += from.intercept;
   data.seal();
@@ -203,6 +209,7 @@ void scale_columns(Dataset& data, const Statistics& of_all_columns, std::string_
   const bool standardize = rule == "standardize", dense = data.dense();
   const bool shifts = !dense && !data.form.variables.empty();
   const double unit = divisor_of(rule);
+  if (!intercept) data.widen();
   split_row_terms(data, of_all_columns.mean);
   Statistics statistics = of_all_columns;
   if (!statistics.mean.empty()) statistics.mean.resize(data.columns);

@@ -314,12 +314,16 @@ Dataset concatenate(std::span<const Dataset> parts) {
   all.class_names = parts[0].class_names;
   all.fills_missing = parts[0].fills_missing;
   all.row_begin.push_back(0);
-  for (const Dataset& part : parts) {
+  const bool is_narrow =
+      std::ranges::none_of(parts, [](const Dataset& part) { return part.narrow.empty(); });
+  for (Dataset part : parts) {  // the copy shares its rows
+    if (!is_narrow) part.widen();
     all.notes.insert(all.notes.end(), part.notes.begin(), part.notes.end());
-    const std::uint64_t before = all.value.size();
+    const std::uint64_t before = all.row_begin.back();
     for (std::uint64_t row = 1; row <= part.rows(); ++row)
       all.row_begin.push_back(before + part.row_begin[row]);
     all.value.append(part.value.data(), part.value.size());
+    all.narrow.append(part.narrow.data(), part.narrow.size());
     all.column.append(part.column.data(), part.column.size());
     all.label.append(part.label.data(), part.label.size());
     for (const auto term : Dataset::kRowTerms)

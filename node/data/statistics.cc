@@ -6,7 +6,9 @@
 #include <cmath>
 #include <limits>
 
+#include "consensus/kernels/row_blocks.h"
 #include "consensus/kernels/team.h"
+#include "consensus/kernels/vectorized.h"
 #include "node/cli/error.h"
 #include "node/data/loaders/loaders.h"
 
@@ -28,15 +30,39 @@ Limbs limbs_of(Word128 low, std::uint64_t high = 0) {
 
 Word128 two_words(const std::uint64_t* words) { return Word128{words[1]} << 64 | words[0]; }
 
-// Adds q and q^2 to the words of a column, which are plain numbers of 128 and 192 bits so far.
-inline void add_value(std::int64_t q, std::uint64_t* words) {
-  const Word128 sum = two_words(words) + static_cast<Word128>(Signed128{q});
-  const auto square = static_cast<Word128>(Signed128{q} * q), low = two_words(words + 2) + square;
+// The words of a column are plain numbers of 128 and 192 bits so far.
+inline void add_to_sum(Signed128 more, std::uint64_t* words) {
+  const Word128 sum = two_words(words) + static_cast<Word128>(more);
   words[0] = static_cast<std::uint64_t>(sum);
   words[1] = static_cast<std::uint64_t>(sum >> 64);
+}
+
+// high  the third word of the number; all bits for a small negative one
+inline void add_to_squares(Word128 more, std::uint64_t high, std::uint64_t* words) {
+  const Word128 low = two_words(words + 2) + more;
   words[2] = static_cast<std::uint64_t>(low);
   words[3] = static_cast<std::uint64_t>(low >> 64);
-  words[4] += low < square;
+  words[4] += high + (low < more);
+}
+
+inline void add_value(std::int64_t q, std::uint64_t* words) {
+  add_to_sum(q, words);
+  add_to_squares(static_cast<Word128>(Signed128{q} * q), 0, words);
+}
+
+// The same for the sums of RowBlockKernels::limbs, which are `stride` apart.
+void add_limbs(const double* sums, std::size_t stride, std::uint64_t* words) {
+  constexpr int kLimb = 21;
+  const auto whole = [&](std::size_t k, int bits) {
+    return Signed128{static_cast<std::int64_t>(std::ldexp(sums[k * stride], -bits))};
+  };
+  add_to_sum(whole(0, kLimb) * (1 << kLimb) + whole(1, 0), words);
+  for (std::size_t k = 2; k < kLimbSums; ++k) {
+    const int bits = kLimb * static_cast<int>(kLimbSums - 1 - k);
+    const Signed128 term = whole(k, bits) * (k % 2 == 1 ? 2 : 1);  // h m and m l count twice
+    add_to_squares(static_cast<Word128>(term) << bits,
+                   static_cast<std::uint64_t>(term >> std::min(128 - bits, 127)), words);
+  }
 }
 
 void make_room_for_carries(std::uint64_t* words) {
@@ -80,20 +106,62 @@ void visit_entries(const Dataset& data, std::size_t begin, std::size_t end, Ahea
   }
 }
 
-// The same for all values. Each thread has its own columns, and enough of them to share few cache
+// Calls job(begin, end) for ranges of columns. Each thread has enough of them to share few cache
 // lines with the others.
+template <class Job>
+void in_ranges_of_columns(const Dataset& data, const Job& job) {
+  constexpr std::size_t kGroup = 64, kWorkOfValue = 8;
+  const std::size_t groups = std::max<std::size_t>(data.columns / kGroup, 1);
+  in_ranges(groups, kWorkOfValue * (data.value.size() + data.narrow.size()),
+            [&](std::size_t first, std::size_t last) {
+              job(first * kGroup, last == groups ? data.columns : last * kGroup);
+            });
+}
+
+// As visit_entries(), for all values.
 template <class Ahead, class Visit>
 void visit_values(const Dataset& data, Ahead ahead, Visit visit) {
-  constexpr std::size_t kGroup = 64, kWorkOfValue = 8;
-  const std::size_t columns = data.columns, groups = std::max<std::size_t>(columns / kGroup, 1);
-  in_ranges(groups, kWorkOfValue * data.value.size(), [&](std::size_t first, std::size_t last) {
-    const std::size_t begin = first * kGroup, end = last == groups ? columns : last * kGroup;
+  in_ranges_of_columns(data, [&](std::size_t begin, std::size_t end) {
     if (!data.dense()) return visit_entries(data, begin, end, ahead, visit);
-    const Visit own = visit;  // which no store can change
-    const double* value = data.value.data();
-    for (std::uint64_t row = data.rows(); row > 0; --row, value += columns)
-      for (std::size_t j = begin; j < end; ++j) own(j, value[j]);
+    const auto visit_rows = [&](const auto* first) {
+      vectorized([=, rows = data.rows(), columns = data.columns] {  // which no store can change
+        for (std::uint64_t row = 0; row < rows; ++row)
+          for (std::size_t j = begin; j < end; ++j) visit(j, first[row * columns + j]);
+      });
+    };
+    data.narrow.empty() ? visit_rows(data.value.data()) : visit_rows(data.narrow.data());
   });
+}
+
+// sums_of() with vector instructions. False if the rows are sparse, have gaps, or have tiny
+// values.
+bool add_dense_values(const Dataset& data, std::span<const std::int16_t> exponents,
+                      std::uint64_t* words) {
+  constexpr std::size_t kCachedColumns = 2048;
+  if (!data.dense() || data.fills_missing) return false;
+  std::vector<double> units;
+  for (const int exponent : exponents)
+    units.push_back(exponent == kNoValue ? 0 : std::ldexp(1.0, kBits - exponent));
+  if (!std::ranges::all_of(units, [](double unit) { return std::isfinite(unit); })) return false;
+  in_ranges_of_columns(data, [&](std::size_t first, std::size_t last) {
+    std::vector<double> sums;
+    for (std::uint64_t row = 0; row < data.rows(); row += kExactLimbRows)
+      for (std::size_t begin = first; begin < last; begin += kCachedColumns) {
+        const std::size_t rows = std::min<std::uint64_t>(kExactLimbRows, data.rows() - row),
+                          width = std::min(kCachedColumns, last - begin),
+                          at = row * data.columns + begin;
+        sums.assign(kLimbSums * width, 0);
+        if (data.narrow.empty())
+          row_blocks().limbs(&data.value[at], rows, width, data.columns, &units[begin],
+                             sums.data());
+        else
+          row_blocks().narrow_limbs(&data.narrow[at], rows, width, data.columns, &units[begin],
+                                    sums.data());
+        for (std::size_t j = 0; j < width; ++j)
+          add_limbs(&sums[j], width, words + kSumWords * (begin + j));
+      }
+  });
+  return true;
 }
 
 Limbs times(const Limbs& a, std::uint64_t factor) {
@@ -174,7 +242,7 @@ Words sums_of(const Dataset& data, std::span<const std::int16_t> exponents) {
     __builtin_prefetch(sums + kSumWords * j);
     __builtin_prefetch(sums + kSumWords * j + kSumWords - 1);
   };
-  visit_values(data, ahead, [=](std::size_t j, double value) {
+  const auto add = [=](std::size_t j, double value) {
     constexpr int kBias = 1023, kFractionBits = 52;  // of a double
     if (counts_missing && std::isnan(value)) return void(++missing[j]);
     // Multiplying by 2^shift is exact, and much faster than ldexp.
@@ -185,7 +253,8 @@ Words sums_of(const Dataset& data, std::span<const std::int16_t> exponents) {
                   std::bit_cast<double>(static_cast<std::uint64_t>(shift + kBias) << kFractionBits)
             : std::ldexp(value, shift);
     add_value(static_cast<std::int64_t>(std::rint(scaled)), sums + kSumWords * j);
-  });
+  };
+  if (!add_dense_values(data, exponents, sums)) visit_values(data, ahead, add);
   for (std::size_t j = 0; j < columns; ++j) make_room_for_carries(sums + kSumWords * j);
   return all;
 }

@@ -207,7 +207,7 @@ Task<double> logistic_null_loss(Context<Real>& self, const Problem& problem, con
 template <class Real>
 Task<FitTotals> sum_totals(Context<Real>& self, const Problem& problem, Column x) {
   const starling_data data = self.data();
-  const DataRows rows(&data, "the totals");
+  const DataRows rows(data);
   const Totals own = own_totals(problem, rows, x);
   const Totals t = co_await sum_wide(self, own);
   double null = null_loss(problem, t);

@@ -14,6 +14,7 @@ inline constexpr std::uint64_t kLeastSiteRows = 10, kLeastCellRows = 3;
 struct CellLimits {
   std::uint64_t rows = kLeastSiteRows;  // behind a mean
   std::uint64_t cell = kLeastCellRows;  // behind a count
+  bool has_cells = false;               // a sum over only some rows could have smaller ones
 };
 
 }  // namespace starling::objectives

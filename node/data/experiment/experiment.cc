@@ -367,8 +367,14 @@ std::unique_ptr<LocalObjective> objective_over(const Config& config, const Exper
   }
   set_start(config, experiment, *local->objective);
   local->objective->set_lost_digits(local->shard.lost_digits);
+  const bool has_cells = !config.local.data.empty() && (!experiment.data.form.variables.empty() ||
+                                                        config.local.min_level_rows > 1);
   local->objective->set_cell_limits({std::max(config.local.min_rows, kLeastSiteRows),
-                                     std::max(config.local.min_level_rows, kLeastCellRows)});
+                                     std::max(config.local.min_level_rows, kLeastCellRows),
+                                     has_cells});
+  if (experiment.objective->loss_curvature > 0 && config.local.device == "cpu" &&
+      config.local.data_store.empty())
+    local->objective->allow_copies(request);
   if (const Settings& s = config.shared; s.privacy.on())
     local->objective->make_private({s.privacy, noise_source(experiment, s.seed, node)});
   require_hessian(config.shared, *local->objective);

@@ -34,6 +34,8 @@ TableOptions options_for_rows(const Config& config) {
       !is_exact_fit(config.shared) && objective.kind != "logistic" && limits_of(config).cell == 0;
   options.sparse_levels =
       is_exact_fit(config.shared) && has_intercept(objective) && config.local.device == "cpu";
+  options.keeps_narrow = has_intercept(objective) && !find_objective(objective.kind)->survival &&
+                         config.local.device == "cpu" && !config.shared.synchrony.contacts();
   return options;
 }
 

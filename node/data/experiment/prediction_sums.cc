@@ -35,7 +35,7 @@ PredictionSums predict_own_rows(const ObjectiveEntry& entry, Objective& objectiv
                                 std::span<const double> x) {
   PredictionSums sums = classify(objective, x, objective.data());
   if (!is_regression(entry)) return sums;
-  const DataRows rows(&objective.data(), entry.name);
+  const DataRows rows(objective.data());
   const std::vector<double> scores = rows.scores(x.data());
   for (std::uint64_t row = 0; row < rows.count(); ++row) {
     const double error = scores[row] + rows.offset(row) - rows.label(row);

@@ -47,6 +47,9 @@ class ArrayJoiner {
       return std::move(data_);
     }
     Dataset rows = dense_rows(std::move(data_.value), data_.columns);
+    rows.narrow = std::move(data_.narrow);
+    for (std::uint64_t end = rows.columns; end <= rows.narrow.size(); end += rows.columns)
+      rows.row_begin.push_back(end);
     rows.label = std::move(data_.label);
     rows.description = data_.description;
     rows.form.is_matrix = true;
@@ -140,7 +143,11 @@ class ArrayJoiner {
       source.fail(std::string(array.format) + " with a size of 0");
     if (array.rows() == 0) return;
     begin_rows(columns, false);
-    append_rows(source, array, parts_.choice().pass(array.rows()), data_.value, !parts_.several());
+    const auto runs = parts_.choice().pass(array.rows());
+    if (options_.keeps_narrow && array.type->convert_narrow && data_.value.empty())
+      return append_rows(source, array, runs, data_.narrow, !parts_.several());
+    data_.widen();
+    append_rows(source, array, runs, data_.value, !parts_.several());
   }
 
   std::uint64_t append_sparse(const Npz& archive) {

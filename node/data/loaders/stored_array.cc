@@ -9,6 +9,7 @@
 #include <limits>
 
 #include "consensus/kernels/team.h"
+#include "consensus/objectives/reproducible.h"
 
 namespace starling::data {
 namespace {
@@ -33,18 +34,20 @@ struct Half {
   }
 };
 
-template <class Stored>
-void convert_numbers(const char* bytes, std::size_t count, double* numbers) {
+template <class Stored, class Value>
+void convert_numbers(const char* bytes, std::size_t count, Value* numbers) {
   for (std::size_t k = 0; k < count; ++k) {
     Stored stored;
     std::memcpy(&stored, bytes + k * sizeof stored, sizeof stored);
-    numbers[k] = static_cast<double>(stored);
+    numbers[k] = static_cast<Value>(static_cast<double>(stored));
   }
 }
 
 template <class Stored>
 constexpr NumberType number_type(std::string_view descr) {
-  return {descr, sizeof(Stored), convert_numbers<Stored>};
+  const bool is_narrow = sizeof(Stored) < sizeof(float) || std::is_same_v<Stored, float>;
+  return {descr, sizeof(Stored), convert_numbers<Stored, double>,
+          is_narrow ? convert_numbers<Stored, float> : nullptr};
 }
 
 constexpr NumberType kNumberTypes[] = {
@@ -54,15 +57,6 @@ constexpr NumberType kNumberTypes[] = {
     number_type<std::int8_t>("|i1"),   number_type<std::uint64_t>("<u8"),
     number_type<std::uint32_t>("<u4"), number_type<std::uint16_t>("<u2"),
     number_type<std::uint8_t>("|u1"),  number_type<std::uint8_t>("|b1")};
-
-// Without a branch, so that the compiler uses vectors: only a full exponent carries into the sign.
-bool all_finite(std::span<const double> numbers) {
-  constexpr std::uint64_t kExponent = std::uint64_t{0x7FF} << 52, kOne = std::uint64_t{1} << 52;
-  std::uint64_t carries = 0;
-  for (const double number : numbers)
-    carries |= (std::bit_cast<std::uint64_t>(number) & kExponent) + kOne;
-  return carries >> 63 == 0;
-}
 
 std::uint64_t rows_in(Runs runs) {
   std::uint64_t rows = 0;
@@ -81,48 +75,59 @@ ArrayReader::ArrayReader(Source& source, const StoredArray& array)
       columns_(array.columns()),
       numbers_(kPieceValues) {}
 
-void ArrayReader::read_bytes(std::uint64_t position, std::uint64_t count) {
-  if (bytes_.size() < count * type_.bytes) bytes_.resize(count * type_.bytes);
+void ArrayReader::read_bytes(std::uint64_t position, std::uint64_t count, void* target) {
+  if (!target && bytes_.size() < count * type_.bytes) bytes_.resize(count * type_.bytes);
   source_.go_to(begin_ + position * type_.bytes, kValues);
-  source_.read_exactly(bytes_.data(), count * type_.bytes, kValues);
+  source_.read_exactly(target ? target : bytes_.data(), count * type_.bytes, kValues);
 }
 
 std::span<const double> ArrayReader::read(std::uint64_t position, std::uint64_t most) {
   const std::span<double> numbers(numbers_.data(), std::min(kPieceValues, most));
   read_bytes(position, numbers.size());
   type_.convert(bytes_.data(), numbers.size(), numbers.data());
-  require_finite(position, numbers);
+  require_finite<double>(position, numbers);
   return numbers;
 }
 
-// Most of the time goes into new pages, so each thread gets a whole one.
-void ArrayReader::append(std::uint64_t position, std::uint64_t count, Array<double>& values) {
-  constexpr std::uint64_t kHugePageValues = 1 << 18, kMostPages = 16, kWorkOfValue = 4;
-  const std::uint64_t most = std::min<std::uint64_t>(Team::size(), kMostPages) * kHugePageValues;
+// Most of the time goes into new pages, so each thread gets a whole one. A single thread reads
+// straight into them, in pieces that stay in the cache for the check.
+template <class Value>
+void ArrayReader::append(std::uint64_t position, std::uint64_t count, Array<Value>& values) {
+  constexpr std::uint64_t kHugePageValues = (2 << 20) / sizeof(Value), kMostPages = 16;
+  constexpr std::uint64_t kCachedValues = 1 << 15, kWorkOfValue = 4;
+  const std::uint64_t threads = std::min<std::uint64_t>(Team::size(), kMostPages);
+  const bool is_direct = threads == 1 && stores<Value>();
   for (const std::uint64_t last = position + count; position < last; position += count) {
-    count = std::min(last - position, Team::size() > 1 ? most : kPieceValues);
-    read_bytes(position, count);
-    double* const numbers = values.extend(count);
+    count = std::min(last - position, threads > 1 ? threads * kHugePageValues : kCachedValues);
+    Value* const numbers = values.extend(count);
+    read_bytes(position, count, is_direct ? numbers : nullptr);
     in_ranges(count, kWorkOfValue * count, [&](std::size_t begin, std::size_t end) {
-      type_.convert(&bytes_[begin * type_.bytes], end - begin, numbers + begin);
-      require_finite(position + begin, {numbers + begin, numbers + end});
+      const char* const stored = is_direct ? nullptr : &bytes_[begin * type_.bytes];
+      if constexpr (std::is_same_v<Value, float>) {
+        if (stored) type_.convert_narrow(stored, end - begin, numbers + begin);
+      } else if (stored) {
+        type_.convert(stored, end - begin, numbers + begin);
+      }
+      require_finite<Value>(position + begin, {numbers + begin, numbers + end});
     });
   }
 }
 
-bool ArrayReader::map(RowChoice::Run run, Array<double>& values) const {
-  if (type_.descr != "<f8" || begin_ % alignof(double) != 0) return false;
+template <class Value>
+bool ArrayReader::map(RowChoice::Run run, Array<Value>& values) const {
+  if (!stores<Value>() || begin_ % alignof(Value) != 0) return false;
   const MappedFile file = map_file(source_.plain_file(), end());
   if (!file.block) return false;
-  const auto* first = reinterpret_cast<const double*>(file.bytes + begin_) + run.first * columns_;
-  require_finite(run.first * columns_, {first, run.count * columns_});
+  const auto* first = reinterpret_cast<const Value*>(file.bytes + begin_) + run.first * columns_;
+  require_finite<Value>(run.first * columns_, {first, run.count * columns_});
   values = {values.store(), file.block, first, run.count * columns_};
   return true;
 }
 
 // Reads a piece of each column, then writes these rows in order. A file that cannot go back needs
 // all its chosen rows at once.
-void ArrayReader::append_transposed(Runs runs, Array<double>& values) {
+template <class Value>
+void ArrayReader::append_transposed(Runs runs, Array<Value>& values) {
   const std::uint64_t most =
       source_.seekable_size() ? std::max(kStripValues / columns_, kLeastStripRows) : rows_;
   std::vector<RowChoice::Run> strip;
@@ -145,12 +150,13 @@ void ArrayReader::expect_end() {
   source_.expect_end();
 }
 
-void ArrayReader::append_strip(Runs runs, Array<double>& values) {
-  Array<double> strip(values.store());
+template <class Value>
+void ArrayReader::append_strip(Runs runs, Array<Value>& values) {
+  Array<Value> strip(values.store());
   for (std::uint64_t j = 0; j < columns_; ++j)
     for (const auto& run : runs) append(j * rows_ + run.first, run.count, strip);
   const std::uint64_t rows = strip.size() / columns_;
-  std::vector<double> tile;
+  std::vector<Value> tile;
   for (std::uint64_t first = 0; first < rows; first += kTileRows) {
     const std::uint64_t count = std::min(kTileRows, rows - first);
     tile.resize(count * columns_);
@@ -161,9 +167,10 @@ void ArrayReader::append_strip(Runs runs, Array<double>& values) {
   }
 }
 
-void ArrayReader::require_finite(std::uint64_t position, std::span<const double> numbers) const {
+template <class Value>
+void ArrayReader::require_finite(std::uint64_t position, std::span<const Value> numbers) const {
   if (all_finite(numbers)) return;
-  const auto bad = std::ranges::find_if(numbers, [](double x) { return !std::isfinite(x); });
+  const auto bad = std::ranges::find_if(numbers, [](Value x) { return !std::isfinite(x); });
   const std::uint64_t at = position + static_cast<std::uint64_t>(bad - numbers.begin());
   const std::uint64_t row = array_.fortran_order ? at % rows_ : at / columns_;
   const std::uint64_t column = array_.fortran_order ? at / rows_ : at % columns_;
@@ -192,7 +199,8 @@ std::uint64_t checked_columns(const Source& source, const StoredArray& array) {
   return array.columns();
 }
 
-void append_rows(Source& source, const StoredArray& array, Runs runs, Array<double>& values,
+template <class Value>
+void append_rows(Source& source, const StoredArray& array, Runs runs, Array<Value>& values,
                  bool may_map) {
   const DataStore& store = values.store();
   const std::uint64_t columns = checked_columns(source, array);
@@ -208,6 +216,10 @@ void append_rows(Source& source, const StoredArray& array, Runs runs, Array<doub
     for (const auto& run : runs) reader.append(run.first * columns, run.count * columns, values);
   reader.expect_end();
 }
+
+template void ArrayReader::append(std::uint64_t, std::uint64_t, Array<double>&);
+template void append_rows(Source&, const StoredArray&, Runs, Array<double>&, bool);
+template void append_rows(Source&, const StoredArray&, Runs, Array<float>&, bool);
 
 Array<double> read_labels(Source& source, const StoredArray& array, const DataStore& store) {
   if (array.shape.size() != 1 && array.shape != std::vector<std::uint64_t>{array.rows(), 1})

@@ -13,6 +13,7 @@ struct NumberType {
   std::string_view descr;  // "<f8"
   std::size_t bytes;
   void (*convert)(const char* stored, std::size_t count, double* numbers);
+  void (*convert_narrow)(const char* stored, std::size_t count, float* numbers);  // null: inexact
 
   static const NumberType* of(std::string_view descr);  // null: unknown
 };
@@ -43,16 +44,27 @@ class ArrayReader {
 
   // At least one of `most` values; valid until the next call.
   std::span<const double> read(std::uint64_t position, std::uint64_t most);
-  void append(std::uint64_t position, std::uint64_t count, Array<double>& values);
-  void append_transposed(std::span<const RowChoice::Run> runs, Array<double>& values);
-  bool map(RowChoice::Run run, Array<double>& values) const;  // false: it has no aligned doubles
+  // Value is double, or float for a type that fits into it.
+  template <class Value>
+  void append(std::uint64_t position, std::uint64_t count, Array<Value>& values);
+  template <class Value>
+  void append_transposed(std::span<const RowChoice::Run> runs, Array<Value>& values);
+  template <class Value>
+  bool map(RowChoice::Run run, Array<Value>& values) const;  // false: another type, or unaligned
   void expect_end();
 
  private:
   std::uint64_t end() const { return begin_ + rows_ * columns_ * type_.bytes; }
-  void read_bytes(std::uint64_t position, std::uint64_t count);
-  void append_strip(std::span<const RowChoice::Run> runs, Array<double>& values);
-  void require_finite(std::uint64_t position, std::span<const double> numbers) const;
+  void read_bytes(std::uint64_t position, std::uint64_t count,
+                  void* target = nullptr);  // or bytes_
+  template <class Value>
+  bool stores() const {
+    return type_.descr == (sizeof(Value) == sizeof(float) ? "<f4" : "<f8");
+  }
+  template <class Value>
+  void append_strip(std::span<const RowChoice::Run> runs, Array<Value>& values);
+  template <class Value>
+  void require_finite(std::uint64_t position, std::span<const Value> numbers) const;
 
   Source& source_;
   const StoredArray& array_;
@@ -68,10 +80,11 @@ std::uint64_t checked_columns(const Source& source, const StoredArray& array);
 // Appends these rows of the array whose header was just read.
 // Memory grows with the bytes that were read: a header cannot reserve any.
 //
-// may_map  with a store, a plain file of doubles may be mapped instead of copied
+// may_map  with a store, a plain file of such values may be mapped instead of copied
 // Errors   ConfigError: too many values, one that is not finite, or a file of another size.
+template <class Value>
 void append_rows(Source& source, const StoredArray& array, std::span<const RowChoice::Run> runs,
-                 Array<double>& values, bool may_map);
+                 Array<Value>& values, bool may_map);
 
 // All labels of an array with one dimension.
 Array<double> read_labels(Source& source, const StoredArray& array, const DataStore& store);

@@ -49,12 +49,18 @@ class RowHash {
       : data_(data), is_dense_(data.dense()), label_(word_of_name("label"), &data.class_names) {
     for (const Variable& variable : data.form.variables)
       variables_.emplace_back(word_of_name(variable.name), &variable.levels);
+    for (std::uint64_t j = 0; is_dense_ && variables_.empty() && j < data.columns; ++j)
+      keys_.push_back(scrambled(j + 1) | 1);
   }
 
   std::uint64_t of(std::uint64_t row) const {
     std::uint64_t sum = data_.label.empty() ? 0 : label_.of(data_.label[row]);
     if (!data_.time.empty()) sum += time_.of(data_.time[row]);
     const std::uint64_t first = data_.row_begin[row];
+    if (!keys_.empty())
+      return scrambled(
+          sum + 1 +
+          (data_.narrow.empty() ? of_array(&data_.value[first]) : of_array(&data_.narrow[first])));
     for (std::uint64_t k = first; k < data_.row_begin[row + 1]; ++k) {
       const std::uint64_t j = is_dense_ ? k - first : data_.column[k];
       if (j >= variables_.size())
@@ -66,10 +72,22 @@ class RowHash {
   }
 
  private:
+  // An array has so many values that each gets only one product. Its high bits reach the low ones.
+  template <class Stored>
+  std::uint64_t of_array(const Stored* row) const {
+    std::uint64_t sum = 0;
+    for (std::size_t j = 0; j < keys_.size(); ++j) {
+      const auto word = std::bit_cast<std::uint64_t>(double{row[j]} + 0.0);  // -0 becomes 0
+      sum += (word ^ word >> 32) * keys_[j];
+    }
+    return sum;
+  }
+
   const Dataset& data_;
   const bool is_dense_;
   const ColumnHash label_, time_{word_of_name("time"), nullptr};
   std::vector<ColumnHash> variables_;
+  std::vector<std::uint64_t> keys_;  // of the columns of a dense array
 };
 
 }  // namespace
