@@ -11,6 +11,7 @@
 #include "node/data/classes.h"
 #include "node/data/doubts.h"
 #include "node/data/event.h"
+#include "node/data/loaders/column_source.h"
 #include "node/data/loaders/numbers.h"
 #include "node/data/loaders/parts.h"
 #include "node/data/loaders/records.h"
@@ -126,6 +127,7 @@ Dataset load_text(Parts& parts, LabelKind kind, const DataStore& store, TableOpt
       !trained)
     parts.fail("has columns in the names of its folders, so none is the last: set the key `label`");
   if (!trained && parts.source().has_names()) options.categorical.append_range(parts.categories());
+  name_stored_columns(parts.source(), options, trained != nullptr);
   if (table) return parse_csv(parts, options, kind, store, trained);
   if (!trained) refuse_columns(parts, options);
   if (!trained) refuse_partitions(parts, options);
@@ -279,8 +281,16 @@ TableOptions table_options(const program::ObjectiveSettings& settings) {
 }
 
 Dataset load_rows(const std::string& file, const std::string& labels, LabelKind kind,
-                  const DataStore& store, TableOptions options, const Dataset* trained) {
-  return load_described(Parts(files_of(file, labels)), kind, store, options, trained);
+                  const DataStore& store, TableOptions options, const Dataset* trained,
+                  std::function<void(Dataset)> sink) {
+  Parts parts(files_of(file, labels));
+  if (sink)
+    parts.sink = [&](Dataset block) {
+      block.sparse_levels = options.sparse_levels;
+      encode_categories(block, std::vector(block.form.variables));
+      sink(std::move(block));
+    };
+  return load_described(std::move(parts), kind, store, options, trained);
 }
 
 Dataset load_dataset(const DataFiles& files, LabelKind kind, const DataStore& store,

@@ -177,6 +177,26 @@ void rescale(const Dataset& from, Dataset& data, std::string_view rule) {
   data.seal();
 }
 
+LabelKind labels_like(const Dataset& trained) {
+  return trained.class_names.empty() ? LabelKind::values : LabelKind::classes;
+}
+
+void match_scaling(Dataset& test, const Dataset& data, std::string_view rule,
+                   const std::string& file) {
+  if (test.form.variables.empty() && !data.form.only_numbers())
+    throw ConfigError(file + ": expected a table, as in the training");
+  split_row_terms(test, {});
+  const std::uint64_t columns = data.columns - data.intercept;
+  if (test.columns > columns || (test.dense() && test.columns < columns))
+    throw ConfigError(file + ": has " + std::to_string(test.columns) +
+                      " columns, but the training data have " + std::to_string(columns));
+  test.columns = columns;
+  test.classes = data.classes;
+  if (test.fills_missing) fill_missing(test, data.fill);
+  scale_rows(test, rule);
+  rescale(data, test, rule);
+}
+
 }  // namespace
 
 double divisor_of(std::string_view rule) {
@@ -253,21 +273,27 @@ void scale_dataset(Dataset& data, std::string_view rule, bool intercept, double 
 
 Dataset load_test_set(const std::string& file, const std::string& labels, const Dataset& data,
                       std::string_view rule, const TableOptions& options) {
-  const LabelKind kind = data.class_names.empty() ? LabelKind::values : LabelKind::classes;
-  Dataset test = load_rows(file, labels, kind, data.store(), options, &data);
-  if (test.form.variables.empty() && !data.form.only_numbers())
-    throw ConfigError(file + ": expected a table, as in the training");
-  split_row_terms(test, {});
-  const std::uint64_t columns = data.columns - data.intercept;
-  if (test.columns > columns || (test.dense() && test.columns < columns))
-    throw ConfigError(file + ": has " + std::to_string(test.columns) +
-                      " columns, but the training data have " + std::to_string(columns));
-  test.columns = columns;
-  test.classes = data.classes;
-  if (test.fills_missing) fill_missing(test, data.fill);
-  scale_rows(test, rule);
-  rescale(data, test, rule);
+  Dataset test = load_rows(file, labels, labels_like(data), data.store(), options, &data);
+  match_scaling(test, data, rule, file);
   return test;
+}
+
+Dataset visit_test_set(const std::string& file, const std::string& labels, const Dataset& trained,
+                       std::string_view rule, const TableOptions& options,
+                       const std::function<void(const Dataset&)>& visit) {
+  const auto take = [&](Dataset block) {
+    match_scaling(block, trained, rule, file);
+    visit(block);
+  };
+  Dataset rest =
+      load_rows(file, labels, labels_like(trained), trained.store(), options, &trained, take);
+  take(rest);
+  rest.columns = 1;
+  rest.value.clear();
+  rest.column.clear();
+  rest.row_begin.clear();
+  std::fill_n(rest.row_begin.extend(rest.label.size() + 1), rest.label.size() + 1, 0);
+  return rest;
 }
 
 }  // namespace starling::data

@@ -17,12 +17,12 @@ using Json = nlohmann::ordered_json;
 constexpr std::size_t kMostShown = 20, kMostCounted = 1000;  // classes in a confusion matrix
 
 // R2 = 1 - (sum of squared errors) / (sum of squared distances of the labels to their mean)
-Json evaluate_numbers(Predictor& predictor, const Dataset& rows, bool counts) {
+Json evaluate_numbers(Predictions& predictions, const Dataset& rows, bool counts) {
   const auto m = static_cast<double>(rows.rows());
   double mean = 0, errors = 0, spread = 0, deviance = 0;
   for (const double label : rows.label) mean += label / m;
   for (std::uint64_t row = 0; row < rows.rows(); ++row) {
-    const double label = rows.label[row], expected = predictor.predict(rows, row)[0],
+    const double label = rows.label[row], expected = predictions.next_row()[0],
                  off = expected - label;
     if (counts) deviance += 2 * (off + (label > 0 ? label * std::log(label / expected) : 0));
     errors += off * off;
@@ -53,11 +53,11 @@ void print_interval(const Json& result, const std::string& key) {
 }
 
 // The file is one site.
-Json evaluate_times(Predictor& predictor, const Dataset& rows) {
+Json evaluate_times(Predictions& predictions, const Dataset& rows) {
   std::vector<double> scores;
   std::uint64_t events = 0;
   for (std::uint64_t row = 0; row < rows.rows(); ++row) {
-    scores.push_back(predictor.predict(rows, row)[0]);
+    scores.push_back(predictions.next_row()[0]);
     events += rows.label[row] == 1;
   }
   const starling_data view = rows.view();
@@ -69,7 +69,7 @@ Json evaluate_times(Predictor& predictor, const Dataset& rows) {
 
 // log loss = mean of -log(probability of the true class). A network with loss = "mse" has no
 // probabilities.
-Json evaluate_classes(Predictor& predictor, const Dataset& rows, const Model& model) {
+Json evaluate_classes(Predictions& predictions, const Dataset& rows, const Model& model) {
   const std::size_t classes = model.classes.size();
   const bool squared = Json::parse(model.settings).value("loss", "") == "mse";
   std::vector<std::vector<std::uint64_t>> counts;
@@ -78,7 +78,7 @@ Json evaluate_classes(Predictor& predictor, const Dataset& rows, const Model& mo
   double loss = 0;
   std::vector<double> odds;  // they still differ where probabilities round to 1
   for (std::uint64_t row = 0; row < rows.rows(); ++row) {
-    const auto& chances = predictor.predict(rows, row);
+    const auto chances = predictions.next_row();
     const std::size_t predicted = most_probable(chances);
     const auto count = [&](std::size_t label, double times) {
       const auto whole = static_cast<std::uint64_t>(std::llround(times));
@@ -133,11 +133,12 @@ void print_confusion(const Json& result) {
 
 }  // namespace
 
-void print_evaluation(Predictor& predictor, const Dataset& rows, const Model& model, bool json) {
-  const Json result = model.objective == "cox" ? evaluate_times(predictor, rows)
-                      : predictor.classifies()
-                          ? evaluate_classes(predictor, rows, model)
-                          : evaluate_numbers(predictor, rows, model.objective == "poisson");
+void print_evaluation(Predictions& predictions, const Dataset& rows, const Model& model,
+                      bool json) {
+  const Json result = model.objective == "cox" ? evaluate_times(predictions, rows)
+                      : predictions.predictor().classifies()
+                          ? evaluate_classes(predictions, rows, model)
+                          : evaluate_numbers(predictions, rows, model.objective == "poisson");
   if (json) {
     std::puts(result.dump(2).c_str());
     return;
@@ -149,7 +150,7 @@ void print_evaluation(Predictor& predictor, const Dataset& rows, const Model& mo
     print_interval(result, "concordance");
     return;
   }
-  if (!predictor.classifies()) {
+  if (!predictions.predictor().classifies()) {
     std::printf("R2                 %s\n", result["r2"].dump().c_str());
     std::printf("RMSE               %s\n", result["rmse"].dump().c_str());
     if (result.contains("deviance"))

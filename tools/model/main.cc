@@ -2,13 +2,17 @@
 // evaluate of starling start it.
 
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <cmath>
 #include <cstdio>
 #include <nlohmann/json.hpp>
 
+#include "consensus/kernels/team.h"
 #include "node/cli/cli.h"
 #include "node/cli/csv_field.h"
 #include "node/cli/error.h"
+#include "node/data/experiment/core_share.h"
 #include "node/data/experiment/trained_model.h"
 #include "tools/model/evaluation.h"
 #include "tools/model/summary.h"
@@ -42,52 +46,87 @@ CliProgram describe() {
   return program;
 }
 
-// Prints the predictions for the entries that a sparse row lacks, as INDEX:VALUE like its file.
-void print_missing_entries(const Dataset& rows, std::uint64_t row, std::vector<double> values) {
-  for (std::uint64_t k = rows.row_begin[row]; k < rows.row_begin[row + 1]; ++k)
-    if (rows.value[k] != 0)
-      values[rows.dense() ? k - rows.row_begin[row] : rows.column[k]] = std::nan("");
-  const char* space = "";
-  for (std::size_t j = 0; j < values.size(); ++j) {
-    if (std::isnan(values[j])) continue;
-    std::printf("%s%zu:%.17g", space, j + !rows.form.from_zero, values[j]);
-    space = " ";
+void append_number(std::string& text, double number) {
+  std::array<char, 32> digits;
+  text.append(digits.data(), std::to_chars(digits.begin(), digits.end(), number).ptr);
+}
+
+// The line of `predict` for one row.
+class LineWriter {
+ public:
+  LineWriter(const Model& model, bool completes_rows, bool probabilities, bool from_zero)
+      : completes_rows_(completes_rows),
+        probabilities_(probabilities),
+        from_zero_(from_zero),
+        first_(model.classes.size() == 2 ? 1 : 0) {
+    for (const std::string& name : model.classes) classes_.push_back(spreadsheet_field(name));
   }
-  std::puts("");
-}
 
-template <class Field>
-void print_record(std::size_t fields, Field field) {
-  for (std::size_t k = 0; k < fields; ++k)
-    std::printf("%s%s", k > 0 ? "," : "", std::string(field(k)).c_str());
-  std::puts("");
-}
+  std::size_t first_class() const { return first_; }
+  void append_gap(std::string& text) const {
+    for (std::size_t k = first_ + 1; probabilities_ && k < classes_.size(); ++k) text += "NA,";
+    text += "NA\n";
+  }
+  void append(std::string& text, std::span<const double> prediction) const {
+    if (completes_rows_) {
+      append_entries(text, prediction);
+    } else if (!classes_.empty() && !probabilities_) {
+      text += classes_[most_probable(prediction)];
+    } else {
+      for (std::size_t k = first_; k < prediction.size(); ++k)
+        append_number(k > first_ ? text += ',' : text, prediction[k]);
+    }
+    text += '\n';
+  }
 
-int predict(Predictor& predictor, const Dataset& rows, const Model& model, bool probabilities) {
-  const std::size_t first = model.classes.size() == 2 ? 1 : 0;  // of two classes, only the event
-  const std::size_t fields = probabilities ? model.classes.size() - first : 1;
+ private:
+  // Those that a sparse row lacks, as INDEX:VALUE like its file.
+  void append_entries(std::string& text, std::span<const double> prediction) const {
+    const char* space = "";
+    for (std::size_t j = 0; j < prediction.size(); ++j)
+      if (!std::isnan(prediction[j]))
+        append_number(text += std::exchange(space, " ") + std::to_string(j + !from_zero_) + ':',
+                      prediction[j]);
+  }
+
+  const bool completes_rows_, probabilities_, from_zero_;
+  const std::size_t first_;  // of two classes, only the event has a probability
+  std::vector<std::string> classes_;
+};
+
+int predict(Predictions& predictions, const Dataset& rows, const Model& model, bool probabilities) {
+  const LineWriter lines(model, predictions.predictor().completes_rows(), probabilities,
+                         rows.form.from_zero);
   if (probabilities) {
     std::string names;
-    for (std::size_t k = 0; k < fields; ++k)
-      names += (k > 0 ? ", " : "") + toml_quoted(model.classes[first + k]);
+    for (std::size_t k = lines.first_class(); k < model.classes.size(); ++k)
+      names += (names.empty() ? "" : ", ") + toml_quoted(model.classes[k]);
     std::fprintf(stderr, "note: probabilities of %s\n", names.c_str());
   }
-  auto gap = rows.gaps.begin();
-  for (std::uint64_t row = 0;; ++row) {
-    for (; gap != rows.gaps.end() && *gap == row; ++gap)
-      print_record(fields, [](std::size_t) { return "NA"; });
-    if (row == rows.rows()) return 0;
-    const auto& prediction = predictor.predict(rows, row);
-    if (probabilities)
-      print_record(fields,
-                   [&](std::size_t k) { return nlohmann::json(prediction[first + k]).dump(); });
-    else if (predictor.classifies())
-      std::puts(spreadsheet_field(model.classes[most_probable(prediction)]).c_str());
-    else if (predictor.completes_rows())
-      print_missing_entries(rows, row, prediction);
-    else
-      std::printf("%.17g\n", prediction[0]);
+  const std::size_t width = predictions.width();
+  std::vector<std::string> texts(Team::size());
+  std::uint64_t done = 0;
+  for (auto block = predictions.next_block(); !block.empty(); block = predictions.next_block()) {
+    const std::size_t count = block.size() / width;
+    in_parts(texts.size(), [&](std::size_t part) {
+      std::string text = std::move(texts[part]);  // neighbors in the vector share a cache line
+      text.clear();
+      const std::size_t begin = count * part / texts.size(),
+                        end = count * (part + 1) / texts.size();
+      auto gap = std::ranges::lower_bound(rows.gaps, done + begin);
+      for (std::size_t row = begin; row < end; ++row) {
+        for (; gap != rows.gaps.end() && *gap == done + row; ++gap) lines.append_gap(text);
+        lines.append(text, block.subspan(row * width, width));
+      }
+      texts[part] = std::move(text);
+    });
+    for (const std::string& text : texts) std::fwrite(text.data(), 1, text.size(), stdout);
+    done += count;
   }
+  std::string last;
+  for (auto gaps = std::ranges::count(rows.gaps, done); gaps > 0; --gaps) lines.append_gap(last);
+  std::fputs(last.c_str(), stdout);
+  return 0;
 }
 
 void check_usage(const Arguments& arguments, const std::string& command) {
@@ -128,22 +167,26 @@ int body(const Arguments& arguments) {
       print_summary_table(summary);
     return 0;
   }
-  Predictor predictor(model);
+  const Team team(usable_cores());
+  Predictions predictions(model);
+  const Predictor& predictor = predictions.predictor();
   if (arguments.has("probabilities") &&
       (!predictor.classifies() || nlohmann::json::parse(model.settings).value("loss", "") == "mse"))
     throw ConfigError("--probabilities: this model of " + model.objective + " predicts none");
   const Dataset rows =
       predictor.load(words[2], command == "evaluate", arguments.value("labels").value_or(""),
-                     arguments.value("site").value_or(""), arguments.value("accept").value_or(""));
+                     arguments.value("site").value_or(""), arguments.value("accept").value_or(""),
+                     [&](const Dataset& block) { predictions.add(block); });
   for (const std::string& note : rows.notes) std::fprintf(stderr, "note: %s\n", note.c_str());
-  if (command == "predict") return predict(predictor, rows, model, arguments.has("probabilities"));
+  if (command == "predict")
+    return predict(predictions, rows, model, arguments.has("probabilities"));
   if (predictor.completes_rows())
     throw ConfigError("evaluate: a model of " + model.objective + " predicts no labels");
   if (rows.label.empty())
     throw ConfigError(
         printable(words[2]) +
         ": has no labels to compare with; give their column with --labels label=NAME");
-  print_evaluation(predictor, rows, model, arguments.has("json"));
+  print_evaluation(predictions, rows, model, arguments.has("json"));
   return 0;
 }
 

@@ -18,8 +18,9 @@ namespace {
 template <class Visit>
 void for_each_value(const Dataset& rows, std::uint64_t row, Visit visit) {
   const std::uint64_t begin = rows.row_begin[row], end = rows.row_begin[row + 1];
+  const bool is_dense = rows.dense();
   for (std::uint64_t k = begin; k < end; ++k)
-    visit(rows.dense() ? k - begin : rows.column[k], rows.value[k]);
+    visit(is_dense ? k - begin : rows.column[k], rows.value[k]);
 }
 
 void to_probabilities(std::vector<double>& scores) {
@@ -31,7 +32,7 @@ void to_probabilities(std::vector<double>& scores) {
 
 }  // namespace
 
-std::size_t most_probable(const std::vector<double>& classes) {
+std::size_t most_probable(std::span<const double> classes) {
   return static_cast<std::size_t>(std::max_element(classes.begin(), classes.end()) -
                                   classes.begin());
 }
@@ -55,7 +56,8 @@ Predictor::Predictor(const Model& model) : model_(model) {
 }
 
 Dataset Predictor::load(const std::string& file, bool labels, const std::string& from,
-                        const std::string& site, const std::string& accept) const {
+                        const std::string& site, const std::string& accept,
+                        const std::function<void(const Dataset&)>& visit) const {
   TrainedTable table = trained_table(model_);
   if (!site.empty() &&
       std::ranges::count(table.data.form.variables, Variable::Role::site, &Variable::role) == 0)
@@ -66,8 +68,12 @@ Dataset Predictor::load(const std::string& file, bool labels, const std::string&
   table.options.site = site;
   table.options.accept = split_names("--accept", accept);
   require_known_doubts("--accept", table.options.accept);
-  return load_test_set(file, from, table.data, model_.scale == "unit_rows" ? "unit_rows" : "none",
-                       table.options);
+  return visit_test_set(file, from, table.data, model_.scale == "unit_rows" ? "unit_rows" : "none",
+                        table.options, visit);
+}
+
+std::size_t Predictor::width_of(const Model& model) {
+  return model.find("items") ? model.inputs : std::max<std::size_t>(model.classes.size(), 1);
 }
 
 const std::vector<double>& Predictor::predict(const Dataset& rows, std::uint64_t row) {
@@ -87,12 +93,15 @@ const std::vector<double>& Predictor::predict(const Dataset& rows, std::uint64_t
 void Predictor::score_linear(const Dataset& rows, std::uint64_t row) {
   outputs_ = intercept_->values;
   const double* const weights = coefficients_->values.data();
-  for_each_value(rows, row, [&](std::uint64_t column, double value) {
-    for (std::size_t k = 0; k < outputs_.size(); ++k)
-      outputs_[k] += weights[k * model_.inputs + column] * value;
-  });
+  for (std::size_t k = 0; k < outputs_.size(); ++k) {
+    double score = outputs_[k];
+    for_each_value(rows, row, [&](std::uint64_t column, double value) {
+      score += weights[k * model_.inputs + column] * value;
+    });
+    outputs_[k] = score;
+  }
   if (!rows.offset.empty()) outputs_[0] += rows.offset[row];
-  if (model_.objective == "poisson") outputs_[0] = std::exp(outputs_[0]);
+  if (counts_) outputs_[0] = std::exp(outputs_[0]);
 }
 
 void Predictor::complete(const Dataset& rows, std::uint64_t row) {
@@ -110,6 +119,7 @@ void Predictor::complete(const Dataset& rows, std::uint64_t row) {
   for (std::size_t j = 0; j < outputs_.size(); ++j)
     outputs_[j] = std::inner_product(factors_.factors.begin(), factors_.factors.end(),
                                      items_->values.data() + j * rank, 0.0);
+  for (const auto item : factors_.items) outputs_[item] = NAN;
 }
 
 void Predictor::score_network(const Dataset& rows, std::uint64_t row) {

@@ -1,7 +1,8 @@
 #pragma once
 
-#include <memory>
+#include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -13,7 +14,7 @@
 namespace starling::tools {
 
 // The class with the highest probability, or the first of several.
-std::size_t most_probable(const std::vector<double>& classes);
+std::size_t most_probable(std::span<const double> classes);
 
 // Applies a trained model to rows.
 //
@@ -22,18 +23,20 @@ class Predictor {
  public:
   explicit Predictor(const Model& model);
 
-  // The rows of a file, in the columns of the model and as the model expects them.
+  // As visit_test_set(): the rows of a file, in the columns of the model and as it expects them.
   //
   // labels  whether to read them
   // from    the label file of an IDX or NPY file, or label=COLUMN
   // site    of all rows, for a model with site effects; empty: a column has it
   // Errors  ConfigError with the file and the column, class or value that does not fit.
   Dataset load(const std::string& file, bool labels, const std::string& from,
-               const std::string& site, const std::string& accept) const;
+               const std::string& site, const std::string& accept,
+               const std::function<void(const Dataset&)>& visit) const;
 
   // The predicted number, or a probability for each class; for a factorization a value for each
-  // column. Valid until the next call.
+  // column, and NaN where the row has one. Valid until the next call.
   const std::vector<double>& predict(const Dataset& rows, std::uint64_t row);
+  static std::size_t width_of(const Model& model);  // of that result
   bool classifies() const { return !model_.classes.empty(); }
   bool completes_rows() const { return items_ != nullptr; }  // a factorization
 
@@ -48,6 +51,7 @@ class Predictor {
   std::vector<double> x_, input_;       // of the network
   const ModelTensor* items_ = nullptr;  // of a factorization
   double l2_ = 0;
+  const bool counts_ = model_.objective == "poisson";
   RowFactors factors_;
   std::vector<double> outputs_;
 };

@@ -24,6 +24,7 @@
 #include "node/data/experiment/objective_library.h"
 #include "node/data/experiment/trained_model.h"
 #include "node/data/loaders/loaders.h"
+#include "node/data/loaders/python_child.h"
 #include "node/data/schema.h"
 #include "node/studies/data/disclosure.h"
 #include "node/studies/data/whole_groups.h"
@@ -266,6 +267,7 @@ Experiment experiment_of(const Config& config, std::optional<std::uint32_t> self
                          const ProgramObjective& program) {
   const Settings& settings = config.shared;
   const DataStore store(config.local.data_store);  // refuses a wrong folder, also without data
+  const auto readers_of_parquet = IdleChildren::of_this_thread();  // serve all passes
   Experiment experiment;
   experiment.simulated = !self;
   if (!program.program) experiment.team = std::make_shared<Team>(threads_of(config, self));

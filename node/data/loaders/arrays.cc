@@ -147,7 +147,21 @@ class ArrayJoiner {
     if (options_.keeps_narrow && array.type->convert_narrow && data_.value.empty())
       return append_rows(source, array, runs, data_.narrow, !parts_.several());
     data_.widen();
-    append_rows(source, array, runs, data_.value, !parts_.several());
+    append_rows(source, array, runs, data_.value, !parts_.several(),
+                parts_.sink ? [this] { hand_over(); } : std::function<void()>());
+  }
+
+  void hand_over() {
+    if (!parts_.sink || data_.value.empty()) return;
+    Dataset block = dense_rows(Array<double>(), data_.columns);
+    if (parts_.has_sparse_rows()) {
+      block.row_begin = std::move(data_.row_begin);
+      block.column = std::move(data_.column);
+      block.value = std::move(data_.value);
+    } else {
+      block = dense_rows(std::move(data_.value), data_.columns);
+    }
+    parts_.sink(std::move(block));
   }
 
   std::uint64_t append_sparse(const Npz& archive) {
@@ -157,6 +171,7 @@ class ArrayJoiner {
     data_.description = "a sparse matrix";
     if (matrix.rows() == 0) return 0;
     begin_rows(matrix.columns(), true);
+    hand_over();
     entries_ += matrix.entries();
     matrix.append_rows(parts_.choice().pass(matrix.rows()), data_);
     return matrix.rows();

@@ -1,5 +1,7 @@
 #include "node/data/loaders/column_reader.h"
 
+#include <xxhash.h>
+
 #include <algorithm>
 #include <cmath>
 #include <limits>
@@ -80,9 +82,10 @@ void ColumnReader::refuse(std::string_view field, const std::string& why) const 
   const std::string column =
       variable_.role == Variable::Role::site ? "the site" : table_.layout.title(variable_.field);
   if (field == kNestedField)
-    table_.records.fail(
-        column + " has lists, records, bytes or spans of time: write plain numbers, or set " +
-        longer_list("ignore", table_.options.ignore, {&variable_.name, 1}));
+    table_.records.fail(column +
+                        " has lists of text or of unequal length, records, bytes or spans of time: "
+                        "write plain numbers, or set " +
+                        longer_list("ignore", table_.options.ignore, {&variable_.name, 1}));
   table_.records.fail(column + ": " + in_quotes(to_utf8(field)) + " " + why);
 }
 
@@ -120,7 +123,6 @@ double ColumnReader::skim(const Fields& fields) {
 }
 
 double ColumnReader::read_text(std::string_view field) {
-  if (positions_.contains(field)) return 0;
   if (is_missing(field)) return is_none(field) ? 0 : kMissingValue;
   if (field.starts_with('#') && (field.ends_with('!') || field.ends_with('?')))
     refuse(field, "is an error of a spreadsheet: correct it, or list it in `missing_codes`");
@@ -141,11 +143,25 @@ double ColumnReader::as_row_term(std::string_view field, double number) const {
   return std::log(number);
 }
 
-double ColumnReader::level(const Fields& fields) {
-  const std::string_view field =
-      variable_.role == Variable::Role::site ? table_.options.site : fields[variable_.field];
-  if (const auto known = positions_.find(field); known != positions_.end())
-    return static_cast<double>(known->second);
+std::size_t ColumnReader::HashOfText::operator()(std::string_view text) const {
+  return XXH3_64bits(text.data(), text.size());
+}
+
+std::string_view ColumnReader::text_of_level(const Fields& fields) const {
+  if (variable_.role == Variable::Role::site) return table_.options.site;
+  return fields[variable_.field];
+}
+
+// A missing code never becomes a level, so it is never known.
+bool ColumnReader::is_known_level(const Fields& fields) {
+  if (positions_.empty()) return false;
+  const auto found = positions_.find(text_of_level(fields));
+  known_ = found == positions_.end() ? nullptr : &found->second;
+  return known_ != nullptr;
+}
+
+double ColumnReader::add_level(const Fields& fields) {
+  const std::string_view field = text_of_level(fields);
   auto& levels = variable_.levels;
   const std::string name = class_name(field, table_.records.decimal_comma());
   auto position = static_cast<std::size_t>(std::ranges::find(levels, name) - levels.begin());

@@ -1,9 +1,9 @@
 #pragma once
 
 #include <cmath>
-#include <map>
 #include <span>
 #include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "node/data/loaders/numbers.h"
@@ -53,7 +53,7 @@ class ColumnReader {
   // numbers  of Records::numbers()
   double read(const Fields& fields, std::span<const double> numbers = {}) {
     double number = 0;
-    if (!plain_) return read_any(fields);
+    if (!plain_) return is_known_level(fields) ? 0 : read_any(fields);
     if (!numbers.empty() && !std::isnan(numbers[variable_.field])) return numbers[variable_.field];
     std::string_view field = fields[variable_.field];
     return take_number(field, number) && field.empty() ? number : read_any(fields);
@@ -63,10 +63,20 @@ class ColumnReader {
   // Whether further numbers can teach nothing about the column or the table.
   bool is_plain() const { return plain_; }
   void keep_role() { decided_ = true; }
-  // The position of the level. A new one is added, so this is only for rows that are used.
-  double level(const Fields& fields);
+  // The position of the level that read() has just seen. A new one is added, so this is only for
+  // rows that are used.
+  double level(const Fields& fields) {
+    return known_ ? static_cast<double>(*known_) : add_level(fields);
+  }
 
  private:
+  struct HashOfText {
+    using is_transparent = void;
+    std::size_t operator()(std::string_view text) const;
+  };
+  std::string_view text_of_level(const Fields& fields) const;
+  bool is_known_level(const Fields& fields);
+  double add_level(const Fields& fields);
   void look_at_sample();
   double read_any(const Fields& fields);
   double read_text(std::string_view field);
@@ -78,7 +88,9 @@ class ColumnReader {
   const MissingCodes codes_;
   bool decided_, saw_none_ = false;
   bool plain_ = false;  // a number with a point needs no further check
-  std::map<std::string, std::size_t, std::less<>> positions_;  // of each spelling of a level
+  // Of each spelling of a level, and of the one that read() has just seen.
+  std::unordered_map<std::string, std::size_t, HashOfText, std::equal_to<>> positions_;
+  const std::size_t* known_ = nullptr;
 };
 
 }  // namespace starling::data

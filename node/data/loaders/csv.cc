@@ -86,7 +86,9 @@ class TableReader {
   void read_header();
   void read_records();
   void choose_skimmed();
+  void choose_texts();
   bool is_complete() const;
+  void hand_over();
   bool read_variables(const Fields& fields, std::span<const double> numbers, std::uint64_t line);
   void add_row(const Fields& fields, std::span<const double> numbers, std::uint64_t line);
   bool lacks_label(std::string_view field) const;
@@ -205,7 +207,7 @@ void TableReader::refuse_missing() const {
 
 // Whether all numbers of the next row are parsed.
 bool TableReader::is_complete() const {
-  return choice_.wants_next() || choice_.checks_all() ||
+  return choice_.wants_next() || choice_.checks_all() || parts_.source().has_binary_rows() ||
          (choice_.is_outline() && (first_rows_->wants_more() || totals_->is_at_start_of_part()));
 }
 
@@ -225,6 +227,26 @@ void TableReader::choose_skimmed() {
                          });
   using Wanted = Records::Wanted;
   wanted_ = every_line_counts_ ? Wanted::first : only_ends ? Wanted::ends : Wanted::all;
+}
+
+// Of a binary table, whose numbers need no text once they can teach nothing.
+void TableReader::choose_texts() {
+  if (first_rows_->wants_more()) return;
+  std::vector<std::uint8_t> needed(records_.width());
+  for (const auto& [column, variable] : std::views::zip(columns_, layout_.form.variables))
+    if (!column.is_plain() && variable.role != Variable::Role::site) needed[variable.field] = 1;
+  const RowFields& others = layout_.row_fields;
+  for (const auto field : {layout_.label, others.time, others.entry, others.cluster, others.trials})
+    if (field) needed[*field] = 1;
+  for (const std::size_t field : others.strata) needed[field] = 1;
+  records_.spare_text_except(std::move(needed));
+}
+
+void TableReader::hand_over() {
+  Dataset block = dense_rows(std::move(data_.value), columns_.size());
+  block.form = layout_.form;
+  block.fills_missing = fill_;
+  parts_.sink(std::move(block));
 }
 
 // Fills row_. Returns whether its missing values allow to use the row.
@@ -292,13 +314,13 @@ void TableReader::add_row(const Fields& fields, std::span<const double> numbers,
   if (usable && layout_.label && row_fields_->trials() == 0) label(fields[*layout_.label]);
   if (!is_used) {
     ++(usable ? weightless_ : dropped_);
-    if (!options_.labels) data_.gaps.push_back(data_.value.size() / row_.size());
+    if (!options_.labels) data_.gaps.push_back(choice_.passed());
     return;
   }
   choice_.pass();
   if (choice_.outline() && !keeps) return;
   const auto find_level = [&](std::size_t j) {
-    if (variables[j].role == Variable::Role::exposure && !choice_.outline())
+    if (variables[j].role == Variable::Role::exposure && !choice_.outline() && !table_.trained)
       exposures_.push_back(std::round(std::exp(row_[j])));
     if (!variables[j].has_levels() || std::isnan(row_[j])) return;
     row_[j] = columns_[j].level(fields);
@@ -308,6 +330,7 @@ void TableReader::add_row(const Fields& fields, std::span<const double> numbers,
     for (std::size_t j = 0; j < columns_.size(); ++j) find_level(j);
   else
     std::ranges::for_each(skimmed_, find_level);
+  if (parts_.is_full(data_)) hand_over();
   if (keeps) data_.value.append(row_.data(), row_.size());
   if (choice_.outline()) return;
   row_fields_->append_to(data_);
@@ -390,6 +413,7 @@ void TableReader::read_records() {
   };
   for (std::uint64_t record = 0; !choice_.has_all(); ++record) {
     if (!choice_.is_whole() && record % kRowsPerChoice == 0) choose_skimmed();
+    if (parts_.source().has_binary_rows() && record % kRowsPerChoice == 0) choose_texts();
     const auto wanted = blanks > 0 || is_complete() ? Records::Wanted::all : wanted_;
     if (!records_.next(fields, !options_.labels, wanted)) break;
     if (is_blank(fields)) {

@@ -130,13 +130,14 @@ void count_from_zero(Dataset& data) {
 // A column is the index - 1 until count_from_zero().
 class LibsvmReader {
  public:
-  LibsvmReader(Parts& parts, const DataStore& store)
-      : parts_(parts), choice_(parts.choice()), data_(store) {
+  LibsvmReader(Parts& parts, const DataStore& store, const Dataset* trained,
+               const TableOptions& options)
+      : parts_(parts), choice_(parts.choice()), trained_(trained), options_(options), data_(store) {
     parts.mark_sparse();
     data_.row_begin.push_back(0);
   }
 
-  Dataset read(const Dataset* trained, const TableOptions& options) {
+  Dataset read() {
     read_part();
     while (parts_.next()) {
       if (!is_libsvm(parts_.source().peek())) parts_.fail_unlike("is a table", "is LIBSVM");
@@ -151,7 +152,7 @@ class LibsvmReader {
     }
     if (data_.label.empty()) parts_.fail("has no rows");
     if (parsed_ == 0) parts_.fail("has no 'index:value' in any row");
-    data_.form.from_zero = counts_from_zero(parts_, data_, declared_, trained, options);
+    data_.form.from_zero = counts_from_zero(parts_, data_, declared_, trained_, options_);
     if (data_.form.from_zero) count_from_zero(data_);
     // A model has a parameter for each column. A wrong index must not cost gigabytes.
     static_assert(kMaxColumns / kManyColumnsPerValue < kOutlineValues);
@@ -176,10 +177,27 @@ class LibsvmReader {
         source.skip_line(bytes);
         continue;
       }
+      if (parts_.is_full(data_) && is_repeatable_) hand_over();
       if (choice_.wants_next() || choice_.is_outline())
         read_row(line.substr(0, line.find('#')), ahead_.find(source, line, choice_, parse_ahead));
       choice_.pass();
     }
+  }
+
+  // Only the whole file shows its first index. An outline finds it, which a pipe does not allow.
+  void hand_over() {
+    if (!from_zero_) {
+      Parts again(parts_.whole(), RowChoice::none());
+      from_zero_ = LibsvmReader(again, {}, trained_, options_).read().form.from_zero;
+    }
+    Dataset block;
+    block.columns = std::max<std::uint64_t>(data_.columns, 1);
+    block.row_begin = std::move(data_.row_begin);
+    block.column = std::move(data_.column);
+    block.value = std::move(data_.value);
+    if (*from_zero_) count_from_zero(block);
+    parts_.sink(std::move(block));
+    data_.row_begin.push_back(0);
   }
 
   // parsed  its pairs, or null
@@ -212,6 +230,7 @@ class LibsvmReader {
                         "multilabel problem"
                       : "'label index:value ...', or a table with the separator , ; tab or |"));
     }
+    if (!options_.labels && data_.label.size() >= Parts::kBlockValues) data_.label.clear();
     if (data_.label.size() == data_.store().max_values())
       refuse("rows: " + too_many(data_.store()));
     data_.label.push_back(label);
@@ -240,7 +259,11 @@ class LibsvmReader {
 
   Parts& parts_;
   RowChoice& choice_;
+  const Dataset* const trained_;
+  const TableOptions& options_;
+  const bool is_repeatable_ = parts_.sink && bytes_of(parts_.whole()) > 0;
   Dataset data_;
+  std::optional<bool> from_zero_;  // of the whole file, once a block has needed it
   std::optional<bool> declared_;
   std::uint64_t parsed_ = 0;  // values
   Pairs pairs_;
@@ -271,7 +294,7 @@ bool is_libsvm(std::string_view start) {
 
 Dataset parse_libsvm(Parts& parts, const DataStore& store, const Dataset* trained,
                      const TableOptions& options) {
-  return LibsvmReader(parts, store).read(trained, options);
+  return LibsvmReader(parts, store, trained, options).read();
 }
 
 }  // namespace starling::data

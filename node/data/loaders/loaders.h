@@ -2,8 +2,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -20,6 +22,19 @@ struct DataFiles;
 
 inline constexpr std::size_t kSourceBufferBytes = 256 * 1024;
 inline constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+
+// A column as its file has it. A list of numbers becomes one column for each: NAME[0], NAME[1], ...
+struct StoredColumn {
+  std::string name;
+  std::size_t list_length = 0;  // 0: no such list
+};
+
+// One row of a table that is stored in binary. All three have an entry for each column.
+struct BinaryRow {
+  std::span<std::string_view> fields;  // a number has the text "0" unless it needs its own
+  std::span<double> numbers;           // NaN for a text, and for what is not finite
+  std::span<const std::uint8_t> needs_text;
+};
 
 // Reads a data file from its begin to its end: from disk, plain or compressed, or from memory.
 //
@@ -43,6 +58,11 @@ class Source {
   virtual bool has_names() const { return false; }  // surely a table, with names in its first line
   virtual bool has_added_columns() const { return false; }  // whose place in the table is unknown
   virtual std::vector<std::string> categories() const { return {}; }  // that the file declares
+  // The text of a binary table has only its first rows. The others follow here, valid until the
+  // next call. False at the end.
+  virtual bool has_binary_rows() const { return false; }
+  virtual bool next_row(const BinaryRow&) { return false; }
+  virtual std::vector<StoredColumn> stored_columns() const { return {}; }
   void show_progress_as(std::string file) { shown_name_ = std::move(file); }  // empty: not at all
 
   std::string_view peek();                           // the next bytes in the buffer, not consumed
@@ -64,6 +84,7 @@ class Source {
  protected:
   Source(std::string name, std::size_t buffer_bytes);
   virtual std::size_t fetch(char* target, std::size_t size) = 0;  // 0 at the end
+  void count_as_read(std::size_t bytes);                          // beside what it fetches
 
  private:
   std::size_t fetch_and_count(char* target, std::size_t size);
@@ -127,8 +148,18 @@ bool is_npy(std::string_view start);
 bool is_npz(std::string_view start);
 
 // As load_dataset(). `trained` as for parse_csv(); the labels are then classes of `trained`.
+//
+// sink  as Parts::sink; it gets the rows with encoded categories
 Dataset load_rows(const std::string& file, const std::string& labels, LabelKind kind,
-                  const DataStore& store, TableOptions options, const Dataset* trained);
+                  const DataStore& store, TableOptions options, const Dataset* trained,
+                  std::function<void(Dataset)> sink = {});
+
+// As load_test_set(), for a file that need not fit into memory. `visit` gets its rows in blocks,
+// with their offsets. The result has all labels, the other terms of the rows, gaps and notes, and
+// one empty column. A mistake may show only after the last block.
+Dataset visit_test_set(const std::string& file, const std::string& labels, const Dataset& trained,
+                       std::string_view rule, const TableOptions& options,
+                       const std::function<void(const Dataset&)>& visit);
 
 // A dense data set with these values, row by row.
 Dataset dense_rows(Array<double> values, std::uint64_t columns);

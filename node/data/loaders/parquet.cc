@@ -1,93 +1,143 @@
 // Debian 12 has no library for Parquet, and Arrow is too large to become a part of every node. So
-// pyarrow reads the file in a child process, and writes its table as CSV into a pipe. Every rule of
-// tables then holds here, too, and none exists twice. In front of the table stand the names of its
-// categories, each on a line, and a byte 0.
+// pyarrow reads the file in a child process, which passes its columns on in blocks of rows.
 //
-// The end of the pipe does not tell whether the child has finished or died. Its exit code may be
-// lost, because a program around the library can reap all children. So the child says so itself, as
-// the last line of its messages.
+// A request is a path or nothing, and then a byte 0. A path opens that file, and nothing asks for
+// its next block. An answer is a number of 8 bytes with the size of a JSON object, and that object:
+//
+//   to a path     columns: a name and the length of its lists, or 0; categories: names
+//   to nothing    rows: 0 at the end; levels: for each column their number and bytes, or null
+//   to either     error
+//
+// Behind a block, each column has its values as doubles. With levels, these are positions, and
+// 64-bit offsets and the texts follow.
 
 #include "node/data/loaders/parquet.h"
 
-#include <fcntl.h>
-#include <spawn.h>
-#include <sys/mman.h>
-#include <sys/wait.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <array>
-#include <cerrno>
-#include <csignal>
-#include <cstdlib>
-#include <cstring>
 #include <fstream>
+#include <nlohmann/json.hpp>
+
+#include "node/data/loaders/column_source.h"
+#include "node/data/loaders/python_child.h"
+#include "node/data/loaders/records.h"
 
 namespace starling::data {
 namespace {
 
-constexpr const char* kComplete = "complete";
-
-// Arguments: the file, kNestedField and kComplete. The text of a double has all its bits.
+// pyarrow would import pandas, which takes as long as all the rest.
 constexpr const char* kScript = R"(
 import sys
 sys.path = [folder for folder in sys.path if folder not in ("", ".")]
-import os
-file, nested, complete = sys.argv[1:]
+sys.modules["pandas"] = None
+import itertools, json, os, signal, struct
+signal.signal(signal.SIGINT, signal.SIG_IGN)
+os.environ["OPENBLAS_NUM_THREADS"] = "1"
+requests, out = open(0, "rb", closefd=False), open(0, "wb", closefd=False)
+NAN, VALUES = float("nan"), 2**19
 
-def end(text):
-    os.write(2, ("\n" + " ".join(text.split())[:400]).encode(errors="replace"))
-    os._exit(0)
+class Refusal(Exception):
+    pass
 
-try:
-    import pyarrow as pa, pyarrow.compute as pc, pyarrow.parquet as pq
-    if int(pa.__version__.split(".")[0]) < 13:
-        raise ImportError("found " + pa.__version__)
-except ImportError as error:
-    end(f"is Parquet, which needs pyarrow 13 or newer in {sys.executable} ({error}): "
-        "run `pip install pyarrow`, or name another Python in STARLING_PYTHON")
+def answer(content, buffers=()):
+    text = json.dumps(content).encode()
+    out.writelines([struct.pack("<Q", len(text)), text, *buffers])
+    out.flush()
 
-def fields(column, of_pandas):
+def doubles(column):
+    column = column.cast(pa.float64())
+    column = column.fill_null(NAN) if column.null_count else column
+    return column.buffers()[1].slice(8 * column.offset, 8 * len(column)) if len(column) else b""
+
+def is_number(kind):
+    return pa.types.is_integer(kind) or pa.types.is_floating(kind)
+
+def with_levels(positions, levels):
+    levels = pa.concat_arrays([levels.cast(pa.large_string()).fill_null("NA")])
+    _, offsets, texts = levels.buffers()
+    offsets = offsets.slice(0, 8 * len(levels) + 8) if len(levels) else bytes(8)
+    size, = struct.unpack("<q", offsets[-8:])
+    return [len(levels), size], [positions, offsets, texts.slice(0, size) if size else b""]
+
+def nested(count):
+    return with_levels(bytes(8 * count), pa.array(["#NESTED!"]))
+
+def lists(column, length):
+    if set(pc.list_value_length(column).unique().drop_null().to_pylist()) - {length}:
+        return nested(len(column) * length)
+    values, size = memoryview(doubles(column.flatten())), 8 * length
+    if not column.null_count:
+        return None, [values]
+    rows = (values[first:first + size] for first in itertools.count(0, size))
+    return None, [next(rows) if valid else struct.pack("<d", NAN) * length
+                  for valid in column.is_valid().to_pylist()]
+
+def encoded(column, length, of_pandas):
+    if length:
+        return lists(column, length)
     if pa.types.is_dictionary(column.type):
+        if "string" in str(column.type.value_type) and len(column.dictionary) <= len(column):
+            return with_levels(doubles(column.indices), column.dictionary)
         column = column.dictionary_decode()
     kind = str(column.type)
     if (pa.types.is_nested(column.type) or "binary" in kind or of_pandas.startswith("period")
             or kind.startswith(("extension", "duration"))):
-        return pa.repeat(nested, len(column))
-    if pa.types.is_floating(column.type):
-        column = column.cast(pa.float64())
-    column = column.cast(pa.string())
-    if "string" in kind and pc.any(pc.match_substring_regex(column, r'[",;|\s]|^$')).as_py():
-        column = pc.binary_join_element_wise('"', pc.replace_substring(column, '"', '""'), '"', "")
-    return column
+        return nested(len(column))
+    if is_number(column.type):
+        try:
+            return None, [doubles(column)]
+        except pa.ArrowInvalid:  # an identifier with more digits than a double has
+            pass
+    column = column.cast(pa.large_string()).dictionary_encode()
+    return with_levels(doubles(column.indices), column.dictionary)
 
-def write(out, columns):
-    lines = pc.binary_join_element_wise(*columns, ",", null_handling="replace",
-                                        null_replacement="NA")
-    out.write(pc.binary_join(pa.ListArray.from_arrays([0, len(lines)], lines), "\n")[0].as_buffer())
-    out.write(b"\n")
-
-partition_keys = []  # the rows are sorted by these, so the first ones do not show their kind
-
-def delta_table():
+def delta_table(file):
     try:
         import deltalake
     except ImportError:
-        end(f"is a Delta table, which needs `pip install deltalake` in {sys.executable}")
+        raise Refusal(f"is a Delta table, which needs `pip install deltalake` in {sys.executable}")
     delta = deltalake.DeltaTable(file)
     table = delta.to_pyarrow_dataset()
-    partition_keys.extend(delta.metadata().partition_columns)
     parts = sorted(table.get_fragments(), key=lambda part: part.path)  # one order on all nodes
-    return table.schema, lambda rows: (batch for part in parts for batch in part.to_batches(
-        schema=table.schema, batch_size=rows, use_threads=False))
+    # The rows are sorted by the keys of the partitions, so the first ones do not show their kind.
+    return table.schema, delta.metadata().partition_columns, lambda rows, names=None: (
+        batch for part in parts for batch in part.to_batches(
+            schema=table.schema, columns=names, batch_size=rows, use_threads=False))
 
-def parquet_table():
-    table = pq.ParquetFile(pa.OSFile(file), page_checksum_verification=True, buffer_size=1 << 16)
-    return table.schema_arrow, lambda rows: table.iter_batches(rows, use_threads=False)
+def parquet_table(file):
+    first = pq.ParquetFile(pa.OSFile(file))
+    texts = [field.name for field in first.schema_arrow if pa.types.is_string(field.type)
+             or pa.types.is_large_string(field.type)]
+    table = pq.ParquetFile(pa.OSFile(file), metadata=first.metadata, read_dictionary=texts,
+                           page_checksum_verification=True, buffer_size=1 << 16)
+    return first.schema_arrow, [], lambda rows, names=None: table.iter_batches(
+        rows, columns=names, use_threads=False)
 
-try:
-    schema, batches = delta_table() if os.path.isdir(file) else parquet_table()
-    names, pandas = schema.names, schema.pandas_metadata or {}
+lengths = {}  # by the names of all columns, so that the parts of a table agree
+
+def length_of_lists(field, batches, names):
+    """0 unless the column has equally long lists of numbers; None if no row shows that."""
+    if not (str(field.type).partition("<")[0].endswith("list") and is_number(field.type.value_type)):
+        return 0
+    if pa.types.is_fixed_size_list(field.type):
+        return field.type.list_size
+    for batch in () if (names, field.name) in lengths else batches(1024, [field.name]):
+        if found := pc.list_value_length(batch.column(0)).unique().drop_null().to_pylist():
+            lengths[names, field.name] = found[0] if len(found) == 1 else 0
+            break
+    return lengths.get((names, field.name))
+
+def answers(file):
+    global pa, pc, pq
+    try:
+        import pyarrow as pa, pyarrow.compute as pc, pyarrow.parquet as pq
+        if int(pa.__version__.split(".")[0]) < 13:
+            raise ImportError("found " + pa.__version__)
+    except ImportError as error:
+        raise Refusal(f"is Parquet, which needs pyarrow 13 or newer in {sys.executable} ({error}): "
+                      "run `pip install pyarrow`, or name another Python in STARLING_PYTHON")
+    schema, keys, batches = (delta_table if os.path.isdir(file) else parquet_table)(file)
+    names, pandas = tuple(schema.names), schema.pandas_metadata or {}
     index = pandas.get("index_columns", [])
     unnamed = ("__index_level_", "__null_dask_index__")
     order = [j for j, name in enumerate(names) if not name.startswith(unnamed)]
@@ -97,137 +147,138 @@ try:
     order.sort(key=lambda j: names[j] not in index)
     declared = {column.get("field_name"): column for column in pandas.get("columns", [])}
     declared = [declared.get(name, {}) for name in names]
-    with open(1, "wb", closefd=False) as out:
-        for j in order:
-            if (names[j] in partition_keys if "string" in str(schema.types[j])
-                    else declared[j].get("pandas_type") == "categorical"):
-                out.write(names[j].encode() + b"\n")
-        out.write(b"\0")
-        out.write(",".join('"' + names[j].replace('"', '""') + '"' for j in order).encode() + b"\n")
-        for batch in batches(2**19 // len(names) + 64):
-            if batch.num_rows:
-                write(out, [fields(batch.column(j), declared[j].get("numpy_type") or "")
-                            for j in order])
-except Exception as error:
-    end(f"pyarrow cannot read this Parquet file: {error or type(error).__name__}")
-end(complete)
+    sizes = [length_of_lists(field, batches, names) for field in schema]
+    if None in sizes and not any(batch.num_rows for batch in batches(1)):
+        order = []  # an empty part, whose names would not be those of the others
+    yield {"columns": [[names[j], sizes[j] or 0] for j in order],
+           "categories": [names[j] for j in order if not sizes[j] and (
+               names[j] in keys if "string" in str(schema.types[j])
+               else declared[j].get("pandas_type") == "categorical")]}, []
+    for batch in batches(VALUES // sum(size or 1 for size in sizes) + 64):
+        if batch.num_rows:
+            columns = [encoded(batch.column(j), sizes[j], declared[j].get("numpy_type") or "")
+                       for j in order]
+            yield ({"rows": batch.num_rows, "levels": [levels for levels, _ in columns]},
+                   [buffer for _, buffers in columns for buffer in buffers])
+
+def following(table):
+    try:
+        return next(table, ({"rows": 0}, []))
+    except Exception as error:
+        text = f"pyarrow cannot read this Parquet file: {error or type(error).__name__}"
+        text = " ".join((str(error) if isinstance(error, Refusal) else text).split())
+        return {"error": text[:400].encode(errors="replace").decode()}, []
+
+while True:
+    request = b"".join(iter(lambda: requests.read(1) or os._exit(0), b"\0"))
+    if request:
+        table = answers(os.fsdecode(request))
+        ready = following(table)
+    answer(*ready)
+    ready = following(table)  # while the reader works on the last one
 )";
 
-struct Descriptor {
-  Descriptor() = default;
-  ~Descriptor() {
-    if (number >= 0) close(number);
-  }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-
-  int number = -1;
-};
-
-class ParquetSource final : public Source {
+class ParquetSource final : public ColumnSource {
  public:
-  ParquetSource(const std::string& file, std::uint64_t bytes)
-      : Source(file, kSourceBufferBytes), bytes_(bytes) {
-    std::array<int, 2> ends{};
-    messages_.number = memfd_create("pyarrow", MFD_CLOEXEC);
-    if (messages_.number < 0 || pipe2(ends.data(), O_CLOEXEC) != 0) fail(std::strerror(errno));
-    Descriptor output;
-    table_.number = ends[0];
-    output.number = ends[1];
-    start(output.number);
+  ParquetSource(const std::string& file, std::uint64_t bytes) : ColumnSource(file), bytes_(bytes) {
+    try {
+      if (idle_->children.empty())
+        idle_->children.push_back(std::make_unique<PythonChild>(kScript));
+    } catch (const PythonChild::NoStart& error) {
+      fail(std::string("is Parquet, which needs Python and `pip install pyarrow`, but ") +
+           error.what() + ": name a Python in STARLING_PYTHON");
+    }
+    child_ = std::move(idle_->children.back());
+    idle_->children.pop_back();
+    const nlohmann::json table = ask(file);
+    for (const auto& column : table.at("columns")) columns_.push_back({column[0], column[1]});
+    categories_ = table.at("categories");
+    is_between_answers_ = true;
   }
-  // Apart from the constructor, so that an error ends the child.
-  void read_categories() {
-    std::string name;
-    for (char letter = 0; fetch(&letter, 1) == 1 && letter != 0;)
-      if (letter == '\n')
-        categories_.push_back(std::exchange(name, {}));
-      else
-        name += letter;
-  }
-  ~ParquetSource() override {
-    if (child_ == 0) return;
-    kill(child_, SIGKILL);
-    reap();
-  }
+  ~ParquetSource() override { release_child(); }
 
   bool has_names() const override { return true; }
   std::vector<std::string> categories() const override { return categories_; }
+  std::vector<StoredColumn> stored_columns() const override { return columns_; }
 
  private:
-  void start(int output) {
-    const char* const chosen = std::getenv("STARLING_PYTHON");
-    const std::string python = chosen && *chosen ? chosen : "python3";
-    std::vector<std::string> words{python,   "-c", kScript, name(), std::string(kNestedField),
-                                   kComplete};
-    std::vector<char*> arguments(words.size() + 1);
-    std::ranges::transform(words, arguments.begin(), [](std::string& word) { return word.data(); });
-    posix_spawn_file_actions_t actions;
-    posix_spawn_file_actions_init(&actions);
-    posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO);
-    posix_spawn_file_actions_adddup2(&actions, messages_.number, STDERR_FILENO);
-    const int error =
-        posix_spawnp(&child_, python.c_str(), &actions, nullptr, arguments.data(), environ);
-    posix_spawn_file_actions_destroy(&actions);
-    if (error != 0)
-      fail("is Parquet, which needs Python and `pip install pyarrow`, but " + python +
-           " does not start (" + std::strerror(error) + "): name a Python in STARLING_PYTHON");
+  struct Values {
+    std::vector<double> numbers;
+    std::string texts;
+  };
+
+  std::vector<std::string> names() const override { return names_of_fields(columns_); }
+
+  void release_child() {
+    if (child_ && is_between_answers_) idle_->children.push_back(std::move(child_));
   }
 
-  std::size_t fetch(char* target, std::size_t size) override {
-    std::size_t done = 0;
-    while (done < size && child_ != 0) {
-      const ssize_t count = ::read(table_.number, target + done, size - done);
-      if (count < 0 && errno != EINTR) fail(std::strerror(errno));
-      if (count > 0) done += static_cast<std::size_t>(count);
-      if (count == 0) require_complete();
+  template <class Container>
+  void receive(Container& target, std::size_t size) try {
+    constexpr std::size_t kBytesPerByteOfText = 4;  // of a short number
+    received_ += size * sizeof target[0];
+    refuse_expansion(*this, bytes_, received_ / kBytesPerByteOfText);
+    target.resize(size);
+    child_->receive(std::as_writable_bytes(std::span(target)));
+    count_as_read(size * sizeof target[0]);
+  } catch (const PythonChild::Ended& how) {
+    fail(std::string("pyarrow has ended before the end of this Parquet file, ") + how.what());
+  }
+
+  nlohmann::json ask(const std::string& request) {
+    is_between_answers_ = false;
+    child_->send(request + '\0');
+    std::vector<std::uint64_t> size;
+    std::string text;
+    receive(size, 1);
+    receive(text, size[0]);
+    nlohmann::json answer = nlohmann::json::parse(text);
+    if (answer.contains("error")) fail(answer["error"]);
+    return answer;
+  }
+
+  std::vector<std::string_view> receive_levels(const nlohmann::json& sizes, std::string& texts) {
+    std::vector<std::uint64_t> offsets;
+    receive(offsets, sizes[0].get<std::size_t>() + 1);
+    receive(texts, sizes[1]);
+    std::vector<std::string_view> levels;
+    for (std::size_t k = 1; k < offsets.size(); ++k)
+      levels.push_back(
+          trimmed(std::string_view(texts).substr(offsets[k - 1], offsets[k] - offsets[k - 1])));
+    return levels;
+  }
+
+  bool next_block(Block& block) override {
+    const nlohmann::json answer = ask("");
+    const std::uint64_t rows = answer.at("rows");
+    values_.resize(columns_.size());
+    if (rows > 0) block = {rows, {}};
+    for (std::size_t j = 0; rows > 0 && j < columns_.size(); ++j) {
+      const std::size_t width = std::max<std::size_t>(columns_[j].list_length, 1);
+      receive(values_[j].numbers, rows * width);
+      Column column{values_[j].numbers.data(), width, !answer.at("levels")[j].is_null()};
+      if (column.has_levels) column.levels = receive_levels(answer["levels"][j], values_[j].texts);
+      for (std::size_t k = 0; k < width; ++k, ++column.values) block.columns.push_back(column);
     }
-    refuse_expansion(*this, bytes_, offset() + done);
-    return done;
+    is_between_answers_ = true;
+    if (rows == 0) release_child();
+    return rows > 0;
   }
 
-  int reap() {
-    int status = 0;
-    while (waitpid(child_, &status, 0) < 0 && errno == EINTR) continue;
-    child_ = 0;
-    return status;
-  }
-
-  void require_complete() {
-    const int status = reap();
-    const std::string last = last_message();
-    if (last == kComplete) return;
-    if (status == 0 && !last.empty()) fail(last);
-    fail("pyarrow has ended before the end of this Parquet file, " +
-         (WIFSIGNALED(status) ? "by signal " + std::to_string(WTERMSIG(status))
-                              : "with exit code " + std::to_string(WEXITSTATUS(status))) +
-         (last.empty() ? "" : ": " + last));
-  }
-
-  std::string last_message() const {
-    constexpr off_t kTailBytes = 2048;
-    std::string tail(kTailBytes, '\0');
-    const off_t from = std::max<off_t>(lseek(messages_.number, 0, SEEK_END) - kTailBytes, 0);
-    const ssize_t count = pread(messages_.number, tail.data(), tail.size(), from);
-    tail.resize(static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
-    if (tail.ends_with('\n')) tail.pop_back();
-    tail.erase(0, tail.rfind('\n') + 1);
-    std::erase_if(tail, [](unsigned char byte) { return byte < ' '; });
-    return tail;
-  }
-
-  std::uint64_t bytes_;
+  const std::uint64_t bytes_;
+  std::uint64_t received_ = 0;
+  const std::shared_ptr<IdleChildren> idle_ = IdleChildren::of_this_thread();
+  std::unique_ptr<PythonChild> child_;
+  bool is_between_answers_ = false;  // so the child can serve another file
+  std::vector<StoredColumn> columns_;
   std::vector<std::string> categories_;
-  Descriptor table_, messages_;
-  pid_t child_ = 0;  // 0: it has ended
+  std::vector<Values> values_;  // of the present block
 };
 
 }  // namespace
 
 std::unique_ptr<Source> open_parquet(const std::string& file, std::uint64_t bytes) {
-  auto source = std::make_unique<ParquetSource>(file, bytes);
-  source->read_categories();
-  return source;
+  return std::make_unique<ParquetSource>(file, bytes);
 }
 
 std::uint64_t without_footer(const std::string& file, std::uint64_t bytes) {

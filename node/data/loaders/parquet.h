@@ -7,10 +7,11 @@
 
 namespace starling::data {
 
-// In the place of each value of a column with lists, records, bytes or spans of time.
+// In the place of each value of a column with records, bytes, spans of time, or other lists than
+// those of equally many numbers.
 inline constexpr std::string_view kNestedField = "#NESTED!";
 
-// The table of a Parquet file as CSV, or that of the folder of a Delta table.
+// The table of a Parquet file, or that of the folder of a Delta table (column_source.h).
 //
 // Errors  ConfigError with the file: no Python, no pyarrow, or what pyarrow has refused.
 std::unique_ptr<Source> open_parquet(const std::string& file, std::uint64_t bytes);

@@ -1,6 +1,8 @@
 #include "node/data/loaders/partitioned.h"
 
 #include <algorithm>
+#include <cmath>
+#include <ranges>
 #include <set>
 
 #include "node/data/loaders/records.h"
@@ -50,6 +52,7 @@ class PartitionedSource final : public Source {
       if (std::ranges::contains(names, key)) continue;
       text_ += as_field(key) + separator;
       front_ += as_field(value) + separator;
+      added_.emplace_back(key, trimmed(value));
     }
     text_.append(line) += '\n';
   }
@@ -57,6 +60,21 @@ class PartitionedSource final : public Source {
   bool has_names() const override { return true; }
   bool has_added_columns() const override { return !front_.empty(); }
   std::vector<std::string> categories() const override { return part_->categories(); }
+  bool has_binary_rows() const override { return part_->has_binary_rows(); }
+  bool next_row(const BinaryRow& row) override {
+    const std::size_t added = added_.size();
+    if (row.fields.size() < added) fail("has fewer columns than its folders name");
+    std::ranges::copy(added_ | std::views::values, row.fields.begin());
+    std::ranges::fill(row.numbers.first(added), NAN);
+    return part_->next_row(
+        {row.fields.subspan(added), row.numbers.subspan(added), row.needs_text.subspan(added)});
+  }
+  std::vector<StoredColumn> stored_columns() const override {
+    std::vector<StoredColumn> columns;
+    for (const auto& [key, value] : added_) columns.push_back({key});
+    columns.append_range(part_->stored_columns());
+    return columns;
+  }
 
  private:
   static char separator_of(std::string_view names) {
@@ -77,6 +95,7 @@ class PartitionedSource final : public Source {
   }
 
   std::unique_ptr<Source> part_;
+  Partition added_;
   std::string front_, text_;  // of each record; not fetched yet
   bool is_quoted_ = false;    // the next line continues a field
 };

@@ -82,6 +82,14 @@ class Parts {
   bool has_sparse_rows() const { return sparse_; }
   void mark_sparse() { sparse_ = true; }
 
+  // If there is one, a reader hands it the values that it has, before it adds to a full block. The
+  // result of the reader then has only the last values, but all labels.
+  std::function<void(Dataset)> sink;
+  static constexpr std::size_t kBlockValues = 1 << 19;
+  bool is_full(const Dataset& data) const {
+    return sink && data.value.size() + data.row_begin.size() >= kBlockValues;
+  }
+
   Source& source() const { return *source_; }
   std::string labels() const;                   // of the open part; may be empty
   std::vector<std::string> categories() const;  // columns that are surely none of numbers

@@ -14,18 +14,12 @@
 namespace starling::data {
 namespace {
 
-constexpr std::size_t kSampleLines = 40, kSampleBytes = 1 << 20;
+constexpr std::size_t kSampleBytes = 1 << 20;
 constexpr std::size_t kMaxRecordBytes = 64 * 1024 * 1024;
 constexpr std::size_t kMaxFields = 1 << 21;
 constexpr char kNoSeparator = '\0';
 
 bool is_space(char c) { return c == ' ' || c == '\t'; }
-
-std::string_view trimmed(std::string_view text) {
-  while (!text.empty() && is_space(text.front())) text.remove_prefix(1);
-  while (!text.empty() && is_space(text.back())) text.remove_suffix(1);
-  return text;
-}
 
 // A word that has 1 in each byte that is `wanted` at this place, and 0 in the others.
 std::uint64_t matches_at(const char* place, char wanted) {
@@ -125,6 +119,12 @@ bool blanks_separate(const Trial& blanks, const Trial& other) {
 
 }  // namespace
 
+std::string_view trimmed(std::string_view text) {
+  while (!text.empty() && is_space(text.front())) text.remove_prefix(1);
+  while (!text.empty() && is_space(text.back())) text.remove_suffix(1);
+  return text;
+}
+
 Splitter::Splitter(char separator) : separator_(separator) {
   csv_init(&parser_, CSV_STRICT);
   csv_set_delim(&parser_, static_cast<unsigned char>(separator));
@@ -204,6 +204,7 @@ void Records::continue_with(Source& source) {
   source_ = &source;
   first_lines_.clear();
   ahead_.forget();
+  has_lines_ = true;
   next_ = line_ = reached_ = 0;
   read_first_lines();
   Fields title;
@@ -319,8 +320,20 @@ bool Records::take_parsed(std::string_view line, Fields& fields) {
   return true;
 }
 
+bool Records::take_binary(Fields& fields) {
+  has_taken_less_ = false;
+  fields.resize(width_);
+  binary_numbers_.resize(width_);
+  needs_text_.resize(width_, 1);
+  if (!source_->next_row({fields, binary_numbers_, needs_text_})) return false;
+  line_ = reached_++;
+  numbers_ = binary_numbers_;
+  return true;
+}
+
 bool Records::next(Fields& fields, bool also_blank, Wanted wanted) {
   numbers_ = {};
+  if (!has_lines_) return take_binary(fields);
   std::string_view line;
   std::size_t bytes = 0;
   bool open = false;
@@ -340,7 +353,8 @@ bool Records::next(Fields& fields, bool also_blank, Wanted wanted) {
     if (also_blank) return true;
   }
   if (open) fail("a field begins with a quote (\") that is never closed");
-  return false;
+  has_lines_ = !source_->has_binary_rows();
+  return !has_lines_ && take_binary(fields);
 }
 
 Fields Records::last_in_full() const {

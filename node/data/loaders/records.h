@@ -17,6 +17,10 @@ namespace starling::data {
 using Fields = std::vector<std::string_view>;
 using Record = std::vector<std::string>;
 
+inline constexpr std::size_t kSampleLines = 40;  // that decide about the form of a table
+
+std::string_view trimmed(std::string_view text);  // without outer blanks and tabs
+
 // Splits lines into fields, without quotes and outer blanks (RFC 4180). libcsv reads the lines that
 // have quotes. The others need no library, and splitting them is three times as fast. The separator
 // ' ' stands for any number of blanks.
@@ -71,7 +75,9 @@ class Records {
   bool next(Fields& fields, bool also_blank = false, Wanted wanted = Wanted::all);
   // Lets all threads parse the rows that this choice wants. It must outlive the records.
   void parse_ahead(const RowChoice& choice) { choice_ = &choice; }
-  // Of the last record, if it was parsed ahead: each field as take_number() reads it, or NaN.
+  // In a binary table, the numbers of these fields no longer need their text (BinaryRow).
+  void spare_text_except(std::vector<std::uint8_t> needed) { needs_text_ = std::move(needed); }
+  // Of the last record, if it is binary or was parsed ahead: each field as take_number() reads it, or NaN.
   std::span<const double> numbers() const { return numbers_; }
   // Whether next() has left out fields of the last record, and all fields of the last such record.
   bool has_taken_less() const { return has_taken_less_; }
@@ -90,6 +96,7 @@ class Records {
   };
 
   bool take_parsed(std::string_view line, Fields& fields);
+  bool take_binary(Fields& fields);
   void read_first_lines();
   void choose_separator();
   bool is_single_column(const TableForm& form) const;
@@ -109,6 +116,9 @@ class Records {
   const RowChoice* choice_ = nullptr;
   LinesAhead<Parsed> ahead_;
   std::span<const double> numbers_;
+  std::vector<double> binary_numbers_;
+  std::vector<std::uint8_t> needs_text_;
+  bool has_lines_ = true;  // else the rest of the source is binary
   std::string last_line_;  // that take_less() has taken
 };
 

@@ -42,8 +42,12 @@ Source::Source(std::string name, std::size_t buffer_bytes)
 
 std::size_t Source::fetch_and_count(char* target, std::size_t size) {
   const std::size_t count = fetch(target, size);
-  if (!shown_name_.empty()) progress_->add(count, shown_name_);
+  count_as_read(count);
   return count;
+}
+
+void Source::count_as_read(std::size_t bytes) {
+  if (!shown_name_.empty()) progress_->add(bytes, shown_name_);
 }
 
 std::string_view Source::peek() {

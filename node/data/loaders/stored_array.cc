@@ -3,6 +3,7 @@
 #include "node/data/loaders/stored_array.h"
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <cmath>
 #include <cstring>
@@ -201,25 +202,41 @@ std::uint64_t checked_columns(const Source& source, const StoredArray& array) {
 
 template <class Value>
 void append_rows(Source& source, const StoredArray& array, Runs runs, Array<Value>& values,
-                 bool may_map) {
+                 bool may_map, const std::function<void()>& before_block) {
   const DataStore& store = values.store();
   const std::uint64_t columns = checked_columns(source, array);
-  if (array.rows() > std::min(store.max_values(), kTooMany / columns) ||
-      rows_in(runs) * columns > store.max_values() - values.size())
+  const bool is_transposed = array.fortran_order && columns > 1;
+  const bool in_blocks = before_block && (!is_transposed || source.seekable_size());
+  if (array.rows() > kTooMany / columns ||
+      (!in_blocks && (array.rows() > store.max_values() ||
+                      rows_in(runs) * columns > store.max_values() - values.size())))
     source.fail(std::string(array.format) + " of " + too_many(store));
   if (columns > kMaxColumns) source.fail(std::string(array.format) + " of too many columns");
   if (runs.empty() && array.size_is_checked) return;
   ArrayReader reader(source, array);
-  if (array.fortran_order && columns > 1)
-    reader.append_transposed(runs, values);
-  else if (!(may_map && store.on_disk() && runs.size() == 1 && reader.map(runs[0], values)))
-    for (const auto& run : runs) reader.append(run.first * columns, run.count * columns, values);
+  const auto append = [&](Runs some) {
+    if (is_transposed) return reader.append_transposed(some, values);
+    for (const auto& run : some) reader.append(run.first * columns, run.count * columns, values);
+  };
+  if (in_blocks) {
+    const std::uint64_t most = std::max(Parts::kBlockValues / columns, kLeastStripRows);
+    for (const auto& [first, count] : runs)
+      for (std::uint64_t done = 0; done < count; done += most) {
+        before_block();
+        append(std::array{RowChoice::Run{first + done, std::min(most, count - done)}});
+      }
+  } else if (is_transposed || !may_map || !store.on_disk() || runs.size() != 1 ||
+             !reader.map(runs[0], values)) {
+    append(runs);
+  }
   reader.expect_end();
 }
 
 template void ArrayReader::append(std::uint64_t, std::uint64_t, Array<double>&);
-template void append_rows(Source&, const StoredArray&, Runs, Array<double>&, bool);
-template void append_rows(Source&, const StoredArray&, Runs, Array<float>&, bool);
+template void append_rows(Source&, const StoredArray&, Runs, Array<double>&, bool,
+                          const std::function<void()>&);
+template void append_rows(Source&, const StoredArray&, Runs, Array<float>&, bool,
+                          const std::function<void()>&);
 
 Array<double> read_labels(Source& source, const StoredArray& array, const DataStore& store) {
   if (array.shape.size() != 1 && array.shape != std::vector<std::uint64_t>{array.rows(), 1})

@@ -81,10 +81,12 @@ std::uint64_t checked_columns(const Source& source, const StoredArray& array);
 // Memory grows with the bytes that were read: a header cannot reserve any.
 //
 // may_map  with a store, a plain file of such values may be mapped instead of copied
+// before_block  if there is one, the rows come in blocks, and it may take the earlier values away
 // Errors   ConfigError: too many values, one that is not finite, or a file of another size.
 template <class Value>
 void append_rows(Source& source, const StoredArray& array, std::span<const RowChoice::Run> runs,
-                 Array<Value>& values, bool may_map);
+                 Array<Value>& values, bool may_map,
+                 const std::function<void()>& before_block = {});
 
 // All labels of an array with one dimension.
 Array<double> read_labels(Source& source, const StoredArray& array, const DataStore& store);
